@@ -53,6 +53,7 @@ async function run({ config: file, logLevel }: RunFlags): Promise<void> {
   armFromEnvironment(process.env, (message) => logger.warn(message))
   // Listen for signals before the start: a request to stop that arrives during it must not be lost.
   const stopped = stopRequest()
+  const spans = config.traces && (await import('../metrics/index.ts')).exportSteps(config.traces.url, config, logger)
   const participant = await keyValueParticipant({ ...optionsOf(config, checkTlsFile), logger })
   const ending = await Promise.race([stopped.then((why) => ({ why })), participant.failed.then((error) => ({ error }))])
   if ('error' in ending) {
@@ -63,6 +64,7 @@ async function run({ config: file, logLevel }: RunFlags): Promise<void> {
   }
   logger.info({ why: ending.why }, 'stopping: new branches are refused')
   await participant.close()
+  await spans?.close()
   logger.info('stopped')
 }
 

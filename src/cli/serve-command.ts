@@ -206,7 +206,11 @@ async function serve(config: ServerConfig): Promise<void> {
   const { Gateway } = config.http === undefined ? {} : await import('../gateway/index.ts')
   const spans = config.traces && (await openSpans(config.traces.url, config, logger))
   const observers = [metrics?.observer, spans?.observer].filter((each) => each !== undefined)
-  const seams = { observers, ...(metrics && { disk: metrics.disk, logWritten: metrics.logWritten }) }
+  const seams = {
+    observers,
+    withTrace: spans?.observer.withTrace,
+    ...(metrics && { disk: metrics.disk, logWritten: metrics.logWritten }),
+  }
   // At once, because a coordinator that starts again must not wait for its gateway.
   const [server, gateway] = await Promise.all([
     CoordinatorServer.start(config, logger, seams),

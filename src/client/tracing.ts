@@ -1,3 +1,4 @@
+import { tracingChannel } from 'node:diagnostics_channel'
 import { parseTraceContext, type TraceContext, type Txid } from '../base/index.ts'
 import { OutcomeUnknownError, TransactionAbortedError } from './errors.ts'
 
@@ -26,7 +27,20 @@ export type TracedStep = 'prepare' | 'decide' | 'commit' | 'rollback'
 /** `SpanStatusCode.ERROR` */
 const ERROR = 2
 
-/** Writes transactions as spans. Without a tracer it only runs the work. */
+/** What subscribers of `tracingChannel('concordat:step')` get: one object for all events of a step. */
+export interface Step {
+  readonly name: `concordat.${'transaction' | TracedStep}`
+  /** Those that tell how it ended are added before `asyncStart`. */
+  readonly attributes: Record<string, string>
+  /** In a participant: the span of the coordinator that asks. */
+  readonly traceparent?: TraceContext
+  /** Runs the step inside a span. A subscriber may set it at `start`, because an event can't make a span active. */
+  tracer?: Tracer | undefined
+}
+
+const steps = tracingChannel<unknown, Step>('concordat:step')
+
+/** Publishes transactions and their steps. Without a subscriber or a tracer it only runs the work. */
 export class Tracing {
   readonly #tracer: Tracer | undefined
 
@@ -36,11 +50,18 @@ export class Tracing {
 
   /** The whole transaction, with its callback: the spans of drivers and calls lie inside. */
   transaction<T>(txid: Txid, run: () => Promise<T>): Promise<T> {
-    if (this.#tracer === undefined) return run()
-    return this.#span('concordat.transaction', { 'concordat.txid': txid }, run, (span, error) => {
-      if (error instanceof TransactionAbortedError) span.setAttribute('concordat.abort_reason', error.reason)
-      const failed = error instanceof OutcomeUnknownError ? 'unknown' : 'aborted'
-      span.setAttribute('concordat.outcome', error === undefined ? 'committed' : failed)
+    if (this.#tracer === undefined && !steps.start.hasSubscribers) return run()
+    const attributes: Step['attributes'] = { 'concordat.txid': txid }
+    return traceStep({ name: 'concordat.transaction', attributes, tracer: this.#tracer }, async () => {
+      try {
+        const value = await run()
+        attributes['concordat.outcome'] = 'committed'
+        return value
+      } catch (error) {
+        if (error instanceof TransactionAbortedError) attributes['concordat.abort_reason'] = error.reason
+        attributes['concordat.outcome'] = error instanceof OutcomeUnknownError ? 'unknown' : 'aborted'
+        throw error
+      }
     })
   }
 
@@ -51,32 +72,52 @@ export class Tracing {
     participant: string | undefined,
     run: (span?: TracedSpan) => Promise<T>,
   ): Promise<T> {
-    if (this.#tracer === undefined) return run()
+    if (this.#tracer === undefined && !steps.start.hasSubscribers) return run()
     const about = participant === undefined ? undefined : { 'concordat.participant': participant }
-    return this.#span(`concordat.${step}`, { 'concordat.txid': txid, ...about }, run)
+    const attributes = { 'concordat.txid': txid, ...about }
+    return traceStep({ name: `concordat.${step}`, attributes, tracer: this.#tracer }, run)
   }
+}
 
-  #span<T>(
-    name: string,
-    attributes: Record<string, string>,
-    run: (span: TracedSpan) => Promise<T>,
-    onEnd?: (span: TracedSpan, error: unknown) => void,
-  ): Promise<T> {
-    return this.#tracer!.startActiveSpan(name, { attributes }, async (span) => {
-      try {
-        const value = await run(span)
-        onEnd?.(span, undefined)
-        return value
-      } catch (error) {
-        onEnd?.(span, error)
-        span.recordException(error instanceof Error ? error : String(error))
-        span.setStatus({ code: ERROR })
-        throw error
-      } finally {
-        span.end()
-      }
-    })
+/** Publishes a step while it runs. */
+export function traceStep<T>(step: Step, run: (span?: TracedSpan) => Promise<T>): Promise<T> {
+  const { name, attributes } = step
+  const inSpan = async (span: TracedSpan): Promise<T> => {
+    try {
+      return await run(span)
+    } catch (error) {
+      span.recordException(error instanceof Error ? error : String(error))
+      span.setStatus({ code: ERROR })
+      throw error
+    } finally {
+      for (const [key, value] of Object.entries(attributes)) span.setAttribute(key, value)
+      span.end()
+    }
   }
+  return steps.tracePromise(() => step.tracer?.startActiveSpan(name, { attributes }, inSpan) ?? run(), step)
+}
+
+/**
+ * Subscribes to the steps of this process.
+ *
+ * @returns ends the subscription
+ */
+export function observeSteps(
+  ended: (step: Step, durationMs: number) => void,
+  begun?: (step: Step) => void,
+): () => void {
+  const begunMs = new WeakMap<Step, number>()
+  const subscriber = {
+    start(step: Step) {
+      begunMs.set(step, performance.now())
+      begun?.(step)
+    },
+    asyncStart(step: Step) {
+      if (begunMs.has(step)) ended(step, performance.now() - begunMs.get(step)!)
+    },
+  } as Parameters<typeof steps.subscribe>[0]
+  steps.subscribe(subscriber)
+  return () => steps.unsubscribe(subscriber)
 }
 
 /** A span as coordinators take it; undefined unless it is sampled. */

@@ -176,9 +176,9 @@ export class Coordinator {
     for (const observer of this.#observers) observer.clientGone?.()
   }
 
-  /** The resolver has ended a prepared branch. */
-  recovered(txid: Txid, branch: BranchId, resource: string, decision: Decision): void {
-    for (const observer of this.#observers) observer.recovered?.(txid, branch, resource, decision)
+  /** The resolver or an operator has ended a prepared branch. */
+  recovered(txid: Txid, branch: BranchId, resource: string, decision: Decision, by?: 'operator'): void {
+    for (const observer of this.#observers) observer.recovered?.(txid, branch, resource, decision, by ?? 'resolver')
   }
 
   /** Adds an observer. Returns a function that removes it. */

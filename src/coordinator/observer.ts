@@ -15,8 +15,8 @@ export interface CoordinatorObserver {
   requested?(txid: Txid, branches: readonly BranchRecord[], trace: TraceContext | undefined): void
   /** A participant answered to PREPARE. It may do so twice. */
   voted?(txid: Txid, branch: BranchId, vote: Vote): void
-  /** The resolver has ended a prepared branch, because its application did not. */
-  recovered?(txid: Txid, branch: BranchId, resource: string, decision: Decision): void
+  /** The resolver or an operator has ended a prepared branch, because its application did not. */
+  recovered?(txid: Txid, branch: BranchId, resource: string, decision: Decision, by: 'resolver' | 'operator'): void
   /** Branches have ended. This may be told twice. */
   acknowledged?(txid: Txid, branches: readonly BranchId[]): void
   /**

@@ -27,7 +27,7 @@ test('a decision is a span of its caller, with each vote and the replication ins
     spans.voted(txid, branch as BranchId, 'commit')
   }
   nowMs = 112
-  spans.decided(txid, { kind: 'committed' }, 12)
+  spans.decided(txid, { kind: 'committed' })
   const decision = written.at(-1)!
   expect(decision).toMatchObject({ name: 'concordat.decision', parentId: 'b7ad6b7169203331', fromMs: 100, toMs: 112 })
   expect(decision.attributes).toMatchObject({
@@ -44,4 +44,20 @@ test('a decision is a span of its caller, with each vote and the replication ins
     ['concordat.vote', 'stock', 100, 109],
     ['concordat.replicate', undefined, 109, 112],
   ])
+})
+
+test('a vote that never came is a span, too', () => {
+  const written: Span[] = []
+  const spans = new DecisionSpans(2, (span) => written.push(span))
+  spans.requested('a' as never, [remote(0, 'payments')], TRACE)
+  spans.decided('a' as never, { kind: 'aborted', reason: 'deadline', participant: 'payments' })
+  expect(written[0]).toMatchObject({ name: 'concordat.vote', attributes: { 'concordat.vote': 'none' } })
+})
+
+test('requests without a decision do not end the tracing, however many they are', () => {
+  const written: Span[] = []
+  const spans = new DecisionSpans(2, (span) => written.push(span))
+  for (let count = 0; count <= 10_000; count++) spans.requested(String(count) as never, [], TRACE)
+  spans.decided('10000' as never, { kind: 'committed' })
+  expect(written).not.toEqual([])
 })

@@ -1,7 +1,14 @@
-import { randomBytes } from 'node:crypto'
-import { type BranchId, idsOf, type TraceContext, type Txid } from '../base/index.ts'
-import type { CoordinatorObserver } from '../coordinator/index.ts'
-import type { Span } from './span-exporter.ts'
+import {
+  type BranchId,
+  idsOf,
+  parseTraceContext,
+  resourceOfJoined,
+  type TraceContext,
+  type Txid,
+} from '../base/index.ts'
+import type { CoordinatorObserver, ParticipantMessage } from '../coordinator/index.ts'
+import type { BranchRecord, Decision, Outcome, Vote } from '../txn/index.ts'
+import { newSpanId, type Span } from './span-exporter.ts'
 
 /** Sampled transactions without a decision yet. A leader that loses its office forgets them. */
 const OPEN_MAX = 10_000
@@ -11,9 +18,15 @@ interface Traced {
   /** The span of the caller. */
   readonly parentId: string
   readonly fromMs: number
-  readonly participants: ReadonlyMap<BranchId, string>
-  readonly votes: Span[]
+  /** The branches that the leader asks. */
+  readonly votes: ReadonlyMap<BranchId, AskedVote>
   readonly spanId: string
+}
+
+interface AskedVote {
+  readonly participant: string
+  readonly spanId: string
+  answer?: { readonly vote: Vote; readonly atMs: number }
 }
 
 /**
@@ -46,39 +59,43 @@ export class DecisionSpans implements CoordinatorObserver {
     this.#open.clear()
   }
 
-  requested(...[txid, branches, trace]: Parameters<NonNullable<CoordinatorObserver['requested']>>): void {
-    if (trace === undefined || this.#open.has(txid) || this.#open.size >= OPEN_MAX) return
-    const { traceId, spanId: parentId } = idsOf(trace as TraceContext)
+  requested(txid: Txid, branches: readonly BranchRecord[], trace: TraceContext | undefined): void {
+    if (trace === undefined || this.#open.has(txid)) return
+    // A request that is refused, or repeated after its decision, stays until it is the oldest.
+    if (this.#open.size >= OPEN_MAX) this.#open.delete(this.#open.keys().next().value!)
+    const { traceId, spanId: parentId } = idsOf(trace)
     const missing = branches.filter(({ vote }) => vote === undefined)
-    this.#open.set(txid, {
-      traceId,
-      parentId,
-      fromMs: this.#nowMs(),
-      participants: new Map(missing.map(({ branch, participant }) => [branch, participant])),
-      votes: [],
-      spanId: newSpanId(),
-    })
+    const votes = new Map(missing.map(({ branch, participant }) => [branch, { participant, spanId: newSpanId() }]))
+    this.#open.set(txid, { traceId, parentId, fromMs: this.#nowMs(), votes, spanId: newSpanId() })
   }
 
-  voted(...[txid, branch, vote]: Parameters<NonNullable<CoordinatorObserver['voted']>>): void {
-    const traced = this.#open.get(txid)
-    const participant = traced?.participants.get(branch)
-    if (traced === undefined || participant === undefined) return
-    const { traceId, spanId: parentId, fromMs, votes } = traced
-    if (votes.some((span) => span.attributes['concordat.branch'] === branch)) return
-    const attributes = { 'concordat.branch': branch, 'concordat.participant': participant, 'concordat.vote': vote }
-    const name = 'concordat.vote'
-    votes.push({ name, traceId, parentId, spanId: newSpanId(), fromMs, toMs: this.#nowMs(), attributes })
+  /** PREPARE names the span of its vote. A decision names the decision's span, the first time that it is sent. */
+  readonly withTrace = (message: ParticipantMessage): ParticipantMessage => {
+    const traced = this.#open.get(message.txid)
+    if (traced === undefined) return message
+    const { spanId } = (message.kind === 'prepare' && traced.votes.get(message.branch)) || traced
+    return { ...message, trace: parseTraceContext(`00-${traced.traceId}-${spanId}-01`) }
   }
 
-  decided(...[txid, outcome]: Parameters<NonNullable<CoordinatorObserver['decided']>>): void {
+  voted(txid: Txid, branch: BranchId, vote: Vote): void {
+    const asked = this.#open.get(txid)?.votes.get(branch)
+    if (asked !== undefined) asked.answer ??= { vote, atMs: this.#nowMs() }
+  }
+
+  decided(txid: Txid, outcome: Outcome): void {
     const traced = this.#open.get(txid)
     if (traced === undefined) return
     this.#open.delete(txid)
     const { traceId, parentId, spanId, votes, fromMs } = traced
     const toMs = this.#nowMs()
-    const votedMs = Math.max(fromMs, ...votes.map((span) => span.toMs))
-    for (const span of votes) this.#write(span)
+    let votedMs = fromMs
+    for (const [branch, { participant, spanId: id, answer }] of votes) {
+      const { vote = 'none', atMs = toMs } = answer ?? {}
+      const name = resourceOfJoined(participant) ?? participant
+      const attributes = { 'concordat.branch': branch, 'concordat.participant': name, 'concordat.vote': vote }
+      this.#write({ name: 'concordat.vote', traceId, parentId: spanId, spanId: id, fromMs, toMs: atMs, attributes })
+      votedMs = Math.max(votedMs, atMs)
+    }
     const replicate = { name: 'concordat.replicate', traceId, parentId: spanId, spanId: newSpanId() }
     this.#write({ ...replicate, fromMs: votedMs, toMs, attributes: {} })
     const attributes = {
@@ -91,7 +108,7 @@ export class DecisionSpans implements CoordinatorObserver {
     this.#write({ name: 'concordat.decision', traceId, parentId, spanId, fromMs, toMs, attributes })
   }
 
-  recovered(...[txid, branch, place, decision]: Parameters<NonNullable<CoordinatorObserver['recovered']>>): void {
+  recovered(txid: Txid, branch: BranchId, place: string, decision: Decision): void {
     const atMs = this.#nowMs()
     const attributes = {
       'concordat.txid': txid,
@@ -104,8 +121,4 @@ export class DecisionSpans implements CoordinatorObserver {
     const name = 'concordat.recover'
     this.#write({ name, traceId, parentId: undefined, spanId: newSpanId(), fromMs: atMs, toMs: atMs, attributes })
   }
-}
-
-function newSpanId(): string {
-  return randomBytes(8).toString('hex')
 }

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import { systemClock, type Timer, toError } from '../base/index.ts'
 import type { ServerLogger } from '../server/index.ts'
 
@@ -10,6 +11,13 @@ export interface Span {
   readonly fromMs: number
   readonly toMs: number
   readonly attributes: Readonly<Record<string, string | number>>
+}
+
+/** A coordinator has a number, a key-value store a name. */
+interface SpanSource {
+  readonly cluster: string
+  readonly node?: number
+  readonly name?: string
 }
 
 const SEND_MS = 1_000
@@ -29,13 +37,13 @@ export class SpanExporter {
   #isSending = false
   #isFailing = false
 
-  constructor(url: string, node: { readonly cluster: string; readonly node: number }, logger: ServerLogger) {
+  constructor(url: string, { name = 'concordat', cluster, node }: SpanSource, logger: ServerLogger) {
     this.#url = url
     this.#logger = logger
     const attributes = {
-      'service.name': 'concordat',
-      'service.namespace': node.cluster,
-      'service.instance.id': node.node,
+      'service.name': name,
+      'service.namespace': cluster,
+      'service.instance.id': String(node ?? name),
     }
     this.#resource = { attributes: attributesOf(attributes) }
     this.#timer = systemClock.every(SEND_MS, () => void this.#send())
@@ -81,6 +89,10 @@ export class SpanExporter {
         `spans are lost, because the collector of traces does not take them: ${trouble}`,
       )
   }
+}
+
+export function newSpanId(): string {
+  return randomBytes(8).toString('hex')
 }
 
 function asOtlp({ name, traceId, spanId, parentId, fromMs, toMs, attributes }: Span): object {

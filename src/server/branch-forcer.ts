@@ -146,7 +146,10 @@ export class BranchForcer {
       throw new SettleBusyError(
         `the session that prepared branch ${branch} is still connected to ${resource.name}, and while it is, only that session can end the branch. Stop its application or KILL CONNECTION (concordat in-doubt shows which one), then repeat this command. The order is in the log; the branch was not changed.`,
       )
-    if (result.kind === 'done') return await this.#close(txid, branch, action === 'commit' ? 'committed' : 'aborted')
+    if (result.kind === 'done') {
+      this.#parts.coordinator.recovered(txid, branch, resource.name, action, 'operator')
+      return await this.#close(txid, branch, action === 'commit' ? 'committed' : 'aborted')
+    }
     // The branch ended a moment ago, by its application or the resolver.
     await this.#closeBy(action, txid, branch, await this.#endOf(resource, txid, branch, waitMs))
   }

@@ -1,6 +1,7 @@
 import { type BranchId, type Gid, resourceOfJoined, type Txid } from '../base/index.ts'
 import type { ParticipantClient, ParticipantMessage } from '../coordinator/index.ts'
 import type { HeldBranches, InstanceRegistry } from './participant-session.ts'
+import type { ServerSeams } from './seams.ts'
 import type { ParticipantStatus } from './status.ts'
 
 /** One process of a participant. */
@@ -43,9 +44,11 @@ export class ParticipantRegistry implements ParticipantClient, InstanceRegistry 
   /** By name, in the order of registration. An empty list: the name is known, but no instance is connected. */
   readonly #instances = new Map<string, Instance[]>()
   readonly #addressees = new Map<string, Addressee>()
+  readonly #withTrace: ServerSeams['withTrace']
 
   /** @param configured names that are known before an instance connects */
-  constructor(configured: Iterable<string>) {
+  constructor(configured: Iterable<string>, withTrace?: ServerSeams['withTrace']) {
+    this.#withTrace = withTrace
     this.#configured = new Set(configured)
   }
 
@@ -91,7 +94,8 @@ export class ParticipantRegistry implements ParticipantClient, InstanceRegistry 
     if (instances.length === 0 && resourceOfJoined(name) !== undefined) this.#instances.delete(name)
   }
 
-  send(participant: string, message: ParticipantMessage): void {
+  send(participant: string, plain: ParticipantMessage): void {
+    const message = this.#withTrace?.(plain) ?? plain
     const instances = this.#instances.get(participant) ?? []
     if (message.kind === 'prepare') for (const instance of instances) instance.send(message)
     else this.#decide(instances, message)

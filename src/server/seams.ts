@@ -1,6 +1,11 @@
 import { randomFillSync } from 'node:crypto'
 import { type Clock, systemClock } from '../base/index.ts'
-import type { CoordinatorObserver, CoordinatorOptions, ParticipantClient } from '../coordinator/index.ts'
+import type {
+  CoordinatorObserver,
+  CoordinatorOptions,
+  ParticipantClient,
+  ParticipantMessage,
+} from '../coordinator/index.ts'
 import type { RaftTap, ReplicaTuning } from '../replica/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { type Network, type TlsOptions, tcpNetwork } from '../transport/index.ts'
@@ -37,6 +42,8 @@ export interface ServerSeams {
   readonly httpExchange: ((place: HttpPlace) => HttpExchange) | undefined
   /** Hear of decisions, refusals and leaders. */
   readonly observers: readonly CoordinatorObserver[]
+  /** Adds the leader's span to a message for a participant. */
+  readonly withTrace?: ((message: ParticipantMessage) => ParticipantMessage) | undefined
   /** Observes every step of the Raft core. */
   readonly tap: RaftTap | undefined
   /** An older minor version of the protocol, to test fleets during an upgrade. */
@@ -66,6 +73,7 @@ export function chooseSeams(given: Partial<ServerSeams>, tls: TlsOptions | undef
     participants: given.participants,
     httpExchange: given.httpExchange,
     observers: given.observers ?? [],
+    withTrace: given.withTrace,
     tap: given.tap,
     protocolMinor: given.protocolMinor,
     openResources: resources === undefined ? openResources : async () => resources,

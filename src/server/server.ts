@@ -114,7 +114,10 @@ export class CoordinatorServer {
     this.#replica = replica
     this.#resources = resources
     this.failed = failed
-    this.#participants = new ParticipantRegistry(config.participants.map(({ name }) => name))
+    this.#participants = new ParticipantRegistry(
+      config.participants.map(({ name }) => name),
+      seams.withTrace,
+    )
     this.#databases = new DatabaseParticipants({
       others: seams.participants ?? this.#participants,
       databases: resources,

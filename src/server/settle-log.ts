@@ -19,6 +19,7 @@ export interface SettleLogParts {
     | 'lost'
     | 'inquire'
     | 'ack'
+    | 'recovered'
     | 'record'
     | 'settlements'
     | 'unacknowledged'

@@ -245,12 +245,14 @@ export const LAYOUTS: { readonly [Kind in Message['kind']]: Field<Extract<Messag
     branch: read(branchIdField),
     participant: read(text),
     timeoutMs: read(durationMs),
+    trace: read(lastTrace),
   })),
   decision: record((read) => ({
     kind: 'decision',
     txid: read(txidField),
     branch: read(branchIdField),
     decision: read(decision),
+    trace: read(lastTrace),
   })),
   deadlock: record((read) => ({
     kind: 'deadlock',

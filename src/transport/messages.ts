@@ -242,9 +242,17 @@ export type ServerMessage =
       readonly branch: BranchId
       readonly participant: string
       readonly timeoutMs: number
+      /** The leader's span, if the transaction is sampled. */
+      readonly trace?: TraceContext | undefined
     }
   /** GLOBAL-COMMIT or GLOBAL-ABORT to a participant. */
-  | { readonly kind: 'decision'; readonly txid: Txid; readonly branch: BranchId; readonly decision: Decision }
+  | {
+      readonly kind: 'decision'
+      readonly txid: Txid
+      readonly branch: BranchId
+      readonly decision: Decision
+      readonly trace?: TraceContext | undefined
+    }
   /** Ask a participant for its branches in doubt, for an operator. Changes nothing. */
   | { readonly kind: 'askInDoubt'; readonly requestId: RequestId }
   /** The answer to kvCall. */

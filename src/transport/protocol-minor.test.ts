@@ -23,3 +23,9 @@ test('a side before 1.3 gets evidence without its place and its mark', () => {
   expect(convertFor(0, traced)).toEqual(commitWith('730'))
   expect(convertFor(4, traced)).toBe(traced)
 })
+
+test.each(['prepare', 'decision'])('an older participant gets %s without the leader’s span', (kind) => {
+  const traced = { kind, trace: '00-0a-0b-01' } as unknown as Message
+  expect(convertFor(2, traced)).toEqual({ kind })
+  expect(convertFor(4, traced)).toBe(traced)
+})

@@ -11,7 +11,8 @@ import type { Message } from './messages.ts'
  * 1.2: deadlocks over several databases; participants that contradict a decision, or list their branches in doubt.
  * 1.3: applications report which transactions they run, and learn which databases are not configured at the
  * coordinators.
- * 1.4: a request to commit names the caller's span. It is left out for an older side. A leader without work rests.
+ * 1.4: a request to commit, PREPARE and a decision name the sender's span. It is left out for an older side.
+ * A leader without work rests.
  */
 export function minorOf(message: Message): number {
   switch (message.kind) {
@@ -51,8 +52,7 @@ export function minorOf(message: Message): number {
  */
 export function convertFor(minor: number, message: Message): Message {
   if (minor >= 4) return message
-  if (message.kind === 'commit' && message.trace !== undefined)
-    return convertFor(minor, { ...message, trace: undefined })
+  if ('trace' in message && message.trace !== undefined) return convertFor(minor, { ...message, trace: undefined })
   if (minor >= 3) return message
   switch (message.kind) {
     case 'commit':

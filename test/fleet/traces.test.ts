@@ -1,68 +1,163 @@
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
+import { context } from '@opentelemetry/api'
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
+import {
+  AggregationTemporality,
+  InMemoryMetricExporter,
+  MeterProvider,
+  PeriodicExportingMetricReader,
+} from '@opentelemetry/sdk-metrics'
+import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
-import { type BranchId, makeGid, parseTraceContext } from '../../src/base/index.ts'
+import { type BranchId, makeGid } from '../../src/base/index.ts'
+import { Concordat, service } from '../../src/entry/concordat.ts'
+import { httpParticipant } from '../../src/entry/http.ts'
+import { kv } from '../../src/entry/kv.ts'
+import { instrument } from '../../src/entry/otel.ts'
+import { participant } from '../../src/entry/participant.ts'
+import { postgres } from '../../src/entry/postgres.ts'
 import { LocalServers } from '../../src/localdb/index.ts'
-import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
+import { serve } from '../joining/joining.support.ts'
+import { KvProcess } from '../participants/key-value.support.ts'
+import { asCluster, newTxid } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 interface OtlpSpan {
   readonly traceId: string
   readonly spanId: string
-  readonly parentSpanId?: string
+  readonly parentSpanId?: string | undefined
   readonly name: string
-  readonly startTimeUnixNano: string
-  readonly endTimeUnixNano: string
+  readonly startTimeUnixNano?: string
+  readonly endTimeUnixNano?: string
 }
 
 /** An HTTP server that keeps the spans that it gets, as a collector does. */
 async function collector(): Promise<{ readonly url: string; readonly spans: OtlpSpan[] }> {
   const spans: OtlpSpan[] = []
-  const server = createServer(async (request, response) => {
+  const url = await serve(async (request, response) => {
     const { resourceSpans } = (await json(request)) as {
       resourceSpans: { scopeSpans: { spans: OtlpSpan[] }[] }[]
     }
     spans.push(...resourceSpans.flatMap(({ scopeSpans }) => scopeSpans.flatMap((scope) => scope.spans)))
     response.writeHead(200, { 'content-type': 'application/json' }).end('{}')
   })
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  onTestFinished(() => void server.close())
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1/traces`, spans }
+  return { url: `${url}/v1/traces`, spans }
 }
 
-test('the leader’s decision belongs to its caller’s trace, and the end of a dead application’s branch to one of the txid', async () => {
+/** OpenTelemetry's SDK in this process. */
+function sdk() {
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
+  onTestFinished(() => context.disable())
+  const exporter = new InMemorySpanExporter()
+  const tracerProvider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+  const reader = new PeriodicExportingMetricReader({
+    exporter: new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE),
+  })
+  onTestFinished(() => reader.shutdown())
+  const spans = (): OtlpSpan[] =>
+    exporter
+      .getFinishedSpans()
+      .map((span) => ({ ...span.spanContext(), name: span.name, parentSpanId: span.parentSpanContext?.spanId }))
+  return { tracerProvider, meterProvider: new MeterProvider({ readers: [reader] }), reader, spans }
+}
+
+/** The way from the root to each span. A message that is sent again makes a second span of the same place. */
+function paths(spans: readonly OtlpSpan[], parent?: OtlpSpan): string[] {
+  const inside = spans.filter(
+    (span) => span.parentSpanId === parent?.spanId && span.traceId === (parent ?? span).traceId,
+  )
+  const all = inside.flatMap((span) => {
+    const name = span.name.replace('concordat.', '')
+    return [name, ...paths(spans, span).map((path) => `${name} > ${path}`)]
+  })
+  return (parent?.name === 'concordat.vote' ? [...new Set(all)] : all).sort()
+}
+
+test('one trace leads from the application through the leader to services and stores, and recovery has the txid’s', async () => {
   const servers = new LocalServers()
   onTestFinished(() => servers.close())
   const database = (await servers.startPostgres()).url()
   const { url, spans } = await collector()
-  const fleet = await Fleet.start({
-    size: 1,
-    config: { traces: { url }, resources: [{ name: 'flights', kind: 'postgres', url: database }] },
+  const own = sdk()
+  const fleet = await Fleet.prepare({ size: 1 })
+  const handlers = (name: string) => {
+    const work = () => own.tracerProvider.getTracer('test').startSpan(name).end()
+    return {
+      name,
+      clusterId: fleet.cluster,
+      journal: join(fleet.directory, name),
+      prepare: work,
+      commit: work,
+      abort: work,
+    }
+  }
+  const savings = await httpParticipant({ ...handlers('savings'), credentials: 'none' })
+  fleet.beforeClose(() => savings.close())
+  fleet.rewrite(1, {
+    traces: { url },
+    resources: [{ name: 'flights', kind: 'postgres', url: database }],
+    participants: ['payments', 'accounts', { name: 'savings', url: await serve(savings.node()) }],
   })
-  const port = fleet.port()
-  const clusterId = asCluster(fleet.cluster)
-  const [traceId, spanId] = ['0af7651916cd43dd8448eb211c80319c', 'b7ad6b7169203331']
-  const branches = [votedBranch(0, 'flights')]
-  const commit = { clusterId, timeoutMs: 60_000, branches }
-  await port.commit({ ...commit, txid: newTxid() })
-  await port.commit({ ...commit, txid: newTxid(), trace: parseTraceContext(`00-${traceId}-${spanId}-01`) })
-  const dead = newTxid()
-  const client = new pg.Client(database)
-  await client.connect()
-  await client.query(`create table seats (id int); begin; insert into seats values (1)`)
-  await client.query(`prepare transaction '${makeGid(clusterId, dead, 0 as BranchId)}'`)
-  await client.end()
+  fleet.startAll()
+  await fleet.leader()
+  const payments = await participant({ ...handlers('payments'), coordinators: fleet.addresses })
+  const store = await KvProcess.start(fleet, 'accounts', { traces: { url } })
+  const accounts = kv({ name: 'accounts', address: store.address })
+  const pool = new pg.Pool({ connectionString: database })
+  const flights = postgres(pool, { name: 'flights' })
+  const concordat = new Concordat({ coordinators: fleet.addresses })
+  onTestFinished(
+    async () => void (await Promise.all([concordat.close(), accounts.close(), payments.close(), pool.end()])),
+  )
+  await pool.query('create table seats (id int)')
+  const book = () =>
+    concordat.transaction(async (tx) => {
+      await flights.query('insert into seats values (1)')
+      await accounts.put(tx.txid, 1)
+      await payments.work((await tx.enlist(service('payments'))).ticket(), () => {})
+      await savings.work((await tx.enlist(service('savings'))).ticket(), () => {})
+    })
 
-  await until('all spans have arrived', () => spans.length >= 3)
-  const [decision, replicate, recover] = ['decision', 'replicate', 'recover'].map((name) => {
-    return spans.find((span) => span.name === `concordat.${name}`)!
-  })
-  expect(spans, 'what nobody samples is no span').toHaveLength(3)
-  expect(decision).toMatchObject({ traceId, parentSpanId: spanId })
-  expect(replicate).toMatchObject({ traceId, parentSpanId: decision!.spanId })
-  expect(recover!.traceId).toBe(dead.replaceAll('-', ''))
-  expect(BigInt(decision!.endTimeUnixNano)).toBeGreaterThan(BigInt(decision!.startTimeUnixNano))
+  await book()
+  onTestFinished(instrument(own))
+  await book()
+  const dead = newTxid()
+  const gid = makeGid(asCluster(fleet.cluster), dead, 0 as BranchId)
+  await pool.query(`begin; insert into seats values (2); prepare transaction '${gid}'`)
+
+  const leader = 'transaction > decide > decision'
+  const tree = [
+    ...[
+      'transaction',
+      'transaction > prepare',
+      'transaction > decide',
+      'transaction > commit',
+      leader,
+      `${leader} > replicate`,
+    ],
+    ...['vote', 'vote > prepare', 'commit'].flatMap((path) => Array(3).fill(`${leader} > ${path}`)),
+    ...['payments', 'savings'].flatMap((name) => [
+      `${leader} > vote > prepare > ${name}`,
+      `${leader} > commit > ${name}`,
+    ]),
+  ]
+  await expect
+    .poll(() => paths([...own.spans(), ...spans]).filter((path) => path.startsWith('transaction')))
+    .toEqual(tree.sort())
+  const [decision, ...others] = spans.filter(({ name }) => name === 'concordat.decision')
+  expect(others, 'a transaction that is not sampled has no spans').toEqual([])
+  expect(BigInt(decision!.endTimeUnixNano!)).toBeGreaterThan(BigInt(decision!.startTimeUnixNano!))
+  await until('the recovery has a span', () =>
+    spans.some(({ name, traceId }) => name === 'concordat.recover' && traceId === dead.replaceAll('-', '')),
+  )
+
+  const { resourceMetrics } = await own.reader.collect()
+  const dataPoints = [{ attributes: { 'concordat.outcome': 'committed' }, value: { count: 1 } }]
+  expect(resourceMetrics.scopeMetrics[0]?.metrics).toMatchObject([
+    { descriptor: { name: 'concordat.client.transaction.duration' }, dataPoints },
+    { descriptor: { name: 'concordat.client.in_doubt.duration' }, dataPoints },
+  ])
 })

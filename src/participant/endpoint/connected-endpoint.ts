@@ -1,10 +1,10 @@
-import { type ClusterId, parseClusterId } from '../../base/index.ts'
+import { type ClusterId, parseClusterId, type TraceContext } from '../../base/index.ts'
 import { type ConcordatOptions, connectParticipant, type Logger, type ParticipantOrder } from '../../client/index.ts'
 import type { Connection } from '../../transport/index.ts'
 import type { Decision } from '../../txn/index.ts'
 import { drawFraction, type ParticipantSeams } from '../seams.ts'
 import { type BranchKey, branchKey } from './branch-key.ts'
-import type { Holder } from './holder.ts'
+import type { CastVote, Holder } from './holder.ts'
 import { Inquirer } from './inquirer.ts'
 import { ENDPOINT_DEFAULTS, type EndpointOptions } from './options.ts'
 import { type DecisionAnswer, ParticipantEndpoint } from './participant-endpoint.ts'
@@ -80,21 +80,22 @@ export class ConnectedEndpoint {
       connection.send({ kind: 'inDoubt', requestId: order.requestId, ...held })
       return
     }
-    const { txid, branch } = order
+    const { txid, branch, trace } = order
     const key = branchKey(this.#clusterId, txid, branch)
-    if (order.kind === 'decision') return this.#decide(key, order.decision)
-    this.#endpoint?.prepare(key, order.timeoutMs, connection, (cast) => {
+    if (order.kind === 'decision') return this.#decide(key, order.decision, false, trace)
+    const reply = (cast: CastVote | undefined): void => {
       // If the connection is broken, the coordinator asks for the vote again.
       if (cast !== undefined) connection.send({ kind: 'vote', txid, branch, vote: cast.vote, evidence: cast.evidence })
-    })
+    }
+    this.#endpoint?.prepare(key, order.timeoutMs, connection, reply, trace)
   }
 
-  #decide(key: BranchKey, decision: Decision, isForgotten?: boolean): void {
+  #decide(key: BranchKey, decision: Decision, isForgotten?: boolean, trace?: TraceContext): void {
     const { txid, branch } = key
     const reply = (answer: DecisionAnswer | undefined): void => {
       if (answer === 'done') this.coordinators.ack(txid, [branch])
       else if (answer !== undefined) this.coordinators.heuristic(txid, branch, answer)
     }
-    this.#endpoint?.decide(key, decision, this, reply, isForgotten)
+    this.#endpoint?.decide(key, decision, this, reply, isForgotten, trace)
   }
 }

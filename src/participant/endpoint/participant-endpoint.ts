@@ -1,5 +1,5 @@
-import { type Clock, hit, sleep, toError } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
+import { type Clock, hit, sleep, type TraceContext, toError } from '../../base/index.ts'
+import { type Logger, type TracedStep, traceStep } from '../../client/index.ts'
 import type { Decision } from '../../txn/index.ts'
 import type { BranchKey } from './branch-key.ts'
 import { CONTRADICTIONS } from './contradictions.ts'
@@ -38,14 +38,16 @@ export class ParticipantEndpoint {
    *
    * @param limitMs how long the coordinator waits for the vote
    * @param asker see SingleFlight
+   * @param trace the coordinator's span
    */
-  prepare(branch: BranchKey, limitMs: number, asker: object, reply: OnResult<CastVote>): void {
+  prepare(branch: BranchKey, limitMs: number, asker: object, reply: OnResult<CastVote>, trace?: TraceContext): void {
     const { holder } = this.#parts
     const answer = (cast: CastVote | undefined): void => {
       if (cast === undefined) reply(undefined)
       else send(holder.points.vote, branch, () => reply(cast))
     }
-    this.#votes.ask(branch.gid, asker, answer, () => this.#guard(branch, holder.vote(branch, limitMs)))
+    const vote = () => this.#guard(branch, holder.vote(branch, limitMs))
+    this.#votes.ask(branch.gid, asker, answer, traced('prepare', branch, trace, vote))
   }
 
   /** Handles a decision, from a message or an inquiry. See `Holder.decide` for `isForgotten`. */
@@ -55,6 +57,7 @@ export class ParticipantEndpoint {
     asker: object,
     reply: OnResult<DecisionAnswer>,
     isForgotten = false,
+    trace?: TraceContext,
   ): void {
     const { holder, logger } = this.#parts
     const answer = (end: BranchEnd | 'lost' | undefined): void => {
@@ -65,7 +68,8 @@ export class ParticipantEndpoint {
       logger.error({ gid: branch.gid, end }, CONTRADICTIONS[end])
       reply(end === 'committed' || end === 'aborted' ? end : 'none')
     }
-    this.#ends.ask(branch.gid, asker, answer, () => this.#guard(branch, holder.decide(branch, decision, isForgotten)))
+    const end = () => this.#guard(branch, holder.decide(branch, decision, isForgotten))
+    this.#ends.ask(branch.gid, asker, answer, traced(decision === 'commit' ? 'commit' : 'rollback', branch, trace, end))
   }
 
   /** Forgets an asker that does not wait for its reply any longer. */
@@ -90,6 +94,16 @@ export class ParticipantEndpoint {
       return undefined
     }
   }
+}
+
+function traced<T>(
+  step: TracedStep,
+  { txid }: BranchKey,
+  traceparent: TraceContext | undefined,
+  work: () => Promise<T>,
+) {
+  if (traceparent === undefined) return work
+  return () => traceStep({ name: `concordat.${step}`, attributes: { 'concordat.txid': txid }, traceparent }, work)
 }
 
 function send([before, sent]: Holder['points']['vote'], { txid }: BranchKey, reply: () => void): void {

@@ -17,7 +17,9 @@ import {
   type ClusterId,
   formatVote,
   parseBranchId,
+  parseTraceContext,
   parseTxid,
+  type TraceContext,
   VOTE_HEADER,
 } from '../../base/index.ts'
 import type { Logger } from '../../client/index.ts'
@@ -91,17 +93,22 @@ export class ServiceRequestHandler {
     const objection = checkCredentials(credentials, clock.wallMs() / 1_000, signed, request.header)
     if (objection !== undefined) return problem(401, 'SERVICE_UNAUTHORIZED', objection)
     if (this.#isRefusing) return problem(503, 'PARTICIPANT_BUSY', 'this instance is closing, or has lost its journal')
-    return this.#carryOut(operation, target, request.body)
+    return this.#carryOut(operation, target, request)
   }
 
-  async #carryOut(operation: ServiceOperation, target: string, body: Uint8Array): Promise<ServiceResponse> {
+  async #carryOut(
+    operation: ServiceOperation,
+    target: string,
+    { body, header }: ServiceRequest,
+  ): Promise<ServiceResponse> {
+    const trace = parseTraceContext(header('traceparent'))
     switch (operation) {
       case 'inDoubt':
         return this.#list(new URL(target, 'http://service').searchParams.get('cluster') ?? '')
       case 'prepare':
-        return this.#checked(prepareRequest, body, (key, { timeoutMs }) => this.#prepare(key, timeoutMs))
+        return this.#checked(prepareRequest, body, (key, { timeoutMs }) => this.#prepare(key, timeoutMs, trace))
       default:
-        return this.#checked(decisionRequest, body, (key) => this.#decide(key, operation))
+        return this.#checked(decisionRequest, body, (key) => this.#decide(key, operation, trace))
     }
   }
 
@@ -123,27 +130,27 @@ export class ServiceRequestHandler {
     return work(key, parsed.data)
   }
 
-  async #prepare(key: BranchKey, timeoutMs: number): Promise<ServiceResponse> {
+  async #prepare(key: BranchKey, timeoutMs: number, trace?: TraceContext): Promise<ServiceResponse> {
     const { manager } = this.#parts
     if (!manager.mayVote(key.gid)) {
       return problem(404, 'BRANCH_UNKNOWN', 'this instance does not have the branch; another one may')
     }
     const open = manager.table.open(key.gid)
     if (open !== undefined) open.isEarly = false
-    const vote = await this.#vote(key, timeoutMs)
+    const vote = await this.#vote(key, timeoutMs, trace)
     return vote === undefined ? still('the vote') : done({ ...key, vote })
   }
 
-  async #vote(key: BranchKey, timeoutMs: number): Promise<Vote | undefined> {
+  async #vote(key: BranchKey, timeoutMs: number, trace?: TraceContext): Promise<Vote | undefined> {
     const cast = await this.#replyOf<CastVote>(key, (asker, reply) =>
-      this.#endpoint.prepare(key, timeoutMs, asker, reply),
+      this.#endpoint.prepare(key, timeoutMs, asker, reply, trace),
     )
     return cast?.vote
   }
 
-  async #decide(key: BranchKey, decision: Decision): Promise<ServiceResponse> {
+  async #decide(key: BranchKey, decision: Decision, trace?: TraceContext): Promise<ServiceResponse> {
     const answer = await this.#replyOf<DecisionAnswer>(key, (asker, reply) =>
-      this.#endpoint.decide(key, decision, asker, reply),
+      this.#endpoint.decide(key, decision, asker, reply, false, trace),
     )
     if (answer === undefined) return still(`the ${decision}`)
     if (answer === 'done') return done({ ...key, outcome: OUTCOMES[decision] })

@@ -23,6 +23,7 @@ const cluster = z.string().superRefine((text, context) => {
   }
 })
 
+const collector = z.url({ protocol: /^https?$/, error: 'expected a URL such as http://127.0.0.1:4318/v1/traces' })
 const milliseconds = z.int('expected whole milliseconds').min(1)
 const count = z.int('expected a whole number').min(1)
 
@@ -53,6 +54,7 @@ export const kvConfigSchema = z
       })
       .prefault({}),
     keepMs: milliseconds.default(3_600_000),
+    traces: z.strictObject({ url: collector }).optional(),
     log: z.strictObject({ level: z.enum(['debug', 'info', 'warn', 'error', 'silent']).default('info') }).prefault({}),
   })
   .superRefine(({ listen, tls }, context) => {
@@ -74,7 +76,7 @@ export function optionsOf(
   config: KvConfig,
   read: (key: string, file: string) => string = (_, file) => readFileSync(file, 'utf8'),
 ): KeyValueParticipantOptions {
-  const { cluster: clusterId, log: _log, tls, token, ...others } = config
+  const { cluster: clusterId, log: _log, traces: _traces, tls, token, ...others } = config
   const rest = { ...others, ...(token !== undefined && { token }) }
   if (tls === undefined) return { ...rest, clusterId }
   const { key, cert, ca } = tls

@@ -25,6 +25,7 @@ export interface HttpQuestion {
   readonly body: string
   /** Longer answers are rejected. */
   readonly bytesMax: number
+  readonly traceparent?: string | undefined
 }
 
 /** A valid answer: 200, or 409 with a reason. Any other status throws. */
@@ -75,13 +76,14 @@ export class HttpCaller {
     this.#exchange.close()
   }
 
-  #headersOf({ method, target, body }: HttpQuestion): HttpRequest['headers'] {
+  #headersOf({ method, target, body, traceparent }: HttpQuestion): HttpRequest['headers'] {
     const { credentials, clock } = this.#options
     const seconds = Math.floor(clock.wallMs() / 1_000)
     return {
       accept: 'application/json',
       'accept-encoding': 'identity',
       ...(method === 'POST' && { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) }),
+      ...(traceparent !== undefined && { traceparent }),
       ...credentialHeaders(credentials, seconds, { method, target, body }),
     }
   }

@@ -69,10 +69,10 @@ export class HttpInstance implements Instance {
     this.#parts.service.close()
   }
 
-  #prepare({ txid, branch, timeoutMs }: MessageOf<'prepare'>): Promise<void> {
+  #prepare({ txid, branch, timeoutMs, trace }: MessageOf<'prepare'>): Promise<void> {
     const { service, coordinator, registry } = this.#parts
     return this.#call(
-      () => service.prepare(txid, branch, timeoutMs),
+      () => service.prepare(txid, branch, timeoutMs, trace),
       (vote) => {
         registry.voted(txid, branch, this)
         coordinator.vote(txid, branch, vote, undefined, service.name)
@@ -80,10 +80,10 @@ export class HttpInstance implements Instance {
     )
   }
 
-  #decide({ txid, branch, decision }: MessageOf<'decision'>): Promise<void> {
+  #decide({ txid, branch, decision, trace }: MessageOf<'decision'>): Promise<void> {
     const { service, coordinator, registry } = this.#parts
     return this.#call(
-      () => service.decide(txid, branch, decision),
+      () => service.decide(txid, branch, decision, trace),
       (result) => {
         registry.acknowledged(txid, [branch])
         if (this.#refused?.txid === txid) this.#refused = undefined

@@ -209,8 +209,8 @@ export const arbitraries: { readonly [Kind in Message['kind']]: fc.Arbitrary<Ext
   refused: of('refused', { requestId: u53, code: text, message: text, retryable: fc.boolean(), leader }),
   adminResult: of('adminResult', { requestId: u53, json: text }),
   leader: of('leader', { leader }),
-  prepare: of('prepare', { txid, branch, participant: text, timeoutMs: u53 }),
-  decision: of('decision', { txid, branch, decision: fc.constantFrom('commit' as const, 'abort' as const) }),
+  prepare: of('prepare', { txid, branch, participant: text, timeoutMs: u53, trace }),
+  decision: of('decision', { txid, branch, decision: fc.constantFrom('commit' as const, 'abort' as const), trace }),
 }
 
 /** Any message at all. */

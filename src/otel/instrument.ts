@@ -1,0 +1,59 @@
+import {
+  context,
+  type MeterProvider,
+  metrics,
+  ROOT_CONTEXT,
+  TraceFlags,
+  type TracerProvider,
+  trace,
+} from '@opentelemetry/api'
+import { idsOf, type TraceContext } from '../base/index.ts'
+import { observeSteps, type Step } from '../client/index.ts'
+
+/** The SDK's own buckets are meant for milliseconds. */
+const SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30]
+
+/** The default of each is the global one. */
+export interface InstrumentOptions {
+  readonly tracerProvider?: TracerProvider
+  readonly meterProvider?: MeterProvider
+}
+
+/**
+ * Makes spans and metrics of the transactions that this process runs or takes part in. Call it once, after the SDK has
+ * started.
+ *
+ * @returns switches it off again
+ * @example
+ * sdk.start()
+ * instrument()
+ */
+export function instrument({ tracerProvider = trace, meterProvider = metrics }: InstrumentOptions = {}): () => void {
+  const tracer = tracerProvider.getTracer('concordat')
+  return observeSteps(recorder(meterProvider), (step) => {
+    const parent = step.traceparent === undefined ? context.active() : remoteContext(step.traceparent)
+    step.tracer ??= { startActiveSpan: (name, options, run) => tracer.startActiveSpan(name, options, parent, run) }
+  })
+}
+
+function remoteContext(traceparent: TraceContext) {
+  return trace.setSpanContext(ROOT_CONTEXT, { ...idsOf(traceparent), traceFlags: TraceFlags.SAMPLED, isRemote: true })
+}
+
+function recorder(provider: MeterProvider): (step: Step, durationMs: number) => void {
+  const meter = provider.getMeter('concordat')
+  const options = { unit: 's', advice: { explicitBucketBoundaries: SECONDS } }
+  const whole = meter.createHistogram('concordat.client.transaction.duration', options)
+  const inDoubt = meter.createHistogram('concordat.client.in_doubt.duration', options)
+  /** By txid: when the databases had voted. */
+  const votedMs = new Map<string | undefined, number>()
+  return ({ name, attributes }, durationMs) => {
+    const { 'concordat.txid': txid, 'concordat.outcome': outcome } = attributes
+    if (name === 'concordat.decide') votedMs.set(txid, performance.now() - durationMs)
+    if (name !== 'concordat.transaction') return
+    const labels = { 'concordat.outcome': outcome }
+    whole.record(durationMs / 1_000, labels)
+    if (votedMs.has(txid)) inDoubt.record((performance.now() - votedMs.get(txid)!) / 1_000, labels)
+    votedMs.delete(txid)
+  }
+}
