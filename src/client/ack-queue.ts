@@ -1,4 +1,4 @@
-import { type BranchId, type Clock, hit, type Txid } from '../base/index.ts'
+import { type BranchId, type Clock, type SeamPoints, type Txid, withPoints } from '../base/index.ts'
 import type { ClientMessage, Connection } from '../transport/index.ts'
 
 type Ack = Extract<ClientMessage, { kind: 'ack' }>
@@ -11,6 +11,15 @@ const KEEP_MS = 10_000
 const GENERATION_MAX = 200_000
 /** Maximum ACKs that wait for a leader. */
 const UNSENT_MAX = 1_000_000
+
+const ACK_POINTS: SeamPoints<Connection> = {
+  send: (message) => ({
+    txid: (message as Ack).txid,
+    before: 'client.ack.before-send',
+    after: 'client.ack.sent',
+    isDone: (isQueued) => isQueued,
+  }),
+}
 
 /**
  * Sends ACKs, which have no answer. A leader that dies may lose ACKs that it had not replicated yet, so the queue sends those of the last
@@ -46,7 +55,7 @@ export class AckQueue {
 
   /** Switches to the connection of a new leader, and sends it the ACKs that the previous leader may have lost. */
   switchTo(connection: Connection | undefined): void {
-    this.#connection = connection
+    this.#connection = connection && withPoints(connection, ACK_POINTS)
     if (connection === undefined) return
     this.#rotateIfDue()
     const again = [...this.#older, ...this.#recent]
@@ -63,12 +72,10 @@ export class AckQueue {
     const waiting = this.#unsent
     this.#unsent = []
     for (const [index, ack] of waiting.entries()) {
-      hit('client.ack.before-send', ack.txid)
       if (this.#connection?.send(ack) !== true) {
         this.#unsent = waiting.slice(index)
         return
       }
-      hit('client.ack.sent', ack.txid)
       this.#keep(ack)
     }
   }

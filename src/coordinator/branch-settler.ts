@@ -1,5 +1,5 @@
 import type { Logger } from '../base/index.ts'
-import { type Clock, type ClusterId, hit, type Txid, unreachable } from '../base/index.ts'
+import { type Clock, type ClusterId, type Txid, unreachable } from '../base/index.ts'
 import type { BranchIdentity, Evidence, PreparedBranch, PreparedBranches, SettleResult } from '../resources/index.ts'
 import type { BranchRecord, Decision, Knowledge } from '../txn/index.ts'
 import type { Coordinator } from './coordinator.ts'
@@ -74,13 +74,11 @@ export class BranchSettler {
     if (known === undefined) return false
     const isCovered = known === 'abort' || this.#isCovered(branch)
     const decision = isCovered ? known : 'abort'
-    hit('coordinator.resolver.before-settle', branch.txid)
     const result = await this.#end(branch, decision)
     const { logger, resource } = this.#parts
     logger.debug({ resource, gid: branch.gid, decision, result: result.kind }, 'a prepared branch was settled')
     // `busy`: the session that prepared it lives, so try again later. `unknownGid`: another process ended it, and the next scan finds out how.
     if (result.kind !== 'done') return false
-    hit('coordinator.resolver.settled', branch.txid)
     this.#parts.coordinator.recovered(branch.txid, branch.branch, resource, decision)
     if (isCovered) this.#parts.coordinator.ack(branch.txid, [branch.branch])
     return true

@@ -10,6 +10,7 @@ import {
   silentLogger,
   TrustedTime,
   type Txid,
+  withPoints,
 } from '../base/index.ts'
 import type { DecisionLog, StateRestore } from '../replica/index.ts'
 import {
@@ -41,6 +42,7 @@ import { hitRecord, type RecordMoment } from './record-points.ts'
 import { refusal } from './refusals.ts'
 import type { AbortRequest, CommitRequest, InquireRequest, Refusal, Reply } from './requests.ts'
 import { RunningTransactions } from './running-transactions.ts'
+import { LEADER_POINTS, PARTICIPANT_POINTS } from './seam-points.ts'
 
 export interface CoordinatorParts {
   /** The replicated log. The coordinator starts and closes it. */
@@ -439,7 +441,7 @@ export class Coordinator {
       clock,
       prng: this.#prng,
       options: this.#options,
-      participants,
+      participants: withPoints(participants, PARTICIPANT_POINTS),
       schedule,
       answer: (reply, answer) => this.#answer(reply, answer),
       decided: (txid, outcome, durationMs) => this.#tellDecided(txid, outcome, durationMs),
@@ -447,10 +449,10 @@ export class Coordinator {
       idle: () => this.#idle(),
     })
     leadership.draining = this.#draining
-    this.#leadership = leadership
+    this.#leadership = withPoints(leadership, LEADER_POINTS)
     this.#leader = log.status().raft.leader
     this.#logger.info({ term }, 'leading: continuing what is open')
-    leadership.begin()
+    this.#leadership.begin()
     for (const observer of this.#observers) observer.leading?.(term)
   }
 

@@ -1,4 +1,4 @@
-import { type BranchId, type Clock, hit, type Prng, type Txid } from '../base/index.ts'
+import type { BranchId, Clock, Prng, Txid } from '../base/index.ts'
 import type { BranchRecord, Decision, Outcome } from '../txn/index.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
@@ -63,13 +63,6 @@ export class DecisionDelivery {
   ack(txid: Txid, branches: readonly BranchId[], from?: string): void {
     const delivery = this.#undelivered.get(txid)
     if (delivery === undefined) return
-    hit('coordinator.ack.before-count', txid)
-    this.#count(delivery, branches, from)
-    hit('coordinator.ack.counted', txid)
-  }
-
-  #count(delivery: Delivery, branches: readonly BranchId[], from: string | undefined): void {
-    const { txid } = delivery
     delivery.acknowledge(branches, from)
     if (delivery.branches.length > 0) return
     this.#undelivered.delete(txid)
@@ -148,9 +141,7 @@ class Delivery implements UndeliveredDecision, Alarm {
   #tell({ kind, participant, branch }: BranchRecord): void {
     if (kind === 'local') return
     const { txid, decision } = this
-    hit('coordinator.decision.before-send', txid)
     this.#parts.participants.send(participant, { kind: 'decision', txid, branch, decision })
-    hit('coordinator.decision.sent', txid)
   }
 }
 

@@ -1,7 +1,6 @@
 import {
   type BranchId,
   type Clock,
-  hit,
   InvariantError,
   type NodeId,
   type Prng,
@@ -101,13 +100,11 @@ export class LeadingCoordinator {
   /** P6: continues the open transactions of the ledger, and sends every unacknowledged decision again, at once. */
   begin(): void {
     this.#spaceLow = this.#parts.log.status().spaceLow
-    hit('coordinator.leading.before-continue')
     for (const effect of this.#parts.ledger.pending()) {
       // An old decision: no caller waits for it here, and an earlier leader counted it.
       if (effect.kind === 'decided') this.delivery.start(effect.txid, effect.outcome, effect.branches)
       else this.carryOut(effect)
     }
-    hit('coordinator.leading.continued')
   }
 
   /**
@@ -133,7 +130,6 @@ export class LeadingCoordinator {
   /** Returns the answer if it is known at once; otherwise calls `reply` later. `abort` and `inquire` do the same. */
   commit(request: CommitRequest, reply: ReplyTo): Reply | undefined {
     const { txid, branches } = request
-    hit('coordinator.request.received', txid)
     const malformed = checkCommitBranches(branches)
     if (malformed !== undefined) return malformed
     if (this.#parts.ledger.isGuarded(txid)) return guardedRefusal()
@@ -181,7 +177,6 @@ export class LeadingCoordinator {
   }
 
   inquire({ txid, settle, isOrdered = false }: InquireRequest, reply: ReplyTo): Reply | undefined {
-    hit('coordinator.inquiry.received', txid)
     const { ledger, running } = this.#parts
     const isLost = ledger.isLost(txid)
     // No decision exists, but an operator has ordered an end. Participants end their branches themselves, so they get the order as the answer.
@@ -377,7 +372,6 @@ export class LeadingCoordinator {
     if (open === undefined) return
     this.#open.delete(txid)
     open.round?.stop()
-    if (open.waiting) hit('coordinator.answer.before-send', txid)
     this.#answerAll(open, answer)
     this.#checkIdle()
   }
@@ -425,10 +419,7 @@ export class LeadingCoordinator {
   }
 
   #answerAll(open: PendingDecision, answer: Reply): void {
-    for (const reply of open.takeReplies()) {
-      this.#parts.answer(reply, answer)
-      if (answer.kind === 'outcome') hit('coordinator.answer.sent', open.txid)
-    }
+    for (const reply of open.takeReplies()) this.#parts.answer(reply, answer)
   }
 }
 

@@ -1,10 +1,11 @@
-import { type Clock, type ClusterId, type Logger, Prng, silentLogger } from '../base/index.ts'
+import { type Clock, type ClusterId, type Logger, Prng, silentLogger, withPoints } from '../base/index.ts'
 import type { PreparedBranches } from '../resources/index.ts'
 import { databaseOf } from '../txn/index.ts'
 import type { ResolverCoordinator } from './branch-settler.ts'
 import { InDoubtScanner } from './in-doubt-scanner.ts'
 import { RESOLVER_DEFAULTS, type ResolverOptions } from './resolver-options.ts'
 import type { ResolverStatus } from './resolver-status.ts'
+import { RESOLVER_POINTS } from './seam-points.ts'
 
 export interface ResolverParts {
   readonly coordinator: ResolverCoordinator
@@ -37,7 +38,9 @@ export class Resolver {
     this.#options = { ...RESOLVER_DEFAULTS, ...parts.options }
     const prng = new Prng(parts.seed)
     const shared = { coordinator, clusterId, clock, prng, options: this.#options, logger }
-    this.#watches = parts.resources.map(({ name, branches }) => new InDoubtScanner({ ...shared, name, branches }))
+    this.#watches = parts.resources.map(
+      ({ name, branches }) => new InDoubtScanner({ ...shared, name, branches: withPoints(branches, RESOLVER_POINTS) }),
+    )
   }
 
   /** Starts. The resolver works whenever its coordinator leads. */

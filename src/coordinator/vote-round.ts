@@ -132,7 +132,6 @@ export class VoteRound {
     wheel.set(this.#resend, resendDelayMs(this.#attempts++, prng, options))
     for (const { branch, participant } of [...this.#missing.values()]) {
       if (this.#over) return
-      hit('coordinator.prepare.before-send', this.#txid)
       participants.send(participant, {
         kind: 'prepare',
         txid: this.#txid,
@@ -140,7 +139,6 @@ export class VoteRound {
         participant,
         timeoutMs: this.#timeoutMs,
       })
-      hit('coordinator.prepare.sent', this.#txid)
     }
   }
 }

@@ -1,4 +1,4 @@
-import { assert, type Clock, hit, type NodeId, toError } from '../base/index.ts'
+import { assert, type Clock, type NodeId, toError, withPoints } from '../base/index.ts'
 import {
   type ConfigurationData,
   decodeConfiguration,
@@ -12,6 +12,7 @@ import {
 import type { DecisionLogHandler, FrozenState } from './decision-log.ts'
 import { ApplyFailedError } from './errors.ts'
 import type { MemberList } from './member-list.ts'
+import { APPLY_POINTS } from './raft-points.ts'
 
 /**
  * The time limit for applying entries in one turn of the event loop, so that a long replay does not delay heartbeats.
@@ -96,7 +97,7 @@ export class Applier {
   }
 
   start(handler: DecisionLogHandler): void {
-    this.#handler = handler
+    this.#handler = withPoints(handler, APPLY_POINTS)
     this.#schedule()
   }
 
@@ -236,10 +237,7 @@ export class Applier {
   }
 
   #apply(entry: Entry): boolean {
-    hit('raft.apply.before')
-    const isApplied = this.#call((handler) => handler.apply(entry.data, entry.index, entry.term), entry.index)
-    hit('raft.apply.after')
-    return isApplied
+    return this.#call((handler) => handler.apply(entry.data, entry.index, entry.term), entry.index)
   }
 
   #applied(entry: Entry): void {

@@ -1,4 +1,4 @@
-import { assert, hit, isArmed, packed, toError, unreachable } from '../base/index.ts'
+import { assert, hit, isArmed, packed, toError, unreachable, withPoints } from '../base/index.ts'
 import {
   ENTRY_OVERHEAD_BYTES,
   type Entry,
@@ -10,7 +10,7 @@ import {
   type WriteEffect,
 } from '../raft/index.ts'
 import type { Applier } from './applier.ts'
-import { hitMessage, hitWrites } from './raft-points.ts'
+import { hitWrites, MESSAGE_POINTS } from './raft-points.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import type { ReadBarriers } from './read-barriers.ts'
 import type { PeerRecord } from './records.ts'
@@ -72,7 +72,7 @@ export class RaftDriver {
   #stopped = false
 
   constructor(options: RaftDriverOptions) {
-    this.#options = options
+    this.#options = withPoints(options, MESSAGE_POINTS)
     this.#raft = options.raft
   }
 
@@ -305,10 +305,8 @@ export class RaftDriver {
   }
 
   #send(message: RaftMessage): void {
-    if (isArmed()) hitMessage(message, 'before-send')
     this.#options.onSent?.(message)
     const isQueued = this.#options.send(message)
-    if (isArmed()) hitMessage(message, 'sent')
     if (isQueued) return
     // Only the leader's stream of entries has a position that must be reset. The senders of all other messages repeat
     // them.

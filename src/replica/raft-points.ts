@@ -1,9 +1,8 @@
-import { hit } from '../base/index.ts'
+import { hit, type SeamPoints } from '../base/index.ts'
 import { EntryKind, type RaftMessage, type WriteEffect } from '../raft/index.ts'
+import type { DecisionLogHandler } from './decision-log.ts'
 
-// These functions take time: call them only while failpoints are armed.
-
-/** The crash points of a turn's writes. */
+/** The crash points of a turn's writes. This takes time, so call it only while failpoints are armed. */
 export function hitWrites(writes: readonly WriteEffect[], moment: 'before-write' | 'durable', leads: boolean): void {
   const entries = writes.flatMap((write) => write.entries)
   if (writes.some(({ hardState }) => hardState !== undefined)) hit(`raft.vote.${moment}`)
@@ -11,31 +10,37 @@ export function hitWrites(writes: readonly WriteEffect[], moment: 'before-write'
   if (entries.length > 0) hit(`raft.append.${leads ? 'leader' : 'follower'}.${moment}`)
 }
 
-/** The crash points of a message. Heartbeats and questions that promise nothing have none. */
-export function hitMessage(message: RaftMessage, moment: 'before-send' | 'sent'): void {
+/** The crash points of a node's messages to its peers. */
+export const MESSAGE_POINTS: SeamPoints<{ send(message: RaftMessage): boolean }> = {
+  send(message) {
+    const step = stepOf(message)
+    return step && { before: `raft.${step}.before-send`, after: `raft.${step}.sent` }
+  },
+}
+
+/** The crash points of the state machine. */
+export const APPLY_POINTS: SeamPoints<DecisionLogHandler> = {
+  apply: () => ({ before: 'raft.apply.before', after: 'raft.apply.after' }),
+}
+
+/** Heartbeats and questions that promise nothing have no crash points. */
+function stepOf(message: RaftMessage) {
   switch (message.kind) {
     case 'requestVote':
-      if (!message.preVote) hit(`raft.request-vote.${moment}`)
-      break
+      return message.preVote ? undefined : 'request-vote'
     case 'requestVoteResponse':
-      if (message.voteGranted && !message.preVote) hit(`raft.vote.${moment}`)
-      break
+      return message.voteGranted && !message.preVote ? 'vote' : undefined
     case 'appendEntries':
-      if (message.entries.length > 0) hit(`raft.append.${moment}`)
-      break
+      return message.entries.length > 0 ? 'append' : undefined
     case 'appendEntriesResponse':
-      hit(`raft.append-ack.${moment}`)
-      break
+      return 'append-ack'
     case 'installSnapshot':
-      if (message.data.length > 0) hit(`raft.snapshot-chunk.${moment}`)
-      break
+      return message.data.length > 0 ? 'snapshot-chunk' : undefined
     case 'installSnapshotResponse':
-      hit(`raft.snapshot-ack.${moment}`)
-      break
+      return 'snapshot-ack'
     case 'timeoutNow':
-      hit(`raft.transfer.${moment}`)
-      break
+      return 'transfer'
     default:
-      break
+      return undefined
   }
 }

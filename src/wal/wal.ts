@@ -1,4 +1,4 @@
-import { assert, type Clock, ConcordatError, hit, systemClock, type Timer, toError } from '../base/index.ts'
+import { assert, type Clock, ConcordatError, systemClock, type Timer, toError, withPoints } from '../base/index.ts'
 import type { Batch } from './batch.ts'
 import { WalClosedError, WalFailedError, WalRecordTooLargeError } from './errors.ts'
 import {
@@ -16,6 +16,7 @@ import type { StoredRecord } from './log-reader.ts'
 import { openStore } from './open-store.ts'
 import { Reader } from './reader.ts'
 import { Removal } from './removal.ts'
+import { BATCH_POINTS } from './seam-points.ts'
 import { type LogDirectory, type Segment, segmentOf, segmentPath } from './segment.ts'
 import { Spares } from './spares.ts'
 import { Waiters } from './waiters.ts'
@@ -354,20 +355,17 @@ export class Wal {
     this.#layout.shift()
     this.#writing = batch
     const bytes = batch.finish(this.#durableEnd)
-    hit('wal.batch.before-write')
-    segment.file.write(bytes, batch.place.offset, (error) => {
+    withPoints(segment.file, BATCH_POINTS).write(bytes, batch.place.offset, (error) => {
       assert(this.#writing === batch, 'at most one write is in progress')
       this.#writing = undefined
       if (error === null) this.#written(batch, segment)
       else this.#fail(`a write to ${this.#pathOf(segment)} failed`, error)
       if (this.#writing === undefined) this.#onIdle?.()
     })
-    hit('wal.batch.under-way')
   }
 
   #written(batch: Batch, segment: Segment): void {
     if (this.#failure !== undefined) return
-    hit('wal.batch.durable')
     segment.dataEnd = batch.end
     this.#activeNumber = segment.number
     this.#durableEnd = segment.base + batch.end
@@ -383,7 +381,6 @@ export class Wal {
     this.#armMark()
     this.#waiters.wake(this.#durableEnd)
     for (const onDurable of batch.onDurable) onDurable()
-    hit('wal.batch.acknowledged')
   }
 
   /** Closes the previous segment: it is full and will not be written again. */

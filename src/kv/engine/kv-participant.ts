@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import { type Clock, hit, makeTxid, parseTxid, systemClock, type Txid } from '../../base/index.ts'
+import { type Clock, hit, makeTxid, parseTxid, systemClock, type Txid, withPoints } from '../../base/index.ts'
 import { nodeDisk } from '../../wal/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { KvBranch, ScanOptions, ScanResult } from './branch.ts'
@@ -8,13 +8,13 @@ import { Checkpoints } from './checkpoints.ts'
 import { DurableLog } from './durable-log.ts'
 import { KvClosedError, KvInvalidError, KvTransactionEndedError } from './errors.ts'
 import { inDoubtBranch, type KvInDoubtBranch } from './in-doubt.ts'
-
 import { prefixKey } from './keys.ts'
 import { LmdbStore } from './lmdb-store.ts'
 import type { LockWaitView } from './lock-table.ts'
 import { OpenBranches } from './open-branches.ts'
 import { type KvOptions, limitsOf, rulesOf } from './options.ts'
 import type { PreparedRow } from './records.ts'
+import { LOG_POINTS, STORE_POINTS } from './seam-points.ts'
 import { type AbortVote, type KvSettled, type KvVote, refusedAfter } from './vote.ts'
 import { Voting } from './voting.ts'
 
@@ -66,7 +66,7 @@ export class KvParticipant {
     const { segmentBytesMax } = limitsOf(options)
     const unique = rulesOf(options).filter(({ kind }) => kind === 'unique')
     const uniquePrefixes = [...new Set(unique.map(({ prefix }) => prefixKey(prefix)))]
-    const store = options.store ?? (await LmdbStore.open(join(directory, 'data')))
+    const store = withPoints(options.store ?? (await LmdbStore.open(join(directory, 'data'))), STORE_POINTS)
     let kv: KvParticipant | undefined
     let opened: DurableLog | undefined
     let failed = false
@@ -80,7 +80,7 @@ export class KvParticipant {
       const ours = { disk, directory: `${directory}/log`, segmentBytesMax, store, uniquePrefixes, onFailure: fail }
       opened = await DurableLog.open({ ...options, ...ours })
       hit('kv.start.log-read')
-      kv = new KvParticipant(opened, options, fail)
+      kv = new KvParticipant(withPoints(opened, LOG_POINTS), options, fail)
       kv.#branches.takeBack(opened.state.inDoubt.values())
       hit('kv.start.locked')
       return kv
@@ -150,9 +150,7 @@ export class KvParticipant {
     if (known !== undefined) return known.kind === 'abort' ? known : { kind: 'done' }
     const judged = this.#voting.judge(id)
     if (judged.kind !== 'row') return judged.kind === 'abort' ? judged : { kind: 'done' }
-    hit('kv.one-phase.before-write', id)
     await this.#log.append({ kind: 'prepared', row: judged.row }, { kind: 'committed', txid: id })
-    hit('kv.one-phase.durable', id)
     // Release the locks only now: until this decision is on disk, a crash undoes it, so no reader may see the effects.
     this.#branches.release(id, 'is committed')
     return { kind: 'done' }
@@ -184,11 +182,9 @@ export class KvParticipant {
     this.#voting.forgetReadOnly(id)
     this.#branches.drop(id, 'is aborted')
     if (state.inDoubt.has(id)) {
-      hit('kv.abort.before-write', id)
       const durable = this.#log.append({ kind: 'aborted', txid: id })
       this.#branches.release(id, 'is aborted')
       await durable
-      hit('kv.abort.durable', id)
       return { kind: 'done' }
     }
     const outcome = state.outcomeOf(id)
@@ -270,9 +266,7 @@ export class KvParticipant {
     if (!Number.isInteger(beforeMs) || beforeMs < 0 || beforeMs > this.#clock.wallMs()) {
       throw new KvInvalidError(`beforeMs is ${beforeMs}; use milliseconds since 1970, not later than now`)
     }
-    hit('kv.forgotten.before-write')
     await this.#log.append({ kind: 'forgotten', beforeMs })
-    hit('kv.forgotten.durable')
   }
 
   /**
@@ -324,14 +318,12 @@ export class KvParticipant {
   }
 
   async #committed(txid: Txid): Promise<{ readonly kind: 'done' }> {
-    hit('kv.commit.before-write', txid)
     const durable = this.#log.append({ kind: 'committed', txid })
     // The coordinators have the decision on disk, so others may see the effects before they are on this disk. After a
     // crash, this branch is in doubt again with its locks, and transactions that saw its effects come later in the log.
     this.#branches.release(txid, 'is committed')
     hit('kv.commit.written', txid)
     await durable
-    hit('kv.commit.durable', txid)
     return { kind: 'done' }
   }
 

@@ -1,4 +1,4 @@
-import { assert, type Clock, hit, type Txid } from '../../base/index.ts'
+import { assert, type Clock, type Txid } from '../../base/index.ts'
 import type { Rule } from '../constraints/index.ts'
 import type { DurableLog } from './durable-log.ts'
 import { judge } from './judge.ts'
@@ -62,7 +62,6 @@ export class Voting {
   vote(txid: Txid): Promise<KvVote> {
     const judged = this.judge(txid)
     if (judged.kind !== 'row') return Promise.resolve(judged)
-    hit('kv.prepared.before-write', txid)
     const writing = this.#options.log.append({ kind: 'prepared', row: judged.row })
     writing.catch(() => undefined)
     this.#writing.set(txid, writing)
@@ -93,7 +92,7 @@ export class Voting {
   async #voted(txid: Txid): Promise<KvVote> {
     const { state } = this.#options.log
     await this.#writing.get(txid)
-    if (this.#writing.delete(txid)) hit('kv.prepared.durable', txid)
+    this.#writing.delete(txid)
     if (state.inDoubt.has(txid)) return { kind: 'commit' }
     const outcome = state.outcomeOf(txid)
     assert(outcome !== undefined, 'what is no longer in doubt has an outcome')
@@ -114,7 +113,6 @@ export class Voting {
    */
   #refuse(txid: Txid, reason: KvRefusalReason, why?: string): AbortVote {
     const { log, branches } = this.#options
-    hit('kv.refused.before-write', txid)
     branches.drop(txid, 'was rolled back')
     log.append({ kind: 'refused', txid, reason }).catch(() => undefined)
     return abortVote(txid, reason, why)

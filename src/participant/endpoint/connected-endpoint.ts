@@ -1,7 +1,8 @@
-import { type ClusterId, parseClusterId, type TraceContext } from '../../base/index.ts'
+import { type ClusterId, parseClusterId, type TraceContext, withPoints } from '../../base/index.ts'
 import { type ConcordatOptions, connectParticipant, type Logger, type ParticipantOrder } from '../../client/index.ts'
 import type { Connection } from '../../transport/index.ts'
 import type { Decision } from '../../txn/index.ts'
+import { INQUIRY_POINTS } from '../seam-points.ts'
 import { drawFraction, type ParticipantSeams } from '../seams.ts'
 import { type BranchKey, branchKey } from './branch-key.ts'
 import type { CastVote, Holder } from './holder.ts'
@@ -56,7 +57,8 @@ export class ConnectedEndpoint {
     this.#holder = holder
     this.#endpoint = new ParticipantEndpoint(shared)
     const decide = this.#decide.bind(this)
-    this.#inquirer = new Inquirer({ ...shared, decide, coordinators: this.coordinators, clusterId: this.#clusterId })
+    const coordinators = withPoints(this.coordinators, INQUIRY_POINTS)
+    this.#inquirer = new Inquirer({ ...shared, decide, coordinators, clusterId: this.#clusterId })
     this.coordinators.connect()
     this.#inquirer.start()
   }

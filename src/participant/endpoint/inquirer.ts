@@ -1,4 +1,4 @@
-import { type Clock, type ClusterId, hit, type Timer, toError } from '../../base/index.ts'
+import { type Clock, type ClusterId, type Timer, toError } from '../../base/index.ts'
 import type { Logger } from '../../client/index.ts'
 import type { CoordinatorClient, Reply } from '../../coordinator/index.ts'
 import type { Decision } from '../../txn/index.ts'
@@ -82,9 +82,7 @@ export class Inquirer {
     schedule.askMs = Number.POSITIVE_INFINITY
     try {
       const hadPromised = hasPromised(branch)
-      hit('service.inquiry.before-send', key.txid)
       const reply = await this.#inquire(branch, nowMs >= branch.dueMs)
-      hit('service.inquiry.answered', key.txid)
       const decision = decisionOf(reply)
       // P1: a commit covers only the branches that it names, and this answer names none. Named branches get the
       // decision.

@@ -1,8 +1,9 @@
-import { awake, type Clock, hit, joinedName, parseClusterId } from '../../base/index.ts'
+import { awake, type Clock, joinedName, parseClusterId, withPoints } from '../../base/index.ts'
 import { type JoinedResource, JoinedWork, LockWaitReporter, type Transaction } from '../../client/index.ts'
 import { silentLogger } from '../../coordinator/index.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
 import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'
+import { JOINED_ACK_POINTS } from '../seam-points.ts'
 import { drawFraction, drawId, type ParticipantSeams, participantSeams } from '../seams.ts'
 import {
   type ExpressMiddleware,
@@ -60,8 +61,8 @@ export class Joining {
       const name = joinedName(instance, resource.name)
       const endpoint = new ConnectedEndpoint({ ...options, name, logger }, seams)
       this.#endpoints.set(resource.name, endpoint)
-      const { coordinators: port } = endpoint
-      const ack = ackThrough(port)
+      const port = withPoints(endpoint.coordinators, JOINED_ACK_POINTS)
+      const ack = port.ack.bind(port)
       const settler = this.#work.settler({ ack, abort: (request, timeoutMs) => port.abort(request, timeoutMs) })
       joinedResources.set(resource.name, { participant: name, settler, ack })
     }
@@ -153,15 +154,6 @@ export class Joining {
 }
 
 const CLOSE_LOOK_MS = 20
-
-/** Acknowledges through `port`, with crash points before and after. */
-function ackThrough(port: ConnectedEndpoint['coordinators']): JoinedResource['ack'] {
-  return (txid, branches) => {
-    hit('joining.ack.before-send', txid)
-    port.ack(txid, branches)
-    hit('joining.ack.sent', txid)
-  }
-}
 
 /**
  * Lets a service join the transactions of its callers: the handler of a call with the header `concordat-tx` runs inside

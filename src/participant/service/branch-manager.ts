@@ -84,7 +84,6 @@ export class BranchManager implements Holder {
     return open.run(async () => {
       try {
         await open.joined
-        hit('service.joined.durable', open.key.txid)
         if (open.decision !== undefined) throw over(open.key)
         return await journal.work(open.key, lease, (sql) => work(open.key, sql))
       } catch (thrown) {
@@ -100,12 +99,8 @@ export class BranchManager implements Holder {
     open.isAbortOnly = true
     const { journal } = this.#parts
     if (isNoted || journal.refuse === undefined) return
-    hit('service.refused.before-write', open.key.txid)
-    await journal.refuse(open.key).then(
-      () => hit('service.refused.durable', open.key.txid),
-      // A failed journal is reported through `failed`.
-      () => undefined,
-    )
+    // A failed journal is reported through `failed`.
+    await journal.refuse(open.key).catch(() => undefined)
   }
 
   async vote(key: BranchKey, limitMs: number): Promise<CastVote | undefined> {
@@ -170,7 +165,6 @@ export class BranchManager implements Holder {
     const nowMs = clock.monotonicMs()
     const branch = new OpenBranch(key, 'joined', nowMs)
     branch.dueMs = nowMs + dueInMs
-    hit('service.joined.before-write', key.txid)
     branch.joined = journal.join(key)
     this.table.add(branch)
     return branch
@@ -211,7 +205,6 @@ export class BranchManager implements Holder {
     const isWanted = (): boolean => open.decision === undefined
     if (!isWanted()) return undefined
     open.phase = 'preparing'
-    hit('service.prepare.before-call', key.txid)
     const verdict = await this.#calls.vote(key, limitMs, open.isAbortOnly, isWanted)
     open.phase = verdict === undefined ? 'joined' : 'voted'
     open.sinceMs = this.clock.monotonicMs()
@@ -223,7 +216,6 @@ export class BranchManager implements Holder {
   async #carryOut(open: OpenBranch, decision: Decision, isForgotten: boolean): Promise<BranchEnd | 'lost' | undefined> {
     const { key } = open
     open.phase = 'ending'
-    hit('service.outcome.before-call', key.txid)
     const end = await this.#calls.outcome(key, decision, isForgotten)
     // If the journal still has a record of a lost branch, it is opened again later and ends as the coordinators say.
     if (end === 'lost') this.table.drop(key.gid)

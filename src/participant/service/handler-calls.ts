@@ -1,4 +1,4 @@
-import { type Clock, hit, Prng, sleep, toError } from '../../base/index.ts'
+import { type Clock, Prng, sleep, toError } from '../../base/index.ts'
 import type { Logger } from '../../client/index.ts'
 import type { Decision, Vote } from '../../txn/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
@@ -55,11 +55,8 @@ export class HandlerCalls {
   ): Promise<RecordedVote | undefined> {
     const { clock, journal, logger } = this.#parts
     const endMs = clock.monotonicMs() + limitMs
-    const ask = async (sql: unknown): Promise<Vote> => {
-      const vote = isAbortOnly ? 'abort' : await this.#voting.inside(() => this.#askVote(key, sql))
-      hit('service.prepare.called', key.txid)
-      return vote
-    }
+    const ask = async (sql: unknown): Promise<Vote> =>
+      isAbortOnly ? 'abort' : await this.#voting.inside(() => this.#askVote(key, sql))
     for (let attempt = 0; ; attempt++) {
       const leftMs = endMs - clock.monotonicMs()
       if (leftMs <= 0 || this.#isStopped || !isWanted()) return undefined
@@ -110,7 +107,6 @@ export class HandlerCalls {
     try {
       return await journal.end(key, decision, async (sql) => {
         const said: unknown = await this.#ending.inside(async () => handlers[decision](key, sql))
-        hit('service.outcome.called', key.txid)
         if (decision === 'commit') return said === 'unknown' ? 'unknown' : 'committed'
         // Another instance may have committed it, which only a shared journal would know.
         return isForgotten && !journal.isShared ? 'unknown' : 'aborted'

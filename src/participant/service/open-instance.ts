@@ -1,5 +1,6 @@
 import { isAbsolute, resolve } from 'node:path'
-import { parseClusterId } from '../../base/index.ts'
+import { parseClusterId, withPoints } from '../../base/index.ts'
+import { JOURNAL_POINTS } from '../seam-points.ts'
 import { drawId, drawNumber } from '../seams.ts'
 import { BranchManager } from './branch-manager.ts'
 import type { ServiceHandlers } from './handlers.ts'
@@ -42,7 +43,7 @@ export async function openInstance<Sql>(
   const manager = new BranchManager({
     ...shared,
     handlers: instance as ServiceHandlers<unknown>,
-    journal: journal as Journal<unknown>,
+    journal: withPoints(journal as Journal<unknown>, JOURNAL_POINTS),
     isAskedAlone,
     seed: drawNumber(seams),
     options,

@@ -1,0 +1,29 @@
+import type { SeamPoints } from '../base/index.ts'
+import type { CoordinatorClient } from '../coordinator/index.ts'
+import type { Journal } from './service/journal.ts'
+
+/** The crash points of a service's records. The callbacks of `vote` and `end` call the service's handlers. */
+export const JOURNAL_POINTS: SeamPoints<Journal<unknown>> = {
+  join: ({ txid }) => ({ txid, before: 'service.joined.before-write', after: 'service.joined.durable' }),
+  refuse: ({ txid }) => ({ txid, before: 'service.refused.before-write', after: 'service.refused.durable' }),
+  vote: ({ txid }) => ({
+    txid,
+    before: 'service.prepare.before-call',
+    callback: () => ({ txid, after: 'service.prepare.called' }),
+  }),
+  end: ({ txid }) => ({
+    txid,
+    before: 'service.outcome.before-call',
+    callback: () => ({ txid, after: 'service.outcome.called' }),
+  }),
+}
+
+/** The crash points of a participant's questions to the coordinators. */
+export const INQUIRY_POINTS: SeamPoints<Pick<CoordinatorClient, 'inquire'>> = {
+  inquire: ({ txid }) => ({ txid, before: 'service.inquiry.before-send', after: 'service.inquiry.answered' }),
+}
+
+/** The crash points of the ACKs that joined calls send by themselves. */
+export const JOINED_ACK_POINTS: SeamPoints<Pick<CoordinatorClient, 'ack'>> = {
+  ack: (txid) => ({ txid, before: 'joining.ack.before-send', after: 'joining.ack.sent' }),
+}
