@@ -2,15 +2,13 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type ClusterId, parseClusterId, parseNodeId, systemClock, toError } from '../base/index.ts'
+import { type ClusterId, option, parseClusterId, parseNodeId, systemClock, toError } from '../base/index.ts'
 import { Coordinator, type CoordinatorClient, DeadlockDetector, localClient, Resolver } from '../coordinator/index.ts'
 import { Replica } from '../replica/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { databaseOf } from '../txn/index.ts'
 import { nodeDisk } from '../wal/index.ts'
-import { InvalidOptionsError } from './errors.ts'
-import { type Logger, silentLogger } from './logger.ts'
-import { type CommonOptions, checkClusterId, checkCommon } from './options.ts'
+import { COMMON_OPTIONS, type CommonOptions, checkClusterId } from './options.ts'
 import { UnconfiguredDatabases } from './unconfigured-databases.ts'
 
 /** Options of a coordinator inside this process. */
@@ -35,8 +33,8 @@ const LOG_FOLDER = 'log'
  * @throws InvalidOptionsError; WalLockedError when another process uses the directory; other errors of the log
  */
 export async function openEmbedded(options: EmbeddedOptions): Promise<CoordinatorClient> {
-  const { resources = [], logger = silentLogger } = check(options)
-  const clusterId = checkClusterId(options.clusterId) ?? (await ownClusterId(options.dataDir))
+  const { resources, logger, clusterId: named } = check(options)
+  const clusterId = named ?? (await ownClusterId(options.dataDir))
   const nodeId = parseNodeId(1)
   let onFatal: (error: Error) => void = () => {}
   const replica = await Replica.open({
@@ -85,15 +83,12 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<Coordinato
   return { ...coordinators, commit, close }
 }
 
-function check(options: EmbeddedOptions): { resources?: readonly Resource<unknown>[]; logger?: Logger } {
-  const { logger } = checkCommon(options, ['dataDir', 'clusterId', 'resources'])
-  const { dataDir, resources = [] } = options
-  if (typeof dataDir !== 'string' || dataDir.length === 0) {
-    throw new InvalidOptionsError('dataDir', 'the path of a directory', dataDir)
-  }
-  if (!Array.isArray(resources)) throw new InvalidOptionsError('resources', 'an array of resources', resources)
-  return { resources, logger }
-}
+const check = option.object({
+  ...COMMON_OPTIONS,
+  dataDir: option.directory,
+  clusterId: checkClusterId,
+  resources: option.withDefault(option.rule<readonly Resource<unknown>[]>('an array of resources', Array.isArray), []),
+} satisfies option.ChecksOf<EmbeddedOptions>)
 
 /** Reads the directory's cluster id, or creates one. It is durable before a branch can carry it. */
 async function ownClusterId(dataDir: string): Promise<ClusterId> {

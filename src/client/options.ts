@@ -1,4 +1,4 @@
-import { type Address, type ClusterId, MalformedIdError, parseAddress, parseClusterId } from '../base/index.ts'
+import { type Address, type ClusterId, option, parseAddress } from '../base/index.ts'
 import { ISOLATION_LEVELS, type IsolationLevel } from '../resources/index.ts'
 import type { TlsOptions } from '../transport/index.ts'
 import { DEFAULTS } from './defaults.ts'
@@ -46,15 +46,72 @@ export interface ConcordatOptions extends CommonOptions {
   readonly clusterId?: string
 }
 
+const NAME_LENGTH_MAX = 100
+const ATTEMPTS_MAX = 100
+const ADDRESS_FORM = '"host:port" with a port from 1 to 65535, for example "10.0.0.1:7400"'
+
+const timeout = option.milliseconds(DEFAULTS.timeoutMsMin, DEFAULTS.timeoutMsMax)
+const address = option.parsed(ADDRESS_FORM, parseAddress)
+const level = option.rule<IsolationLevel>(`one of ${ISOLATION_LEVELS.map((each) => `"${each}"`).join(', ')}`, (value) =>
+  ISOLATION_LEVELS.includes(value as IsolationLevel),
+)
+
+export const COMMON_OPTIONS = {
+  timeoutMs: option.withDefault(timeout, DEFAULTS.timeoutMs),
+  decisionTimeoutMs: option.withDefault(timeout, DEFAULTS.decisionTimeoutMs),
+  closeTimeoutMs: option.withDefault(timeout, DEFAULTS.closeTimeoutMs),
+  deadlockDetection: option.withDefault(option.flag, true),
+  logger: option.withDefault(
+    option.methods<Logger>('an object with the methods debug, info, warn and error', [
+      'debug',
+      'info',
+      'warn',
+      'error',
+    ]),
+    silentLogger,
+  ),
+  tracer: option.optional(
+    option.methods<Tracer>('an OpenTelemetry tracer, for example trace.getTracer("shop")', ['startActiveSpan']),
+  ),
+} satisfies option.ChecksOf<CommonOptions>
+
+export const checkClusterId = option.optional(
+  option.clusterId('1 to 12 letters, digits or hyphens, for example "trips"'),
+)
+
+const fleetOptions = option.object({
+  ...COMMON_OPTIONS,
+  coordinators: checkAddresses,
+  tls: option.optional(
+    option.rule<TlsOptions>('an object with ca, cert, key …', (tls) => typeof tls === 'object' && tls !== null),
+  ),
+  token: option.optional(
+    option.rule<string>(
+      'a text',
+      (token) => typeof token === 'string' && token !== '',
+      (token) => typeof token,
+    ),
+  ),
+  name: option.withDefault(
+    option.text(
+      `a text of 1 to ${NAME_LENGTH_MAX} characters`,
+      ({ length }) => length > 0 && length <= NAME_LENGTH_MAX,
+    ),
+    'client',
+  ),
+  clusterId: checkClusterId,
+} satisfies option.ChecksOf<ConcordatOptions>)
+
+const TRANSACTION_OPTIONS = {
+  timeoutMs: option.optional(timeout),
+  signal: option.optional(option.methods<AbortSignal>('an AbortSignal', ['addEventListener'])),
+  attempts: option.withDefault(option.whole(1, ATTEMPTS_MAX), 1),
+  isolation: option.optional(checkIsolation),
+} satisfies option.ChecksOf<TransactionOptions>
+const TRANSACTION_KEYS = Object.keys(TRANSACTION_OPTIONS)
+
 /** Checked options with every default filled in. */
-export interface Settings {
-  readonly timeoutMs: number
-  readonly decisionTimeoutMs: number
-  readonly closeTimeoutMs: number
-  readonly deadlockDetection: boolean
-  readonly logger: Logger
-  readonly tracer: Tracer | undefined
-}
+export type Settings = option.Checked<typeof COMMON_OPTIONS>
 
 /** Checked addresses and identity of a fleet. */
 export interface FleetSettings {
@@ -65,136 +122,44 @@ export interface FleetSettings {
   readonly clusterId: ClusterId | undefined
 }
 
-const COMMON_KEYS = ['timeoutMs', 'decisionTimeoutMs', 'closeTimeoutMs', 'deadlockDetection', 'logger', 'tracer']
-const FLEET_KEYS = ['coordinators', 'tls', 'token', 'name', 'clusterId']
-const NAME_LENGTH_MAX = 100
-const ATTEMPTS_MAX = 100
+/** The options of one transaction, with defaults. */
+export type CheckedTransactionOptions = option.Checked<typeof TRANSACTION_OPTIONS> & { readonly timeoutMs: number }
 
 /** @throws InvalidOptionsError that names the key and what was expected */
-export function checkCommon(options: CommonOptions, otherKeys: readonly string[] = []): Settings {
-  checkKeys(options, [...COMMON_KEYS, ...otherKeys])
-  return {
-    timeoutMs: checkMs('timeoutMs', options.timeoutMs, DEFAULTS.timeoutMs),
-    decisionTimeoutMs: checkMs('decisionTimeoutMs', options.decisionTimeoutMs, DEFAULTS.decisionTimeoutMs),
-    closeTimeoutMs: checkMs('closeTimeoutMs', options.closeTimeoutMs, DEFAULTS.closeTimeoutMs),
-    deadlockDetection: checkFlag('deadlockDetection', options.deadlockDetection, true),
-    logger: checkLogger(options.logger),
-    tracer: checkTracer(options.tracer),
-  }
-}
+export const checkCommon: (options: CommonOptions) => Settings = option.object(COMMON_OPTIONS)
 
 /** @throws InvalidOptionsError that names the key and what was expected */
 export function checkFleet(options: ConcordatOptions): { readonly settings: Settings; readonly fleet: FleetSettings } {
-  const settings = checkCommon(options, FLEET_KEYS)
-  const { tls, token, name = 'client', clusterId } = options
-  if (token !== undefined && (typeof token !== 'string' || token === ''))
-    throw new InvalidOptionsError('token', 'a text', typeof token)
-  if (tls !== undefined && (typeof tls !== 'object' || tls === null)) {
-    throw new InvalidOptionsError('tls', 'an object with ca, cert, key …', tls)
-  }
-  if (typeof name !== 'string' || name.length === 0 || name.length > NAME_LENGTH_MAX) {
-    throw new InvalidOptionsError('name', `a text of 1 to ${NAME_LENGTH_MAX} characters`, name)
-  }
-  const addresses = parseAddresses(options.coordinators)
-  return { settings, fleet: { addresses, tls, token, name, clusterId: checkClusterId(clusterId) } }
-}
-
-/** The options of one transaction, with defaults. */
-export interface CheckedTransactionOptions {
-  readonly timeoutMs: number
-  readonly signal: AbortSignal | undefined
-  readonly attempts: number
-  readonly isolation: TransactionOptions['isolation']
+  const { coordinators: addresses, tls, token, name, clusterId, ...settings } = fleetOptions(options)
+  return { settings, fleet: { addresses, tls, token, name, clusterId } }
 }
 
 /** @throws InvalidOptionsError */
 export function checkTransaction(options: TransactionOptions, settings: Settings): CheckedTransactionOptions {
-  checkKeys(options, ['timeoutMs', 'signal', 'attempts', 'isolation'])
-  const { signal, attempts = 1, isolation } = options
-  if (!Number.isInteger(attempts) || attempts < 1 || attempts > ATTEMPTS_MAX) {
-    throw new InvalidOptionsError('attempts', `a whole number from 1 to ${ATTEMPTS_MAX}`, attempts)
-  }
-  checkIsolation(isolation)
-  if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
-    throw new InvalidOptionsError('signal', 'an AbortSignal', signal)
-  }
-  return { timeoutMs: checkMs('timeoutMs', options.timeoutMs, settings.timeoutMs), signal, attempts, isolation }
-}
-
-function checkIsolation(isolation: unknown): void {
-  if (isolation === undefined) return
-  const isMap = typeof isolation === 'object' && isolation !== null && !Array.isArray(isolation)
-  for (const [resource, level] of isMap ? Object.entries(isolation) : [[undefined, isolation]]) {
-    if (ISOLATION_LEVELS.includes(level as IsolationLevel)) continue
-    const key = resource === undefined ? 'isolation' : `isolation.${resource}`
-    throw new InvalidOptionsError(key, `one of ${ISOLATION_LEVELS.map((each) => `"${each}"`).join(', ')}`, level)
+  // This runs for every transaction, and the loop of `option.object` takes several times as long.
+  option.checkKeys(options, TRANSACTION_KEYS)
+  const { timeoutMs, signal, attempts, isolation } = TRANSACTION_OPTIONS
+  return {
+    attempts: attempts(options.attempts, 'attempts'),
+    isolation: isolation(options.isolation, 'isolation'),
+    signal: signal(options.signal, 'signal'),
+    timeoutMs: timeoutMs(options.timeoutMs, 'timeoutMs') ?? settings.timeoutMs,
   }
 }
 
-/** @throws InvalidOptionsError unless `text` is undefined or a cluster id */
-export function checkClusterId(text: string | undefined): ClusterId | undefined {
-  if (text === undefined) return undefined
-  try {
-    return parseClusterId(text)
-  } catch (error) {
-    if (error instanceof MalformedIdError) throw new InvalidOptionsError('clusterId', CLUSTER_ID_FORM, text)
-    throw error
-  }
+/** One level for all databases, or one for each by its name. */
+function checkIsolation(isolation: unknown, key: string): TransactionOptions['isolation'] {
+  if (typeof isolation !== 'object' || isolation === null || Array.isArray(isolation)) return level(isolation, key)
+  for (const [resource, each] of Object.entries(isolation)) level(each, `${key}.${resource}`)
+  return isolation as TransactionOptions['isolation']
 }
 
-function parseAddresses(coordinators: unknown): readonly Address[] {
+function checkAddresses(coordinators: unknown, key: string): readonly Address[] {
   // Environment variables and generated lists may end with a line break or a comma.
   const list = [coordinators]
     .flat()
     .flatMap((each: unknown) => (typeof each === 'string' ? each.split(',').map((text) => text.trim()) : [each]))
     .filter((each) => each !== '' && each !== undefined)
-  if (list.length === 0) {
-    throw new InvalidOptionsError('coordinators', `one or more addresses, ${ADDRESS_FORM}`, coordinators)
-  }
-  return list.map((text, index) => {
-    const address = typeof text === 'string' ? parseAddress(text) : undefined
-    if (address === undefined) throw new InvalidOptionsError(`coordinators[${index}]`, ADDRESS_FORM, text)
-    return address
-  })
+  if (list.length === 0) throw new InvalidOptionsError(key, `one or more addresses, ${ADDRESS_FORM}`, coordinators)
+  return list.map((text, index) => address(text, `${key}[${index}]`))
 }
-
-function checkKeys(options: object, known: readonly string[]): void {
-  if (typeof options !== 'object' || options === null) {
-    throw new InvalidOptionsError('options', 'an object', options)
-  }
-  for (const key of Object.keys(options)) {
-    if (!known.includes(key))
-      throw new InvalidOptionsError(key, `left out: it is unknown; known are ${known.join(', ')}`, 'set')
-  }
-}
-
-function checkMs(key: string, value: unknown, standard: number): number {
-  if (value === undefined) return standard
-  const { timeoutMsMin: low, timeoutMsMax: high } = DEFAULTS
-  if (typeof value === 'number' && Number.isInteger(value) && value >= low && value <= high) return value
-  throw new InvalidOptionsError(key, `a whole number of milliseconds from ${low} to ${high}`, value)
-}
-
-function checkFlag(key: string, value: unknown, standard: boolean): boolean {
-  if (value === undefined) return standard
-  if (typeof value === 'boolean') return value
-  throw new InvalidOptionsError(key, 'true or false', value)
-}
-
-function checkLogger(logger: unknown): Logger {
-  if (logger === undefined) return silentLogger
-  const shape = logger as Partial<Record<string, unknown>> | null
-  const complete = ['debug', 'info', 'warn', 'error'].every((method) => typeof shape?.[method] === 'function')
-  if (!complete)
-    throw new InvalidOptionsError('logger', 'an object with the methods debug, info, warn and error', logger)
-  return logger as Logger
-}
-
-function checkTracer(tracer: unknown): Tracer | undefined {
-  if (tracer === undefined || typeof (tracer as Partial<Tracer> | null)?.startActiveSpan === 'function')
-    return tracer as Tracer | undefined
-  throw new InvalidOptionsError('tracer', 'an OpenTelemetry tracer, for example trace.getTracer("shop")', tracer)
-}
-
-const ADDRESS_FORM = '"host:port" with a port from 1 to 65535, for example "10.0.0.1:7400"'
-const CLUSTER_ID_FORM = '1 to 12 letters, digits or hyphens, for example "trips"'

@@ -5,6 +5,7 @@ import {
   isLoopback,
   type Logger,
   type NodeId,
+  option,
   parseAddress,
   parseClusterId,
 } from '../base/index.ts'
@@ -48,104 +49,67 @@ export interface LogOptions<Command, Result, State> {
   readonly logger?: Logger
 }
 
-export interface CheckedLogOptions {
+export interface CheckedLogOptions extends Omit<ReturnType<typeof logOptions>, 'node' | 'cluster' | 'tls'> {
   readonly nodeId: NodeId
   readonly clusterId: ClusterId
-  readonly members: readonly Member[]
   readonly listen: Address
   readonly tls: TlsOptions | undefined
-  readonly data: string
-  readonly machine: StateMachine<unknown, unknown, unknown>
-  readonly join: boolean
-  readonly timeoutMs: number
-  readonly electionTimeoutMs: number
-  readonly snapshotEntries: number
-  readonly onLeader: (leader: number | undefined) => void
-  readonly logger: Logger
 }
 
-const KEYS = [
-  'node',
-  'members',
-  'data',
-  'machine',
-  'join',
-  'listen',
-  'tls',
-  'cluster',
-  'timeoutMs',
-  'electionTimeoutMs',
-  'snapshotEntries',
-  'onLeader',
-  'logger',
-]
+type AnyLogOptions = LogOptions<unknown, unknown, unknown>
+
 const NODE_MAX = 65_535
 const ADDRESS_FORM = '"host:port", for example "10.0.0.1:7600"'
 const DAY_MS = 86_400_000
+
+const timeout = option.whole(1, DAY_MS)
+const hostAndPort = option.parsed(ADDRESS_FORM, parseAddress)
+export const checkNode = option.rule<NodeId>(`a whole number from 1 to ${NODE_MAX}`, isNodeId)
+
+const logOptions = option.object({
+  node: option.passedOn<NodeId>(),
+  members: checkMembers,
+  data: option.directory,
+  machine: checkMachine,
+  join: option.withDefault(option.flag, false),
+  listen: option.optional(hostAndPort),
+  tls: option.passedOn<AnyLogOptions['tls']>(),
+  cluster: option.withDefault(option.clusterId('1 to 12 letters, digits or hyphens'), parseClusterId('log')),
+  timeoutMs: option.withDefault(timeout, 10_000),
+  // Below this, a full garbage collection of the application is an election.
+  electionTimeoutMs: option.withDefault(option.whole(100, 60_000), 1_000),
+  snapshotEntries: option.withDefault(option.whole(1, 1e9), 100_000),
+  onLeader: option.withDefault(option.callback<(leader: number | undefined) => void>(), () => {}),
+  logger: option.withDefault(option.passedOn<Logger>(), consoleLog),
+} satisfies option.ChecksOf<AnyLogOptions>)
 
 /** @throws InvalidOptionsError that names the option and what was expected, TlsFailedError */
 export function checkLogOptions<Command, Result, State>(
   options: LogOptions<Command, Result, State>,
 ): CheckedLogOptions {
-  if (typeof options !== 'object' || options === null) throw new InvalidOptionsError('options', 'an object', options)
-  for (const key of Object.keys(options)) {
-    if (!KEYS.includes(key))
-      throw new InvalidOptionsError(key, `left out: it is unknown; known are ${KEYS.join(', ')}`, 'set')
-  }
-  const { node, data, join = false, cluster = 'log', logger = consoleLog, onLeader = () => {} } = options
-  const members = checkMembers(options.members)
+  const { node, cluster, ...checked } = logOptions(options)
+  const { members, join, tls, logger } = checked
   const own = members.find(({ nodeId }) => nodeId === node)
   if (own === undefined && !(join && isNodeId(node))) {
     const known = members.map(({ nodeId }) => nodeId).join(', ')
     throw new InvalidOptionsError('node', `one of the numbers in members (${known})`, node)
   }
-  if (typeof data !== 'string' || data === '') throw new InvalidOptionsError('data', 'the path of a directory', data)
-  if (typeof join !== 'boolean') throw new InvalidOptionsError('join', 'true or false', join)
   if (join && members.every(({ nodeId }) => nodeId === node))
     throw new InvalidOptionsError('members', 'the addresses of nodes that run already, because join is set', 'without')
-  checkMachine(options.machine)
-  if (typeof onLeader !== 'function') throw new InvalidOptionsError('onLeader', 'a function', onLeader)
-  const listen = options.listen === undefined ? own : addressIn('listen', options.listen)
+  const listen = checked.listen ?? own
   if (listen === undefined)
     throw new InvalidOptionsError('listen', `${ADDRESS_FORM}, because this node is not in members`, undefined)
-  return {
-    nodeId: node as NodeId,
-    clusterId: clusterIdOf(cluster),
-    members,
-    listen,
-    tls: checkTls(options.tls, listen, logger),
-    data,
-    machine: options.machine as StateMachine<unknown, unknown, unknown>,
-    join,
-    timeoutMs: checkMs('timeoutMs', options.timeoutMs, 10_000),
-    // Below this, a full garbage collection of the application is an election.
-    electionTimeoutMs: count('electionTimeoutMs', options.electionTimeoutMs, 1_000, 100, 60_000),
-    snapshotEntries: count('snapshotEntries', options.snapshotEntries, 100_000, 1, 1e9),
-    onLeader,
-    logger,
-  }
+  return { ...checked, nodeId: node, clusterId: cluster, listen, tls: checkTls(tls, listen, logger) }
 }
 
 /** A node and its address. @throws InvalidOptionsError */
 export function memberOf(key: string, node: unknown, address: unknown): Member {
-  return { nodeId: checkNode(key, node), ...addressIn(key === 'node' ? 'address' : key, address) }
+  return { nodeId: checkNode(node, key), ...hostAndPort(address, key === 'node' ? 'address' : key) }
 }
 
-/** @throws InvalidOptionsError */
-export function checkNode(key: string, node: unknown): NodeId {
-  if (!isNodeId(node)) throw new InvalidOptionsError(key, `a whole number from 1 to ${NODE_MAX}`, node)
-  return node
-}
-
-/** @throws InvalidOptionsError */
-export function checkMs(key: string, value: unknown, usual: number): number {
-  return count(key, value, usual, 1, DAY_MS)
-}
-
-function count(key: string, value: unknown, usual: number, min: number, max: number): number {
-  if (value === undefined) return usual
-  if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
-  throw new InvalidOptionsError(key, `a whole number from ${min} to ${max}`, value)
+/** The `timeoutMs` of one call. @throws InvalidOptionsError */
+export function checkTimeout(value: unknown, usualMs: number): number {
+  return value === undefined ? usualMs : timeout(value, 'timeoutMs')
 }
 
 function isNodeId(node: unknown): node is NodeId {
@@ -163,24 +127,10 @@ function checkMembers(members: unknown): readonly Member[] {
   return checked
 }
 
-function addressIn(key: string, text: unknown): Address {
-  const address = typeof text === 'string' ? parseAddress(text) : undefined
-  if (address === undefined) throw new InvalidOptionsError(key, ADDRESS_FORM, text)
-  return address
-}
-
-function clusterIdOf(text: string): ClusterId {
-  try {
-    return parseClusterId(text)
-  } catch {
-    throw new InvalidOptionsError('cluster', '1 to 12 letters, digits or hyphens', text)
-  }
-}
-
-function checkMachine(machine: unknown): void {
+function checkMachine(machine: unknown): AnyLogOptions['machine'] {
   const methods = ['apply', 'snapshot', 'restore'] as const
   const missing = methods.find((name) => typeof (machine as Record<string, unknown> | undefined)?.[name] !== 'function')
-  if (missing === undefined) return
+  if (missing === undefined) return machine as AnyLogOptions['machine']
   throw new InvalidOptionsError(
     'machine',
     'an object with the functions apply, snapshot and restore',
@@ -189,11 +139,7 @@ function checkMachine(machine: unknown): void {
 }
 
 /** Any process that reaches the port can write the log, so it is open to others only with certificates. */
-function checkTls(
-  tls: LogOptions<unknown, unknown, unknown>['tls'],
-  { host }: Address,
-  logger: Logger,
-): TlsOptions | undefined {
+function checkTls(tls: AnyLogOptions['tls'], { host }: Address, logger: Logger): TlsOptions | undefined {
   if (tls === undefined) {
     if (isLoopback(host)) return undefined
     const why = `an object with key, cert and ca, because others can reach ${host}, and could write the log`

@@ -3,7 +3,14 @@ import { NotLeaderError } from '../replica/index.ts'
 import { LogStoppedError, LogUnavailableError, LogValueError, StateMachineError } from './errors.ts'
 import { LogNode } from './log-node.ts'
 import { type LogStatus, statusOf } from './log-status.ts'
-import { type CheckedLogOptions, checkLogOptions, checkMs, checkNode, type LogOptions, memberOf } from './options.ts'
+import {
+  type CheckedLogOptions,
+  checkLogOptions,
+  checkNode,
+  checkTimeout,
+  type LogOptions,
+  memberOf,
+} from './options.ts'
 import { type InspectedLog, inspectLog, type RecoveredLog, type RecoverOptions, recoverLog } from './recover.ts'
 import { snapshotOf } from './state-machine-host.ts'
 import { encodeValue, UnstorableValueError } from './value.ts'
@@ -111,7 +118,7 @@ export class ReplicatedLog<Command, Result> {
    * still be, once. LogValueError, LogStoppedError: nothing was done.
    */
   async propose(command: Command, options: CallOptions = {}): Promise<Result> {
-    const timeoutMs = checkMs('timeoutMs', options.timeoutMs, this.#options.timeoutMs)
+    const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)
     this.#check()
     if (this.#node.host.isApplying)
       throw new StateMachineError('apply must not propose: every node runs it, so each would propose the same')
@@ -126,7 +133,7 @@ export class ReplicatedLog<Command, Result> {
    * @throws LogUnavailableError, LogStoppedError
    */
   async readBarrier(options: CallOptions = {}): Promise<void> {
-    const timeoutMs = checkMs('timeoutMs', options.timeoutMs, this.#options.timeoutMs)
+    const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)
     const deadlineMs = systemClock.monotonicMs() + timeoutMs
     await this.#call(async () => {
       while (!(await this.#hasCaughtUp(deadlineMs))) await sleep(systemClock, RETRY_MS)
@@ -141,7 +148,7 @@ export class ReplicatedLog<Command, Result> {
    */
   async addMember(node: number, address: string, options: CallOptions = {}): Promise<void> {
     const member = memberOf('node', node, address)
-    const timeoutMs = checkMs('timeoutMs', options.timeoutMs, CHANGE_MS)
+    const timeoutMs = checkTimeout(options.timeoutMs, CHANGE_MS)
     this.#check()
     await this.#call(() => this.#node.members.add(member, timeoutMs), this.addMember)
   }
@@ -150,8 +157,8 @@ export class ReplicatedLog<Command, Result> {
    * Removes a node for good: its number is never used again. @throws LogMembersError, InvalidOptionsError
    */
   async removeMember(node: number, options: CallOptions = {}): Promise<void> {
-    const nodeId = checkNode('node', node)
-    const timeoutMs = checkMs('timeoutMs', options.timeoutMs, CHANGE_MS)
+    const nodeId = checkNode(node, 'node')
+    const timeoutMs = checkTimeout(options.timeoutMs, CHANGE_MS)
     this.#check()
     await this.#call(() => this.#node.members.remove(nodeId, timeoutMs), this.removeMember)
   }
@@ -160,7 +167,7 @@ export class ReplicatedLog<Command, Result> {
    * Makes another node lead, `to` or the one with the most complete log. @throws LogMembersError: the leader remains
    */
   async transferLeadership(to?: number): Promise<void> {
-    const nodeId: NodeId | undefined = to === undefined ? undefined : checkNode('to', to)
+    const nodeId: NodeId | undefined = to === undefined ? undefined : checkNode(to, 'to')
     this.#check()
     await this.#call(() => this.#node.members.transfer(nodeId, this.#options.timeoutMs), this.transferLeadership)
   }

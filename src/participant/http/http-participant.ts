@@ -1,8 +1,8 @@
 import type { ServiceCredentials } from '../../api/index.ts'
-import { awake, type BranchTicket, parseBranchTicket, parseClusterId } from '../../base/index.ts'
+import { awake, type BranchTicket, option, parseBranchTicket, parseClusterId } from '../../base/index.ts'
 import { InvalidOptionsError } from '../../client/index.ts'
 import { participantSeams } from '../seams.ts'
-import { checkInstanceOptions, type InstanceOptions, type InstanceSeams } from '../service/instance-options.ts'
+import { INSTANCE_OPTIONS, type InstanceOptions, type InstanceSeams } from '../service/instance-options.ts'
 import { type OpenedInstance, openInstance } from '../service/open-instance.ts'
 import { ServiceInstance } from '../service/service-instance.ts'
 import {
@@ -29,7 +29,10 @@ export interface HttpParticipantOptions<Sql = undefined> extends InstanceOptions
   readonly credentials: ServiceCredentials
 }
 
-const KEYS = ['name', 'clusterId', 'journal', 'credentials', 'logger', 'concurrency', 'prepare', 'commit', 'abort']
+const checkOptions = option.object({
+  ...INSTANCE_OPTIONS,
+  credentials: option.passedOn(),
+} satisfies option.ChecksOf<HttpParticipantOptions>)
 
 /** Below the coordinators' timeout of 5 s, so that they get the answer "not yet" instead of none. */
 const WAIT_MS = 4_000
@@ -52,7 +55,7 @@ export class HttpParticipant<Sql = undefined> extends ServiceInstance<Sql> {
     given: Partial<InstanceSeams> = {},
   ): Promise<HttpParticipant<Sql>> {
     const seams = participantSeams(given)
-    const checked = checkInstanceOptions(options, KEYS)
+    const checked = checkOptions(options)
     const credentials = checkedCredentials(options.credentials)
     const opened = await openInstance(options, checked, true, seams)
     const handler = new ServiceRequestHandler({

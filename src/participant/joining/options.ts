@@ -1,4 +1,4 @@
-import { JOINED_RESOURCE_CHARACTERS_MAX, parseClusterId } from '../../base/index.ts'
+import { JOINED_RESOURCE_CHARACTERS_MAX, option } from '../../base/index.ts'
 import { type ConcordatOptions, InvalidOptionsError, type Logger } from '../../client/index.ts'
 import type { Resource } from '../../resources/index.ts'
 
@@ -39,40 +39,22 @@ export const JOINING_DEFAULTS = {
   slackMs: 6_000,
 } as const
 
-const KEYS = [
-  'coordinators',
-  'clusterId',
-  'resources',
-  'tls',
-  'token',
-  'timeoutMaxMs',
-  'openMax',
-  'closeTimeoutMs',
-  'logger',
-]
+const DAY_MS = 86_400_000
 const RESOURCES_MAX = 16
 const RESOURCE_NAME = /^[A-Za-z0-9._-]+$/
 
-/** @throws InvalidOptionsError, MalformedIdError */
-export function checkJoiningOptions(
-  options: JoiningOptions,
-): Required<Pick<JoiningOptions, 'timeoutMaxMs' | 'openMax' | 'closeTimeoutMs'>> {
-  for (const key of Object.keys(options)) {
-    if (!KEYS.includes(key)) {
-      throw new InvalidOptionsError(key, `left out: it is unknown; known are ${KEYS.join(', ')}`, 'set')
-    }
-  }
-  if (typeof options.clusterId !== 'string') {
-    throw new InvalidOptionsError('clusterId', 'the fleet’s cluster id', options.clusterId)
-  }
-  parseClusterId(options.clusterId)
-  checkResources(options.resources)
-  return {
-    timeoutMaxMs: whole('timeoutMaxMs', options.timeoutMaxMs, JOINING_DEFAULTS.timeoutMaxMs, 86_400_000),
-    openMax: whole('openMax', options.openMax, JOINING_DEFAULTS.openMax, 100_000),
-    closeTimeoutMs: whole('closeTimeoutMs', options.closeTimeoutMs, JOINING_DEFAULTS.closeTimeoutMs, 86_400_000),
-  }
-}
+/** @throws InvalidOptionsError */
+export const checkJoiningOptions = option.object({
+  coordinators: option.passedOn(),
+  clusterId: option.ownCluster,
+  resources: checkResources,
+  tls: option.passedOn(),
+  token: option.passedOn(),
+  timeoutMaxMs: option.withDefault(option.whole(1, DAY_MS), JOINING_DEFAULTS.timeoutMaxMs),
+  openMax: option.withDefault(option.whole(1, 100_000), JOINING_DEFAULTS.openMax),
+  closeTimeoutMs: option.withDefault(option.whole(1, DAY_MS), JOINING_DEFAULTS.closeTimeoutMs),
+  logger: option.passedOn(),
+} satisfies option.ChecksOf<JoiningOptions>)
 
 function checkResources(resources: unknown): void {
   if (!Array.isArray(resources) || resources.length === 0 || resources.length > RESOURCES_MAX) {
@@ -88,10 +70,4 @@ function checkResources(resources: unknown): void {
     }
     names.add(name)
   }
-}
-
-function whole(key: string, value: number | undefined, standard: number, most: number): number {
-  if (value === undefined) return standard
-  if (Number.isInteger(value) && value >= 1 && value <= most) return value
-  throw new InvalidOptionsError(key, `a whole number from 1 to ${most}`, value)
 }

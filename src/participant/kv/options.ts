@@ -1,4 +1,4 @@
-import { isLoopback, isParticipantName, PARTICIPANT_NAME_RULE } from '../../base/index.ts'
+import { isLoopback, option } from '../../base/index.ts'
 import { type ConcordatOptions, InvalidOptionsError, type Logger, parseAddress } from '../../client/index.ts'
 import type { KvOptions, Rule } from '../../kv/index.ts'
 
@@ -41,48 +41,36 @@ export interface KeyValueParticipantOptions {
   readonly logger?: Logger
 }
 
-const KEYS = [
-  'name',
-  'coordinators',
-  'clusterId',
-  'data',
-  'listen',
-  'tls',
-  'token',
-  'rules',
-  'limits',
-  'keepMs',
-  'logger',
-]
-const LIMITS = [
-  'lockTimeoutMs',
-  'branchBytesMax',
-  'openBytesMax',
-  'checkpointBytes',
-  'branchesMax',
-  'callsMax',
-  'callBytesMax',
-]
+const positive = option.optional(option.whole(1, Number.POSITIVE_INFINITY, 'a whole number above 0'))
+
+const limits = option.object({
+  lockTimeoutMs: positive,
+  branchBytesMax: positive,
+  openBytesMax: positive,
+  checkpointBytes: positive,
+  branchesMax: positive,
+  callsMax: positive,
+  callBytesMax: positive,
+} satisfies option.ChecksOf<KeyValueLimits>)
+
+const storeOptions = option.object({
+  name: option.participantName,
+  coordinators: option.passedOn(),
+  clusterId: option.ownCluster,
+  data: option.directory,
+  listen: option.passedOn<string | undefined>(),
+  tls: option.passedOn(),
+  token: option.passedOn(),
+  rules: option.passedOn(),
+  limits: option.optional(limits),
+  keepMs: positive,
+  logger: option.passedOn(),
+} satisfies option.ChecksOf<KeyValueParticipantOptions>)
 
 /** @throws InvalidOptionsError that names the key and what was expected */
 export function checkKeyValueOptions(options: KeyValueParticipantOptions): void {
-  const { name, clusterId, data, listen, tls, limits = {}, keepMs } = options
-  known(options, KEYS, '')
-  known(limits, LIMITS, 'limits.')
-  if (typeof name !== 'string' || !isParticipantName(name)) {
-    throw new InvalidOptionsError('name', PARTICIPANT_NAME_RULE, name)
-  }
-  if (typeof clusterId !== 'string') throw new InvalidOptionsError('clusterId', 'the fleet’s cluster id', clusterId)
-  if (typeof data !== 'string' || data === '') throw new InvalidOptionsError('data', 'the path of a directory', data)
+  const { listen, tls } = storeOptions(options)
   if (listen !== undefined) listenEndpoint(listen, tls !== undefined)
-  const numbers = {
-    ...Object.fromEntries(Object.entries(limits).map(([key, value]) => [`limits.${key}`, value])),
-    keepMs,
-  }
-  for (const [key, value] of Object.entries(numbers)) {
-    if (value === undefined || (Number.isInteger(value) && value > 0)) continue
-    throw new InvalidOptionsError(key, 'a whole number above 0', value)
-  }
 }
 
 /** Parses and checks `listen`. @throws InvalidOptionsError */
@@ -100,12 +88,4 @@ export function listenEndpoint(listen: string, hasTls: boolean): { readonly host
     )
   }
   return { host: endpoint.host, port: isAnyPort ? 0 : endpoint.port }
-}
-
-function known(options: object, keys: readonly string[], prefix: string): void {
-  if (typeof options !== 'object' || options === null) throw new InvalidOptionsError(prefix, 'an object', options)
-  for (const key of Object.keys(options)) {
-    if (keys.includes(key)) continue
-    throw new InvalidOptionsError(prefix + key, `left out: it is unknown; known are ${keys.join(', ')}`, 'set')
-  }
 }

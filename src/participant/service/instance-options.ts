@@ -1,10 +1,10 @@
-import { isParticipantName, PARTICIPANT_NAME_RULE } from '../../base/index.ts'
-import { InvalidOptionsError, type Logger } from '../../client/index.ts'
+import { option } from '../../base/index.ts'
+import type { Logger } from '../../client/index.ts'
 import { silentLogger } from '../../coordinator/index.ts'
 import type { ParticipantSeams } from '../seams.ts'
 import type { ServiceJournal } from '../sql-journal/service-journal.ts'
 import type { ServiceHandlers } from './handlers.ts'
-import { BRANCH_MANAGER_DEFAULTS, type BranchManagerOptions } from './options.ts'
+import { BRANCH_MANAGER_DEFAULTS } from './options.ts'
 import type { JournalTuning } from './wal-journal.ts'
 
 /** Options of a service's instance, with or without a URL. */
@@ -33,45 +33,23 @@ export interface InstanceSeams extends ParticipantSeams {
   readonly journal?: JournalTuning
 }
 
-export interface CheckedInstanceOptions {
-  readonly managerOptions: BranchManagerOptions
-  readonly logger: Logger
-}
-
 const CONCURRENCY_MAX = 10_000
 
-/**
- * Checks the options that all instances share.
- *
- * @param keys all valid options
- * @throws InvalidOptionsError, MalformedIdError
- */
-export function checkInstanceOptions<Sql>(
-  options: InstanceOptions<Sql>,
-  keys: readonly string[],
-): CheckedInstanceOptions {
-  for (const key of Object.keys(options)) {
-    if (!keys.includes(key)) {
-      throw new InvalidOptionsError(key, `left out: it is unknown; known are ${keys.join(', ')}`, 'set')
-    }
-  }
-  const { name, clusterId, journal, concurrency = BRANCH_MANAGER_DEFAULTS.concurrency, logger = silentLogger } = options
-  if (typeof name !== 'string' || !isParticipantName(name)) {
-    throw new InvalidOptionsError('name', PARTICIPANT_NAME_RULE, name)
-  }
-  if (typeof clusterId !== 'string') throw new InvalidOptionsError('clusterId', 'the fleet’s cluster id', clusterId)
-  if (!isJournal(journal)) {
-    const rule = 'the path of a directory, postgresJournal(pool) or mysqlJournal(pool)'
-    throw new InvalidOptionsError('journal', rule, typeof journal === 'string' ? journal : typeof journal)
-  }
-  for (const handler of ['prepare', 'commit', 'abort'] as const) {
-    if (typeof options[handler] !== 'function') throw new InvalidOptionsError(handler, 'a function', options[handler])
-  }
-  if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > CONCURRENCY_MAX) {
-    throw new InvalidOptionsError('concurrency', `a whole number from 1 to ${CONCURRENCY_MAX}`, concurrency)
-  }
-  return { managerOptions: { ...BRANCH_MANAGER_DEFAULTS, concurrency }, logger }
-}
+/** The checks of the options that all instances share. */
+export const INSTANCE_OPTIONS = {
+  name: option.participantName,
+  clusterId: option.ownCluster,
+  journal: option.rule('the path of a directory, postgresJournal(pool) or mysqlJournal(pool)', isJournal, (journal) =>
+    typeof journal === 'string' ? journal : typeof journal,
+  ),
+  logger: option.withDefault(option.passedOn<Logger>(), silentLogger),
+  concurrency: option.withDefault(option.whole(1, CONCURRENCY_MAX), BRANCH_MANAGER_DEFAULTS.concurrency),
+  prepare: option.callback(),
+  commit: option.callback(),
+  abort: option.callback(),
+} satisfies option.ChecksOf<InstanceOptions>
+
+export type CheckedInstanceOptions = option.Checked<typeof INSTANCE_OPTIONS>
 
 function isJournal(journal: unknown): boolean {
   if (typeof journal === 'string') return journal !== ''

@@ -7,6 +7,7 @@ import type { ServiceHandlers } from './handlers.ts'
 import type { CheckedInstanceOptions, InstanceOptions, InstanceSeams } from './instance-options.ts'
 import type { Journal } from './journal.ts'
 import { LocalJournal } from './local-journal.ts'
+import { BRANCH_MANAGER_DEFAULTS } from './options.ts'
 import { WalJournal } from './wal-journal.ts'
 
 /** An instance's branches, and `failed` of ServiceInstance. */
@@ -18,11 +19,12 @@ export interface OpenedInstance {
 /** Opens an instance's journal and the branches in it. @throws what `WalJournal.open` and `SqlJournal.open` throw */
 export async function openInstance<Sql>(
   instance: InstanceOptions<Sql>,
-  { managerOptions: options, logger }: CheckedInstanceOptions,
+  { concurrency, logger }: CheckedInstanceOptions,
   isAskedAlone: boolean,
   seams: InstanceSeams,
 ): Promise<OpenedInstance> {
   const { clock, disk, later, journal: tuning } = seams
+  const options = { ...BRANCH_MANAGER_DEFAULTS, concurrency }
   const shared = { name: instance.name, clusterId: parseClusterId(instance.clusterId), clock, logger }
   let fail: (error: Error) => void = () => {}
   const failed = new Promise<Error>((resolveFailed) => {

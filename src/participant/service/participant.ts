@@ -1,8 +1,8 @@
-import { awake } from '../../base/index.ts'
+import { awake, option } from '../../base/index.ts'
 import type { ConcordatOptions } from '../../client/index.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
 import { participantSeams } from '../seams.ts'
-import { checkInstanceOptions, type InstanceOptions, type InstanceSeams } from './instance-options.ts'
+import { INSTANCE_OPTIONS, type InstanceOptions, type InstanceSeams } from './instance-options.ts'
 import { openInstance } from './open-instance.ts'
 import { ServiceInstance } from './service-instance.ts'
 
@@ -24,7 +24,7 @@ export class Participant<Sql = undefined> extends ServiceInstance<Sql> {
     given: Partial<InstanceSeams> = {},
   ): Promise<Participant<Sql>> {
     const seams = participantSeams(given)
-    const checked = checkInstanceOptions(options, KEYS)
+    const checked = checkOptions(options)
     const endpoint = new ConnectedEndpoint({ ...options, logger: checked.logger }, seams)
     const opened = await openInstance(options, checked, false, seams)
     endpoint.start(opened.manager)
@@ -54,16 +54,9 @@ export function participant<Sql = undefined>(
   return awake(seams.clock, () => Participant.start(options, seams))
 }
 
-const KEYS = [
-  'name',
-  'coordinators',
-  'clusterId',
-  'journal',
-  'tls',
-  'token',
-  'logger',
-  'concurrency',
-  'prepare',
-  'commit',
-  'abort',
-]
+const checkOptions = option.object({
+  ...INSTANCE_OPTIONS,
+  coordinators: option.passedOn(),
+  tls: option.passedOn(),
+  token: option.passedOn(),
+} satisfies option.ChecksOf<ParticipantOptions>)

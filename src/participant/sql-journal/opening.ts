@@ -1,4 +1,4 @@
-import { InvalidOptionsError } from '../../client/index.ts'
+import { option } from '../../base/index.ts'
 import type { MysqlPool, MysqlSession, PostgresPool, PostgresSession } from '../../resources/index.ts'
 import {
   LocalDatabase,
@@ -54,7 +54,8 @@ export function postgresJournal<Pool extends PostgresPool>(
   pool: Pool,
   options: SqlJournalOptions = {},
 ): ServiceJournal<PostgresSession<Pool>> {
-  return serviceJournal(postgresDialect(tableOf(options)), postgresLocalDriver(pool), options)
+  const checked = checkOptions(options)
+  return serviceJournal(postgresDialect(checked.table), postgresLocalDriver(pool), checked)
 }
 
 /**
@@ -70,30 +71,24 @@ export function mysqlJournal<Pool extends MysqlPool>(
   pool: Pool,
   options: SqlJournalOptions = {},
 ): ServiceJournal<MysqlSession<Pool>> {
-  return serviceJournal(mysqlDialect(tableOf(options)), mysqlLocalDriver(pool), options)
+  const checked = checkOptions(options)
+  return serviceJournal(mysqlDialect(checked.table), mysqlLocalDriver(pool), checked)
 }
 
-function tableOf({ table = DEFAULT_TABLE, create, localMs, rememberMs, ...unknown }: SqlJournalOptions): string {
-  const [key] = Object.keys(unknown)
-  if (key !== undefined) throw new InvalidOptionsError(key, 'left out: it is unknown', 'set')
-  if (!isTableName(table)) {
-    const rule = 'at most 48 letters, digits and _, with or without a schema before a dot'
-    throw new InvalidOptionsError('table', rule, table)
-  }
-  checkMs('localMs', localMs, 1_000)
-  checkMs('rememberMs', rememberMs, HOUR_MS)
-  return table
-}
-
-function checkMs(key: string, given: unknown, min: number): void {
-  if (given === undefined || (Number.isInteger(given) && Number(given) >= min && Number(given) <= MS_MAX)) return
-  throw new InvalidOptionsError(key, `a whole number of milliseconds from ${min} to ${MS_MAX}`, given)
-}
+const checkOptions = option.object({
+  table: option.withDefault(
+    option.text('at most 48 letters, digits and _, with or without a schema before a dot', isTableName),
+    DEFAULT_TABLE,
+  ),
+  create: option.withDefault(option.passedOn<boolean>(), false),
+  localMs: option.withDefault(option.milliseconds(1_000, MS_MAX), LOCAL_MS),
+  rememberMs: option.withDefault(option.milliseconds(HOUR_MS, MS_MAX), DAY_MS),
+} satisfies option.ChecksOf<SqlJournalOptions>)
 
 function serviceJournal<Sql>(
   dialect: Dialect,
   driver: LocalDriver<Sql>,
-  { create = false, localMs = LOCAL_MS, rememberMs = DAY_MS }: SqlJournalOptions,
+  { create, localMs, rememberMs }: Required<SqlJournalOptions>,
 ): ServiceJournal<Sql> {
   const open = async (owner: JournalOwner): Promise<Journal<Sql>> => {
     const database = new LocalDatabase(`the journal of ${owner.name}`, driver, owner.clock)
