@@ -111,8 +111,10 @@ export class OwnedSaga {
 
   /** Changes the receipt of a step. */
   async note(row: StepRow, state: StepState, result: string): Promise<void> {
-    await this.#write((send) => this.#parts.journal.changeStep(send, this.owned, row.step, state, result))
-    this.receipts.note({ ...row, state, result })
+    const write = (send: Send): Promise<void> =>
+      this.#parts.journal.changeStep(send, this.owned, row.step, state, result)
+    const isThere = (): boolean => this.receipts.find(row.step)?.state === state
+    if (await this.#write(write, isThere)) this.receipts.note({ ...row, state, result })
   }
 
   async change(state: SagaState | typeof UNCONFIRMED, result: string, problem?: string): Promise<void> {

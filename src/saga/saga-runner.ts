@@ -34,6 +34,8 @@ export class SagaRunner {
   #looking: Promise<void> | undefined
   /** Whether it was asked to look while it looked. */
   #isWanted = false
+  /** Whether sagas may be waiting for room. */
+  #hasBacklog = false
   #isBeating = false
   #isClosed = false
   /** Lets the process end. */
@@ -91,7 +93,7 @@ export class SagaRunner {
     const run = new SagaRun(this.#parts, row, steps)
     const over = run.finish(code.run, code.options).then((isOver) => {
       this.#running.delete(key)
-      if (!isOver) this.look()
+      if (!isOver || this.#hasBacklog) this.look()
     })
     this.#running.set(key, { run, over })
   }
@@ -154,18 +156,21 @@ export class SagaRunner {
       const { mine, free } = await journal.run(async (send) => {
         await journal.beat(send, runner)
         const mine = await journal.ofRunner(send, runner)
-        if (known.length === 0 || room <= 0) return { mine, free: [] }
+        if (known.length === 0 || room <= 0) return { mine, free: [] as SagaRow[] }
         const abandoned = await journal.abandoned(send, known, SILENT_MS, room)
         return { mine, free: [...abandoned, ...(await journal.due(send, known, room))].slice(0, room) }
       })
-      await this.#takeAll(free)
-      for (const { name, id, cancelled } of mine) {
-        const running = this.#running.get(keyOf({ name, id }))
-        if (cancelled !== undefined) running?.run.cancel(cancelled)
-        // It was begun or taken by a statement whose answer was lost.
-        const lost = running || this.#isClosed ? undefined : await journal.run((send) => journal.look(send, name, id))
-        if (lost?.runner === runner) await this.#take(lost)
+      this.#hasBacklog = free.length >= room
+      // These were begun or taken by a statement whose answer was lost.
+      const lost = mine.filter((saga) => !this.#running.has(keyOf(saga)))
+      for (const saga of mine) {
+        if (saga.cancelled !== undefined) this.#running.get(keyOf(saga))?.run.cancel(saga.cancelled)
       }
+      for (const { name, id } of lost) {
+        const row = await journal.runPlain((send) => journal.look(send, name, id))
+        if (row?.runner === runner) free.push(row)
+      }
+      await this.#takeAll(free)
     } catch (error) {
       this.#warn(error)
     }
@@ -184,12 +189,15 @@ export class SagaRunner {
 
   async #take(row: SagaRow): Promise<void> {
     const { journal, runner } = this.#parts
-    const owned = { ...row, epoch: row.epoch + 1, runner }
     const isTaken = await journal.run((send) => journal.take(send, row, runner))
     if (!isTaken) return
     this.#parts.onTaken?.(row)
     // Only now: a step that was still being committed has its receipt by now, or never will.
-    this.run(owned, await journal.runPlain((send) => journal.steps(send, owned)))
+    const steps = await journal.runPlain((send) => journal.steps(send, row))
+    // The old runner may have turned or returned since `row` was read.
+    const owned = await journal.runPlain((send) => journal.look(send, row.name, row.id))
+    const isOpen = owned?.state === 'running' || owned?.state === 'turning'
+    if (isOpen && owned.epoch === row.epoch + 1) this.run(owned, steps)
   }
 
   #warn(error: unknown): void {

@@ -83,7 +83,8 @@ export class StepRunner {
     const attempt = async (): Promise<string> => {
       const result = toText(await this.#callOnce(step, limits, work), `the result of call ${step}`)
       await this.#noteCall(step, row, 'done', result)
-      return result
+      // If an earlier attempt was noted after all, its result counts, as in every later run.
+      return receipts.find(step)!.result
     }
     return this.#insist(step, limits, attempt, (reason, isSure) =>
       this.#saga.note(row, isSure ? 'refused' : 'gaveUp', reason),
@@ -172,6 +173,9 @@ export class StepRunner {
         if (reason !== undefined || isLast) {
           const words = reason ?? `${step} failed ${failures} times: ${toError(thrown).message}`
           await refuse(words, reason !== undefined)
+          // The refusal waited for an attempt whose answer was lost, and that attempt has committed.
+          const known = saga.receipts.find(step)
+          if (known?.state === 'done') return known.result
           throw new Refused(words, { cause: thrown })
         }
         if (await saga.isUnknown(thrown)) {

@@ -1,6 +1,11 @@
 import pg from 'pg'
 import { expect, test } from 'vitest'
+import { systemClock } from '../base/index.ts'
+import type { Send } from '../tables/index.ts'
 import { useApplication } from './application.support.ts'
+import { Refused } from './index.ts'
+import { SagaJournal } from './journal/saga-journal.ts'
+import type { Owned } from './journal/saga-rows.ts'
 import { overPg } from './ledgers.support.ts'
 
 let url = ''
@@ -38,4 +43,70 @@ test('a saga whose last step is still being decided delays no other one, and its
   } finally {
     await Promise.all([locking.end(), watching.end()])
   }
+})
+
+/** A journal in which something happens just before the first takeover. */
+function beforeTake(happen: (journal: SagaJournal, saga: Owned) => Promise<unknown>): SagaJournal {
+  let hasHappened = false
+  return new (class extends SagaJournal {
+    override async take(send: Send, saga: Owned, runner: string): Promise<boolean> {
+      const isFirst = !hasHappened
+      hasHappened = true
+      if (isFirst) await happen(this, saga)
+      return super.take(send, saga, runner)
+    }
+  })(application.concordat, application.ledger.resource, 'concordat_saga')
+}
+
+const lostAnswer = (): Error => Object.assign(new Error('no answer to COMMIT'), { code: 'TXN_OUTCOME_UNKNOWN' })
+
+test('a saga that returns in its old runner during the takeover does not turn back in the next one', async () => {
+  const journal = beforeTake((old, saga) => old.run((send) => old.return(send, saga, 'running', '"sold"')))
+  const next = application.start({ journal })
+  const sale = next.define('late sale', () => 'sold', { deadlineMs: 0 })
+  await next.open()
+  await sale.begin('1', {})
+  await next.start()
+  expect(await sale.run('1', {})).toBe('sold')
+})
+
+test('a step whose last attempt committed without an answer is done, not refused', async () => {
+  const trips = application.start({
+    onPoint: ({ when }) => {
+      if (when === 'afterCommit') throw lostAnswer()
+    },
+  })
+  const trip = trips.define('one attempt', (saga) => saga.step('seat', () => 7, { attempts: 1 }))
+  await trips.start()
+  expect(await trip.run('1', {})).toBe(7)
+})
+
+test('a compensation that commits late, while its runner could not raise the epoch, takes effect once', async () => {
+  const late = new pg.Client(url)
+  await late.connect()
+  const trips = application.start({ journal: beforeTake(() => Promise.reject(new Error('the database is away'))) })
+  let attempts = 0
+  const compensate = async (): Promise<unknown> => {
+    if (++attempts > 1) return late.query('COMMIT').then(() => application.ledger.add('refund 2'))
+    // What an attempt in doubt leaves: its work and its receipt, both not yet visible.
+    await late.query(`BEGIN; INSERT INTO words VALUES ('refund 1');
+      UPDATE concordat_saga_step SET state = 'undone' WHERE name = 'late refund'`)
+    throw lostAnswer()
+  }
+  const trip = trips.define('late refund', async (saga) => {
+    await saga.step('charge', () => 1, { compensate })
+    throw new Refused('no')
+  })
+  await trips.start()
+  await expect(trip.run('1', {}).finally(() => late.end())).rejects.toMatchObject({ code: 'SAGA_COMPENSATED' })
+  expect(await application.found('refund')).toEqual(['refund 1'])
+})
+
+test('a runner works through more sagas than it has room for without waiting for its timer', async () => {
+  const trips = application.start({ clock: { ...systemClock, every: () => ({ timer: undefined }) } })
+  const trip = trips.define('backlog', () => 'done')
+  await trips.open()
+  for (let id = 1; id <= 55; id++) await trip.begin(`${id}`, {})
+  await trips.start()
+  expect(await trip.run('55', {})).toBe('done')
 })

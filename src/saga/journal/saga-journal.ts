@@ -176,14 +176,14 @@ export class SagaJournal extends ApplicationTables {
     if ((await send(text, step, result, name, id)).count !== 1) throw new NotWritten()
   }
 
-  /** @throws NotWritten */
+  /** @throws NotWritten, also when the receipt has this state: an earlier attempt has committed after all */
   async changeStep(send: Send, owned: Owned, step: string, state: StepState, result: string): Promise<void> {
     const { saga, step: table, share } = this.#tables
     const { name, id, epoch } = owned
     // The lock and the look at the epoch are a part of the statement that writes.
-    const text = `UPDATE ${table} SET state = ?, result = ? WHERE name = ? AND id = ? AND step = ?
+    const text = `UPDATE ${table} SET state = ?, result = ? WHERE name = ? AND id = ? AND step = ? AND state <> ?
       AND EXISTS (SELECT 1 FROM ${saga} s WHERE s.name = ? AND s.id = ? AND s.epoch = ${epoch} ${share})`
-    if ((await send(text, state, result, name, id, step, name, id)).count !== 1) throw new NotWritten()
+    if ((await send(text, state, result, name, id, step, state, name, id)).count !== 1) throw new NotWritten()
   }
 
   /**

@@ -177,7 +177,7 @@ export class SimJournal extends SagaJournal {
     if ((await this.#lockRow(send, name, id))?.epoch !== epoch) throw new NotWritten()
     const { session } = send as Carrier
     const row = await session.lock('step', keyOf(name, id, step))
-    if (row === undefined) throw new NotWritten()
+    if (row === undefined || row.state === state) throw new NotWritten()
     await session.put('step', keyOf(name, id, step), { ...row, state, result })
   }
 
