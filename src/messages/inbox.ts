@@ -1,6 +1,16 @@
 import { type Concordat, currentTransaction, InvalidOptionsError } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
-import { ApplicationTables, columnsOf, insertNew, isOutcomeUnknown, nowOf, quoted, type Send } from '../tables/index.ts'
+import {
+  ApplicationTables,
+  columnsOf,
+  type Frequent,
+  frequent,
+  insertNew,
+  isOutcomeUnknown,
+  nowOf,
+  quoted,
+  type Send,
+} from '../tables/index.ts'
 import { MessageTablesError } from './errors.ts'
 import { checkText } from './message.ts'
 import { checkedOptions } from './options.ts'
@@ -91,7 +101,7 @@ export class Inbox {
 }
 
 class InboxTable extends ApplicationTables {
-  readonly #insert: string
+  readonly #insert: Frequent
   readonly #delete: string
 
   constructor(concordat: Concordat, resource: Resource<unknown>, name: string) {
@@ -116,7 +126,7 @@ ${end}`,
 ${end}`,
       ],
     })
-    this.#insert = insertNew(kind, `${table} (consumer, id, done_ms)`, `VALUES (?, ?, ${nowOf(kind)})`)
+    this.#insert = frequent(insertNew(kind, `${table} (consumer, id, done_ms)`, `VALUES (?, ?, ${nowOf(kind)})`))
     this.#delete = `DELETE FROM ${table} WHERE consumer = ? AND done_ms < `
   }
 

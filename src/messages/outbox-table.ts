@@ -1,6 +1,6 @@
 import type { Concordat } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
-import { ApplicationTables, columnsOf, nowOf, quoted, type Send } from '../tables/index.ts'
+import { ApplicationTables, columnsOf, type Frequent, frequent, nowOf, quoted, type Send } from '../tables/index.ts'
 import { MessageTablesError } from './errors.ts'
 import type { WaitingMessage } from './message.ts'
 
@@ -25,7 +25,8 @@ export class OutboxTable extends ApplicationTables {
   readonly #keys: string
   readonly #meta: string
   readonly #now: string
-  readonly #lockKey: string
+  readonly #lockKey: Frequent
+  readonly #add: Frequent
 
   constructor(concordat: Concordat, resource: Resource<unknown>, name: string) {
     const { kind } = resource
@@ -66,14 +67,13 @@ ${end}`,
     this.#meta = meta
     this.#now = nowOf(kind)
     const again = kind === 'postgres' ? 'ON CONFLICT (message_key) DO UPDATE SET' : 'ON DUPLICATE KEY UPDATE'
-    this.#lockKey = `INSERT INTO ${keys} (message_key, uses) VALUES (?, 1) ${again} uses = ${keys}.uses + 1`
+    this.#lockKey = frequent(`INSERT INTO ${keys} (message_key, uses) VALUES (?, 1) ${again} uses = ${keys}.uses + 1`)
+    this.#add = frequent(`INSERT INTO ${table} (id, topic, message_key, body, headers) VALUES (?, ?, ?, ?, ?)`)
   }
 
   async add(send: Send, { id, topic, key, body, headers }: WaitingMessage): Promise<void> {
     if (key !== undefined) await send(this.#lockKey, key)
-    const columns = '(id, topic, message_key, body, headers)'
-    const values = [id, topic, key ?? null, body, JSON.stringify(headers)]
-    await send(`INSERT INTO ${this.#table} ${columns} VALUES (?, ?, ?, ?, ?)`, ...values)
+    await send(this.#add, id, topic, key ?? null, body, JSON.stringify(headers))
   }
 
   /** The oldest first. */

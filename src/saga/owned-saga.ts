@@ -4,6 +4,7 @@ import { NotWritten, Refused } from './errors.ts'
 import type { EventRow } from './journal/event-table.ts'
 import {
   type Owned,
+  type SagaEnd,
   type SagaRow,
   type SagaState,
   type StepRow,
@@ -28,6 +29,8 @@ export class OwnedSaga {
   readonly receipts: Receipts
   /** The last error after which something is tried again. */
   failure: Error | undefined
+  /** How the saga ended, once this runner has committed that. */
+  outcome: SagaEnd | undefined
   readonly #parts: SagaRunParts
   #epoch: number
   #reason: string | undefined
@@ -119,6 +122,7 @@ export class OwnedSaga {
 
   async change(state: SagaState | typeof UNCONFIRMED, result: string, problem?: string): Promise<void> {
     await this.#write((send) => this.#parts.journal.change(send, this.owned, state, result, problem))
+    if (state === 'done' || state === 'compensated') this.outcome = { state, result, problem }
   }
 
   /**
@@ -132,6 +136,7 @@ export class OwnedSaga {
     const write = (send: Send): Promise<void> => this.#parts.journal.return(send, this.owned, state, result)
     const isWritten = await this.#write(write, () => this.#reason !== undefined)
     if (isWritten) this.#returned = result
+    if (isWritten && isOver) this.outcome = { state, result, problem: undefined }
     return isWritten
   }
 
@@ -190,7 +195,7 @@ export class OwnedSaga {
    */
   async refresh(): Promise<void> {
     const { journal, runner } = this.#parts
-    const { row, steps } = await journal.run(async (send) => ({
+    const { row, steps } = await journal.runPlain(async (send) => ({
       row: await journal.look(send, this.name, this.id),
       steps: await journal.steps(send, this.owned),
     }))

@@ -1,9 +1,10 @@
 import { awake, type Clock, ConcordatError, sleep } from '../base/index.ts'
 import { currentTransaction, InvalidOptionsError } from '../client/index.ts'
+import type { Send } from '../tables/index.ts'
 import { assertNotChecking } from './checking.ts'
 import { Refused, SagaCompensatedError, SagaOtherInputError, SagaPendingError, SagaStuckError } from './errors.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
-import type { SagaRow } from './journal/saga-rows.ts'
+import type { SagaEnd, SagaRow } from './journal/saga-rows.ts'
 import { override } from './override.ts'
 import type { Override, OverrideAuthor } from './override-plan.ts'
 import type { SagaRunner } from './saga-runner.ts'
@@ -43,12 +44,9 @@ export class SagaDefinition<Input, Result> {
       const { journal, runner } = this.#parts
       const text = this.#check(id, input)
       const owner = runner.isAtWork ? runner.id : undefined
-      const row = await journal.runPlain(async (send) => {
-        const isNew = await journal.begin(send, this.name, id, text, owner)
-        return { isNew, found: await journal.look(send, this.name, id) }
-      })
-      this.#compare(row.found, text)
-      if (row.isNew && owner !== undefined && row.found !== undefined) runner.run(row.found, [])
+      const row = await journal.runPlain((send) => this.#insert(send, id, text, owner))
+      if (row?.runner !== undefined) runner.run(row, [])
+      else if (row !== undefined) runner.look()
       return this.#wait(id, waitMs)
     })
   }
@@ -63,12 +61,8 @@ export class SagaDefinition<Input, Result> {
     const { journal, runner } = this.#parts
     const text = this.#check(id, input)
     const tx = currentTransaction()
-    const insert = async (send: Parameters<Parameters<SagaJournal['run']>[0]>[0]): Promise<boolean> => {
-      const isNew = await journal.begin(send, this.name, id, text, undefined)
-      if (!isNew) this.#compare(await journal.look(send, this.name, id), text)
-      return isNew
-    }
-    if (tx !== undefined) return insert(await journal.sendIn(tx))
+    const insert = async (send: Send): Promise<boolean> => (await this.#insert(send, id, text, undefined)) !== undefined
+    if (tx !== undefined) return insert(await journal.sendLastIn(tx, () => runner.look()))
     const isNew = await journal.runOnce(insert)
     runner.look()
     return isNew
@@ -102,7 +96,8 @@ export class SagaDefinition<Input, Result> {
     const { journal, runner } = this.#parts
     const text = toText(data, `the data of ${event}`)
     const tx = currentTransaction()
-    if (tx !== undefined) return journal.tell(await journal.sendIn(tx), this.name, id, event, text)
+    if (tx !== undefined)
+      return journal.tell(await journal.sendLastIn(tx, () => runner.look()), this.name, id, event, text)
     const isTold = await journal.run((send) => journal.tell(send, this.name, id, event, text))
     runner.look()
     return isTold
@@ -154,20 +149,21 @@ export class SagaDefinition<Input, Result> {
     return toText(input, `the input of ${this.name}`)
   }
 
-  #compare(row: SagaRow | undefined, text: string): void {
-    if (row === undefined || row.input === text) return
+  /** @returns undefined when the saga exists. @throws SagaOtherInputError */
+  async #insert(send: Send, id: string, text: string, runner: string | undefined): Promise<SagaRow | undefined> {
+    const { journal } = this.#parts
+    const begun = await journal.begin(send, this.name, id, text, runner)
+    const row = begun ?? (await journal.look(send, this.name, id))
+    if (row === undefined || row.input === text) return begun
     const message = `${this.name} ${JSON.stringify(row.id)} was begun with another input. Take another id for other work`
     throw new SagaOtherInputError(message)
   }
 
   async #wait(id: string, waitMs: number): Promise<Stored<Result>> {
-    const { journal, runner, clock } = this.#parts
+    const { clock } = this.#parts
     const untilMs = clock.monotonicMs() + waitMs
     for (let lookMs = LOOK_MS_MIN; ; lookMs = Math.min(LOOK_MS_MAX, lookMs * 2)) {
-      await Promise.race([runner.ended(this.name, id), sleep(clock, Math.max(0, untilMs - clock.monotonicMs()))])
-      const { row, cause } = await journal
-        .runPlain((send) => journal.look(send, this.name, id))
-        .then((row) => ({ row, cause: undefined }), passing)
+      const { row, cause } = await this.#look(id, Math.max(0, untilMs - clock.monotonicMs()))
       const what = `${this.name} ${JSON.stringify(id)}`
       if (row?.state === 'done') return fromText(row.result) as Stored<Result>
       if (row?.state === 'compensated') {
@@ -177,14 +173,28 @@ export class SagaDefinition<Input, Result> {
         })
       }
       if (row?.state === 'stuck') throw new SagaStuckError(`${what} needs a person: ${row.problem}`)
-      if (clock.monotonicMs() >= untilMs) throw this.#pending(what, waitMs, row, cause)
+      if (clock.monotonicMs() >= untilMs) throw this.#pending(what, id, waitMs, row, cause)
       await sleep(clock, lookMs)
     }
   }
 
-  #pending(what: string, waitMs: number, row: SagaRow | undefined, lost: unknown): SagaPendingError {
+  /** Waits while the saga runs in this process. Asks the database unless it ended here. */
+  async #look(id: string, waitMs: number): Promise<{ readonly row: SagaEnd | undefined; readonly cause?: unknown }> {
+    const { journal, runner, clock } = this.#parts
+    const row = await new Promise<SagaEnd | undefined>((resolve) => {
+      const timer = clock.after(Math.min(waitMs, WAIT_MS), () => resolve(undefined))
+      void runner.ended(this.name, id).then((end) => {
+        clock.cancel(timer)
+        resolve(end)
+      })
+    })
+    if (row !== undefined) return { row }
+    return journal.runPlain((send) => journal.look(send, this.name, id)).then((row) => ({ row }), passing)
+  }
+
+  #pending(what: string, id: string, waitMs: number, row: SagaEnd | undefined, lost: unknown): SagaPendingError {
     const { runner } = this.#parts
-    const failure = row && runner.failureOf(row.name, row.id)
+    const failure = row && runner.failureOf(this.name, id)
     const now = failure === undefined ? 'It goes on' : `It is tried again, because of an error: ${failure.message}`
     const state = row?.state === 'waiting' ? 'It waits for an event or a time' : now
     const hint = runner.isStarted ? '' : '. This process runs no sagas: call start() here, or in another process'

@@ -7,7 +7,7 @@ import { Deadline } from './deadline.ts'
 import { NotWritten, Refused } from './errors.ts'
 import { IdleTimer } from './idle-timer.ts'
 import type { EventRow } from './journal/event-table.ts'
-import type { SagaRow, StepRow } from './journal/saga-rows.ts'
+import type { SagaEnd, SagaRow, StepRow } from './journal/saga-rows.ts'
 import { OwnedSaga } from './owned-saga.ts'
 import { refusalOf } from './refusal.ts'
 import type {
@@ -74,6 +74,10 @@ export class SagaRun implements Saga {
     this.#idle.stop()
     this.#deadline?.stop()
     return (await this.#resting) ?? true
+  }
+
+  get outcome(): SagaEnd | undefined {
+    return this.#saga.outcome
   }
 
   /** The last error after which something is tried again. */

@@ -1,5 +1,5 @@
 import { type Timer, toError } from '../base/index.ts'
-import type { SagaRow, StepRow } from './journal/saga-rows.ts'
+import type { SagaEnd, SagaRow, StepRow } from './journal/saga-rows.ts'
 import type { SagaFunction, SagaOptions } from './saga.ts'
 import { SagaRun } from './saga-run.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
@@ -29,7 +29,7 @@ export interface SagaRunnerParts extends SagaRunParts {
 /** Runs the sagas that this process began, and those of dead runners. */
 export class SagaRunner {
   readonly #parts: SagaRunnerParts
-  readonly #running = new Map<string, { readonly run: SagaRun; readonly over: Promise<void> }>()
+  readonly #running = new Map<string, { readonly run: SagaRun; readonly over: Promise<SagaEnd | undefined> }>()
   #timer: Timer | undefined
   #looking: Promise<void> | undefined
   /** Whether it was asked to look while it looked. */
@@ -94,13 +94,14 @@ export class SagaRunner {
     const over = run.finish(code.run, code.options).then((isOver) => {
       this.#running.delete(key)
       if (!isOver || this.#hasBacklog) this.look()
+      return run.outcome
     })
     this.#running.set(key, { run, over })
   }
 
-  /** Resolves when the saga does not run here. */
-  async ended(name: string, id: string): Promise<void> {
-    await this.#running.get(keyOf({ name, id }))?.over
+  /** Resolves when the saga does not run here. @returns its end, if it came here */
+  ended(name: string, id: string): Promise<SagaEnd | undefined> {
+    return this.#running.get(keyOf({ name, id }))?.over ?? Promise.resolve(undefined)
   }
 
   /** Why a saga that runs here does not get on. */
@@ -153,7 +154,7 @@ export class SagaRunner {
     try {
       const known = names()
       const room = concurrency - this.#running.size
-      const { mine, free } = await journal.run(async (send) => {
+      const { mine, free } = await journal.runPlain(async (send) => {
         await journal.beat(send, runner)
         const mine = await journal.ofRunner(send, runner)
         if (known.length === 0 || room <= 0) return { mine, free: [] as SagaRow[] }

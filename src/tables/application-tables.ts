@@ -1,5 +1,5 @@
 import { type ConcordatError, systemClock, toError } from '../base/index.ts'
-import { type Concordat, outside, type Transaction } from '../client/index.ts'
+import { type Concordat, commitLast, outside, type Transaction } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { insertNew } from './dialect.ts'
 import { type Send, sendIn } from './send.ts'
@@ -63,6 +63,13 @@ export class ApplicationTables {
   /** Sends in the database's branch of `tx`. */
   async sendIn(tx: Transaction): Promise<Send> {
     return sendIn(this.#resource.kind, await tx.enlist(this.#resource))
+  }
+
+  /** The same, for work that others pick up: the branch commits after those in other databases, and then `onCommitted` is called. */
+  async sendLastIn(tx: Transaction, onCommitted: () => void): Promise<Send> {
+    const send = await this.sendIn(tx)
+    commitLast(tx, this.#resource, onCommitted)
+    return send
   }
 
   /** Sends like a plain call of the application: in the transaction around it, or else at once. */

@@ -3,6 +3,7 @@ import type { Resource } from '../../resources/index.ts'
 import { ApplicationTables, type Send } from '../../tables/index.ts'
 import { NotWritten, SagaTablesError } from '../errors.ts'
 import { EventTable } from './event-table.ts'
+import { frequentStatements } from './frequent-statements.ts'
 import { Operations } from './operations.ts'
 import { OverrideTable } from './override-table.ts'
 import {
@@ -29,6 +30,7 @@ export class SagaJournal extends ApplicationTables {
   readonly operations: Operations
   readonly overrides: OverrideTable
   readonly #tables: SagaTables
+  readonly #sql: ReturnType<typeof frequentStatements>
 
   constructor(concordat: Pick<Concordat, 'transaction'>, resource: Resource<unknown>, table: string) {
     const tables = sagaTables(resource.kind, table)
@@ -41,25 +43,34 @@ export class SagaJournal extends ApplicationTables {
       error: (message, options) => new SagaTablesError(message, options),
     })
     this.#tables = tables
+    this.#sql = frequentStatements(resource.kind, tables)
     this.events = new EventTable(tables)
     this.operations = new Operations(tables)
     this.overrides = new OverrideTable(tables)
   }
 
-  /** Adds a saga unless there is one with this id. @param runner who runs it; undefined: the runner that looks next */
-  async begin(send: Send, name: string, id: string, input: string, runner: string | undefined): Promise<boolean> {
-    const { saga, insertNew, now } = this.#tables
-    const columns = '(name, id, state, input, epoch, runner, begun_ms, changed_ms)'
-    const text = insertNew(`${saga} ${columns}`, `VALUES (?, ?, 'running', ?, 1, ?, ${now}, ${now})`)
-    return (await send(text, name, id, input, runner ?? null)).count === 1
+  /**
+   * Adds a saga.
+   *
+   * @param runner who runs it; undefined: the runner that looks next
+   * @returns undefined when there is one with this id
+   */
+  async begin(
+    send: Send,
+    name: string,
+    id: string,
+    input: string,
+    runner: string | undefined,
+  ): Promise<SagaRow | undefined> {
+    const { count, rows } = await send(this.#sql.begin, name, id, input, runner ?? null)
+    if (count !== 1) return undefined
+    // MySQL has no RETURNING.
+    const begunMs = rows[0]?.[0] ?? (await this.look(send, name, id))?.begunMs
+    return sagaOf([name, id, 'running', input, null, null, 1, runner ?? null, begunMs, 0])
   }
 
   async look(send: Send, name: string, id: string): Promise<SagaRow | undefined> {
-    const { rows } = await send(
-      `SELECT ${sagaColumns(this.#tables.now)} FROM ${this.#tables.saga} s WHERE name = ? AND id = ?`,
-      name,
-      id,
-    )
+    const { rows } = await send(this.#sql.look, name, id)
     return rows[0] && sagaOf(rows[0])
   }
 
@@ -147,11 +158,7 @@ export class SagaJournal extends ApplicationTables {
   }
 
   async steps(send: Send, { name, id }: Owned): Promise<readonly StepRow[]> {
-    const { rows } = await send(
-      `SELECT step, place, state, has_undo, result FROM ${this.#tables.step} WHERE name = ? AND id = ? ORDER BY place`,
-      name,
-      id,
-    )
+    const { rows } = await send(this.#sql.steps, name, id)
     return rows.map(([step, place, state, hasUndo, result]) => ({
       step: String(step),
       place: Number(place),
@@ -163,27 +170,16 @@ export class SagaJournal extends ApplicationTables {
 
   /** @throws NotWritten */
   async addStep(send: Send, owned: Owned, { step, place, state, hasUndo, result }: StepRow): Promise<void> {
-    const { saga, step: table, share, insertNew } = this.#tables
     const { name, id, epoch } = owned
     // After a saga was cancelled nothing new begins. What was refused before is still noted.
-    const isRunning = state === 'refused' ? '' : 'AND problem IS NULL'
-    // The lock and the look at the epoch are a part of the statement that writes.
-    const text = insertNew(
-      `${table} (name, id, step, place, state, has_undo, result)`,
-      `SELECT name, id, ?, ${place}, '${state}', ${hasUndo ? 1 : 0}, ? FROM ${saga}
-        WHERE name = ? AND id = ? AND epoch = ${epoch} ${isRunning} ${share}`,
-    )
-    if ((await send(text, step, result, name, id)).count !== 1) throw new NotWritten()
+    const text = state === 'refused' ? this.#sql.addRefusal : this.#sql.addStep
+    written(await send(text, step, place, state, hasUndo ? 1 : 0, result, name, id, epoch))
   }
 
   /** @throws NotWritten, also when the receipt has this state: an earlier attempt has committed after all */
   async changeStep(send: Send, owned: Owned, step: string, state: StepState, result: string): Promise<void> {
-    const { saga, step: table, share } = this.#tables
     const { name, id, epoch } = owned
-    // The lock and the look at the epoch are a part of the statement that writes.
-    const text = `UPDATE ${table} SET state = ?, result = ? WHERE name = ? AND id = ? AND step = ? AND state <> ?
-      AND EXISTS (SELECT 1 FROM ${saga} s WHERE s.name = ? AND s.id = ? AND s.epoch = ${epoch} ${share})`
-    if ((await send(text, state, result, name, id, step, state, name, id)).count !== 1) throw new NotWritten()
+    written(await send(this.#sql.changeStep, state, result, name, id, step, state, name, id, epoch))
   }
 
   /**
@@ -193,10 +189,7 @@ export class SagaJournal extends ApplicationTables {
    * @throws NotWritten
    */
   async return(send: Send, { name, id, epoch }: Owned, state: 'running' | 'done', result: string): Promise<void> {
-    const { saga, now } = this.#tables
-    const text = `UPDATE ${saga} SET state = ?, result = ?, changed_ms = ${now}
-      WHERE name = ? AND id = ? AND epoch = ? AND problem IS NULL`
-    if ((await send(text, state, result, name, id, epoch)).count !== 1) throw new NotWritten()
+    written(await send(this.#sql.return, state, result, name, id, epoch))
   }
 
   /** Changes a saga that turns back or has returned. @throws NotWritten */
@@ -207,10 +200,7 @@ export class SagaJournal extends ApplicationTables {
     result: string,
     problem?: string,
   ): Promise<void> {
-    const { saga, now } = this.#tables
-    const text = `UPDATE ${saga} SET state = ?, result = ?, problem = ?, changed_ms = ${now}
-      WHERE name = ? AND id = ? AND epoch = ?`
-    if ((await send(text, state, result, problem ?? null, name, id, epoch)).count !== 1) throw new NotWritten()
+    written(await send(this.#sql.change, state, result, problem ?? null, name, id, epoch))
   }
 
   /** Says that a runner lives. */
@@ -222,4 +212,8 @@ export class SagaJournal extends ApplicationTables {
   async leave(send: Send, runner: string): Promise<void> {
     await send(`DELETE FROM ${this.#tables.runner} WHERE id = ?`, runner)
   }
+}
+
+function written({ count }: { readonly count: number }): void {
+  if (count !== 1) throw new NotWritten()
 }

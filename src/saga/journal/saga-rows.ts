@@ -36,6 +36,9 @@ export interface SagaRow {
   readonly ageMs: number
 }
 
+/** What the caller of a saga hears of its row. */
+export type SagaEnd = Pick<SagaRow, 'state' | 'result' | 'problem'>
+
 /** How a saga is stored that is stuck because a reservation can't be confirmed. It has returned, so it must not turn back. */
 export const UNCONFIRMED = 'unconfirmed'
 

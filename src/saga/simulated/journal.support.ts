@@ -62,13 +62,13 @@ export class SimJournal extends SagaJournal {
   override async begin(send: Send, name: string, id: string, input: string, runner: string | undefined) {
     const { session } = send as Carrier
     const key = keyOf(name, id)
-    if ((await session.lock('saga', key)) !== undefined) return false
+    if ((await session.lock('saga', key)) !== undefined) return undefined
     const now = this.#nowMs()
     await session.put('saga', key, {
       ...{ key, name, id, state: 'running', input, epoch: 1, begunMs: now, changedMs: now },
       ...(runner !== undefined && { runner }),
     })
-    return true
+    return this.look(send, name, id)
   }
 
   override async look(send: Send, name: string, id: string): Promise<SagaRow | undefined> {

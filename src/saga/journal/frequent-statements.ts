@@ -1,0 +1,33 @@
+import { frequent, type SqlKind } from '../../tables/index.ts'
+import { sagaColumns } from './saga-rows.ts'
+import type { SagaTables } from './tables.ts'
+
+/** The statements that every saga sends. `SagaJournal` says what they mean. */
+export function frequentStatements(kind: SqlKind, { saga, step, now, share, insertNew }: SagaTables) {
+  const owned = 'name = ? AND id = ? AND epoch = ?'
+  const begin = insertNew(
+    `${saga} (name, id, state, input, epoch, runner, begun_ms, changed_ms)`,
+    `VALUES (?, ?, 'running', ?, 1, ?, ${now}, ${now})`,
+  )
+  // The fence: the lock and the look at the epoch are a part of the statement that writes a receipt.
+  const addStep = (condition: string): string =>
+    insertNew(
+      `${step} (name, id, step, place, state, has_undo, result)`,
+      `SELECT name, id, ?, ?, ?, ?, ? FROM ${saga} WHERE ${condition} ${share}`,
+    )
+  return {
+    begin: frequent(kind === 'postgres' ? `${begin} RETURNING begun_ms` : begin),
+    look: frequent(`SELECT ${sagaColumns(now)} FROM ${saga} s WHERE name = ? AND id = ?`),
+    steps: frequent(
+      `SELECT step, place, state, has_undo, result FROM ${step} WHERE name = ? AND id = ? ORDER BY place`,
+    ),
+    addStep: frequent(addStep(`${owned} AND problem IS NULL`)),
+    addRefusal: frequent(addStep(owned)),
+    changeStep: frequent(`UPDATE ${step} SET state = ?, result = ? WHERE name = ? AND id = ? AND step = ? AND state <> ?
+      AND EXISTS (SELECT 1 FROM ${saga} WHERE ${owned} ${share})`),
+    return: frequent(
+      `UPDATE ${saga} SET state = ?, result = ?, changed_ms = ${now} WHERE ${owned} AND problem IS NULL`,
+    ),
+    change: frequent(`UPDATE ${saga} SET state = ?, result = ?, problem = ?, changed_ms = ${now} WHERE ${owned}`),
+  }
+}
