@@ -1,6 +1,16 @@
 import type { Concordat } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
-import { ApplicationTables, columnsOf, type Frequent, frequent, nowOf, quoted, type Send } from '../tables/index.ts'
+import {
+  ApplicationTables,
+  columnsOf,
+  type Frequent,
+  frequent,
+  MISSED_MS,
+  nowOf,
+  quoted,
+  type Send,
+  sessionOf,
+} from '../tables/index.ts'
 import { MessageTablesError } from './errors.ts'
 import type { WaitingMessage } from './message.ts'
 
@@ -18,13 +28,15 @@ export interface WaitingRow {
  * 1. A message's row is written in the transaction that sends it, so both are there, or neither.
  * 2. A transaction that sends with a key holds a lock on the key until it has committed. So messages of a key have rising numbers in the
  *    order of their commits, and none becomes visible before an earlier one.
- * 3. One process publishes at a time: the one whose lease has not run out.
+ * 3. One process publishes at a time: the one whose lease has not run out. If a replaced one goes on, it only repeats messages: both
+ *    publish the oldest first, and delete only what the broker has confirmed.
  */
 export class OutboxTable extends ApplicationTables {
   readonly #table: string
   readonly #keys: string
   readonly #meta: string
   readonly #now: string
+  readonly #session: string
   readonly #lockKey: Frequent
   readonly #add: Frequent
 
@@ -66,6 +78,7 @@ ${end}`,
     this.#keys = keys
     this.#meta = meta
     this.#now = nowOf(kind)
+    this.#session = sessionOf(kind)
     const again = kind === 'postgres' ? 'ON CONFLICT (message_key) DO UPDATE SET' : 'ON DUPLICATE KEY UPDATE'
     this.#lockKey = frequent(`INSERT INTO ${keys} (message_key, uses) VALUES (?, 1) ${again} uses = ${keys}.uses + 1`)
     this.#add = frequent(`INSERT INTO ${table} (id, topic, message_key, body, headers) VALUES (?, ?, ?, ?, ?)`)
@@ -130,13 +143,25 @@ ${end}`,
 
   /** Takes or renews the right to publish. @returns false while another process has it */
   async lease(send: Send, publisher: string, forMs: number): Promise<boolean> {
-    const text = `UPDATE ${this.#meta} SET publisher = ?, until_ms = ${this.#now} + ${forMs}
-      WHERE one = 1 AND (publisher = ? OR publisher IS NULL OR until_ms < ${this.#now})`
-    return (await send(text, publisher, publisher)).count === 1
+    const take = `UPDATE ${this.#meta} SET publisher = REPLACE(?, '%', CONCAT(${this.#session})), until_ms = ${this.#now} + ${forMs}`
+    const own = patternOf(publisher)
+    const isFree = `publisher LIKE ? OR publisher IS NULL OR until_ms < ${this.#now}`
+    if ((await send(`${take} WHERE one = 1 AND (${isFree})`, own, own)).count === 1) return true
+    // The lease of a killed process ends early.
+    const isSilent = `one = 1 AND until_ms < ${this.#now} + ${forMs - MISSED_MS}`
+    const holder = String((await send(`SELECT publisher FROM ${this.#meta} WHERE ${isSilent}`)).rows[0]?.[0])
+    const [, session] = holder.split('@')
+    if (session === undefined || !(await this.hasEnded(Number(session)))) return false
+    return (await send(`${take} WHERE ${isSilent} AND publisher = ?`, own, holder)).count === 1
   }
 
   /** Lets another process publish at once. */
   async leave(send: Send, publisher: string): Promise<void> {
-    await send(`UPDATE ${this.#meta} SET publisher = NULL WHERE one = 1 AND publisher = ?`, publisher)
+    await send(`UPDATE ${this.#meta} SET publisher = NULL WHERE one = 1 AND publisher LIKE ?`, patternOf(publisher))
   }
+}
+
+/** The lease names its publisher, and in place of % the session that renewed it last. */
+function patternOf(publisher: string): string {
+  return `${publisher}@%`
 }

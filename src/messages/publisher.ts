@@ -1,5 +1,6 @@
 import { type Clock, type Timer, toError } from '../base/index.ts'
 import { type Logger, outside } from '../client/index.ts'
+import { BEAT_MS } from '../tables/index.ts'
 import type { WaitingMessage } from './message.ts'
 import type { OutboxTable, WaitingRow } from './outbox-table.ts'
 
@@ -17,7 +18,7 @@ export interface PublisherParts {
 
 /** How often a process looks for messages that it was not told of. */
 const LOOK_MS = 500
-/** When a process has been silent for so long, another one publishes. */
+/** When a process has been silent for so long, another one publishes. Sooner if its session has ended. */
 const LEASE_MS = 5_000
 const BATCH = 200
 const KEYS_MAX = 1_000
@@ -99,7 +100,13 @@ export class Publisher {
   async #publish(rows: readonly WaitingRow[]): Promise<boolean> {
     const messages = rows.map(({ message }) => message)
     const { table, clock, publish } = this.#parts
-    const renewal = clock.every(LEASE_MS / 4, () => void this.#lease().catch(() => {}))
+    let renewing: Promise<unknown> | undefined
+    const renewed = (): void => {
+      renewing = undefined
+    }
+    const renewal = clock.every(BEAT_MS, () => {
+      renewing ??= this.#lease().then(renewed, renewed)
+    })
     try {
       await this.#inTime(publish(messages))
     } catch (error) {
@@ -133,7 +140,7 @@ export class Publisher {
 
   /** Whether the lease lasts until it is renewed while a batch is published. */
   get #isLeased(): boolean {
-    return this.#leasedUntilMs - this.#parts.clock.monotonicMs() > LEASE_MS / 2
+    return this.#leasedUntilMs - this.#parts.clock.monotonicMs() > LEASE_MS - BEAT_MS
   }
 
   /** Takes or renews the lease. @returns false while another process has it */

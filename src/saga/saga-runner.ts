@@ -1,13 +1,12 @@
 import { type Timer, toError } from '../base/index.ts'
+import { Heartbeat, SILENT_MS } from './heartbeat.ts'
 import type { SagaEnd, SagaRow, StepRow } from './journal/saga-rows.ts'
 import type { SagaFunction, SagaOptions } from './saga.ts'
 import { SagaRun } from './saga-run.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
 
-/** How often a runner says that it lives, and looks for sagas without a living runner. */
-const BEAT_MS = 1_000
-/** A runner that is silent for so long counts as dead. If it lives, it can't commit anything more. */
-const SILENT_MS = 3_000
+/** How often a runner looks for sagas that it was not told of. */
+const LOOK_MS = 1_000
 /** How many sagas it takes over at the same time. Each needs a session, and may wait until a dead runner's last step is decided. */
 const TAKES_MAX = 8
 
@@ -30,19 +29,20 @@ export interface SagaRunnerParts extends SagaRunParts {
 export class SagaRunner {
   readonly #parts: SagaRunnerParts
   readonly #running = new Map<string, { readonly run: SagaRun; readonly over: Promise<SagaEnd | undefined> }>()
+  readonly #heartbeat: Heartbeat
   #timer: Timer | undefined
   #looking: Promise<void> | undefined
   /** Whether it was asked to look while it looked. */
   #isWanted = false
   /** Whether sagas may be waiting for room. */
   #hasBacklog = false
-  #isBeating = false
   #isClosed = false
   /** Lets the process end. */
   #release: (() => void) | undefined
 
   constructor(parts: SagaRunnerParts) {
     this.#parts = parts
+    this.#heartbeat = new Heartbeat(parts, () => this.look())
   }
 
   get id(): string {
@@ -63,7 +63,9 @@ export class SagaRunner {
     if (this.#timer !== undefined) return
     const { journal, runner, clock } = this.#parts
     await journal.runPlain((send) => journal.beat(send, runner))
-    this.#timer = clock.every(BEAT_MS, () => this.look())
+    if (this.#timer !== undefined || this.#isClosed) return
+    this.#heartbeat.start()
+    this.#timer = clock.every(LOOK_MS, () => this.look())
     // A process that does nothing else must not end while it waits for sagas.
     this.#release = clock.hold?.()
     this.look()
@@ -72,11 +74,10 @@ export class SagaRunner {
   /** Looks for sagas without a living runner now. */
   look(): void {
     if (!this.isStarted) return
-    // While it takes sagas over, others must hear that it lives. Otherwise they would take them away again.
     if (this.#looking !== undefined) {
       // It may have passed the saga that this caller means.
       this.#isWanted = true
-      return this.#beat()
+      return
     }
     this.#isWanted = false
     this.#looking = this.#look().finally(() => {
@@ -117,7 +118,7 @@ export class SagaRunner {
     if (this.#timer === undefined) return
     clock.cancel(this.#timer)
     this.#release?.()
-    await this.#looking
+    await Promise.all([this.#heartbeat.stop(), this.#looking])
     await Promise.all([...this.#running.values()].map(({ run }) => run.close(limitMs)))
     await journal.runPlain((send) => journal.leave(send, runner)).catch((error) => this.#warn(error))
   }
@@ -133,20 +134,8 @@ export class SagaRunner {
     if (this.#timer !== undefined) clock.cancel(this.#timer)
     this.#release?.()
     if (isKilled) for (const { run } of this.#running.values()) run.halt()
-    await this.#looking
+    await Promise.all([this.#heartbeat.stop(), this.#looking])
     await journal.runPlain((send) => journal.leave(send, runner))
-  }
-
-  #beat(): void {
-    if (this.#isBeating) return
-    this.#isBeating = true
-    const { journal, runner } = this.#parts
-    journal
-      .runPlain((send) => journal.beat(send, runner))
-      .catch((error) => this.#warn(error))
-      .finally(() => {
-        this.#isBeating = false
-      })
   }
 
   async #look(): Promise<void> {
@@ -155,10 +144,9 @@ export class SagaRunner {
       const known = names()
       const room = concurrency - this.#running.size
       const { mine, free } = await journal.runPlain(async (send) => {
-        await journal.beat(send, runner)
         const mine = await journal.ofRunner(send, runner)
         if (known.length === 0 || room <= 0) return { mine, free: [] as SagaRow[] }
-        const abandoned = await journal.abandoned(send, known, SILENT_MS, room)
+        const abandoned = await journal.abandoned(send, known, SILENT_MS, room, this.#heartbeat.dead)
         return { mine, free: [...abandoned, ...(await journal.due(send, known, room))].slice(0, room) }
       })
       this.#hasBacklog = free.length >= room

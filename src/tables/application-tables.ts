@@ -1,7 +1,7 @@
 import { type ConcordatError, systemClock, toError } from '../base/index.ts'
 import { type Concordat, commitLast, outside, type Transaction } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
-import { insertNew } from './dialect.ts'
+import { findSession, insertNew } from './dialect.ts'
 import { type Send, sendIn } from './send.ts'
 
 export interface TablesPlan {
@@ -17,6 +17,11 @@ export interface TablesPlan {
   readonly added?: readonly string[]
   readonly error: (message: string, options?: ErrorOptions) => ConcordatError
 }
+
+/** How often a process notes that it lives, and in which session. */
+export const BEAT_MS = 250
+/** A process counts as dead when it has been silent for so long and that session has ended. Pools close sessions of living ones too. */
+export const MISSED_MS = 600
 
 const ATTEMPTS = 10
 /** A plain statement without an answer is sent again in a transaction, which has limits of its own. */
@@ -114,6 +119,18 @@ export class ApplicationTables {
   /** The same for work that must not take effect twice. @throws OutcomeUnknownError when the answer to its commit was lost */
   runOnce<T>(work: (send: Send) => Promise<T>): Promise<T> {
     return outside(() => this.#concordat.transaction({ attempts: ATTEMPTS }, async (tx) => work(await this.sendIn(tx))))
+  }
+
+  /**
+   * Whether the database no longer has a session. It ends those of a killed process at once. Unlike a session lock, this takes no
+   * connection out of a small pool, and leaves nothing behind in a pooler. It is only a hint: no promise rests on it.
+   */
+  hasEnded(session: number): Promise<boolean> {
+    return outside(() => answeredInTime(this.plainly(findSession(this.#resource.kind), session))).then(
+      ({ count }) => count === 0,
+      // The user may lack the right to ask.
+      () => false,
+    )
   }
 
   get #statements(): readonly string[] {

@@ -41,6 +41,18 @@ export function nowOf(kind: SqlKind): string {
     : 'CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)'
 }
 
+/** The database's number of the session that runs the statement. */
+export function sessionOf(kind: SqlKind): string {
+  return kind === 'postgres' ? 'pg_backend_pid()' : 'CONNECTION_ID()'
+}
+
+/** Finds a row while the session with this number is open. */
+export function findSession(kind: SqlKind): string {
+  return kind === 'postgres'
+    ? 'SELECT 1 FROM pg_stat_activity WHERE pid = ?'
+    : 'SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = ?'
+}
+
 /** Adds rows unless they exist, and counts only new ones. @param source VALUES, or a SELECT */
 export function insertNew(kind: SqlKind, into: string, source: string): string {
   return kind === 'postgres'

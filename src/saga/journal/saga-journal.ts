@@ -10,13 +10,14 @@ import {
   type Owned,
   type SagaRow,
   type SagaState,
+  type SilentRunner,
   type StepRow,
   type StepState,
   sagaColumns,
   sagaOf,
   type UNCONFIRMED,
 } from './saga-rows.ts'
-import { OPEN, type SagaTables, sagaTables, TABLES_VERSION, WAKE } from './tables.ts'
+import { OPEN, type SagaTables, SESSION, sagaTables, TABLES_VERSION, WAKE } from './tables.ts'
 
 /**
  * The sagas' tables in the application's database.
@@ -89,14 +90,21 @@ export class SagaJournal extends ApplicationTables {
     }))
   }
 
-  /** Open sagas of these names that no living runner has. */
-  async abandoned(send: Send, names: readonly string[], silentMs: number, limit: number): Promise<readonly SagaRow[]> {
+  /** Open sagas of these names that no living runner has. @param dead runners that count as dead before `silentMs` */
+  async abandoned(
+    send: Send,
+    names: readonly string[],
+    silentMs: number,
+    limit: number,
+    dead: readonly string[] = [],
+  ): Promise<readonly SagaRow[]> {
     const { saga, runner, now } = this.#tables
     const { rows } = await send(
       `SELECT ${sagaColumns(this.#tables.now)} FROM ${saga} s LEFT JOIN ${runner} r ON r.id = s.runner
         WHERE s.state IN (${OPEN}) AND s.name IN (${names.map(() => '?').join(', ')})
-        AND (r.id IS NULL OR r.seen_ms < ${now} - ${silentMs}) ORDER BY s.changed_ms LIMIT ${limit}`,
+        AND (r.id IS NULL OR r.seen_ms < ${now} - ${silentMs}${' OR r.id = ?'.repeat(dead.length)}) ORDER BY s.changed_ms LIMIT ${limit}`,
       ...names,
+      ...dead,
     )
     return rows.map(sagaOf)
   }
@@ -205,12 +213,20 @@ export class SagaJournal extends ApplicationTables {
 
   /** Says that a runner lives. */
   async beat(send: Send, runner: string): Promise<void> {
-    await send(this.#tables.beat, runner)
+    await send(this.#tables.beat, runner, runner + SESSION)
+  }
+
+  /** The runners that have been silent for longer than `silentMs`. */
+  async silent(send: Send, silentMs: number): Promise<readonly SilentRunner[]> {
+    const { runner, now } = this.#tables
+    const { rows } = await send(`SELECT r.id, s.seen_ms, ${now} - r.seen_ms FROM ${runner} r
+      JOIN ${runner} s ON s.id = CONCAT(r.id, '${SESSION}') WHERE r.seen_ms < ${now} - ${silentMs}`)
+    return rows.map(([id, session, forMs]) => ({ id: String(id), session: Number(session), forMs: Number(forMs) }))
   }
 
   /** Says that a runner is gone. Others may take its sagas at once. */
   async leave(send: Send, runner: string): Promise<void> {
-    await send(`DELETE FROM ${this.#tables.runner} WHERE id = ?`, runner)
+    await send(`DELETE FROM ${this.#tables.runner} WHERE id IN (?, ?)`, runner, runner + SESSION)
   }
 }
 

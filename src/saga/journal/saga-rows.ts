@@ -60,6 +60,13 @@ export interface Owned {
   readonly epoch: number
 }
 
+export interface SilentRunner {
+  readonly id: string
+  /** The session of its last heartbeat. */
+  readonly session: number
+  readonly forMs: number
+}
+
 const SAGA_COLUMNS = ['name', 'id', 'state', 'input', 'result', 'problem', 'epoch', 'runner', 'begun_ms']
 
 /** The columns of a saga `s`, as `sagaOf` reads them. @param now the database's clock */

@@ -1,4 +1,4 @@
-import { columnsOf, insertNew, nowOf, quoted, type SqlKind } from '../../tables/index.ts'
+import { columnsOf, insertNew, nowOf, quoted, type SqlKind, sessionOf } from '../../tables/index.ts'
 
 /**
  * The version of the tables. A release refuses any other one. Later releases add only tables, never columns: so releases work side by side
@@ -25,7 +25,7 @@ export interface SagaTables {
   readonly share: string
   /** Adds rows unless they exist, and counts only new ones. @param source VALUES, or a SELECT */
   insertNew(into: string, source: string): string
-  /** Adds a runner's row, or renews its time. */
+  /** Adds or renews a runner's two rows. */
   readonly beat: string
 }
 
@@ -35,6 +35,9 @@ export const OPEN = "'running', 'turning'"
 /** The event in whose row stands when a waiting saga must run even if it is told nothing. */
 export const WAKE = '#wake'
 
+/** Ends the id of a runner's second row, which holds its last session in place of a time: see `TABLES_VERSION` on columns. */
+export const SESSION = '#session'
+
 /** @param table the name of the first table, with or without a schema; the others begin with it */
 export function sagaTables(kind: SqlKind, table: string): SagaTables {
   const named = (suffix: string): string => quoted(kind, `${table}${suffix}`)
@@ -43,7 +46,10 @@ export function sagaTables(kind: SqlKind, table: string): SagaTables {
   const indexNamed = (suffix: string): string => `"${table.split('.').at(-1)}${suffix}"`
   const { short, id, long, end } = columnsOf(kind)
   const now = nowOf(kind)
-  const renew = kind === 'postgres' ? 'ON CONFLICT (id) DO UPDATE SET' : 'ON DUPLICATE KEY UPDATE'
+  const renew =
+    kind === 'postgres'
+      ? 'ON CONFLICT (id) DO UPDATE SET seen_ms = excluded.seen_ms'
+      : 'ON DUPLICATE KEY UPDATE seen_ms = VALUES(seen_ms)'
   return {
     saga,
     step,
@@ -54,7 +60,7 @@ export function sagaTables(kind: SqlKind, table: string): SagaTables {
     now,
     insertNew: (into, source) => insertNew(kind, into, source),
     share: kind === 'postgres' ? 'FOR SHARE' : 'LOCK IN SHARE MODE',
-    beat: `INSERT INTO ${runner} (id, seen_ms) VALUES (?, ${now}) ${renew} seen_ms = ${now}`,
+    beat: `INSERT INTO ${runner} (id, seen_ms) VALUES (?, ${now}), (?, ${sessionOf(kind)}) ${renew}`,
     schema: [
       `CREATE TABLE IF NOT EXISTS ${saga} (
   name ${short} NOT NULL,

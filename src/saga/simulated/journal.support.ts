@@ -87,11 +87,19 @@ export class SimJournal extends SagaJournal {
       }))
   }
 
-  override async abandoned(send: Send, names: readonly string[], silentMs: number, limit: number) {
+  override async abandoned(
+    send: Send,
+    names: readonly string[],
+    silentMs: number,
+    limit: number,
+    dead: readonly string[] = [],
+  ) {
     const { session } = send as Carrier
     const seen = new Map((await session.scan('runner')).map(({ key, seenMs }) => [key, Number(seenMs)]))
     const isDead = ({ runner }: Row): boolean =>
-      runner === undefined || (seen.get(runner) ?? Number.NEGATIVE_INFINITY) < this.#nowMs() - silentMs
+      runner === undefined ||
+      dead.includes(String(runner)) ||
+      (seen.get(runner) ?? Number.NEGATIVE_INFINITY) < this.#nowMs() - silentMs
     const rows = await session.scan('saga')
     return rows
       .filter((row) => OPEN.has(String(row.state)) && names.includes(String(row.name)) && isDead(row))
@@ -202,6 +210,18 @@ export class SimJournal extends SagaJournal {
 
   override async beat(send: Send, runner: string): Promise<void> {
     await (send as Carrier).session.put('runner', runner, { key: runner, seenMs: this.#nowMs() })
+  }
+
+  override async silent(send: Send, silentMs: number) {
+    const rows = await (send as Carrier).session.scan('runner')
+    return rows
+      .map(({ key, seenMs }) => ({ id: String(key), session: 0, forMs: this.#nowMs() - Number(seenMs) }))
+      .filter(({ forMs }) => forMs > silentMs)
+  }
+
+  /** The hint at its worst: it calls living runners dead too. */
+  override async hasEnded(): Promise<boolean> {
+    return true
   }
 
   override async leave(send: Send, runner: string): Promise<void> {
