@@ -8,7 +8,7 @@ import type { Send } from '../tables/index.ts'
 import { quiet, useApplication } from './application.support.ts'
 import { GeneratedWorld } from './generated.support.ts'
 import { drawPlan, eventsOf, type Plan } from './generated-plan.support.ts'
-import { everyCrash, Sagas } from './index.ts'
+import { type CrashedSaga, everyCrash, Sagas } from './index.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import type { Owned, StepRow, StepState } from './journal/saga-rows.ts'
 import { type Ledger, overPg } from './ledgers.support.ts'
@@ -41,16 +41,12 @@ async function walk(seed: number, Journal: typeof SagaJournal): Promise<void> {
   const { concordat, ledger } = application
   const journal = new Journal(concordat, ledger.resource, 'concordat_saga')
   const sagas = new Sagas(concordat, { journal: ledger.resource, create: true, logger: quiet }, { journal })
-  sagas.define(`generated ${seed}`, world.run)
-  await everyCrash<Plan>(sagas, `generated ${seed}`, {
-    input: () => plan,
-    events: eventsOf(plan),
-    cancel: seed % 2 === 0,
-    check: async (run) => {
-      const problems = await world.problems(plan, run)
-      if (problems.length > 0) throw new Error(`${problems.join('; ')}. Seed ${seed}: ${JSON.stringify(plan)}`)
-    },
-  })
+  const check = async (run: CrashedSaga): Promise<void> => {
+    const problems = await world.problems(plan, run)
+    if (problems.length > 0) throw new Error(`${problems.join('; ')}. Seed ${seed}: ${JSON.stringify(plan)}`)
+  }
+  const saga = sagas.define<Plan, void>(`generated ${seed}`, world.run)
+  await everyCrash(saga, plan, check, { events: eventsOf(plan), cancel: seed % 2 === 0 })
 }
 
 /** How many sagas a test walks through, and the first seeds of the tests. The two short ones work in two databases. */

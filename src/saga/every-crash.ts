@@ -1,11 +1,15 @@
+import { InvalidOptionsError } from '../client/index.ts'
+import { checkKeys } from './call-checks.ts'
 import { SagaCompensatedError } from './errors.ts'
+import type { SagaDefinition } from './saga-definition.ts'
 import type { SagaPoint } from './saga-run-parts.ts'
 import type { Sagas } from './sagas.ts'
 import { Signal } from './signal.ts'
 
 /** One run of a saga in which its process died. */
-export interface CrashedSaga {
+export interface CrashedSaga<Input = unknown> {
   readonly id: string
+  readonly input: Input
   /** Where the process died, for a person: `killed after the commit of seat`. */
   readonly death: string
   /** How the saga ended. */
@@ -13,12 +17,12 @@ export interface CrashedSaga {
 }
 
 /** Throws when something is wrong after a run. */
-export type CrashCheck = (run: CrashedSaga) => unknown
+export type CrashCheck<Input = unknown> = (run: CrashedSaga<Input>) => unknown
 
 export interface EveryCrashOptions<Input> {
   /** The input of run number `run`, from 0. Give each run its own seat, so that runs don't refuse each other. */
   readonly input: (run: number) => Input
-  readonly check: CrashCheck
+  readonly check: CrashCheck<Input>
   /** What the saga is told, by the names of its events. */
   readonly events?: Readonly<Record<string, unknown>>
   /** Cancel the saga at these moments as well. It then ends compensated, unless it had returned. Default false. */
@@ -40,20 +44,38 @@ const LATE_MS = 2_000
  * Runs a saga once for each moment at which its process can die, on your own database. Each time another runner takes the saga over and
  * finishes it, and `check` says whether your data are as they should be.
  *
+ * @param input the input of every run, or a function that makes one of the run's number, so that each run has its own seat
  * @returns the number of runs
  * @throws Error with the death in its message, when `check` throws or the saga does not end
  * @example
  * test('a trip is booked whole or not at all', () =>
- *   everyCrash(trips, 'book-trip', {
- *     input: (run) => ({ who: 'Ann', seat: run }),
- *     check: async ({ end }) => expect(await seatsOf('Ann')).toBe(end === 'done' ? 1 : 0),
+ *   everyCrash(bookTrip, (run) => ({ who: 'Ann', seat: run }), async ({ input, end }) => {
+ *     expect(await isTaken(input.seat)).toBe(end === 'done')
  *   }))
  */
-export async function everyCrash<Input>(
-  sagas: Sagas,
-  name: string,
-  options: EveryCrashOptions<Input>,
+export function everyCrash<Input>(
+  saga: SagaDefinition<Input, unknown>,
+  input: Input | ((run: number) => Input),
+  check: CrashCheck<Input>,
+  options?: Pick<EveryCrashOptions<Input>, 'events' | 'cancel'>,
+): Promise<number>
+/** The same for the saga with this name. */
+export function everyCrash<Input>(sagas: Sagas, name: string, options: EveryCrashOptions<Input>): Promise<number>
+export async function everyCrash(
+  saga: Sagas | SagaDefinition<unknown, unknown>,
+  input: unknown,
+  check: CrashCheck | EveryCrashOptions<unknown>,
+  options = {},
 ): Promise<number> {
+  if (typeof saga !== 'object') throw new InvalidOptionsError('saga', 'what define() returned', saga)
+  if ('define' in saga) return walk(saga, input as string, check as EveryCrashOptions<unknown>)
+  if (typeof check !== 'function') throw new InvalidOptionsError('check', 'a function that looks at your data', check)
+  checkKeys(options, ['events', 'cancel'])
+  const inputOf = (run: number): unknown => (typeof input === 'function' ? input(run) : input)
+  return walk(saga.sagas, saga.name, { ...options, input: inputOf, check })
+}
+
+async function walk(sagas: Sagas, name: string, options: EveryCrashOptions<unknown>): Promise<number> {
   const series = `crash-${sagas.clock.wallMs().toString(36)}-${Math.floor(sagas.random() * 36 ** 4).toString(36)}`
   const points: SagaPoint[] = []
   let runs = 0
@@ -64,7 +86,7 @@ export async function everyCrash<Input>(
     const end = await (death === undefined ? runWhole(work, points) : crashOnce(work, death)).catch((cause: Error) => {
       throw new Error(`when the process was ${words}, the saga did not end: ${cause.message}`, { cause })
     })
-    await checkRun({ id: work.id, death: words, end }, options.check)
+    await checkRun({ id: work.id, input: work.input, death: words, end }, options.check)
   }
   await sagas.open()
   // The first run dies nowhere, and shows the points.

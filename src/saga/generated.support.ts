@@ -27,7 +27,9 @@ export class GeneratedWorld {
   async create(): Promise<void> {
     for (const database of this.#databases) {
       await database.query('CREATE TABLE effects (at integer PRIMARY KEY, saga text, step text, what text)')
+      await database.query('CREATE INDEX ON effects (saga)')
       await database.query('CREATE TABLE payments (key text PRIMARY KEY)')
+      await database.query("CREATE INDEX ON payments (split_part(key, '/', 2))")
     }
   }
 
@@ -38,7 +40,9 @@ export class GeneratedWorld {
       return rows.map((row) => ({ ...row, place }) as unknown as Effect & { readonly at: number })
     })
     const effects = (await Promise.all(found)).flat().sort((a, b) => a.at - b.at)
-    const { rows } = await this.#databases[0]!.query('SELECT key FROM payments WHERE key LIKE $1', [`%/${id}/%`])
+    const { rows } = await this.#databases[0]!.query("SELECT key FROM payments WHERE split_part(key, '/', 2) = $1", [
+      id,
+    ])
     return problemsOf(plan, end, effects, new Set(rows.map(({ key }) => String(key).replace(/^.*\//, ''))))
   }
 }

@@ -8,6 +8,7 @@ import type { SagaEnd, SagaRow } from './journal/saga-rows.ts'
 import { override } from './override.ts'
 import type { Override, OverrideAuthor } from './override-plan.ts'
 import type { SagaRunner } from './saga-runner.ts'
+import type { Sagas } from './sagas.ts'
 import { checkId, checkName, fromText, type Stored, toText } from './stored.ts'
 
 const WAIT_MS = 30_000
@@ -15,6 +16,7 @@ const LOOK_MS_MIN = 10
 const LOOK_MS_MAX = 200
 
 export interface DefinitionParts {
+  readonly sagas: Sagas
   readonly journal: SagaJournal
   readonly runner: SagaRunner
   readonly clock: Clock
@@ -29,6 +31,11 @@ export class SagaDefinition<Input, Result> {
   constructor(name: string, parts: DefinitionParts) {
     this.name = name
     this.#parts = parts
+  }
+
+  /** @internal */
+  get sagas(): Sagas {
+    return this.#parts.sagas
   }
 
   /**

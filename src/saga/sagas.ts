@@ -196,7 +196,7 @@ export class Sagas {
   /** @internal */
   definition<Input, Result>(name: string): SagaDefinition<Input, Result> {
     if (!this.#codes.has(name)) throw new InvalidOptionsError('name', 'that of a defined saga', name)
-    return new SagaDefinition(name, { journal: this.#journal, runner: this.#runner, clock: this.clock })
+    return new SagaDefinition(name, { sagas: this, journal: this.#journal, runner: this.#runner, clock: this.clock })
   }
 
   /** @internal The same application in another process: the same code, and a runner of its own. */

@@ -5,7 +5,7 @@ import { program } from '../support/program.support.ts'
 
 const PLACES = [
   'concordat',
-  ...['postgres', 'mysql', 'participant', 'http', 'joining', 'kv', 'saga', 'messages', 'nestjs', 'otel'].map(
+  ...['postgres', 'mysql', 'participant', 'http', 'joining', 'kv', 'saga', 'messages', 'nestjs', 'testing', 'otel'].map(
     (name) => `concordat/${name}`,
   ),
 ]
