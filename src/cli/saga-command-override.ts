@@ -5,6 +5,8 @@ import { type OperatorFlags, reasonOf, whoIs } from './operator.ts'
 import { printJson } from './output.ts'
 import { addDatabaseOptions, type SagaFlags, within } from './saga-command-database.ts'
 
+export const BY = 'name of the operator; stored with the saga (default: this user at this machine)'
+
 interface OverrideFlags extends SagaFlags, OperatorFlags {
   readonly yes?: boolean
 }
@@ -30,7 +32,7 @@ function addOverrideOptions(command: Command): Command {
     .argument('<id>')
     .argument('<step>', 'as "concordat saga show" names it')
     .option('--reason <text>', 'why; stored with the saga')
-    .option('--by <name>', 'name of the operator; stored with the saga (default: this user at this machine)')
+    .option('--by <name>', BY)
     .option('--yes', 'do not ask for confirmation, for scripts')
 }
 

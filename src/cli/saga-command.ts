@@ -1,10 +1,11 @@
 import { type Command, Option } from 'commander'
 import type { SagaState, SagaView, StoredSaga, StoredSagas } from '../saga/index.ts'
 import { wholeNumber } from './coordinator-option.ts'
+import { type OperatorFlags, whoIs } from './operator.ts'
 import { describeMs, printJson, printTable } from './output.ts'
 import { addCheckCommand } from './saga-command-check.ts'
 import { addDatabaseOptions, done, type SagaFlags, within } from './saga-command-database.ts'
-import { addOverrideCommands } from './saga-command-override.ts'
+import { addOverrideCommands, BY } from './saga-command-override.ts'
 import { addTellCommand } from './saga-command-tell.ts'
 
 const STATES = ['running', 'waiting', 'turning', 'stuck', 'done', 'compensated'] as const
@@ -34,17 +35,23 @@ export function addSagaCommand(program: Command): void {
     .description('let a stuck saga go on, after its cause is mended')
     .argument('<name>')
     .argument('<id>')
-    .action((name: string, id: string, flags: SagaFlags) =>
-      within(flags, async (sagas) => done(flags, await sagas.retry(name, id), 'goes on', `${name} ${id} is not stuck`)),
+    .option('--reason <text>', 'why; stored with the saga')
+    .option('--by <name>', BY)
+    .action((name: string, id: string, flags: SagaFlags & OperatorFlags) =>
+      within(flags, async (sagas) => {
+        const wasStuck = await sagas.retry(name, id, { by: whoIs(flags), reason: flags.reason ?? 'no reason given' })
+        done(flags, wasStuck, 'goes on', `${name} ${id} is not stuck`)
+      }),
     )
   addDatabaseOptions(saga.command('cancel'))
     .description('turn a running saga back: what it did is compensated')
     .argument('<name>')
     .argument('<id>')
     .requiredOption('--reason <text>', 'the saga hears it as a refusal')
+    .option('--by <name>', BY)
     .action((name: string, id: string, flags: SagaFlags & { readonly reason: string }) =>
       within(flags, async (sagas) => {
-        const isCancelled = await sagas.cancel(name, id, flags.reason)
+        const isCancelled = await sagas.cancel(name, id, { by: whoIs(flags), reason: flags.reason })
         done(flags, isCancelled, 'turns back', `${name} ${id} does not run, or turns back already`)
       }),
     )
@@ -71,7 +78,7 @@ async function show(sagas: StoredSagas, name: string, id: string, flags: SagaFla
   if (found.result !== undefined) console.log(`result:  ${textOf(found.result)}`)
   printSteps(found)
   for (const { at, by, action, step, reason } of found.overrides) {
-    console.log(`\n${by} decided ${ago(at)} to ${action} ${step}: ${reason}`)
+    console.log(`\n${by} decided ${ago(at)} to ${action} ${step || 'the saga'}: ${reason}`)
   }
 }
 

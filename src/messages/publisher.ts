@@ -105,7 +105,7 @@ export class Publisher {
       renewing = undefined
     }
     const renewal = clock.every(BEAT_MS, () => {
-      renewing ??= this.#lease().then(renewed, renewed)
+      if (renewing === undefined) renewing = this.#lease().then(renewed, renewed)
     })
     try {
       await this.#inTime(publish(messages))

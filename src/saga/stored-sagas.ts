@@ -30,7 +30,7 @@ export interface StoredEvent {
 /** What a person decided about a step. */
 export interface StoredOverride extends OverrideAuthor {
   readonly step: string
-  readonly action: Override['action']
+  readonly action: Override['action'] | 'retry' | 'cancel'
   readonly at: Date
 }
 
@@ -84,13 +84,15 @@ export class StoredSagas {
   }
 
   /** @returns false when it is not stuck */
-  retry(name: string, id: string): Promise<boolean> {
-    return this.#asked((send) => this.#journal.operations.retry(send, name, id))
+  retry(name: string, id: string, author: OverrideAuthor): Promise<boolean> {
+    return this.#decide(name, id, 'retry', author, (send) => this.#journal.operations.retry(send, name, id))
   }
 
   /** @returns false when it does not run, or turns back already */
-  cancel(name: string, id: string, reason: string): Promise<boolean> {
-    return this.#asked((send) => this.#journal.operations.cancel(send, name, id, reason))
+  cancel(name: string, id: string, author: OverrideAuthor): Promise<boolean> {
+    return this.#decide(name, id, 'cancel', author, (send) =>
+      this.#journal.operations.cancel(send, name, id, author.reason),
+    )
   }
 
   /**
@@ -118,6 +120,25 @@ export class StoredSagas {
 
   async close(): Promise<void> {
     await this.#database.close()
+  }
+
+  /** Changes a saga, and notes in the same transaction who did it and why. */
+  #decide(
+    name: string,
+    id: string,
+    action: 'retry' | 'cancel',
+    author: OverrideAuthor,
+    change: (send: Send) => Promise<boolean>,
+  ): Promise<boolean> {
+    const { overrides } = this.#journal
+    return this.#asked(async (plainly) => {
+      const [hasTable] = await unlessMissing(overrides.of(plainly, name, id).then(() => [true]))
+      return this.#journal.runOnce(async (send) => {
+        const isChanged = await change(send)
+        if (isChanged && hasTable) await overrides.add(send, name, id, { step: '', action, ...author })
+        return isChanged
+      })
+    })
   }
 
   /** @throws SagaTablesError with the database's own words */

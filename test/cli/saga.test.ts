@@ -95,12 +95,17 @@ test.each(here)(
       stdout: 'Nothing was changed: book two is not stuck.\n',
     })
     isMended = true
-    expect(await run('retry', 'book', 'one')).toMatchObject({ code: 0, stdout: 'It goes on.\n' })
-    const state = async (id: string): Promise<string> =>
-      JSON.parse((await run('show', 'book', id, '--json')).stdout).state as string
-    await until('it is compensated', async () => (await state('one')) === 'compensated')
+    expect(await run('retry', 'book', 'one', '--by', 'Ann', '--reason', 'unlocked')).toMatchObject({
+      code: 0,
+      stdout: 'It goes on.\n',
+    })
     expect((await run('cancel', 'book', 'two', '--reason', 'the bank stays closed')).stdout).toBe('It turns back.\n')
-    await until('it is compensated, too', async () => (await state('two')) === 'compensated')
+    await until('both are compensated', async () => (await trips.list({ state: 'compensated' })).length === 2)
+    expect((await run('show', 'book', 'one')).stdout).toMatch(/Ann decided .* to retry the saga: unlocked/)
+    expect(JSON.parse((await run('show', 'book', 'two', '--json')).stdout)).toMatchObject({
+      state: 'compensated',
+      overrides: [{ action: 'cancel', by: expect.stringContaining('@'), reason: 'the bank stays closed' }],
+    })
     expect(await run('show', 'book', 'three')).toMatchObject({
       code: 1,
       stdout: expect.stringContaining('there is no'),

@@ -3,8 +3,9 @@ import type { SagaTables } from './tables.ts'
 
 /** What a person decided about a step, as it is stored. */
 export interface OverrideRow {
+  /** Empty when it is about the whole saga. */
   readonly step: string
-  readonly action: 'skip' | 'answer'
+  readonly action: 'skip' | 'answer' | 'retry' | 'cancel'
   readonly by: string
   readonly reason: string
   readonly atMs: number
