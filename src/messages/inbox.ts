@@ -50,11 +50,12 @@ export class Inbox {
   readonly #name: string
   readonly #create: boolean
 
-  constructor(concordat: Concordat, options: InboxOptions) {
+  /** Tests may have their own table. */
+  constructor(concordat: Concordat, options: InboxOptions, Table = InboxTable) {
     const { database, create, table } = checkedOptions(options, KEYS, 'concordat_inbox')
     checkText('the name of an inbox', options.name, 100)
     this.#concordat = concordat
-    this.#table = new InboxTable(concordat, database, table)
+    this.#table = new Table(concordat, database, table)
     this.#name = options.name
     this.#create = create
   }
@@ -100,7 +101,7 @@ export class Inbox {
   }
 }
 
-class InboxTable extends ApplicationTables {
+export class InboxTable extends ApplicationTables {
   readonly #insert: Frequent
   readonly #delete: string
 

@@ -11,6 +11,7 @@ import { Concordat } from '../client/index.ts'
 import { findMariadb, findMysql, LocalServers } from '../localdb/index.ts'
 import { mysql, postgres, type Resource } from '../resources/index.ts'
 import { inbox, type Outbox, type OutboxOptions, outbox, type WaitingMessage } from './index.ts'
+import { OutboxTable } from './outbox-table.ts'
 
 const servers = new LocalServers()
 const directory = mkdtempSync(join(tmpdir(), 'cdt-messages-'))
@@ -306,19 +307,37 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     expect(await broker.has('bad', 1)).toEqual(['good'])
   })
 
-  test('when a process stands still while it publishes, another one goes on within seconds', async () => {
-    const frozen = new Broker()
-    frozen.onBatch = () => new Promise(() => {})
-    const lease = { create: true, database: words.resource, publish: frozen.publish, logger: silent }
-    // Its timers stand still as well, so it does not renew its lease.
-    const stopped = { ...(await import('../base/index.ts')).systemClock, every: () => ({}) as never }
-    const { Outbox } = await import('./outbox.ts')
-    const first = new Outbox(concordat, lease, stopped)
-    await first.start()
-    await first.send({ topic: 'left', value: 1 })
-    const broker = new Broker()
-    await started(broker)
-    expect(await broker.has('left', 1)).toEqual([1])
+  test.runIf(isLongRun || driver === 'pg')(
+    'when a process stands still while it publishes, another one goes on within seconds',
+    async () => {
+      const frozen = new Broker()
+      frozen.onBatch = () => new Promise(() => {})
+      const lease = { create: true, database: words.resource, publish: frozen.publish, logger: silent }
+      // Its timers stand still as well, so it does not renew its lease.
+      const stopped = { ...(await import('../base/index.ts')).systemClock, every: () => ({}) as never }
+      const { Outbox } = await import('./outbox.ts')
+      const first = new Outbox(concordat, lease, { clock: stopped })
+      await first.start()
+      await first.send({ topic: 'left', value: 1 })
+      const broker = new Broker()
+      await started(broker)
+      expect(await broker.has('left', 1)).toEqual([1])
+    },
+  )
+
+  test('a lease ends early only if its holder is silent and its session has ended', async () => {
+    const table = new OutboxTable(concordat, words.resource, 'leased')
+    await table.open(true)
+    const hourMs = 3_600_000
+    // To a process with longer leases the holder seems to have been silent for an hour.
+    const takes = (forMs: number): Promise<boolean> => table.lease(table.plainly, 'next', forMs)
+    expect(await table.lease(table.plainly, 'first', hourMs)).toBe(true)
+    expect(await takes(2 * hourMs)).toBe(false)
+    await table.plainly("UPDATE leased_meta SET publisher = 'of an older release'")
+    expect(await takes(2 * hourMs)).toBe(false)
+    await table.plainly("UPDATE leased_meta SET publisher = 'first@2000000000'")
+    expect(await takes(hourMs / 2)).toBe(false)
+    expect(await takes(2 * hourMs)).toBe(true)
   })
 
   test('the work of a message is done once, also when two processes get it at the same time', async () => {

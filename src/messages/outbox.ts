@@ -1,4 +1,4 @@
-import { randomBytes, randomUUID } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import { awake, type Clock, systemClock } from '../base/index.ts'
 import {
   type Concordat,
@@ -47,16 +47,24 @@ export function outbox(concordat: Concordat, options: OutboxOptions): Outbox {
   return new Outbox(concordat, options)
 }
 
+/** What tests replace. */
+interface OutboxSeams {
+  readonly clock?: Clock
+  readonly Table?: typeof OutboxTable
+  readonly newId?: () => string
+}
+
 /** The messages of an application that wait for its broker. */
 export class Outbox {
   readonly #database: Resource<unknown>
   readonly #table: OutboxTable
   readonly #create: boolean
   readonly #clock: Clock
+  readonly #newId: () => string
   readonly #publisher: Publisher | undefined
 
-  /** @param clock tests may have their own */
-  constructor(concordat: Concordat, options: OutboxOptions, clock: Clock = systemClock) {
+  constructor(concordat: Concordat, options: OutboxOptions, seams: OutboxSeams = {}) {
+    const { clock = systemClock, Table = OutboxTable, newId = randomUUID } = seams
     const { database, create, table } = checkedOptions(options, KEYS, 'concordat_outbox')
     const { publish, logger = consoleLogger } = options
     if (publish !== undefined && typeof publish !== 'function') {
@@ -65,10 +73,10 @@ export class Outbox {
     this.#database = database
     this.#create = create
     this.#clock = clock
-    this.#table = new OutboxTable(concordat, database, table)
+    this.#newId = newId
+    this.#table = new Table(concordat, database, table)
     if (publish === undefined) return
-    const id = randomBytes(8).toString('hex')
-    this.#publisher = new Publisher({ table: this.#table, publish, clock, logger, id })
+    this.#publisher = new Publisher({ table: this.#table, publish, clock, logger, id: newId() })
   }
 
   /** Statements that create the tables, for a migration. */
@@ -84,7 +92,7 @@ export class Outbox {
    * @throws MessageValueError, MessageTablesError
    */
   async send(message: Message): Promise<string> {
-    const row = toWaiting(randomUUID(), message)
+    const row = toWaiting(this.#newId(), message)
     // Counted from here on: a transaction must not commit without a message because this call was not awaited.
     const done = ambientTransaction()?.started(this.#database.name)
     try {

@@ -56,6 +56,7 @@ async function follow(saga: OwnedSaga, rows: readonly StepRow[], followUps: Foll
     await saga.stuck(`step ${row.step} can't be ${verb}: ${problem}`)
     return false
   }
+  await saga.unlessLost(rows.map((row) => ({ ...row, state: kind.end })))
   return true
 }
 

@@ -72,7 +72,7 @@ export async function everyCrash(
   if (typeof check !== 'function') throw new InvalidOptionsError('check', 'a function that looks at your data', check)
   checkKeys(options, ['events', 'cancel'])
   const inputOf = (run: number): unknown => (typeof input === 'function' ? input(run) : input)
-  return walk(saga.sagas, saga.name, { ...options, input: inputOf, check })
+  return walk(saga.sagas as Sagas, saga.name, { ...options, input: inputOf, check })
 }
 
 async function walk(sagas: Sagas, name: string, options: EveryCrashOptions<unknown>): Promise<number> {

@@ -132,6 +132,7 @@ export class OwnedSaga {
    * @returns false when the saga was cancelled in the last moment
    */
   async return(result: string, isOver: boolean): Promise<boolean> {
+    await this.unlessLost(this.receipts.all)
     const state = isOver ? 'done' : 'running'
     const write = (send: Send): Promise<void> => this.#parts.journal.return(send, this.owned, state, result)
     const isWritten = await this.#write(write, () => this.#reason !== undefined)
@@ -195,17 +196,31 @@ export class OwnedSaga {
    */
   async refresh(): Promise<void> {
     const { journal, runner } = this.#parts
+    const known = this.receipts.all
     const { row, steps } = await journal.runPlain(async (send) => ({
       row: await journal.look(send, this.name, this.id),
       steps: await journal.steps(send, this.owned),
     }))
-    if (row?.runner !== runner) {
-      this.halt()
-      await never()
-    }
+    const stored = new Receipts(steps)
+    if (row?.runner !== runner || known.some(({ step }) => stored.find(step) === undefined)) await this.#abandon()
     this.#epoch = row!.epoch
     if (row!.state === 'running' && row!.problem !== undefined) this.turn(row!.problem)
     for (const step of steps) this.receipts.note(step)
+  }
+
+  /**
+   * S14: a standby that took over may lack commits that this runner remembers. Then the saga must not end, but run again from its tables.
+   */
+  async unlessLost(receipts: readonly StepRow[]): Promise<void> {
+    if (receipts.length === 0) return
+    const { journal } = this.#parts
+    const stored = new Receipts(await journal.runPlain((send) => journal.steps(send, this.owned)))
+    if (receipts.some(({ step, state }) => stored.find(step)?.state !== state)) await this.#abandon()
+  }
+
+  #abandon(): Promise<never> {
+    this.halt()
+    return never()
   }
 
   /**

@@ -8,7 +8,6 @@ import type { SagaEnd, SagaRow } from './journal/saga-rows.ts'
 import { override } from './override.ts'
 import type { Override, OverrideAuthor } from './override-plan.ts'
 import type { SagaRunner } from './saga-runner.ts'
-import type { Sagas } from './sagas.ts'
 import { checkId, checkName, fromText, type Stored, toText } from './stored.ts'
 
 const WAIT_MS = 30_000
@@ -16,7 +15,8 @@ const LOOK_MS_MIN = 10
 const LOOK_MS_MAX = 200
 
 export interface DefinitionParts {
-  readonly sagas: Sagas
+  /** The `Sagas` that made it, for `everyCrash`. */
+  readonly sagas: object
   readonly journal: SagaJournal
   readonly runner: SagaRunner
   readonly clock: Clock
@@ -34,7 +34,7 @@ export class SagaDefinition<Input, Result> {
   }
 
   /** @internal */
-  get sagas(): Sagas {
+  get sagas(): object {
     return this.#parts.sagas
   }
 

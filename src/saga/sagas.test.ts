@@ -8,6 +8,7 @@ import { Concordat } from '../client/index.ts'
 import { LocalServers } from '../localdb/index.ts'
 import { postgres } from '../resources/index.ts'
 import { everyCrash, Refused, type Saga, Sagas } from './index.ts'
+import { SagaJournal } from './journal/saga-journal.ts'
 import { drivers, type Ledger, overPg } from './ledgers.support.ts'
 
 const servers = new LocalServers()
@@ -196,6 +197,14 @@ describe.each(drivers)('sagas over $driver', ({ open }) => {
       message: expect.stringContaining('no longer reaches seat'),
     })
     expect(await found('changed')).toEqual(['changed'])
+  })
+
+  test('a heartbeat names its session, and the database tells whether that has ended', async () => {
+    const journal = new SagaJournal(concordat, ledger.resource, 'concordat_saga')
+    await journal.open(true)
+    await journal.beat(journal.plainly, 'living')
+    const living = (await journal.silent(journal.plainly, -60_000)).find(({ id }) => id === 'living')
+    expect([await journal.hasEnded(living!.session), await journal.hasEnded(2_000_000_000)]).toEqual([false, true])
   })
 
   // The quick run has the generated sagas of every-crash.test.ts.

@@ -3,11 +3,14 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { root } from '../support/program.support.ts'
 
-test('each failure that docs/internals/sagas.md lists has a test', () => {
+test.each([
+  { proof: 'a test on real servers', folders: ['test/sagas', 'test/cli'] },
+  { proof: 'a scene in the simulator', folders: ['src/saga/simulated', 'src/messages/simulated'] },
+])('each failure that docs/internals/sagas.md lists has $proof', ({ folders }) => {
   const page = readFileSync(join(root, 'docs/internals/sagas.md'), 'utf8')
   const rows = [...page.matchAll(/^\| (S\d+) \|/gm)].map(([, row]) => row)
-  expect(rows).toHaveLength(15)
-  const code = ['test/sagas', 'test/cli']
+  expect(rows).toHaveLength(19)
+  const code = folders
     .flatMap((folder) => readdirSync(join(root, folder)).map((file) => join(root, folder, file)))
     .filter((file) => file.endsWith('.test.ts') && !file.endsWith('failure-table.test.ts'))
     .map((file) => readFileSync(file, 'utf8'))

@@ -44,10 +44,14 @@ async function prepare(name: string) {
     pools.set(server, pool)
   }
   const start = (env: Readonly<Record<string, string>> = {}): Application => {
-    const child = spawn(process.execPath, [join(root, 'test/sagas/trip-application.mjs')], {
-      env: { ...plainEnvironment(), FLIGHTS: flights!.url(name), DATA: join(data, 'log'), ...env },
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
+    const child = spawn(
+      process.execPath,
+      [join(root, `test/sagas/${'CONSUMES' in env ? 'message' : 'trip'}-application.mjs`)],
+      {
+        env: { ...plainEnvironment(), FLIGHTS: flights!.url(name), DATA: join(data, 'log'), ...env },
+        stdio: ['pipe', 'pipe', 'inherit'],
+      },
+    )
     onTestFinished(() => void child.kill('SIGKILL'))
     let output = ''
     child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
@@ -62,7 +66,7 @@ async function prepare(name: string) {
     const counts = [...pools.values()].map((pool) => pool.query('select count(*) from pg_prepared_xacts'))
     return (await Promise.all(counts)).reduce((sum, { rows }) => sum + Number(rows[0].count), 0)
   }
-  return { start, booked, prepared, data, hotelsUrl: hotels!.url(name) }
+  return { start, booked, prepared, data, pool: pools.get(flights!)!, hotelsUrl: hotels!.url(name) }
 }
 
 test.runIf(isLongRun).each([
@@ -127,3 +131,58 @@ test.runIf(isLongRun)(
     expect(await booked(flights!)).toBe(1)
   },
 )
+
+test('a runner takes the saga of a killed process before the silence alone would let it', async () => {
+  const { start, booked, pool } = await prepare('quick')
+  await start({ DIES: 'before COMMIT' }).ended
+  const { rows } = await pool.query('select runner from concordat_saga')
+  // The silence never grows beyond a second.
+  const renew = 'update concordat_saga_runner set seen_ms = extract(epoch from now()) * 1000 - 1000 where id = $1'
+  const next = start()
+  await until('it is booked', () => pool.query(renew, [rows[0].runner]).then(() => next.said().includes('booked')))
+  expect(await booked(flights!)).toBe(1)
+})
+
+test.runIf(isLongRun)('S15: two processes that begin the same saga book once, and both hear the result', async () => {
+  const { start, booked, pool, data } = await prepare('s15')
+  await pool.query('create table booked (what text)')
+  const both = [start({ PAUSE_MS: '500' }), start({ PAUSE_MS: '500', DATA: join(data, 'another') })]
+  await Promise.all(both.map(({ ended }) => ended))
+  for (const each of both) expect(each.said()).toMatch(/booked\n$/)
+  expect(await booked(flights!)).toBe(1)
+})
+
+test.each(
+  [
+    { row: 'S18', is: 'before it acknowledges', death: { KILLED_AFTER: 'consumed' } },
+    { row: 'S16', is: 'after publishing', death: { KILLED_AFTER: 'published' } },
+    { row: 'S17', is: 'after the decision', death: { DIES: 'before COMMIT PREPARED' } },
+  ].slice(0, isLongRun ? 3 : 1),
+)(
+  '$row: when a process is killed $is, the next one drops the repeat and publishes its message',
+  async ({ row, death }) => {
+    const { start, booked, prepared, hotelsUrl } = await prepare(row.toLowerCase())
+    const order = { CONSUMES: 'order', HOTELS: hotelsUrl }
+    const first = start({ ...order, ...(death as object) })
+    expect(await first.ended).toBe('SIGKILL')
+    const next = start(order)
+    await next.ended
+    expect(next.said()).toBe(`dropped\npublished ${/sends (.*)/.exec(first.said())?.[1]}\n`)
+    expect(await Promise.all([booked(flights!), booked(hotels!), prepared()])).toEqual([1, 1, 0])
+  },
+)
+
+test.runIf(isLongRun)('S19: a second consumer of a message waits for the first one, and then drops it', async () => {
+  const { start, booked, pool, data } = await prepare('s19')
+  const first = start({ CONSUMES: 'order', WAITS: 'yes' })
+  await until('it works', () => first.said().includes('sends'))
+  const second = start({ CONSUMES: 'order', DATA: join(data, 'another') })
+  await until(
+    'the second waits',
+    async () => (await pool.query('select from pg_locks where not granted')).rowCount === 1,
+  )
+  first.child.stdin?.end()
+  await Promise.all([first.ended, second.ended])
+  expect(second.said()).toMatch(/^dropped/)
+  expect(await booked(flights!)).toBe(1)
+})

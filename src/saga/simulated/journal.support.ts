@@ -46,6 +46,7 @@ export class SimJournal extends SagaJournal {
     this.events = new SimEvents(nowMs)
     this.operations = {
       cancel: (send: Send, name: string, id: string, reason: string) => this.#cancel(send, name, id, reason),
+      retry: (send: Send, name: string, id: string) => this.#retry(send, name, id),
     } as never
   }
 
@@ -233,6 +234,14 @@ export class SimJournal extends SagaJournal {
     const isOpen = (row?.state === 'running' || row?.state === 'waiting') && !('problem' in row) && !('result' in row)
     if (isOpen) await this.#put(send, { ...row, state: 'running', problem: reason })
     return isOpen
+  }
+
+  async #retry(send: Send, name: string, id: string): Promise<boolean> {
+    const row = await this.#lockRow(send, name, id)
+    if (row?.state !== 'stuck') return false
+    const { runner: _, ...others } = row
+    await this.#put(send, { ...others, state: 'turning' })
+    return true
   }
 
   /** An UPDATE and a SELECT … FOR SHARE both wait for the row's lock, and then see what is committed. */

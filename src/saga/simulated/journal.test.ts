@@ -53,12 +53,13 @@ function drawCall(prng: Prng, epochs: ReadonlyMap<string, number>): Call {
     ['tell', (journal, send) => journal.tell(send, 'saga', id, event, prng.pick(['1']))],
     ['rest', (journal, send) => journal.rest(send, owned, [event], withinMs)],
     ['cancel', (journal, send) => journal.operations.cancel(send, 'saga', id, 'changed my mind')],
+    ['retry', (journal, send) => journal.operations.retry(send, 'saga', id)],
     ['return', (journal, send) => journal.return(send, owned, 'running', '9')],
     ['change', (journal, send) => journal.change(send, owned, state, '', problem)],
     ['beat', (journal, send) => journal.beat(send, runner)],
     ['leave', (journal, send) => journal.leave(send, runner)],
     ['ofRunner', (journal, send) => journal.ofRunner(send, runner)],
-    ['abandoned', (journal, send) => journal.abandoned(send, ['saga'], 1_000_000, 5)],
+    ['abandoned', (journal, send) => journal.abandoned(send, ['saga'], 1_000_000, 5, ['r2'])],
     ['due', (journal, send) => journal.due(send, ['saga'], 5)],
   ]
   const [name, run] = prng.pick(calls)
@@ -82,6 +83,8 @@ async function answerOf(journal: SagaJournal, { run }: Call): Promise<unknown> {
     }))
     return [await rows[0], await rows[1]]
   })
+  // Lists of sagas have no order, or one by time.
+  if (Array.isArray(answer)) answer.sort((a, b) => a.id - b.id)
   return JSON.parse(JSON.stringify([answer ?? null, found], (key, value) => (key.endsWith('Ms') ? undefined : value)))
 }
 

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { armFailpoints, type FailpointName, Prng, sleep } from '../../base/index.ts'
 import { isLongRun } from '../../base/testing/extent.ts'
 import { drawPlan, eventsOf, type Part, type Plan } from '../generated-plan.support.ts'
+import { Refused } from '../index.ts'
 import { SagaWorld } from './world.support.ts'
 
 const part = (kind: Part['kind'], name: string, places: readonly number[]): readonly Part[] => [
@@ -58,6 +59,39 @@ const standStill = (played: SagaWorld, process: Process): Promise<void> => {
   played.world.after(10_000, () => process.resume())
   return sleep(process.clock, 1)
 }
+
+/** A person finds the saga stuck, mends the cause and lets it go on. @returns whether no step had been undone until then */
+function mended(played: SagaWorld, problem: string, mend: () => void): () => boolean {
+  let hasWaited = false
+  played.onStuck = () => {
+    const effects = played.databases.flatMap(({ store }) => store.committedRows('effects'))
+    hasWaited = played.problem.includes(problem) && effects.every(({ what }) => what === 'do')
+    mend()
+    played.operate((saga) => saga.retry('1'))
+  }
+  return () => hasWaited
+}
+
+/** A standby takes over that lacks the commit of this step. The runner lives on, and remembers the step as done. */
+const losesCommit =
+  (lost: string): Scene['prepare'] =>
+  (played) => {
+    const { store } = played.databases[0]!
+    const copy = () => ({ step: store.committedRows('step'), effects: store.committedRows('effects') })
+    let [standby, isLost] = [copy(), false]
+    played.onPoint = ({ step, when }, process) => {
+      if (isLost || step !== lost) return
+      if (when === 'beforeReceipt') standby = copy()
+      if (when !== 'afterCommit') return
+      isLost = true
+      played.kill(played.world.process('flights')!, 10)
+      store.createTable('step', 'key')
+      store.createTable('effects')
+      for (const [table, rows] of Object.entries(standby)) store.load(table, rows)
+      return sleep(process.clock, 100)
+    }
+    return () => isLost
+  }
 
 const armed: { readonly disarm: () => void }[] = []
 
@@ -116,8 +150,37 @@ const SCENES: readonly Scene[] = [
   },
   {
     scene: 'S11: the saga is cancelled during a step',
-    prepare: at('room', 'beforeReceipt', (played) => played.cancel()),
+    prepare: at('room', 'beforeReceipt', (played) => played.operate((saga) => saga.cancel('1', 'it was cancelled'))),
   },
+  {
+    scene: 'S12: a compensation fails until a person has mended it',
+    refuses: true,
+    prepare: (played) => {
+      played.onPoint = ({ step }) => {
+        if (step === 'undo room') throw new Refused('the room is locked')
+      }
+      return mended(played, 'the room is locked', () => {
+        played.onPoint = () => {}
+      })
+    },
+  },
+  {
+    scene: 'S13: new code lacks a finished step',
+    refuses: true,
+    prepare: (played) => {
+      const { plan } = played
+      at('pay', 'afterCommit', (_, process) => {
+        played.plan = { ...plan, parts: plan.parts.slice(1) }
+        played.kill(process, 1_000)
+      })(played)
+      return mended(played, 'no longer reaches seat', () => {
+        played.plan = plan
+      })
+    },
+  },
+  { scene: 'S14: the database loses a step', refuses: false, prepare: losesCommit('seat') },
+  { scene: 'S14: the database loses a compensation', refuses: true, prepare: losesCommit('undo seat') },
+  { scene: 'S15: both processes begin it', prepare: (played) => () => played.begun.toSorted().join() === 'false,true' },
 ]
 
 describe('a saga in the simulator is done whole or compensated whole', () => {

@@ -1,0 +1,41 @@
+import { describe, expect, test } from 'vitest'
+import { armFailpoints, sleep } from '../../base/index.ts'
+import { isLongRun } from '../../base/testing/extent.ts'
+import type { SimProcess } from '../../sim/kernel/types.ts'
+import { ShopWorld } from './world.support.ts'
+
+const dies = (played: ShopWorld, process: SimProcess): void => played.kill(process, 20_000)
+const isSlow = (_: ShopWorld, { clock }: SimProcess): Promise<void> => sleep(clock, 3_000)
+
+describe('in the simulator each sale has one message, in its order, and one bill', () => {
+  test.each([
+    { scene: 'S16: the publisher dies after publishing', at: 'published', act: dies, repeats: 1 },
+    { scene: 'S17: the sender dies after the decision', at: 'client.decision.heard', act: dies, repeats: 0 },
+    { scene: 'S17: the sender dies before the decision', at: 'client.prepare.voted', act: dies, repeats: 0 },
+    { scene: 'S18: the consumer dies before it acknowledges', at: 'billed', act: dies, repeats: 1 },
+    { scene: 'S19: two consumers get one message', at: 'billing', act: isSlow, repeats: 1 },
+  ])('$scene', async ({ at, act, repeats }) => {
+    for (let seed = 1; seed <= (isLongRun ? 50 : 1); seed++) {
+      const played = new ShopWorld(seed)
+      let hasHappened = false
+      const pass = (point: string, process: SimProcess | undefined): Promise<void> | void => {
+        if (hasHappened || point !== at || process === undefined) return
+        hasHappened = true
+        return act(played, process)
+      }
+      played.onPoint = pass
+      const { disarm } = armFailpoints(({ name }) => void pass(name, played.world.current))
+      const problems = await played.play().finally(disarm)
+      expect({ seed, problems, hasHappened }).toEqual({ seed, problems: [], hasHappened: true })
+      expect(played.dropped).toBeGreaterThanOrEqual(repeats)
+    }
+  })
+
+  test('P1, P7: while processes die, stand still and lose their connections', async () => {
+    for (let seed = 1; seed <= (isLongRun ? 300 : 2); seed++) {
+      const played = new ShopWorld(seed)
+      played.harass()
+      expect({ seed, problems: await played.play() }).toEqual({ seed, problems: [] })
+    }
+  })
+})

@@ -1,0 +1,85 @@
+import { silentLogger, sleep } from '../../base/index.ts'
+import { currentTransaction } from '../../client/index.ts'
+import type { SimProcess } from '../../sim/kernel/types.ts'
+import { ApplicationWorld, insist, type SimApplication } from '../../tables/simulated-world.support.ts'
+import { Inbox } from '../inbox.ts'
+import type { WaitingMessage } from '../message.ts'
+import { Outbox } from '../outbox.ts'
+import { simTables } from './tables.support.ts'
+
+const ORDERS = ['1', '2', '3']
+
+export type ShopPoint = 'published' | 'billing' | 'billed'
+
+/** Two simulated applications. Each sale works in two databases and sends a message, whose consumer writes a bill. */
+export class ShopWorld extends ApplicationWorld {
+  onPoint: (point: ShopPoint, process: SimProcess) => Promise<void> | void = () => {}
+  /** How many deliveries the inbox dropped. */
+  dropped = 0
+  /** All that the broker took. It delivers a message again each second until a consumer acknowledges it. */
+  readonly #queue: (WaitingMessage & { dueMs: number })[] = []
+  #lastNumber = 0
+
+  constructor(seed: number) {
+    super({ seed })
+    for (const table of ['outbox', 'key', 'lease', 'inbox']) this.databases[0]!.store.createTable(table, 'key')
+    for (const table of ['sales', 'bills']) this.databases[1]!.store.createTable(table)
+  }
+
+  protected async run(application: SimApplication): Promise<void> {
+    const { process, concordat, resources } = application
+    const [database, other] = resources
+    const { SimOutbox, SimInbox } = simTables(
+      application,
+      () => this.world.nowMs,
+      () => ++this.#lastNumber,
+    )
+    const publish = async (messages: readonly WaitingMessage[]): Promise<void> => {
+      await sleep(process.clock, process.random.below(50))
+      this.#queue.push(...messages.map((message) => ({ ...message, dueMs: 0 })))
+      await this.onPoint('published', process)
+    }
+    const seams = { clock: process.clock, Table: SimOutbox, newId: () => `id ${++this.#lastNumber}` }
+    const events = new Outbox(concordat, { database, publish, logger: silentLogger }, seams)
+    const inbox = new Inbox(concordat, { database, name: 'shop' }, SimInbox)
+    const note = async (table: string, order: string): Promise<void> =>
+      (await currentTransaction()!.enlist(other)).insert(table, { order })
+    await events.start()
+    void this.#consume(process, ({ id, body }) =>
+      inbox.once(id, () => note('bills', body).then(() => this.onPoint('billing', process))),
+    )
+    for (const order of ORDERS) {
+      const sell = () =>
+        events.send({ topic: 'sales', key: 'ann', value: Number(order) }).then(() => note('sales', order))
+      await insist(process, () => inbox.once(order, sell))
+    }
+  }
+
+  async #consume(process: SimProcess, bill: (message: WaitingMessage) => Promise<boolean>): Promise<void> {
+    for (;;) {
+      await sleep(process.clock, 100)
+      const message = this.#queue.find(({ dueMs }) => dueMs <= this.world.nowMs)
+      if (message === undefined) continue
+      message.dueMs = this.world.nowMs + 1_000
+      if (!(await insist(process, () => bill(message)))) this.dropped += 1
+      await this.onPoint('billed', process)
+      if (process.alive) message.dueMs = Number.POSITIVE_INFINITY
+    }
+  }
+
+  protected unfinished(): string | undefined {
+    return this.problems()[0]
+  }
+
+  protected problems(): readonly string[] {
+    const ordersIn = (table: string) =>
+      this.databases[1]!.store.committedRows(table)
+        .map(({ order }) => order)
+        .sort()
+    // In the order of their first arrivals. A message of an aborted attempt would have an id of its own.
+    const messages = [...new Map(this.#queue.map(({ id, body }) => [id, body])).values()]
+    return Object.entries({ sales: ordersIn('sales'), messages, bills: ordersIn('bills') })
+      .filter(([, orders]) => orders.join() !== ORDERS.join())
+      .map(([what, orders]) => `the ${what} are [${orders}]`)
+  }
+}
