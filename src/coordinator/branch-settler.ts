@@ -17,7 +17,7 @@ export type ResolverCoordinator = Pick<
   | 'awaited'
   | 'heuristic'
   | 'recovered'
-  | 'undelivered'
+  | 'overdue'
   | 'evidenceBoundMs'
   | 'finishedPages'
   | 'witnessed'

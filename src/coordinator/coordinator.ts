@@ -30,7 +30,7 @@ import {
   type WitnessedBranch,
 } from '../txn/index.ts'
 import type { CoordinatorStatus } from './coordinator-status.ts'
-import type { UndeliveredDecision } from './decision-delivery.ts'
+import type { OverdueBranch, UndeliveredDecision } from './decision-delivery.ts'
 import { LeadingCoordinator } from './leading-coordinator.ts'
 import type { CoordinatorObserver } from './observer.ts'
 import { OpenOrders, type OperatorRecord, OperatorRecords } from './operator-records.ts'
@@ -215,6 +215,17 @@ export class Coordinator {
    */
   undelivered(): Iterable<UndeliveredDecision> {
     return this.#leadership?.delivery.list() ?? []
+  }
+
+  /** See `DecisionDelivery.overdue`; empty unless this coordinator leads. */
+  overdue(knownMs: number, limit?: number): Iterable<OverdueBranch> {
+    return this.#leadership?.delivery.overdue(knownMs, limit) ?? []
+  }
+
+  /** See `DecisionDelivery.whenAcknowledged`. A coordinator that does not lead calls `done` at once. */
+  whenAcknowledged(txid: Txid, which: (record: BranchRecord) => boolean, limitMs: number, done: () => void): void {
+    if (this.#leadership === undefined) done()
+    else this.#leadership.delivery.whenAcknowledged(txid, which, limitMs, done)
   }
 
   /**

@@ -15,6 +15,8 @@ export interface UndeliveredDecision {
   readonly branches: readonly BranchRecord[]
 }
 
+export type OverdueBranch = readonly [UndeliveredDecision, BranchRecord]
+
 export interface DecisionDeliveryParts {
   readonly clock: Clock
   readonly wheel: TimingWheel
@@ -25,8 +27,17 @@ export interface DecisionDeliveryParts {
   readonly delivered: (txid: Txid) => void
 }
 
+/** A caller that waits until none of some branches is left to acknowledge. */
+interface Waiter {
+  readonly which: (record: BranchRecord) => boolean
+  readonly wake: () => void
+}
+
 /**
- * Sends GLOBAL-COMMIT and GLOBAL-ABORT to participants in other processes, with back-off, until each acknowledges. A local branch is ended by
+ * The leader's only record of the branches that have not carried out their decision. Every ACK counts here, whether an application, a
+ * participant or the resolver ended the branch.
+ *
+ * It sends GLOBAL-COMMIT and GLOBAL-ABORT to participants in other processes, with back-off, until each acknowledges. A local branch is ended by
  * its application, or by the resolver if the application is dead.
  */
 export class DecisionDelivery {
@@ -69,6 +80,16 @@ export class DecisionDelivery {
     this.#parts.delivered(txid)
   }
 
+  /**
+   * Calls `done` once, when the branches that `which` selects have acknowledged, or after `limitMs`. If this node stops
+   * leading, the caller waits for the whole time, in which the next leader can end the branches.
+   */
+  whenAcknowledged(txid: Txid, which: Waiter['which'], limitMs: number, done: () => void): void {
+    const delivery = this.#undelivered.get(txid)
+    if (delivery?.branches.some(which) === true) delivery.wait(which, limitMs, done)
+    else done()
+  }
+
   /** Sends the decision at once to a participant that asks or votes late. */
   resend(txid: Txid, branch: BranchId): void {
     this.#undelivered.get(txid)?.send(branch)
@@ -91,6 +112,15 @@ export class DecisionDelivery {
     return this.#undelivered.values()
   }
 
+  /** The unacknowledged branches of the oldest `limit` decisions that this leader knew at the monotonic time `knownMs`. */
+  *overdue(knownMs: number, limit = Number.POSITIVE_INFINITY): Iterable<OverdueBranch> {
+    let looked = 0
+    for (const delivery of this.#undelivered.values()) {
+      if (delivery.sinceMs > knownMs || looked++ >= limit) return
+      for (const record of delivery.branches) yield [delivery, record]
+    }
+  }
+
   get(txid: Txid): UndeliveredDecision | undefined {
     return this.#undelivered.get(txid)
   }
@@ -104,6 +134,7 @@ class Delivery implements UndeliveredDecision, Alarm {
   dueTick: number | undefined = undefined
   readonly #parts: DecisionDeliveryParts
   #attempts = 0
+  #waiters: Set<Waiter> | undefined
 
   constructor(parts: DecisionDeliveryParts, txid: Txid, decision: Decision, branches: readonly BranchRecord[]) {
     this.#parts = parts
@@ -132,6 +163,21 @@ class Delivery implements UndeliveredDecision, Alarm {
       branches.includes(branch) && (from === undefined || participant === from)
     this.branches = this.branches.filter((record) => !isMeant(record))
     if (!this.branches.some(isRemote)) this.stop()
+    if (this.#waiters === undefined) return
+    for (const { which, wake } of this.#waiters) if (!this.branches.some(which)) wake()
+  }
+
+  wait(which: Waiter['which'], limitMs: number, done: () => void): void {
+    const { clock } = this.#parts
+    const wake = (): void => {
+      clock.cancel(timer)
+      this.#waiters?.delete(waiter)
+      done()
+    }
+    const waiter = { which, wake }
+    const timer = clock.after(limitMs, wake)
+    this.#waiters ??= new Set()
+    this.#waiters.add(waiter)
   }
 
   stop(): void {

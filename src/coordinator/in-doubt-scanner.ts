@@ -10,10 +10,10 @@ import {
   toError,
 } from '../base/index.ts'
 import { type PreparedBranch, type PreparedBranches, ResourceUnavailableError } from '../resources/index.ts'
-import { type BranchRecord, databaseOf } from '../txn/index.ts'
+import { databaseOf } from '../txn/index.ts'
 import { forEachLimited, withinTime } from './bounded-work.ts'
 import { BranchSettler, type ResolverCoordinator } from './branch-settler.ts'
-import type { UndeliveredDecision } from './decision-delivery.ts'
+import type { OverdueBranch } from './decision-delivery.ts'
 import { LostBranches } from './lost-branches.ts'
 import { RecentDoubts } from './recent-doubts.ts'
 import { resendDelayMs } from './resend-delay.ts'
@@ -253,16 +253,13 @@ export class InDoubtScanner {
    * before the decision, and decided before the database was asked for its list, so if they are not listed, they have
    * ended.
    */
-  #endedBranches(listed: ReadonlySet<string>, listedMs: number): [UndeliveredDecision, BranchRecord][] {
+  #endedBranches(listed: ReadonlySet<string>, listedMs: number): OverdueBranch[] {
     const { coordinator, clusterId, name, options } = this.#parts
-    const found: [UndeliveredDecision, BranchRecord][] = []
-    for (const transaction of coordinator.undelivered()) {
-      // The oldest come first.
-      if (transaction.sinceMs > listedMs - options.graceMs || found.length >= options.endedBranchesMax) break
-      for (const record of transaction.branches) {
-        if (databaseOf(record) !== name) continue
-        if (!listed.has(makeGid(clusterId, transaction.txid, record.branch))) found.push([transaction, record])
-      }
+    const found: OverdueBranch[] = []
+    for (const [transaction, record] of coordinator.overdue(listedMs - options.graceMs)) {
+      if (found.length >= options.endedBranchesMax) break
+      if (databaseOf(record) !== name) continue
+      if (!listed.has(makeGid(clusterId, transaction.txid, record.branch))) found.push([transaction, record])
     }
     return found
   }

@@ -29,7 +29,7 @@ const LOOKED_AT_MAX = 10_000
 export class Resolver {
   readonly #parts: ResolverParts
   readonly #options: ResolverOptions
-  readonly #watches: readonly InDoubtScanner[]
+  readonly #scanners: readonly InDoubtScanner[]
   #unobserve: (() => void) | undefined
 
   constructor(parts: ResolverParts) {
@@ -38,7 +38,7 @@ export class Resolver {
     this.#options = { ...RESOLVER_DEFAULTS, ...parts.options }
     const prng = new Prng(parts.seed)
     const shared = { coordinator, clusterId, clock, prng, options: this.#options, logger }
-    this.#watches = parts.resources.map(
+    this.#scanners = parts.resources.map(
       ({ name, branches }) => new InDoubtScanner({ ...shared, name, branches: withPoints(branches, RESOLVER_POINTS) }),
     )
   }
@@ -56,13 +56,13 @@ export class Resolver {
 
   /** Scans every resource now, and again after the grace time. */
   scan(): void {
-    for (const watch of this.#watches) watch.alert()
+    for (const scanner of this.#scanners) scanner.alert()
   }
 
   status(): ResolverStatus {
     return {
       running: this.#unobserve !== undefined && this.#parts.coordinator.isLeading,
-      resources: this.#watches.map((watch) => watch.status()),
+      resources: this.#scanners.map((scanner) => scanner.status()),
       unconfigured: this.#unconfigured(),
     }
   }
@@ -75,24 +75,20 @@ export class Resolver {
   }
 
   #begin(): void {
-    for (const watch of this.#watches) watch.start()
+    for (const scanner of this.#scanners) scanner.start()
   }
 
   #end(): void {
-    for (const watch of this.#watches) watch.stop()
+    for (const scanner of this.#scanners) scanner.stop()
   }
 
   #unconfigured(): ResolverStatus['unconfigured'] {
-    const configured = new Set(this.#watches.map(({ name }) => name))
+    const configured = new Set(this.#scanners.map(({ name }) => name))
     const oldMs = this.#parts.clock.monotonicMs() - this.#options.graceMs
     const counts = new Map<string, number>()
-    let looked = 0
-    for (const { branches, sinceMs } of this.#parts.coordinator.undelivered()) {
-      if (sinceMs > oldMs || looked++ >= LOOKED_AT_MAX) break
-      for (const record of branches) {
-        const database = databaseOf(record)
-        if (database !== undefined && !configured.has(database)) counts.set(database, (counts.get(database) ?? 0) + 1)
-      }
+    for (const [, record] of this.#parts.coordinator.overdue(oldMs, LOOKED_AT_MAX)) {
+      const database = databaseOf(record)
+      if (database !== undefined && !configured.has(database)) counts.set(database, (counts.get(database) ?? 0) + 1)
     }
     return [...counts].map(([participant, branchCount]) => ({ participant, branchCount }))
   }

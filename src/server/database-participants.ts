@@ -1,4 +1,4 @@
-import { type BranchId, type Clock, type ClusterId, joinedName, type Txid } from '../base/index.ts'
+import { type ClusterId, joinedName, type Txid } from '../base/index.ts'
 import type { Coordinator, ParticipantClient, ParticipantMessage, Reply } from '../coordinator/index.ts'
 import type { PreparedBranches } from '../resources/index.ts'
 import type { BranchRecord } from '../txn/index.ts'
@@ -33,8 +33,7 @@ export interface DatabaseParticipantsParts {
   readonly others: ParticipantClient
   readonly databases: readonly { readonly name: string; readonly inDoubt: PreparedBranches }[]
   readonly clusterId: ClusterId
-  readonly coordinator: () => Pick<Coordinator, 'isLeading' | 'vote' | 'ack' | 'awaited'>
-  readonly clock: Clock
+  readonly coordinator: () => Pick<Coordinator, 'isLeading' | 'vote' | 'ack' | 'whenAcknowledged'>
   readonly logger: ServerLogger
 }
 
@@ -53,7 +52,6 @@ interface Database {
 export class DatabaseParticipants implements ParticipantClient {
   readonly #parts: DatabaseParticipantsParts
   readonly #databases: ReadonlyMap<string, Database>
-  readonly #waiting = new Map<Txid, Set<() => void>>()
 
   constructor(parts: DatabaseParticipantsParts) {
     this.#parts = parts
@@ -92,16 +90,8 @@ export class DatabaseParticipants implements ParticipantClient {
    */
   whenEnded(txid: Txid, branches: readonly BranchRecord[], reply: Reply, done: () => void): void {
     const isCommit = reply.kind === 'outcome' && reply.outcome.kind === 'committed'
-    if (!isCommit || !branches.some(isOurs) || !this.#isAwaited(txid)) return done()
-    const waiting = this.#waiting.get(txid) ?? new Set()
-    const end = (): void => {
-      this.#parts.clock.cancel(timer)
-      waiting.delete(end)
-      if (waiting.size === 0) this.#waiting.delete(txid)
-      done()
-    }
-    const timer = this.#parts.clock.after(END_MS_MAX, end)
-    this.#waiting.set(txid, waiting.add(end))
+    if (isCommit && branches.some(isOurs)) this.#parts.coordinator().whenAcknowledged(txid, isOurs, END_MS_MAX, done)
+    else done()
   }
 
   async #carryOut({ name, inDoubt }: Database, message: ParticipantMessage): Promise<void> {
@@ -119,7 +109,7 @@ export class DatabaseParticipants implements ParticipantClient {
     const result = decision === 'commit' ? await inDoubt.commit(identity) : await inDoubt.abort(identity)
     // A commit of an unknown gid proves nothing: the resolver looks for evidence.
     if (result.kind === 'done' || (result.kind === 'unknownGid' && decision === 'abort'))
-      this.#ended(txid, branch, name)
+      coordinator.ack(txid, [branch], databaseParticipant(name))
   }
 
   async #find(inDoubt: PreparedBranches, identity: Parameters<PreparedBranches['commit']>[0]) {
@@ -127,15 +117,6 @@ export class DatabaseParticipants implements ParticipantClient {
     const listed = await inDoubt.list(identity.cluster)
     const isListed = listed.some(({ txid, branch }) => txid === identity.txid && branch === identity.branch)
     return isListed ? { evidence: undefined } : undefined
-  }
-
-  #ended(txid: Txid, branch: BranchId, name: string): void {
-    this.#parts.coordinator().ack(txid, [branch], databaseParticipant(name))
-    if (!this.#isAwaited(txid)) for (const end of [...(this.#waiting.get(txid) ?? [])]) end()
-  }
-
-  #isAwaited(txid: Txid): boolean {
-    return this.#parts.coordinator().awaited(txid)?.some(isOurs) === true
   }
 }
 

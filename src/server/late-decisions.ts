@@ -18,19 +18,15 @@ const LOOKED_AT_MAX = 10_000
  * acknowledgements.
  */
 export function lateDecisions(
-  coordinator: Pick<Coordinator, 'undelivered'>,
+  coordinator: Pick<Coordinator, 'overdue'>,
   nowMs: number,
 ): ReadonlyMap<string, LateDecisions> {
   const late = new Map<string, LateDecisions>()
-  let looked = 0
   // The oldest come first.
-  for (const { sinceMs, branches } of coordinator.undelivered()) {
-    if (nowMs - sinceMs < LATE_MS || looked++ >= LOOKED_AT_MAX) break
-    for (const record of branches) {
-      if (databaseOf(record) !== undefined) continue
-      const { count = 0, oldestMs = nowMs - sinceMs } = late.get(record.participant) ?? {}
-      late.set(record.participant, { count: count + 1, oldestMs })
-    }
+  for (const [{ sinceMs }, record] of coordinator.overdue(nowMs - LATE_MS, LOOKED_AT_MAX)) {
+    if (databaseOf(record) !== undefined) continue
+    const { count = 0, oldestMs = nowMs - sinceMs } = late.get(record.participant) ?? {}
+    late.set(record.participant, { count: count + 1, oldestMs })
   }
   return late
 }

@@ -123,7 +123,6 @@ export class CoordinatorServer {
       databases: resources,
       clusterId: config.cluster,
       coordinator: () => this.#coordinator,
-      clock,
       logger,
     })
     const { keepMs, keepCount, openMax } = config.transactions
