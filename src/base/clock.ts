@@ -51,6 +51,16 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
 }
 
 /**
+ * `call`'s result, or a rejection with `late()` after `ms`. The call itself continues, and its later result is ignored.
+ */
+export function withinTime<T>(clock: Clock, ms: number, call: Promise<T>, late: () => Error): Promise<T> {
+  return new Promise<T>((resolve, reject) => {
+    const timer = clock.after(ms, () => reject(late()))
+    call.then(resolve, reject).finally(() => clock.cancel(timer))
+  })
+}
+
+/**
  * Runs `work` and keeps the process alive until it has settled. Wrap every call that an application awaits: the clock's
  * timers don't keep the process alive, so it could end while the caller still waits.
  *

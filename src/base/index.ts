@@ -18,7 +18,7 @@ export {
   type ReportedBranch,
 } from './call-report.ts'
 export { type CallTicket, formatCallTicket, parseCallTicket } from './call-ticket.ts'
-export { awake, type Clock, sleep, systemClock, type Timer } from './clock.ts'
+export { awake, type Clock, sleep, systemClock, type Timer, withinTime } from './clock.ts'
 export { ConcordatError, toError } from './errors.ts'
 export {
   type Failpoint,
@@ -80,6 +80,7 @@ export * as option from './option.ts'
 export { packed } from './packed.ts'
 export { isParticipantName, PARTICIPANT_NAME_RULE } from './participant-name.ts'
 export { Prng } from './prng.ts'
+export { RecentMap } from './recent-map.ts'
 export { decodeText } from './text.ts'
 export { idsOf, parseTraceContext, type TraceContext, traceContextField } from './trace-context.ts'
 export { TrustedTime } from './trusted-time.ts'

@@ -1,5 +1,3 @@
-import type { Clock } from '../base/index.ts'
-
 /**
  * Runs `work` for all items, at most `limit` at a time. Stops early when one call returns false.
  * Rejects with the first rejection.
@@ -17,14 +15,4 @@ export async function forEachLimited<T>(
     }
   }
   await Promise.all(Array.from({ length: Math.min(limit, items.length) }, worker))
-}
-
-/**
- * `call`'s result, or a rejection with `late()` after `ms`. The call itself continues, and its later result is ignored.
- */
-export function withinTime<T>(clock: Clock, ms: number, call: Promise<T>, late: () => Error): Promise<T> {
-  return new Promise<T>((resolve, reject) => {
-    const timer = clock.after(ms, () => reject(late()))
-    call.then(resolve, reject).finally(() => clock.cancel(timer))
-  })
 }

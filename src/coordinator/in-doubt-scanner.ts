@@ -1,17 +1,18 @@
-import type { Logger } from '../base/index.ts'
 import {
   type Clock,
   type ClusterId,
   ConcordatError,
   type Gid,
+  type Logger,
   makeGid,
   type Prng,
   type Timer,
   toError,
+  withinTime,
 } from '../base/index.ts'
 import { type PreparedBranch, type PreparedBranches, ResourceUnavailableError } from '../resources/index.ts'
 import { databaseOf } from '../txn/index.ts'
-import { forEachLimited, withinTime } from './bounded-work.ts'
+import { forEachLimited } from './bounded-work.ts'
 import { BranchSettler, type ResolverCoordinator } from './branch-settler.ts'
 import type { OverdueBranch } from './decision-delivery.ts'
 import { LostBranches } from './lost-branches.ts'

@@ -1,4 +1,4 @@
-import { awake, ConcordatError, type NodeId, sleep, systemClock, toError } from '../base/index.ts'
+import { awake, ConcordatError, type NodeId, sleep, systemClock, toError, withinTime } from '../base/index.ts'
 import { NotLeaderError } from '../replica/index.ts'
 import { LogStoppedError, LogUnavailableError, LogValueError, StateMachineError } from './errors.ts'
 import { LogNode } from './log-node.ts'
@@ -193,7 +193,8 @@ export class ReplicatedLog<Command, Result> {
   async #hasCaughtUp(deadlineMs: number): Promise<boolean> {
     this.#check()
     try {
-      await within(deadlineMs, this.#node.replica.readBarrier())
+      const leftMs = deadlineMs - systemClock.monotonicMs()
+      await withinTime(systemClock, leftMs, this.#node.replica.readBarrier(), () => new LateError())
       return true
     } catch (error) {
       if (!(error instanceof NotLeaderError || error instanceof LateError)) throw this.#node.stopped ?? error
@@ -222,19 +223,3 @@ function encodeCommand(command: unknown): Buffer {
 }
 
 class LateError extends Error {}
-
-/** @throws LateError when `result` does not come in time */
-async function within<T>(deadlineMs: number, result: Promise<T>): Promise<T> {
-  let late: (error: Error) => void = () => {}
-  const timer = systemClock.after(deadlineMs - systemClock.monotonicMs(), () => late(new LateError()))
-  try {
-    return await Promise.race([
-      result,
-      new Promise<never>((_, reject) => {
-        late = reject
-      }),
-    ])
-  } finally {
-    systemClock.cancel(timer)
-  }
-}

@@ -1,4 +1,4 @@
-import { type BranchId, type Gid, resourceOfJoined, type Txid } from '../base/index.ts'
+import { type BranchId, type Gid, RecentMap, resourceOfJoined, type Txid } from '../base/index.ts'
 import type { ParticipantClient, ParticipantMessage } from '../coordinator/index.ts'
 import type { HeldBranches, InstanceRegistry } from './participant-session.ts'
 import type { ServerSeams } from './seams.ts'
@@ -43,7 +43,7 @@ export class ParticipantRegistry implements ParticipantClient, InstanceRegistry 
   readonly #configured: ReadonlySet<string>
   /** By name, in the order of registration. An empty list: the name is known, but no instance is connected. */
   readonly #instances = new Map<string, Instance[]>()
-  readonly #addressees = new Map<string, Addressee>()
+  readonly #addressees = new RecentMap<string, Addressee>(ADDRESSEES_MAX)
   readonly #withTrace: ServerSeams['withTrace']
 
   /** @param configured names that are known before an instance connects */
@@ -129,8 +129,6 @@ export class ParticipantRegistry implements ParticipantClient, InstanceRegistry 
 
   #address(key: string, addressee: Addressee): void {
     this.#addressees.delete(key)
-    const [oldest] = this.#addressees.keys()
-    if (this.#addressees.size >= ADDRESSEES_MAX && oldest !== undefined) this.#addressees.delete(oldest)
     this.#addressees.set(key, addressee)
   }
 

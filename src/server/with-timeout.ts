@@ -1,9 +1,6 @@
-import type { Clock } from '../base/index.ts'
+import { type Clock, withinTime } from '../base/index.ts'
 
 /** Waits up to `ms` for `call`. @throws Error that names `who` on a timeout, and the errors of `call` */
 export function withTimeout<T>(clock: Clock, ms: number, who: string, call: Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = clock.after(ms, () => reject(new Error(`${who} did not answer within ${ms} ms`)))
-    call.then(resolve, reject).finally(() => clock.cancel(timer))
-  })
+  return withinTime(clock, ms, call, () => new Error(`${who} did not answer within ${ms} ms`))
 }

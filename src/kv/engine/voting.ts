@@ -1,4 +1,4 @@
-import { assert, type Clock, type Txid } from '../../base/index.ts'
+import { assert, type Clock, RecentMap, type Txid } from '../../base/index.ts'
 import type { Rule } from '../constraints/index.ts'
 import type { DurableLog } from './durable-log.ts'
 import { judge } from './judge.ts'
@@ -28,7 +28,7 @@ export class Voting {
   readonly #options: VotingOptions
   /** Votes that are being written to disk. */
   readonly #writing = new Map<Txid, Promise<void>>()
-  readonly #readOnly = new Set<Txid>()
+  readonly #readOnly = new RecentMap<Txid, true>(READ_ONLY_MAX)
 
   constructor(options: VotingOptions) {
     this.#options = options
@@ -101,9 +101,7 @@ export class Voting {
 
   #endReadOnly(txid: Txid): Judged {
     this.#options.branches.drop(txid, 'has voted readOnly')
-    this.#readOnly.add(txid)
-    const [oldest] = this.#readOnly
-    if (this.#readOnly.size > READ_ONLY_MAX && oldest !== undefined) this.#readOnly.delete(oldest)
+    this.#readOnly.set(txid, true)
     return { kind: 'readOnly' }
   }
 

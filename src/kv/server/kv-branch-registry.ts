@@ -4,6 +4,7 @@ import {
   type ClusterId,
   parseBranchId,
   parseBranchTicket,
+  RecentMap,
   type Timer,
   type Txid,
 } from '../../base/index.ts'
@@ -61,7 +62,7 @@ export class KvBranchRegistry {
   callBytes = 0
   readonly #open = new Map<Txid, OpenWork>()
   /** Why branches voted abort, or were rolled back. */
-  readonly #reasons = new Map<Txid, KvRefusal>()
+  readonly #reasons = new RecentMap<Txid, KvRefusal>(REASONS_MAX)
   readonly #scan: Timer
   #isClosing = false
 
@@ -146,8 +147,6 @@ export class KvBranchRegistry {
   note(txid: Txid, reason: KvRefusal): void {
     if (this.#reasons.has(txid)) return
     this.#reasons.set(txid, reason)
-    const [oldest] = this.#reasons.keys()
-    if (this.#reasons.size > REASONS_MAX && oldest !== undefined) this.#reasons.delete(oldest)
   }
 
   reasonOf(txid: Txid): KvRefusal | undefined {

@@ -1,4 +1,4 @@
-import { type BranchTicket, type Clock, type ClusterId, hit } from '../../base/index.ts'
+import { type BranchTicket, type Clock, type ClusterId, hit, RecentMap } from '../../base/index.ts'
 import type { Logger } from '../../client/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../transport/index.ts'
 import type { Decision, Vote } from '../../txn/index.ts'
@@ -46,12 +46,13 @@ export class BranchManager implements Holder {
   readonly #calls: HandlerCalls
   readonly #shared: SharedBranches
   /** Branches of other instances for which one PREPARE has arrived. */
-  readonly #askedOnce = new Set<string>()
+  readonly #askedOnce: RecentMap<string, true>
   #isClosing = false
 
   constructor(parts: BranchManagerParts) {
     this.#parts = parts
     this.#calls = new HandlerCalls(parts)
+    this.#askedOnce = new RecentMap(parts.options.openMax)
     this.table = new BranchTable(parts.options.endedMax)
     this.#shared = new SharedBranches({ ...parts, table: this.table })
     hit('service.start.journal-read')
@@ -178,9 +179,7 @@ export class BranchManager implements Holder {
     const { journal, isAskedAlone, options, clock } = this.#parts
     if (!journal.isShared || this.table.openCount >= options.openMax) return undefined
     if (!isAskedAlone && !this.#askedOnce.delete(key.gid)) {
-      this.#askedOnce.add(key.gid)
-      const [oldest] = this.#askedOnce
-      if (this.#askedOnce.size > options.openMax && oldest !== undefined) this.#askedOnce.delete(oldest)
+      this.#askedOnce.set(key.gid, true)
       return undefined
     }
     const nowMs = clock.monotonicMs()

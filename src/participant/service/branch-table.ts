@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts'
+import { assert, RecentMap } from '../../base/index.ts'
 import type { Decision, Vote } from '../../txn/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd, OpenBranchState } from '../endpoint/holder.ts'
@@ -70,11 +70,10 @@ export class OpenBranch implements OpenBranchState {
 export class BranchTable {
   readonly #open = new Map<string, OpenBranch>()
   /** Oldest first. */
-  readonly #ended = new Map<string, BranchEnd>()
-  readonly #endedMax: number
+  readonly #ended: RecentMap<string, BranchEnd>
 
   constructor(endedMax: number) {
-    this.#endedMax = endedMax
+    this.#ended = new RecentMap(endedMax)
   }
 
   get openCount(): number {
@@ -111,7 +110,5 @@ export class BranchTable {
   end(gid: string, end: BranchEnd): void {
     this.#open.delete(gid)
     this.#ended.set(gid, end)
-    const [oldest] = this.#ended.keys()
-    if (this.#ended.size > this.#endedMax && oldest !== undefined) this.#ended.delete(oldest)
   }
 }

@@ -7,6 +7,7 @@ import {
   CodecError,
   parseBranchId,
   parseNodeId,
+  RecentMap,
   type Timer,
   toError,
   txidFromBytes,
@@ -174,11 +175,10 @@ export class WalJournal {
 class States {
   readonly #open = new Map<string, JournalEntry>()
   /** Oldest first. */
-  readonly #ended = new Map<string, JournalEntry>()
-  readonly #endedMax: number
+  readonly #ended: RecentMap<string, JournalEntry>
 
   constructor(endedMax: number) {
-    this.#endedMax = endedMax
+    this.#ended = new RecentMap(endedMax)
   }
 
   get size(): number {
@@ -193,8 +193,6 @@ class States {
     }
     this.#open.delete(key)
     this.#ended.set(key, entry)
-    const [oldest] = this.#ended.keys()
-    if (this.#ended.size > this.#endedMax && oldest !== undefined) this.#ended.delete(oldest)
   }
 
   *all(): Iterable<JournalEntry> {
