@@ -1,11 +1,11 @@
 import { type BranchId, makeTxid, parseClusterId, type Txid } from '../base/index.ts'
+import { settle, VirtualClock } from '../base/testing/virtual-clock.ts'
 import type { BranchKind, BranchRecord } from '../txn/index.ts'
 import { Coordinator, type CoordinatorParts } from './coordinator.ts'
 import { MemoryLog } from './memory-log.test-support.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient, ParticipantMessage } from './participant-client.ts'
 import type { AbortRequest, CommitRequest, InquireRequest, Reply } from './requests.ts'
-import { settle, VirtualClock } from './virtual-clock.test-support.ts'
 
 export const CLUSTER = parseClusterId('test')
 

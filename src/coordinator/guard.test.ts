@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import { ByteWriter } from '../base/index.ts'
+import { settle } from '../base/testing/virtual-clock.ts'
 import { encodeCommands, type LedgerCommand } from '../txn/index.ts'
 import { CLUSTER, LOCAL, MIXED, newTxid, TestCoordinator } from './coordinator.test-support.ts'
 import { FakeDatabase } from './fake-database.test-support.ts'
 import { MemoryLog } from './memory-log.test-support.ts'
 import { Resolver } from './resolver.ts'
-import { settle } from './virtual-clock.test-support.ts'
 
 const GAP_MS = 1_750_000_000_001
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { Prng } from '../base/index.ts'
+import { VirtualClock } from '../base/testing/virtual-clock.ts'
 import { type Alarm, TimingWheel } from './timing-wheel.ts'
-import { VirtualClock } from './virtual-clock.test-support.ts'
 
 test('every alarm rings once, never early, and at most two ticks late', async () => {
   const seed = 7

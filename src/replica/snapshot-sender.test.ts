@@ -1,5 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
-import { type Clock, parseNodeId, systemClock, type Timer } from '../base/index.ts'
+import { parseNodeId, systemClock } from '../base/index.ts'
+import { VirtualClock } from '../base/testing/virtual-clock.ts'
 import {
   EMPTY_CONFIGURATION,
   type InstallSnapshot,
@@ -15,36 +16,10 @@ import { SnapshotStore, type StoredSnapshot } from './snapshot-store.ts'
 
 const TERM = 7 as Term
 
-/** Its timers go off when they are told to. */
-class ManualClock implements Clock {
-  readonly tasks = new Map<number, () => void>()
-  #last = 0
-
-  monotonicMs = () => 0
-  wallMs = () => 0
-
-  after(): Timer {
-    throw new Error('the sender does not use it')
-  }
-
-  every(_: number, task: () => void): Timer {
-    this.tasks.set(++this.#last, task)
-    return { timer: this.#last }
-  }
-
-  cancel({ timer }: Timer): void {
-    this.tasks.delete(timer as number)
-  }
-
-  round(): void {
-    for (const task of [...this.tasks.values()]) task()
-  }
-}
-
 /** A leader that has one snapshot. */
 class Leader {
   readonly disk = new MemoryDisk()
-  readonly clock = new ManualClock()
+  readonly clock = new VirtualClock()
   readonly sent: InstallSnapshot[] = []
   readonly events: RaftEvent[] = []
   readonly damaged: string[] = []
@@ -136,7 +111,7 @@ test('a follower gets the newest snapshot in chunks until it answers that it is 
   expect(Buffer.concat(received)).toEqual(leader.disk.contentOf('/s/snapshot-40-2.snap'))
   leader.answer(2, { receivedBytes: 0, status: 'installed' })
   expect(leader.sender.sending).toEqual([])
-  expect(leader.clock.tasks.size, 'no follower is watched any more').toBe(0)
+  expect(leader.clock.timers, 'no follower is watched any more').toBe(0)
   expect(leader.events).toEqual([])
 })
 
@@ -163,7 +138,7 @@ test('a follower that does not answer is asked repeatedly, and then given up', a
   leader.sender.begin(TWO, TERM)
   await settle()
   let rounds = 0
-  for (; leader.events.length === 0 && rounds < 100; rounds++) leader.clock.round()
+  for (; leader.events.length === 0 && rounds < 100; rounds++) leader.clock.fireNext()
   expect(rounds).toBeGreaterThan(10)
   expect(leader.sent.length).toBeGreaterThan(10)
   expect(leader.sent.every(({ data, offset }) => data.length === 0 && offset === 0)).toBe(true)
@@ -178,7 +153,7 @@ test('a slow follower that makes progress is never given up', async () => {
   await settle()
   for (let at = 1; at < fileBytes; at += 100) {
     leader.answer(2, { receivedBytes: at })
-    for (let round = 0; round < 30; round++) leader.clock.round()
+    for (let round = 0; round < 30; round++) leader.clock.fireNext()
   }
   expect(leader.events).toEqual([])
 })
@@ -247,6 +222,6 @@ test('a transfer ends when the follower no longer needs the snapshot', async () 
   leader.sender.begin(TWO, TERM)
   await settle()
   leader.wanted = false
-  leader.clock.round()
+  leader.clock.fireNext()
   expect([leader.sender.sending, leader.events]).toEqual([[], []])
 })

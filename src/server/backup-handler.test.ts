@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Clock, Timer } from '../base/index.ts'
+import { VirtualClock } from '../base/testing/virtual-clock.ts'
 import type { SnapshotStream } from '../replica/index.ts'
 import { BackupHandler } from './backup-handler.ts'
 
@@ -22,37 +22,9 @@ class FakeStream {
   }
 }
 
-/** A clock whose timers go off when the test says so. */
-class ManualClock implements Clock {
-  readonly #tasks = new Map<object, () => void>()
-  monotonicMs = () => 0
-  wallMs = () => 0
-
-  after(_delayMs: number, task: () => void): Timer {
-    const timer = {}
-    this.#tasks.set(timer, task)
-    return timer as Timer
-  }
-
-  every(): Timer {
-    throw new Error('the handler does not use it')
-  }
-
-  cancel(timer: Timer): void {
-    this.#tasks.delete(timer)
-  }
-
-  fire(): number {
-    const due = [...this.#tasks.values()]
-    this.#tasks.clear()
-    for (const task of due) task()
-    return due.length
-  }
-}
-
 function open(...texts: readonly string[]) {
   const streams: FakeStream[] = []
-  const clock = new ManualClock()
+  const clock = new VirtualClock()
   const streamSnapshot = async () => {
     const stream = new FakeStream(...texts)
     streams.push(stream)
@@ -68,7 +40,7 @@ test('a backup is handed out piece by piece, and its state let go behind the las
   for (let n = 0; n < 3; n++) data.push(await handler.answer('backup.next', { id: '1' }))
   expect(data).toEqual([{ data: 'b25l' }, { data: 'dHdv' }, { data: null }])
   expect(streams[0]?.closed).toBe(true)
-  expect(clock.fire()).toBe(0)
+  expect(clock.timers).toBe(0)
 })
 
 test('only one backup is under way at a time, also while the first one begins', async () => {
@@ -85,7 +57,8 @@ test('a backup that is not continued is given up', async () => {
   const { handler, clock, streams } = open('one', 'two')
   await handler.answer('backup.begin', {})
   await handler.answer('backup.next', { id: '1' })
-  expect(clock.fire()).toBe(1)
+  expect(clock.timers).toBe(1)
+  clock.fireNext()
   expect(streams[0]?.closed).toBe(true)
   await expect(handler.answer('backup.next', { id: '1' })).rejects.toMatchObject({
     code: 'BACKUP_GONE',

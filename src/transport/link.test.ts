@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import type { Clock, Timer } from '../base/index.ts'
+import { VirtualClock } from '../base/testing/virtual-clock.ts'
 import { type ConnectFailedError, HandshakeRejectedError } from './errors.ts'
 import { Link, type LinkOptions } from './link.ts'
 import { memoryNetwork } from './memory-network.ts'
@@ -101,7 +101,7 @@ test('after close a link neither dials nor reports anything', async () => {
 
 describe('back-off, by a clock of the test', () => {
   test('delays double from 50 ms to 5 s, and half of each is jitter', async () => {
-    const clock = new ManualClock()
+    const clock = new VirtualClock()
     makeLink({
       port: 1,
       network: memoryNetwork(),
@@ -111,6 +111,7 @@ describe('back-off, by a clock of the test', () => {
     const delays: number[] = []
     for (let attempt = 1; attempt <= 12; attempt++) {
       await until(() => events.length === attempt)
+      expect(clock.timers).toBe(1)
       delays.push(clock.fireNext())
     }
     delays.forEach((delayMs, i) => {
@@ -123,7 +124,7 @@ describe('back-off, by a clock of the test', () => {
 
   test('equal seeds give equal delays, different seeds different ones', async () => {
     const series = async (seed: number) => {
-      const clock = new ManualClock()
+      const clock = new VirtualClock()
       let failures = 0
       const onDown = () => {
         failures += 1
@@ -132,6 +133,7 @@ describe('back-off, by a clock of the test', () => {
       const delays: number[] = []
       for (let attempt = 1; attempt <= 5; attempt++) {
         await until(() => failures === attempt)
+        expect(clock.timers).toBe(1)
         delays.push(clock.fireNext())
       }
       each.close()
@@ -143,7 +145,7 @@ describe('back-off, by a clock of the test', () => {
   })
 
   test('hurry dials at once', async () => {
-    const clock = new ManualClock()
+    const clock = new VirtualClock()
     makeLink({ port: 1, network: memoryNetwork(), clock })
     await until(() => events.length === 1)
     link!.hurry()
@@ -151,30 +153,3 @@ describe('back-off, by a clock of the test', () => {
     expect(events).toEqual(['down CONNECT_FAILED 1', 'down CONNECT_FAILED 2'])
   })
 })
-
-/** Timers fire only when the test says so. */
-class ManualClock implements Clock {
-  #timers: { readonly delayMs: number; readonly task: () => void }[] = []
-
-  monotonicMs = () => 0
-  wallMs = () => 0
-  every = (): Timer => ({ timer: undefined })
-
-  after(delayMs: number, task: () => void): Timer {
-    const timer = { delayMs, task }
-    this.#timers.push(timer)
-    return { timer }
-  }
-
-  cancel({ timer }: Timer): void {
-    this.#timers = this.#timers.filter((each) => each !== timer)
-  }
-
-  /** Fires the only timer and says how long it would have waited. */
-  fireNext(): number {
-    expect(this.#timers.length).toBe(1)
-    const { delayMs, task } = this.#timers.shift()!
-    task()
-    return delayMs
-  }
-}

@@ -15,7 +15,7 @@ async function live(disk: MemoryDisk, promised: Promised): Promise<MemoryDisk> {
   await log.wal.close()
   log = await TextLog.open(disk)
   await promised.append(log, texts(4, 1300, 'after'))
-  log.clock.advance(50)
+  log.clock.leap(50)
   await settle()
   await promised.removeAllButLast(log)
   await promised.append(log, texts(1, 1800, 'wide'))

@@ -1,4 +1,5 @@
-import { type Clock, Prng, parseClusterId, parseNodeId, type Timer } from '../base/index.ts'
+import { Prng, parseClusterId, parseNodeId } from '../base/index.ts'
+import { VirtualClock } from '../base/testing/virtual-clock.ts'
 import type { WalFailedError } from './errors.ts'
 import type { Position } from './format.ts'
 import { MemoryDisk } from './memory-disk.ts'
@@ -12,41 +13,11 @@ export const DIRECTORY = '/log'
 export const IDENTITY: WalIdentity = { clusterId: parseClusterId('trips'), nodeId: parseNodeId(1) }
 export const SMALL_SEGMENT_BYTES = 8192
 
-/** A clock that advances only when a test moves it. */
-export class ManualClock implements Clock {
-  #now = 0
-  #timers: { at: number; task: () => void }[] = []
-
-  monotonicMs = () => this.#now
-  wallMs = () => this.#now
-
-  after(delayMs: number, task: () => void): Timer {
-    const timer = { at: this.#now + delayMs, task }
-    this.#timers.push(timer)
-    return { timer }
-  }
-
-  every(): Timer {
-    throw new Error('the log does not use it')
-  }
-
-  cancel({ timer }: Timer): void {
-    this.#timers = this.#timers.filter((other) => other !== timer)
-  }
-
-  advance(ms: number): void {
-    this.#now += ms
-    const due = this.#timers.filter(({ at }) => at <= this.#now)
-    this.#timers = this.#timers.filter(({ at }) => at > this.#now)
-    for (const { task } of due) task()
-  }
-}
-
 /** An open log whose records are texts, with everything that it reported. */
 export class TextLog {
   readonly wal: Wal
   readonly replayed: readonly string[]
-  readonly clock: ManualClock
+  readonly clock: VirtualClock
   readonly failures: WalFailedError[]
   readonly space: boolean[]
   /** The texts, in the order in which they became durable. */
@@ -68,7 +39,7 @@ export class TextLog {
   ): Promise<TextLog> {
     const parts = {
       replayed: [] as string[],
-      clock: new ManualClock(),
+      clock: new VirtualClock(),
       failures: [] as WalFailedError[],
       space: [] as boolean[],
     }

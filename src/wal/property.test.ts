@@ -85,7 +85,7 @@ class Model {
       if (step.wait) await done
     } else if (step.kind === 'idle') {
       await settle()
-      log.clock.advance(1000)
+      log.clock.leap(1000)
       await settle()
     } else {
       await this.#restart(step.how, step.seed)

@@ -34,7 +34,7 @@ async function specimen(end: End): Promise<Specimen> {
   await promised.removeAllButLast(log)
   await promised.append(log, ['', 'x', ...texts(3, 60, 'some'), ...texts(2, 1300, 'large'), ...texts(3, 20, 'last')])
   await settle()
-  if (end === 'idle') log.clock.advance(50)
+  if (end === 'idle') log.clock.leap(50)
   await settle()
   if (end === 'closed') await log.wal.close()
   const used = disk.paths.filter((path) =>

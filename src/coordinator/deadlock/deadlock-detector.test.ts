@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import { parseBranchId, silentLogger, type Txid } from '../../base/index.ts'
+import { VirtualClock } from '../../base/testing/virtual-clock.ts'
 import { TXIDS } from '../../base/txids.support.ts'
 import type { LockWait } from '../../resources/index.ts'
 import type { BlockingSession, WaitingTransaction } from '../../transport/index.ts'
-import { VirtualClock } from '../virtual-clock.test-support.ts'
 import { circlesOf, edgesOf, type WaitEdge } from './circles.ts'
 import { DeadlockDetector, type DeadlockVictim } from './index.ts'
 

@@ -1,64 +1,20 @@
-import { type Clock, parseClusterId, parseNodeId, type Timer } from '../../base/index.ts'
+import { parseClusterId, parseNodeId } from '../../base/index.ts'
+import { VirtualClock } from '../../base/testing/virtual-clock.ts'
 import { MemoryDisk, type MemoryDiskOptions } from '../../wal/index.ts'
 import { DiskStore } from './disk-store.ts'
 import { KvParticipant } from './kv-participant.ts'
 import type { KvOptions } from './options.ts'
 
-/** A clock that only a test moves. @internal */
-export class TestClock implements Clock {
-  #nowMs = 0
-  readonly #timers = new Map<object, { readonly dueMs: number; readonly task: () => void }>()
-
-  monotonicMs = (): number => this.#nowMs
-  wallMs = (): number => 1_760_000_000_000 + this.#nowMs
-
-  after(delayMs: number, task: () => void): Timer {
-    const timer = {}
-    this.#timers.set(timer, { dueMs: this.#nowMs + delayMs, task })
-    return { timer }
-  }
-
-  every(periodMs: number, task: () => void): Timer {
-    const timer = {}
-    const again = (): void => {
-      this.#timers.set(timer, { dueMs: this.#nowMs + periodMs, task: run })
-    }
-    const run = (): void => {
-      again()
-      task()
-    }
-    again()
-    return { timer }
-  }
-
-  cancel({ timer }: Timer): void {
-    this.#timers.delete(timer as object)
-  }
-
-  /** Timers that are set. */
-  get timers(): number {
-    return this.#timers.size
-  }
-
-  advance(ms: number): void {
-    this.#nowMs += ms
-    for (const [timer, { dueMs, task }] of [...this.#timers]) {
-      if (dueMs > this.#nowMs || !this.#timers.delete(timer)) continue
-      task()
-    }
-  }
-}
-
 /** A participant on a simulated disk. @internal */
 export interface TestParticipant {
   readonly kv: KvParticipant
-  readonly clock: TestClock
+  readonly clock: VirtualClock
   readonly failures: Error[]
 }
 
 /** @internal */
 export async function openOn(disk: MemoryDisk, overrides: Partial<KvOptions> = {}): Promise<TestParticipant> {
-  const clock = new TestClock()
+  const clock = new VirtualClock(1_760_000_000_000)
   const failures: Error[] = []
   let random = 0
   const kv = await KvParticipant.open({

@@ -1,15 +1,16 @@
 import { beforeEach, expect, test } from 'vitest'
-import { isPending, TestClock } from '../engine/participant.support.ts'
+import { VirtualClock } from '../../base/testing/virtual-clock.ts'
+import { isPending } from '../engine/participant.support.ts'
 import { AnswerRoom } from './answer-room.ts'
 
 const MIB = 1024 * 1024
 
-let clock: TestClock
+let clock: VirtualClock
 let bytesQueued: number
 let room: AnswerRoom
 
 beforeEach(() => {
-  clock = new TestClock()
+  clock = new VirtualClock()
   bytesQueued = 0
   room = new AnswerRoom(clock, () => bytesQueued)
 })
@@ -41,7 +42,7 @@ test('a read that finds no room in time is refused, and later ones are not held 
   const late = room.place()
   const entering = late.enter().catch((error: unknown) => error)
   expect(await isPending(entering)).toBe(true)
-  clock.advance(5_000)
+  clock.leap(5_000)
   expect(await entering).toMatchObject({ code: 'KV_BUSY', retryable: true })
   late.leave()
   bytesQueued = 0

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
-import { settle, TestClock } from '../../kv/engine/participant.support.ts'
+import { VirtualClock } from '../../base/testing/virtual-clock.ts'
+import { settle } from '../../kv/engine/participant.support.ts'
 import { DiskStore } from '../../kv/index.ts'
 import { memoryNetwork } from '../../transport/index.ts'
 import { MemoryDisk } from '../../wal/index.ts'
@@ -8,7 +9,7 @@ import { keyValueParticipant } from './key-value-participant.ts'
 const DAY_MS = 86_400_000
 
 test('when all clocks were a day ahead for hours and are set right, work goes on at once', async () => {
-  const clock = new TestClock()
+  const clock = new VirtualClock(1_760_000_000_000)
   const startMs = clock.wallMs()
   let aheadMs = 0
   clock.wallMs = () => startMs + clock.monotonicMs() + aheadMs
@@ -17,7 +18,7 @@ test('when all clocks were a day ahead for hours and are set right, work goes on
   const seams = { clock, disk, network: memoryNetwork({ clock }), later: queueMicrotask }
   const participant = await keyValueParticipant(options, { ...seams, openStore: () => DiskStore.open(disk) })
   const pay = async (): Promise<void> => {
-    clock.advance(60_000)
+    clock.leap(60_000)
     await settle()
     await participant.store.add('balance', 1)
   }
@@ -28,6 +29,6 @@ test('when all clocks were a day ahead for hours and are set right, work goes on
   await pay()
   expect(await participant.store.get('balance')).toBe(182)
   const closing = participant.close()
-  clock.advance(10_000)
+  clock.leap(10_000)
   await closing
 })

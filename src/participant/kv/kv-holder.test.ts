@@ -169,10 +169,10 @@ test('P7: a branch in doubt after a restart asks at once, keeps its locks meanwh
     outcome: txid === A ? { kind: 'committed' } : { kind: 'aborted', reason: 'presumed', participant: undefined },
   })
   // The next inquiry comes after a little more than one second.
-  for (let tick = 0; tick < 9; tick++) at.clock.advance(100)
+  for (let tick = 0; tick < 9; tick++) at.clock.leap(100)
   expect(asked).toHaveLength(2)
   for (let tick = 0; tick < 5; tick++) {
-    at.clock.advance(100)
+    at.clock.leap(100)
     await settle()
   }
   inquirer.stop()

@@ -8,8 +8,8 @@ import {
   parseClusterId,
   type Txid,
 } from '../../base/index.ts'
+import { VirtualClock } from '../../base/testing/virtual-clock.ts'
 import type { InquireRequest, Reply } from '../../coordinator/index.ts'
-import { VirtualClock } from '../../coordinator/virtual-clock.test-support.ts'
 import type { Decision, Knowledge, Vote } from '../../txn/index.ts'
 import { MemoryDisk } from '../../wal/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'

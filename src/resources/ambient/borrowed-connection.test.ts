@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { VirtualClock } from '../../coordinator/virtual-clock.test-support.ts'
+import { VirtualClock } from '../../base/testing/virtual-clock.ts'
 import { StatementQueue } from '../statement-queue.ts'
 import { NESTED_WAIT_MS } from '../turns.ts'
 import { BorrowedConnection } from './borrowed-connection.ts'

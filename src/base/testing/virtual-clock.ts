@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../base/index.ts'
+import type { Clock, Timer } from '../clock.ts'
 
 interface Waiting {
   dueMs: number
@@ -10,21 +10,25 @@ interface Waiting {
 /** A clock that moves only when a test moves it. */
 export class VirtualClock implements Clock {
   #nowMs = 1_000
-  #jumpedMs = 0
+  #wallAheadMs: number
   #order = 0
   readonly #waiting = new Set<Waiting>()
+
+  constructor(wallMs = 1_750_000_001_000) {
+    this.#wallAheadMs = wallMs - this.#nowMs
+  }
 
   monotonicMs(): number {
     return this.#nowMs
   }
 
   wallMs(): number {
-    return 1_750_000_000_000 + this.#nowMs + this.#jumpedMs
+    return this.#nowMs + this.#wallAheadMs
   }
 
   /** Sets the wall clock. */
   jump(ms: number): void {
-    this.#jumpedMs += ms
+    this.#wallAheadMs += ms
   }
 
   after(delayMs: number, task: () => void): Timer {
@@ -49,13 +53,33 @@ export class VirtualClock implements Clock {
     const untilMs = this.#nowMs + ms
     await settle()
     for (let next = this.#next(untilMs); next !== undefined; next = this.#next(untilMs)) {
-      this.#nowMs = Math.max(this.#nowMs, next.dueMs)
-      if (next.periodMs === undefined) this.#waiting.delete(next)
-      else next.dueMs += next.periodMs
-      next.task()
+      this.#fire(next)
       await settle()
     }
     this.#nowMs = untilMs
+  }
+
+  /** Moves the time forward in one step, as for a process that stood still: each timer that is due fires once. */
+  leap(ms: number): void {
+    this.#nowMs += ms
+    for (const waiting of [...this.#waiting]) {
+      if (waiting.dueMs <= this.#nowMs && this.#waiting.has(waiting)) this.#fire(waiting)
+    }
+  }
+
+  /** Moves the time to the next timer, if there is one, and fires it. Returns how much time has passed. */
+  fireNext(): number {
+    const fromMs = this.#nowMs
+    const next = this.#next(Number.POSITIVE_INFINITY)
+    if (next !== undefined) this.#fire(next)
+    return this.#nowMs - fromMs
+  }
+
+  #fire(waiting: Waiting): void {
+    this.#nowMs = Math.max(this.#nowMs, waiting.dueMs)
+    if (waiting.periodMs === undefined) this.#waiting.delete(waiting)
+    else waiting.dueMs = this.#nowMs + waiting.periodMs
+    waiting.task()
   }
 
   #add(delayMs: number, periodMs: number | undefined, task: () => void): Timer {
