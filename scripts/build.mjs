@@ -21,7 +21,15 @@ await buildCommonJs(root)
 // Node takes longer to find and link 150 modules than to run them: joined with the packages that they need, a process starts with a
 // third of the work. Programs and what applications import share their parts. Folders are named as in `dist`, so that what a module finds
 // by its own place it finds here too.
-const programs = ['cli/main', 'demo/application', 'demo/cards', 'demo/tickets', 'demo/insurance', 'gateway/worker']
+const programs = [
+  'cli/main',
+  'demo/application',
+  'demo/cards',
+  'demo/tickets',
+  'demo/insurance',
+  'gateway/worker',
+  'metrics/worker',
+]
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const entries = readdirSync(join(root, 'src/entry')).map((file) => `entry/${file.replace(/\.ts$/, '')}`)
 const { metafile } = await build({

@@ -54,3 +54,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has too little disk space for new transactions"
           description: Free space on the disk of its data directory.
+      - alert: ConcordatDiskFillsUp
+        expr: predict_linear(concordat_data_free_bytes[1h], 4 * 3600) < 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} will be full within four hours
+          description: Find out what grows there. Never delete files in the data directory.

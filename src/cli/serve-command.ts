@@ -201,9 +201,9 @@ async function serve(config: ServerConfig): Promise<void> {
   const requests = new StopRequests()
   const { CoordinatorServer } = await import('../server/index.ts')
   const { MetricsServer } = config.metrics === undefined ? {} : await import('../metrics/index.ts')
-  const metrics = MetricsServer && new MetricsServer(config.metrics!.listen)
-  await metrics?.listen()
-  const { Gateway } = config.http === undefined ? {} : await import('../gateway/index.ts')
+  const metrics = MetricsServer && new MetricsServer(config)
+  await metrics?.listen(logger)
+  const { startGateway } = config.http === undefined ? {} : await import('../gateway/index.ts')
   const spans = config.traces && (await openSpans(config.traces.url, config, logger))
   const observers = [metrics?.observer, spans?.observer].filter((each) => each !== undefined)
   const seams = {
@@ -214,7 +214,7 @@ async function serve(config: ServerConfig): Promise<void> {
   // At once, because a coordinator that starts again must not wait for its gateway.
   const [server, gateway] = await Promise.all([
     CoordinatorServer.start(config, logger, seams),
-    Gateway?.start(config, logger),
+    startGateway?.(config, logger, (requests) => metrics?.gatewayAnswered(requests)),
   ])
   metrics?.show(server)
   if (config.resources.length + config.participants.length === 0) logger.warn(NO_RESOURCES)
@@ -232,7 +232,7 @@ async function serve(config: ServerConfig): Promise<void> {
   }
   logger.info({ why: ending.why }, 'stopping: new transactions are refused')
   await Promise.all([gateway?.close(), server.stop()])
-  metrics?.close()
+  await metrics?.close()
   await spans?.exporter.close()
   logger.info('stopped')
 }

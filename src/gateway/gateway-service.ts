@@ -5,7 +5,7 @@ import { tcpNetwork } from '../transport/index.ts'
 import { consoleRoutes } from './console/console-routes.ts'
 import { Admission } from './http/admission.ts'
 import { json } from './http/answer.ts'
-import { HttpServer } from './http/http-server.ts'
+import { HttpServer, type HttpServerParts } from './http/http-server.ts'
 import type { Route } from './http/route.ts'
 import { signInRoutes } from './http/sign-in-routes.ts'
 import { SignIns } from './http/sign-ins.ts'
@@ -20,7 +20,12 @@ export class GatewayService {
   readonly #server: HttpServer
 
   /** @throws ConfigError, TlsFailedError */
-  constructor(config: ServerConfig, logger: ServerLogger, clock: Clock = systemClock) {
+  constructor(
+    config: ServerConfig,
+    logger: ServerLogger,
+    answered?: HttpServerParts['answered'],
+    clock: Clock = systemClock,
+  ) {
     this.#config = config
     const tls = tlsOptionsOf(config, logger)
     const addresses = config.members.map(({ address }) => parseAddress(address))
@@ -55,6 +60,7 @@ export class GatewayService {
       ],
       tls,
       logger,
+      answered,
     })
   }
 

@@ -1,2 +1,2 @@
-export { Gateway } from './gateway.ts'
+export { startGateway } from './start-gateway.ts'
 export { gatewayOpenApi } from './transactions/openapi.ts'

@@ -1,24 +1,29 @@
+// The gateway's thread: see start-gateway.ts.
 import { parentPort, workerData } from 'node:worker_threads'
 import { pino } from 'pino'
-import { toError } from '../base/index.ts'
+import { Durations, type ServerConfig } from '../server/index.ts'
 import { GatewayService } from './gateway-service.ts'
-import type { GatewayInput, GatewayReport } from './thread-messages.ts'
 
-/** The gateway's thread: see gateway.ts. */
-async function run(): Promise<GatewayReport> {
-  const { config } = workerData as GatewayInput
-  const { cluster, node, log, http } = config
-  const logger = pino({ level: log.level, base: { cluster, node } })
-  try {
-    const service = new GatewayService(config, logger)
-    await service.listen()
-    parentPort?.once('message', () => void service.close().then(() => process.exit()))
-    logger.info({ listen: http?.listen }, `the HTTP gateway listens on ${http?.listen}`)
-    return { kind: 'listening' }
-  } catch (thrown) {
-    const { code, message } = toError(thrown) as NodeJS.ErrnoException
-    return { kind: 'failed', message: code === 'EADDRINUSE' ? 'another program listens there' : message }
-  }
+/** Each report wakes the coordinator's thread. */
+const REPORT_MS = 1_000
+
+const requests = new Durations()
+let report: NodeJS.Timeout | undefined
+
+function answered(route: string, status: number, durationMs: number): void {
+  requests.add(`${route}\n${status}`, durationMs)
+  if (report !== undefined) return
+  report = setTimeout(() => {
+    report = undefined
+    parentPort?.postMessage(requests.series)
+  }, REPORT_MS)
 }
 
-parentPort?.postMessage(await run())
+const config = workerData as ServerConfig
+const { cluster, node, log, http, metrics } = config
+const logger = pino({ level: log.level, base: { cluster, node } })
+const service = new GatewayService(config, logger, metrics && answered)
+await service.listen()
+parentPort?.once('message', () => void service.close().then(() => process.exit()))
+logger.info({ listen: http?.listen }, `the HTTP gateway listens on ${http?.listen}`)
+parentPort?.postMessage('listening')

@@ -25,6 +25,8 @@ export interface DatabaseLooksParts {
 export class DatabaseLooks {
   /** The last look into each database that answered. */
   readonly found = new Map<string, DatabaseLook>()
+  /** When each database last answered, in ms since 1970. */
+  readonly lookedMs = new Map<string, number>()
   readonly #parts: DatabaseLooksParts
   readonly #busy = new Set<string>()
   readonly #timer: Timer
@@ -52,6 +54,7 @@ export class DatabaseLooks {
       const blockedSessions = branches.reduce((sum, branch) => sum + branch.sessionCount, unattributed.sessionCount)
       const vacuumHeldXids = Math.max(0, ...branches.map(({ vacuum }) => vacuum?.xids ?? 0))
       this.found.set(name, { blockedSessions, vacuumHeldXids, slots })
+      this.lookedMs.set(name, systemClock.wallMs())
       if (blockedSessions > 0) this.#parts.stoodStill(name, (blockedSessions * LOOK_MS) / 1000)
     } catch {
       // `participant_up` says so.

@@ -1,43 +1,41 @@
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { statfs } from 'node:fs/promises'
 import type { CoordinatorObserver } from '../coordinator/index.ts'
-import { ConfigError, type CoordinatorServer, type NodeStatus, parseAddress } from '../server/index.ts'
+import {
+  type CoordinatorServer,
+  type DurationSeries,
+  HttpThread,
+  type NodeStatus,
+  parseAddress,
+  type ServerConfig,
+  type ServerLogger,
+} from '../server/index.ts'
 import { type Disk, nodeDisk } from '../wal/index.ts'
 import { DatabaseLooks } from './database-looks.ts'
 import { measuredDisk } from './measured-disk.ts'
 import { Metrics } from './metrics.ts'
 
-/** A scrape takes milliseconds, and the thread owes a heartbeat: more often than this it is answered from memory. */
-const FRESH_MS = 500
 /** How many entries a coordinator may be behind and still be ready. */
 const BEHIND_MAX = 10_000
-const REQUEST_MS_MAX = 5_000
 
-interface Answer {
+export interface Answer {
   readonly code: number
   readonly text: string
   readonly type?: string
 }
 
-/** Metrics and health probes over plain HTTP, and nothing else: no secrets, no orders. */
+/** Metrics and health probes over plain HTTP, and nothing else: no secrets, no orders. worker.ts serves them. */
 export class MetricsServer {
-  readonly #address: string
-  readonly #metrics = new Metrics()
-  readonly #server: Server
+  readonly #config: ServerConfig
+  readonly #metrics: Metrics
+  #thread: HttpThread | undefined
   /** Undefined while the coordinator starts. */
   #coordinator: Pick<CoordinatorServer, 'status'> | undefined
   #looks: DatabaseLooks | undefined
-  #page: { readonly text: Promise<string>; readonly atMs: number } | undefined
   #isStopping = false
 
-  /** @param address `host:port` */
-  constructor(address: string) {
-    this.#address = address
-    this.#server = createServer((request, response) => void this.#answer(request, response))
-    this.#server.requestTimeout = REQUEST_MS_MAX
-    this.#server.headersTimeout = REQUEST_MS_MAX
-    this.#server.maxConnections = 100
-    // A monitoring system that keeps its connection must not keep the process alive.
-    this.#server.unref()
+  constructor(config: ServerConfig) {
+    this.#config = config
+    this.#metrics = new Metrics([...config.resources, ...config.participants].map(({ name }) => name))
   }
 
   /** Counts what the coordinator does. */
@@ -47,7 +45,7 @@ export class MetricsServer {
 
   /** Counts durable writes of a log that is not on this machine's disk. */
   get logWritten(): (durationMs: number) => void {
-    return (durationMs) => this.#metrics.written(durationMs)
+    return (durationMs) => this.#metrics.writes.add('', durationMs)
   }
 
   /** The machine's disk, whose writes are measured. */
@@ -56,14 +54,20 @@ export class MetricsServer {
   }
 
   /** @throws ConfigError when the address can't be used */
-  async listen(): Promise<void> {
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once('error', (cause: NodeJS.ErrnoException) => {
-        const why = cause.code === 'EADDRINUSE' ? 'another program listens there' : cause.message
-        reject(new ConfigError(`metrics.listen: ${this.#address} can't be used: ${why}`, { cause }))
-      })
-      this.#server.listen(parseAddress(this.#address), resolve)
-    })
+  async listen(logger: ServerLogger): Promise<void> {
+    const { listen } = this.#config.metrics!
+    // The built program: this module may run from another folder.
+    const program = new URL('../../bin/metrics/worker.js', import.meta.url)
+    const onMessage = async (path: string, reply: (answer: object) => void): Promise<void> => {
+      const answer = await this.#read(path).catch(({ message }: Error) => ({ code: 500, text: `${message}\n` }))
+      reply({ path, ...answer })
+    }
+    const names = { name: 'the server of metrics', key: 'metrics', listen }
+    this.#thread = await HttpThread.start({ ...names, program, workerData: parseAddress(listen), onMessage }, logger)
+  }
+
+  gatewayAnswered(requests: DurationSeries): void {
+    this.#metrics.requests.series = requests
   }
 
   /** The coordinator has started. */
@@ -81,28 +85,14 @@ export class MetricsServer {
     this.#isStopping = true
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.#looks?.close()
-    this.#server.close()
-    this.#server.closeAllConnections()
+    await this.#thread?.close()
   }
 
-  async #answer({ method, url = '' }: IncomingMessage, response: ServerResponse): Promise<void> {
-    const {
-      code,
-      text,
-      type = 'text/plain; charset=utf-8',
-    } = await this.#read(method, url).catch((error: Error): Answer => ({ code: 500, text: `${error.message}\n` }))
-    response.writeHead(code, { 'content-type': type, 'cache-control': 'no-store' })
-    response.end(method === 'HEAD' ? undefined : text)
-  }
-
-  async #read(method: string | undefined, url: string): Promise<Answer> {
-    if (method !== 'GET' && method !== 'HEAD') return { code: 405, text: 'only GET is answered here\n' }
-    const [path] = url.split('?')
+  async #read(path: string): Promise<Answer> {
     // Nothing but this process itself: a restart mends neither a lost majority nor a full disk.
     if (path === '/livez') return { code: 200, text: 'ok\n' }
-    if (path !== '/readyz' && path !== '/metrics') return { code: 404, text: 'here are /livez, /readyz and /metrics\n' }
     const status = this.#coordinator?.status()
     if (status === undefined) return { code: 503, text: 'the coordinator is starting\n' }
     if (path === '/readyz') return this.#ready(status)
@@ -121,11 +111,10 @@ export class MetricsServer {
     return { code: isReady ? 200 : 503, text: `${lines.join('\n')}\n${isReady ? 'ready' : 'not ready'}\n` }
   }
 
-  #scrape(status: NodeStatus): Promise<string> {
-    const nowMs = performance.now()
-    if (this.#page === undefined || nowMs - this.#page.atMs > FRESH_MS) {
-      this.#page = { text: this.#metrics.text(status, this.#looks?.found), atMs: nowMs }
-    }
-    return this.#page.text
+  async #scrape(status: NodeStatus): Promise<string> {
+    // With the log in etcd there may be no directory.
+    const disk = await statfs(this.#config.data).catch(() => undefined)
+    const { found: looks, lookedMs } = this.#looks!
+    return this.#metrics.text(status, { looks, lookedMs, freeBytes: disk && disk.bavail * disk.bsize })
   }
 }

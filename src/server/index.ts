@@ -7,6 +7,8 @@ export { configKeys, loadConfig, loadConfigAs } from './config-file.ts'
 export type { Override } from './config-source.ts'
 export { databaseParticipant } from './database-participants.ts'
 export { readDatabaseUrl } from './database-url.ts'
+export { type DurationSeries, Durations, REQUEST_SECONDS } from './durations.ts'
+export { HttpThread } from './http-thread.ts'
 export { type Caller, InboundAccess } from './inbound-access.ts'
 export type { InspectedDatabase } from './inspected.ts'
 export {

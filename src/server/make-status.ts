@@ -42,7 +42,7 @@ export function makeStatus({
   late,
   ...figures
 }: StatusSources): NodeStatus {
-  const { raft, bytesOnDisk, spaceLow } = coordinator.log
+  const { raft, bytesOnDisk, spaceLow, snapshot } = coordinator.log
   return {
     cluster: config.cluster,
     node: config.node,
@@ -57,7 +57,12 @@ export function makeStatus({
     commitIndex: raft.commitIndex,
     lastApplied: raft.lastApplied,
     lastIndex: raft.lastIndex,
-    log: { bytesOnDisk, spaceLow, ...(config.log.kind === 'etcd' && { kind: 'etcd' }) },
+    log: {
+      bytesOnDisk,
+      spaceLow,
+      ...(snapshot && { snapshotAtMs: figures.wallMs - snapshot.ageMs }),
+      ...(config.log.kind === 'etcd' && { kind: 'etcd' }),
+    },
     // The other members may report the removal before this node's log contains it.
     removed: members.removed || coordinator.log.removed === true,
     members: members.members.map(memberStatus),

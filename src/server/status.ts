@@ -22,6 +22,8 @@ export interface NodeStatus {
   readonly log: {
     readonly bytesOnDisk: number
     readonly spaceLow: boolean
+    /** When the newest snapshot was taken, in ms since 1970. Undefined without one, and from older releases. */
+    readonly snapshotAtMs?: number
     /** The log is in etcd: one coordinator is enough to decide. Undefined for the coordinators' own log. */
     readonly kind?: 'etcd'
   }

@@ -73,3 +73,16 @@ tests:
             exp_annotations:
               summary: "b has too little disk space for new transactions"
               description: Free space on the disk of its data directory.
+  - interval: 1m
+    input_series:
+      - { series: 'concordat_data_free_bytes{job="trips", instance="a"}', values: 1000-1x60 }
+      - { series: 'concordat_data_free_bytes{job="trips", instance="b"}', values: 1000-5x60 }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: ConcordatDiskFillsUp, exp_alerts: [] }
+      - eval_time: 30m
+        alertname: ConcordatDiskFillsUp
+        exp_alerts:
+          - exp_labels: { job: trips, instance: b, severity: warning }
+            exp_annotations:
+              summary: The disk of b will be full within four hours
+              description: Find out what grows there. Never delete files in the data directory.

@@ -5,8 +5,10 @@ import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { makeGid, parseBranchId } from '../../src/base/index.ts'
+import { isLongRun } from '../../src/base/testing/extent.ts'
 import { LocalServers } from '../../src/localdb/index.ts'
 import { freePorts } from '../../src/localfleet/index.ts'
+import { post } from '../gateway/gateway.support.ts'
 import { asCluster, BOTH, newTxid } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { root } from '../support/program.support.ts'
@@ -28,7 +30,9 @@ test('a coordinator counts its decisions, says whether it is ready, and every me
   const [port = 0] = await freePorts(1)
   const fleet = await Fleet.start({ size: 1, config: { metrics: { listen: `127.0.0.1:${port}` } } })
   expect(await get(port, '/livez')).toEqual({ code: 200, text: 'ok\n' })
-  expect(await get(port, '/readyz')).toMatchObject({ code: 200, text: expect.stringContaining('[+] hears a leader') })
+  await expect
+    .poll(() => get(port, '/readyz'))
+    .toMatchObject({ code: 200, text: expect.stringContaining('[+] hears a leader') })
   expect((await get(port, '/')).code).toBe(404)
   expect((await fetch(`http://127.0.0.1:${port}/metrics`, { method: 'POST' })).status).toBe(405)
 
@@ -50,7 +54,7 @@ test('a coordinator counts its decisions, says whether it is ready, and every me
   expect(told).toEqual(shown)
   for (const file of ['alerts.yaml', 'dashboard.json']) {
     const asked = readFileSync(join(root, 'examples/monitoring', file), 'utf8').matchAll(
-      /(concordat_\w+?)(?:_bucket)?\b/g,
+      /(concordat_\w+?)(?:_bucket|_count)?\b/g,
     )
     for (const [, name] of asked) expect(shown, file).toContain(name)
   }
@@ -60,10 +64,12 @@ test('the leader tells which sessions wait behind a prepared branch, and how man
   const servers = new LocalServers()
   onTestFinished(() => servers.close())
   const database = await servers.startPostgres({ settings: { max_prepared_transactions: '7' } })
-  const [port = 0] = await freePorts(1)
+  const [port = 0, gatewayPort] = await freePorts(2)
   const fleet = await Fleet.start({
     size: 1,
     config: {
+      http: { listen: `127.0.0.1:${gatewayPort}` },
+      snapshots: { entries: 1 },
       metrics: { listen: `127.0.0.1:${port}` },
       resources: [{ name: 'flights', kind: 'postgres', url: database.url() }],
       // The branch stays: its application may still end it.
@@ -73,7 +79,8 @@ test('the leader tells which sessions wait behind a prepared branch, and how man
   const pool = new pg.Pool({ connectionString: database.url(), max: 2 })
   onTestFinished(() => pool.end())
   pool.on('error', () => {})
-  const gid = makeGid(asCluster(fleet.cluster), newTxid(), parseBranchId(0))
+  const txid = newTxid()
+  const gid = makeGid(asCluster(fleet.cluster), txid, parseBranchId(0))
   await pool.query('CREATE TABLE seats (id int PRIMARY KEY)')
   await pool.query(`BEGIN; INSERT INTO seats VALUES (1); PREPARE TRANSACTION '${gid}'`)
   const waiting = pool.query('INSERT INTO seats VALUES (1)')
@@ -83,8 +90,40 @@ test('the leader tells which sessions wait behind a prepared branch, and how man
   expect(await about('prepared_slots_used')).toBe(1)
   expect(await about('blocked_session_seconds_total')).toBeGreaterThan(0)
   expect(await value(port, 'concordat_disk_write_duration_seconds_count')).toBeGreaterThan(0)
-  await pool.query(`ROLLBACK PREPARED '${gid}'`)
+  expect(await about('participant_looked_timestamp_seconds')).toBeGreaterThan(1e9)
+  expect(await value(port, 'concordat_data_free_bytes')).toBeGreaterThan(0)
+
+  const url = `http://127.0.0.1:${gatewayPort}/v1/transactions`
+  await post(`${url}/${txid}/branches/0/settle`, { action: 'abort', reason: 'it blocks' })
   await waiting
+  const { body: unprepared } = await post(url, { participants: ['flights'] })
+  await post(`${url}/${unprepared.txid}/commit`, { branches: unprepared.branches })
+  for (const series of [
+    'branches_settled_total{participant="flights",by="operator"}',
+    'in_doubt_duration_seconds_count{participant="flights"}',
+    'vote_duration_seconds_count{participant="flights"}',
+    'aborts_total{reason="votedAbort",participant="flights"}',
+    'http_request_duration_seconds_count{route="/v1/transactions/{txid}/commit",code="409"}',
+  ])
+    await expect.poll(() => value(port, `concordat_${series}`), { message: series }).toBe(1)
+  await expect.poll(() => value(port, 'concordat_snapshot_timestamp_seconds')).toBeGreaterThan(1e9)
+})
+
+test.runIf(isLongRun)('the probes answer while the coordinator’s thread hangs, and say so', async () => {
+  const [port = 0] = await freePorts(1)
+  const fleet = await Fleet.prepare({ size: 1, config: { metrics: { listen: `127.0.0.1:${port}` } } })
+  const hang = join(fleet.directory, 'hang.cjs')
+  writeFileSync(
+    hang,
+    "setTimeout(() => process.on('SIGHUP', () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)))",
+  )
+  fleet.start(1, ['env', `NODE_OPTIONS=--require=${hang}`])
+  await fleet.leader()
+  process.kill(fleet.pidOf(1)!, 'SIGHUP')
+  await expect
+    .poll(() => get(port, '/livez'))
+    .toEqual({ code: 503, text: 'the coordinator has not answered for 5 s\n' })
+  await fleet.kill(1)
 })
 
 test('a port that another program has is named at the start', async () => {

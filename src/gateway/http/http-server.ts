@@ -31,6 +31,8 @@ export interface HttpServerParts {
   readonly routes: readonly Route[]
   readonly tls: TlsOptions | undefined
   readonly logger: ServerLogger
+  /** @param route its pattern, because a path may contain a txid */
+  readonly answered: ((route: string, status: number, durationMs: number) => void) | undefined
 }
 
 /** HTTP or HTTPS on one port: limits what arrives, checks the caller, and calls the route. */
@@ -83,10 +85,13 @@ export class HttpServer {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { routes, answered } = this.#parts
+    const begunMs = answered === undefined ? 0 : performance.now()
     const answer = await this.#answer(request, response).catch((thrown: unknown) => {
       this.#parts.logger.error({ err: toError(thrown) }, 'the gateway could not answer a request')
       return problem(500, 'INTERNAL', 'the gateway failed; its log says why. What was asked for may still take effect')
     })
+    answered?.(patternOf(routes, request), answer.status, performance.now() - begunMs)
     if (response.destroyed) return
     const length = Buffer.byteLength(answer.body)
     response.writeHead(answer.status, {
@@ -128,6 +133,11 @@ export class HttpServer {
       signal: AbortSignal.any([gone.signal, this.#closing.signal]),
     })
   }
+}
+
+function patternOf(routes: readonly Route[], { method = '', url = '' }: IncomingMessage): string {
+  const found = findRoute(routes, method, url.split('?')[0]!)
+  return 'route' in found ? found.route.path : 'other'
 }
 
 function notFound(path: string, allowed: readonly string[]): Answer {

@@ -1,0 +1,18 @@
+import { type DurationSeries, HttpThread, type ServerConfig, type ServerLogger } from '../server/index.ts'
+
+/**
+ * Starts the gateway's thread.
+ *
+ * @param onMessage gets the durations of all its requests so far, by route and status, if metrics are on
+ * @throws ConfigError when the address can't be used
+ */
+export function startGateway(
+  config: ServerConfig,
+  logger: ServerLogger,
+  onMessage: (requests: DurationSeries) => void,
+): Promise<HttpThread> {
+  // The built program: this module may run from another folder.
+  const program = new URL('../../bin/gateway/worker.js', import.meta.url)
+  const names = { name: 'the HTTP gateway', key: 'http', listen: config.http!.listen }
+  return HttpThread.start({ ...names, program, workerData: config, onMessage }, logger)
+}

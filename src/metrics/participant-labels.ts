@@ -1,0 +1,15 @@
+import { isParticipantName, resourceOfJoined } from '../base/index.ts'
+
+/** More names than these become `other`, because each one is a series of its own in the monitoring. */
+export const PARTICIPANTS_MAX = 50
+
+/** Gives each participant its label. A joined service has a new name at each start, so it gets that of its database. */
+export function participantLabels(configured: readonly string[]): (participant: string) => string {
+  const known = new Set(configured.slice(0, PARTICIPANTS_MAX))
+  return (participant) => {
+    if (known.has(participant)) return participant
+    const name = resourceOfJoined(participant) ?? participant
+    if (known.size < PARTICIPANTS_MAX && isParticipantName(name)) known.add(name)
+    return known.has(name) ? name : 'other'
+  }
+}

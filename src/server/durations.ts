@@ -1,0 +1,32 @@
+/** The upper bounds of the buckets. */
+export const REQUEST_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30]
+
+/** By the values of the labels, joined by line breaks. The last count is of durations beyond all bounds. */
+export type DurationSeries = Map<string, { readonly counts: number[]; seconds: number }>
+
+/**
+ * The counts of a histogram. Those of `prom-client` check and hash their labels at each entry, and can't be sent to
+ * another thread.
+ */
+export class Durations {
+  readonly bounds: readonly number[]
+  series: DurationSeries = new Map()
+
+  constructor(bounds: readonly number[] = REQUEST_SECONDS) {
+    this.bounds = bounds
+  }
+
+  add(labels: string, durationMs: number): void {
+    const { bounds } = this
+    let series = this.series.get(labels)
+    if (series === undefined) {
+      series = { counts: Array(bounds.length + 1).fill(0), seconds: 0 }
+      this.series.set(labels, series)
+    }
+    const seconds = durationMs / 1_000
+    let at = 0
+    while (at < bounds.length && seconds > bounds[at]!) at++
+    series.counts[at]! += 1
+    series.seconds += seconds
+  }
+}

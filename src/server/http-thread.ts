@@ -1,0 +1,89 @@
+import { Worker } from 'node:worker_threads'
+import { sleep, systemClock, type Timer } from '../base/index.ts'
+import { ConfigError } from './config-error.ts'
+import type { ServerLogger } from './server-logger.ts'
+
+/** A thread that fails must not take the coordinator's memory along. */
+const MEMORY_MB_MAX = 512
+const RESTART_MS = 1_000
+/** A coordinator that stops waits as long for its decisions. */
+const DRAIN_MS = 5_000
+
+export interface HttpThreadPlan {
+  /** For the log: "the HTTP gateway". */
+  readonly name: string
+  /** The key of the configuration that has `listen`. */
+  readonly key: string
+  readonly listen: string
+  /** It posts `listening` or throws, and ends after the message `close`. */
+  readonly program: URL
+  readonly workerData: unknown
+  /** Takes its other messages. */
+  onMessage(message: unknown, reply: (answer: unknown) => void): void
+}
+
+/**
+ * Runs an HTTP server in a thread of its own: TLS, JSON and slow browsers must not delay a leader's heartbeats. When the
+ * thread fails it is started again, and the coordinator goes on.
+ */
+export class HttpThread {
+  readonly #plan: HttpThreadPlan
+  readonly #logger: ServerLogger
+  #worker: Worker | undefined
+  #restart: Timer | undefined
+  #isClosed = false
+
+  private constructor(plan: HttpThreadPlan, logger: ServerLogger) {
+    this.#plan = plan
+    this.#logger = logger
+  }
+
+  /** Resolves when it listens. @throws ConfigError when the address can't be used */
+  static async start(plan: HttpThreadPlan, logger: ServerLogger): Promise<HttpThread> {
+    const thread = new HttpThread(plan, logger)
+    const failure = await thread.#run()
+    if (failure === undefined) return thread
+    await thread.close()
+    throw new ConfigError(`${plan.key}.listen: ${plan.listen} can't be used: ${failure}`)
+  }
+
+  /** Takes no more requests, and gives those under way a moment. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    if (this.#restart !== undefined) systemClock.cancel(this.#restart)
+    const worker = this.#worker
+    if (worker === undefined) return
+    const ended = new Promise((resolve) => worker.once('exit', resolve))
+    // The process must not end before the thread, though nothing else may keep it alive by now.
+    worker.ref()
+    worker.postMessage('close')
+    await Promise.race([ended, sleep(systemClock, DRAIN_MS)])
+    await worker.terminate()
+  }
+
+  /** @returns why it does not listen */
+  #run(): Promise<string | undefined> {
+    const { name, listen, program, workerData, onMessage } = this.#plan
+    const resourceLimits = { maxOldGenerationSizeMb: MEMORY_MB_MAX }
+    // Node's own flags may not fit a thread.
+    const worker = new Worker(program, { workerData, name, execArgv: [], resourceLimits })
+    this.#worker = worker
+    worker.once('exit', () => {
+      this.#worker = undefined
+      if (!this.#isClosed) this.#restart = systemClock.after(RESTART_MS, () => void this.#run())
+    })
+    return new Promise((resolve) => {
+      worker.once('error', ({ code, message }: NodeJS.ErrnoException) => {
+        const why = code === 'EADDRINUSE' ? 'another program listens there' : message
+        this.#logger.error({ listen }, `${name} failed: ${why}`)
+        resolve(why)
+      })
+      worker.on('message', (message) => {
+        if (message !== 'listening') return onMessage(message, (answer) => worker.postMessage(answer))
+        // The coordinator decides when the process ends.
+        if (!this.#isClosed) worker.unref()
+        resolve(undefined)
+      })
+    })
+  }
+}
