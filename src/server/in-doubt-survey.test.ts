@@ -5,7 +5,7 @@ import { FakeDatabase } from '../coordinator/fake-database.test-support.ts'
 import type { HeldBranch } from '../transport/index.ts'
 import { connectedParticipants } from './connected-participants.ts'
 import { InDoubtSurvey } from './in-doubt-survey.ts'
-import { inspectedPlace } from './inspected.ts'
+import { bareBranch, inspectedPlace, reportOf } from './inspected.ts'
 import { type Instance, ParticipantRegistry } from './participant-registry.ts'
 
 let bench: TestCoordinator
@@ -134,4 +134,15 @@ test('a process that joined, and a service that is called at its URL, are looked
   registry.enter('joined.0123456789ab.stock', { send: () => true, inDoubt: async () => ({ count: 0, branches: [] }) })
   registry.enter('wallet', { send: () => true })
   expect(connectedParticipants(registry)).toEqual([])
+})
+
+test('a service with several URLs that lists a branch is not called away', async () => {
+  const look = async () => reportOf([bareBranch(CLUSTER, newTxid(), 0 as BranchId)])
+  const { coordinator, log, clock } = bench
+  const survey = new InDoubtSurvey({
+    ...{ coordinator, log, clock, clusterId: CLUSTER },
+    resolver: { status: () => ({ running: true, resources: [], unconfigured: [] }) },
+    places: () => [{ name: 'mail at its second URL', participant: 'mail', kind: 'service', look }],
+  })
+  expect((await survey.look(false, 1_000)).resources).toMatchObject([{ inDoubt: 1, error: undefined }])
 })

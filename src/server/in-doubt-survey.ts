@@ -155,7 +155,7 @@ export class InDoubtSurvey {
   }
 
   #resourcesOf(looked: readonly PlaceReport[], branches: readonly InDoubtBranch[]): readonly InDoubtResource[] {
-    const known = new Set(looked.map(({ place }) => participantOf(place)))
+    const known = new Set(looked.flatMap(({ place }) => [place.name, participantOf(place)]))
     const unknown = new Map(branches.filter((each) => !known.has(each.resource)).map((each) => [each.resource, each]))
     return [...looked, ...[...unknown.values()].map(unlooked)].map((each) => this.#describe(each, branches))
   }
