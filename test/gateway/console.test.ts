@@ -143,9 +143,9 @@ test.skipIf(chromiumPath === undefined)(
     expect(asked.filter((each) => !each.startsWith(url))).toEqual([])
 
     const phone = await openPage(PHONE)
-    for (const path of ['', 'in-doubt', 'fleet', 'by-hand']) {
+    for (const path of ['', 'in-doubt', 'fleet', 'by-hand', `transactions/${committed}`]) {
       await phone.goto(`${url}/${path}`)
-      await picture(phone, `phone-${path || 'now'}`)
+      await picture(phone, `phone-${path.split('/')[0] || 'now'}`)
       const isTooWide = await phone.evaluate('document.documentElement.scrollWidth > innerWidth')
       expect(isTooWide, `${path} scrolls sideways`).toBe(false)
     }
@@ -155,6 +155,12 @@ test.skipIf(chromiumPath === undefined)(
     await page.getByText('No coordinator decides').waitFor()
     await page.getByText('Nodes 2 and 3 do not answer').waitFor()
     await picture(page, 'two-dead')
+    await page
+      .getByRole('cell', { name: /no answer.*last seen/ })
+      .first()
+      .waitFor()
+    await phone.goto(`${url}/by-hand`)
+    await picture(phone, 'phone-two-dead')
     await fleet.kill(1)
     await page.getByText('This coordinator does not answer').waitFor()
   },

@@ -16,6 +16,8 @@ export interface SeenCoordinator {
   readonly node: number | undefined
   readonly status: NodeStatus | undefined
   readonly error: string | undefined
+  /** Of one that does not answer: when it last answered this gateway, which asks only while a page is open. */
+  readonly lastSeenMs?: number | undefined
 }
 
 /** What this gateway has seen of the fleet at one moment. Pages are made from it. */
@@ -50,6 +52,7 @@ export class FleetObserver {
   #last: { readonly atMs: number; readonly seen: Promise<Observation> } | undefined
   /** The addresses of later members, by node. */
   readonly #addresses: Map<number, string>
+  readonly #seenMs = new Map<number, number>()
 
   constructor(parts: FleetObserverParts) {
     this.#parts = parts
@@ -78,9 +81,10 @@ export class FleetObserver {
   async #ask(node: number, address: string): Promise<SeenCoordinator> {
     try {
       const status = await askStatus(address, { ...this.#parts.ask, timeoutMs: STATUS_MS_MAX })
+      this.#seenMs.set(node, this.#parts.clock.wallMs())
       return { address, node: status.node, status, error: undefined }
     } catch (thrown) {
-      return { address, node, status: undefined, error: toError(thrown).message }
+      return { address, node, status: undefined, error: toError(thrown).message, lastSeenMs: this.#seenMs.get(node) }
     }
   }
 

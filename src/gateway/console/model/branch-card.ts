@@ -11,6 +11,8 @@ export interface BranchCard {
   /** The database keeps no time, so it may be younger. */
   readonly isBound: boolean
   readonly decision: Knowledge['kind'] | 'lost'
+  /** Its database or participant lists it. If not, what it blocks is unknown. */
+  readonly isListed: boolean
   readonly sessionCount: number
   readonly tables: readonly string[]
   readonly sessions: readonly WaitingSession[]
@@ -71,6 +73,7 @@ export function branchCard(
     sinceMs: Math.round((atMs - ageMs) / 1_000) * 1_000,
     isBound: ageIsBound,
     decision: branch.guarded ? 'lost' : branch.decision.kind,
+    isListed: branch.isListed,
     sessionCount: sessionCount + (holds?.waiting ?? 0),
     tables: branch.tables.map(({ name }) => name),
     sessions: (showsSessions ? branch.sessions : []).map(({ id, user, client, waitMs, waitsFor, statement }) => ({

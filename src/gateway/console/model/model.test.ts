@@ -2,9 +2,10 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import type { InDoubtAnswer, InDoubtBranch, InDoubtResource, NodeStatus } from '../../../server/index.ts'
 import type { Observation } from '../fleet-observer.ts'
+import { renderPage } from '../render.tsx'
 import { branchCard, type Forcing } from './branch-card.ts'
 import { obstacleOf } from './obstacle.ts'
-import { frameOf, inDoubtPage } from './pages.ts'
+import { fleetPage, frameOf, inDoubtPage, transactionPage } from './pages.ts'
 import { verdict } from './verdict.ts'
 import { span } from './words.ts'
 
@@ -139,4 +140,18 @@ test('time spans have one unit', () => {
     '2 h',
     '2 days',
   ])
+})
+
+test('no page says that a database that can’t be read blocks nothing, or has no limit', () => {
+  const resources = [{ name: 'flights', error: 'it is down', notes: [] }] as never
+  const seen = fleet([], { branches: [branch({ isListed: false })], resources })
+  expect(renderPage(inDoubtPage(seen, frameOf(seen, ANNA)), './', AT_MS)).not.toContain('no session now')
+  expect(renderPage(fleetPage(seen, frameOf(seen, ANNA)), './', AT_MS)).not.toContain('no limit')
+})
+
+test('a branch whose vote is missing has not ended', () => {
+  const transaction = { branches: [{ branch: 0, participant: 'payments' }] }
+  const answer = { decision: { kind: 'preparing' }, transaction, prepared: [], ended: [], unseen: [], settlements: [] }
+  const page = transactionPage(TXID, answer as never, { atMs: AT_MS, places: [] }, frameOf(fleet([]), ANNA))
+  expect(page.branches[0]?.state).toBe('not prepared')
 })

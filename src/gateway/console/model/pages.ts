@@ -1,8 +1,9 @@
 import { resourceOfJoined, txidTimeMs } from '../../../base/index.ts'
 import type { Caller, DecisionRates, InDoubtResource, SettleAnswer, SettlementsAnswer } from '../../../server/index.ts'
 import type { Knowledge, Settlement } from '../../../txn/index.ts'
-import { leaderOf, type Observation, type SeenCoordinator } from '../fleet-observer.ts'
+import { leaderOf, type Observation } from '../fleet-observer.ts'
 import { type BranchCard, branchCard } from './branch-card.ts'
+import { type NodeRow, nodeRows, type PlaceRow, placeRows, YOUNG_MS } from './rows.ts'
 import { type Timeline, timelineOf } from './timeline.ts'
 import { type Finding, verdict } from './verdict.ts'
 
@@ -17,28 +18,6 @@ export interface Frame {
   readonly mayOperate: boolean
   /** No leader answered: this is one coordinator's own view. */
   readonly isOwnView: boolean
-}
-
-export interface PlaceRow {
-  readonly name: string
-  readonly kind: string
-  readonly inDoubt: number | undefined
-  readonly oldestSinceMs: number | undefined
-  readonly waiting: number
-  readonly slots: { readonly max: number; readonly used: number } | undefined
-  readonly trouble: string | undefined
-}
-
-export interface NodeRow {
-  readonly node: number | undefined
-  readonly address: string
-  readonly role: string
-  readonly version: string | undefined
-  readonly lag: number | undefined
-  readonly logBytes: number | undefined
-  readonly memoryBytes: number | undefined
-  readonly upSinceMs: number | undefined
-  readonly error: string | undefined
 }
 
 export interface Approval {
@@ -118,9 +97,6 @@ export interface ByHandPage {
 }
 
 export type Page = NowPage | InDoubtPage | TransactionPage | FleetPage | ByHandPage
-
-/** Younger branches are normal: every transaction is prepared for some milliseconds. */
-const YOUNG_MS = 1_000
 
 export function frameOf(
   { cluster, node, coordinators }: Observation,
@@ -221,7 +197,9 @@ export function transactionPage(
       ? 'prepared: it keeps its locks'
       : vote === 'readOnly'
         ? 'only read'
-        : ENDED[proof ?? byHand ?? 'none']
+        : decision.kind === 'preparing'
+          ? 'not prepared'
+          : ENDED[proof ?? byHand ?? 'none']
     return { branch, where: resourceOfJoined(participant) ?? participant, state }
   })
   return {
@@ -263,40 +241,4 @@ function orderOf({ branch, action, found, by }: Settlement): string {
 /** Most waiting sessions first, then the oldest. */
 function byHarm(cards: readonly BranchCard[]): readonly BranchCard[] {
   return [...cards].sort((a, b) => b.sessionCount - a.sessionCount || a.sinceMs - b.sinceMs)
-}
-
-function placeRows({ inDoubt, atMs }: Observation): readonly PlaceRow[] {
-  return (inDoubt?.resources ?? []).map(({ name, kind, inDoubt: found, slots, error, resolverError }) => {
-    const cards = (inDoubt?.branches ?? []).filter(({ resource }) => resource === name)
-    const oldestMs = Math.max(...cards.map(({ ageMs }) => ageMs))
-    return {
-      name,
-      kind,
-      inDoubt: error === undefined ? found : undefined,
-      oldestSinceMs: oldestMs >= YOUNG_MS ? Math.round((atMs - oldestMs) / 1_000) * 1_000 : undefined,
-      waiting: cards.reduce((sum, { sessionCount, holds }) => sum + sessionCount + (holds?.waiting ?? 0), 0),
-      slots,
-      trouble: error ?? resolverError,
-    }
-  })
-}
-
-function nodeRows({ coordinators, atMs }: Observation): readonly NodeRow[] {
-  const leader = leaderOf(coordinators)
-  return coordinators.map(({ node, address, status, error }: SeenCoordinator) => ({
-    node,
-    address,
-    role: status === undefined ? 'no answer' : status === leader ? 'leads' : roleOf(status),
-    version: status?.version,
-    lag: leader?.members.find((member) => member.node === node)?.lag,
-    logBytes: status?.log.bytesOnDisk,
-    memoryBytes: status && Math.round(status.residentBytes / 1e6) * 1e6,
-    upSinceMs: status && Math.round((atMs - status.uptimeMs) / 10_000) * 10_000,
-    error,
-  }))
-}
-
-function roleOf({ role, removed }: NonNullable<SeenCoordinator['status']>): string {
-  if (removed) return 'removed: stop it'
-  return role === 'follower' ? 'follows' : role === 'leader' ? 'starts to lead' : 'seeks votes'
 }

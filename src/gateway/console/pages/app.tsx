@@ -170,7 +170,8 @@ function Transaction({ page, ...place }: { readonly page: TransactionPage } & Pl
         )}
       </h1>
       <p>
-        Transaction <code>{txid}</code>, begun {span(place.nowMs - begunMs)} ago.{' '}
+        Transaction <code>{txid}</code>
+        {error === undefined && `, begun ${span(place.nowMs - begunMs)} ago`}.{' '}
         {cause !== undefined && <Given>{cause}</Given>}
       </p>
       {error !== undefined && (

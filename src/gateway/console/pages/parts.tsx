@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact'
 import type { BranchCard } from '../model/branch-card.ts'
-import type { NodeRow, PlaceRow } from '../model/pages.ts'
+import type { NodeRow, PlaceRow } from '../model/rows.ts'
 import type { Timeline } from '../model/timeline.ts'
 import type { Finding } from '../model/verdict.ts'
 import { bytes, count, span } from '../model/words.ts'
@@ -73,7 +73,7 @@ export function Places({ places, nowMs }: { readonly places: readonly PlaceRow[]
   if (places.length === 0) return <p>No databases or services are configured, or no coordinator could look at them.</p>
   return (
     <Table caption="Databases and services" heads={['Name', 'In doubt', 'Oldest', 'Waiting', 'Slots left', 'State']}>
-      {places.map(({ name, inDoubt, oldestSinceMs, waiting, slots, trouble }) => (
+      {places.map(({ name, inDoubt, oldestSinceMs, waiting, slots, trouble, instances }) => (
         <tr key={name}>
           <th scope="row">
             <Given>{name}</Given>
@@ -81,9 +81,9 @@ export function Places({ places, nowMs }: { readonly places: readonly PlaceRow[]
           <td>{inDoubt === undefined ? 'unknown' : inDoubt}</td>
           <td>{oldestSinceMs === undefined ? '–' : span(nowMs - oldestSinceMs)}</td>
           <td>{waiting === 0 ? '–' : count(waiting, 'session')}</td>
-          <td>{slots === undefined ? 'no limit' : `${slots.max - slots.used} of ${slots.max}`}</td>
+          <td>{slots ? `${slots.max - slots.used} of ${slots.max}` : inDoubt === undefined ? '–' : 'no limit'}</td>
           <td class={trouble === undefined ? '' : 'bad'}>
-            <Given>{trouble ?? 'ok'}</Given>
+            <Given>{trouble ?? (instances === undefined ? 'ok' : `ok, ${count(instances, 'instance')}`)}</Given>
           </td>
         </tr>
       ))}
@@ -94,7 +94,7 @@ export function Places({ places, nowMs }: { readonly places: readonly PlaceRow[]
 export function Nodes({ nodes, nowMs }: { readonly nodes: readonly NodeRow[] } & Pick<Place, 'nowMs'>) {
   return (
     <Table caption="Coordinators" heads={['Node', 'Address', 'State', 'Behind', 'Release', 'Up', 'Memory', 'Log']}>
-      {nodes.map(({ node, address, role, lag, version, upSinceMs, memoryBytes, logBytes, error }) => (
+      {nodes.map(({ node, address, role, lag, version, upSinceMs, memoryBytes, logBytes, error, lastSeenMs }) => (
         <tr key={address}>
           <th scope="row">{node ?? '?'}</th>
           <td>
@@ -102,6 +102,7 @@ export function Nodes({ nodes, nowMs }: { readonly nodes: readonly NodeRow[] } &
           </td>
           <td class={error === undefined ? '' : 'bad'} title={error}>
             {role}
+            {lastSeenMs !== undefined && `, last seen ${span(nowMs - lastSeenMs)} ago`}
           </td>
           <td>{lag === undefined ? '–' : lag === 0 ? 'nothing' : count(lag, 'entry').replace('entrys', 'entries')}</td>
           <td>{version ?? '–'}</td>
@@ -151,7 +152,7 @@ export function Branch({
         <dd>{DECISIONS[decision]}</dd>
         <dt>Blocks</dt>
         <dd>
-          {sessionCount === 0 ? 'no session now' : count(sessionCount, 'session')}
+          {sessionCount > 0 ? count(sessionCount, 'session') : card.isListed ? 'no session now' : 'not known'}
           {tables.length > 0 && (
             <>
               ; holds locks in <Given>{tables.join(', ')}</Given>
