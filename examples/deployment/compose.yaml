@@ -1,12 +1,14 @@
 # Three coordinators with mutual TLS, and two databases. From this folder: docker compose up --build
-# Then https://localhost:7480 is the console of node 1, and applications use the network `shop_default`.
+# Applications use the network `shop_default`. This prints a link to the console of node 1:
+#   docker compose exec node1 /nodejs/bin/node /app/node_modules/concordat/bin/cli/main.js console https://localhost:7480 \
+#     --tls-ca /tls/fleet-ca.crt --tls-cert /tls/admin.crt --tls-key /tls/admin.key
 name: shop
 
 services:
   certificates:
     build: { context: ../.., dockerfile: examples/deployment/Dockerfile }
     image: concordat
-    command: [certificates, --renew, /tls, node1=node1, node2=node2, node3=node3, shop, admin]
+    command: [certificates, --renew, /tls, "node1=node1,localhost", node2=node2, node3=node3, shop, admin]
     volumes: ["tls:/tls"]
 
   node1: &node

@@ -21,6 +21,10 @@ test('the compose file runs each coordinator that its configuration names', () =
   }
 })
 
+test('the coordinator whose console the compose file publishes has a certificate for localhost', () => {
+  expect(parse(read('compose.yaml')).services.certificates.command).toContain('node1=node1,localhost')
+})
+
 test('the manifests for Kubernetes have a valid configuration, with a member for each pod', () => {
   const manifests = parseAllDocuments(read('kubernetes.yaml')).map((each) => each.toJS())
   const { replicas, ordinals, serviceName } = manifests.find(({ kind }) => kind === 'StatefulSet').spec
