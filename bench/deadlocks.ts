@@ -134,12 +134,12 @@ function nameOf(waiting: number): string {
   return waiting === 0 ? 'no transaction waits' : `${waiting} more wait in each database`
 }
 
-function show({ value, low, high }: Median): string {
+export function show({ value, low, high }: Median): string {
   return `${value.toFixed(3)} (${low.toFixed(3)} to ${high.toFixed(3)})`
 }
 
 /** Says so when these figures can't tell. */
-function verdict(costMin: number, costMax: number): string {
+export function verdict(costMin: number, costMax: number): string {
   if (costMax < COST_MAX) return reached(true)
   return costMin > COST_MAX ? reached(false) : 'open, the interval holds both'
 }

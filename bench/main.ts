@@ -15,6 +15,7 @@ import type { Report, Run } from './lib/report.ts'
 import { benchLogs } from './logs.ts'
 import { benchMemory } from './memory.ts'
 import { benchMessages } from './messages.ts'
+import { benchMetrics } from './metrics.ts'
 import { JavaMissingError } from './peers/java.ts'
 import { benchPeers } from './peers.ts'
 import { benchRaft } from './raft.ts'
@@ -32,6 +33,7 @@ const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   services: benchServices,
   'key-value': benchKeyValue,
   deadlocks: benchDeadlocks,
+  metrics: benchMetrics,
   memory: benchMemory,
   idle: benchIdle,
   five: benchFive,
@@ -51,7 +53,7 @@ const ONLY_NAMED = ['sagas', 'peers']
 
 const KILLS = 100
 
-const USAGE = `npm run bench -- [decisions] [transfer] [round-trips] [services] [key-value] [deadlocks] [memory] [idle] [five] [raft] [failover] [logs] [in-doubt] [catch-up] [restart] [sim] [sagas] [messages] [peers] [options]
+const USAGE = `npm run bench -- [decisions] [transfer] [round-trips] [services] [key-value] [deadlocks] [metrics] [memory] [idle] [five] [raft] [failover] [logs] [in-doubt] [catch-up] [restart] [sim] [sagas] [messages] [peers] [options]
 
 Without a name all run but \`sagas\` and \`peers\`, which install others: they need Python, or Java and Maven.
 

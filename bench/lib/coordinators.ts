@@ -1,3 +1,4 @@
+import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type * as localfleet from '../../src/localfleet/index.ts'
 import type { NodeStatus } from '../../src/server/index.ts'
@@ -17,6 +18,8 @@ export interface CoordinatorsOptions {
   readonly members?: number
   /** More keys of their configuration files. */
   readonly config?: object
+  /** Each serves metrics on one of these. */
+  readonly metricsPorts?: readonly number[]
 }
 
 /** Coordinators as `concordat serve` runs them, on loopback, each with its own data directory. */
@@ -31,7 +34,7 @@ export class Coordinators {
   static async start(
     directory: string,
     profile: string | undefined,
-    { members = 3, config = {} }: CoordinatorsOptions = {},
+    { members = 3, config = {}, metricsPorts = [] }: CoordinatorsOptions = {},
   ): Promise<Coordinators> {
     const ports = await freePorts(members)
     const coordinators = new Coordinators(
@@ -43,6 +46,8 @@ export class Coordinators {
         onUnexpectedEnd: (line) => console.error(`bench: ${line}`),
       }),
     )
+    for (const [index, port] of metricsPorts.entries())
+      appendFileSync(coordinators.#processes.configFileOf(index + 1), `metrics: { listen: 127.0.0.1:${port} }\n`)
     coordinators.#processes.start()
     try {
       await coordinators.leader()
