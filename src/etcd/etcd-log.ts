@@ -123,7 +123,7 @@ export class EtcdLog implements FleetLog {
       keys: this.#keys,
       onEntries: (entries) => this.#applier.push(entries),
       install: (place, revision) => this.#install(place, revision),
-      whenRoom: () => new Promise((resolve) => this.#applier.whenRoom(resolve)),
+      whenRoom: () => this.#whenRoom(),
     })
   }
 
@@ -356,7 +356,8 @@ export class EtcdLog implements FleetLog {
     if (this.#options.clock.monotonicMs() < this.#abstainsUntilMs) return await sleep(this.#options.clock, POLL_MS)
     const { nodeId, address, clock } = this.#options
     const victory = await runForLeader(this.#client, this.#keys, { node: nodeId, address }, lease)
-    if (victory === undefined) return
+    // The lease may have ended meanwhile, by `close` too, and nothing would end a leadership that begins afterwards.
+    if (victory === undefined || this.#session.lease !== lease) return
     const leadership = new Leadership({ client: this.#client, keys: this.#keys, clock, term: victory.term })
     const writer = new LogWriter({
       ...this.#options,
@@ -445,6 +446,11 @@ export class EtcdLog implements FleetLog {
       }
     }
     this.#isReading = false
+  }
+
+  /** Resolves when the state machine takes more entries, or the log is closed: a stopped one never has room again. */
+  async #whenRoom(): Promise<void> {
+    while (!this.#applier.hasRoom && !this.#isClosed) await sleep(this.#options.clock, POLL_MS)
   }
 
   /** Ends what the loop waits for. */

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import { afterAll, expect, onTestFinished, test } from 'vitest'
-import { Prng, systemClock } from '../base/index.ts'
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
+import { Prng, sleep, systemClock } from '../base/index.ts'
 import { isLongRun } from '../base/testing/extent.ts'
 import { Recorder } from '../replica/recorder.support.ts'
 import { eventually } from '../replica/replica-group.support.ts'
@@ -97,3 +97,27 @@ test.skipIf(etcdObstacle !== undefined)('a leader whose key is gone changes noth
   expect(results[0]!.keyValues[0]?.modRevision ?? 0).toBeLessThan(revision)
   expect(recorder.applied).toEqual([])
 })
+
+test.skipIf(etcdObstacle !== undefined)(
+  'a coordinator that wins the election while it stops does not lead',
+  async () => {
+    const { endpoints } = await etcd.get()
+    const prefix = etcd.newPrefix()
+    const { leader } = new Keys(prefix)
+    const log = openLog(1, { endpoints, prefix })
+    const { transact } = EtcdClient.prototype
+    onTestFinished(() => void vi.restoreAllMocks())
+    // The end of its lease is slow, so its connection stays open for a while.
+    vi.spyOn(EtcdClient.prototype, 'revokeLease').mockImplementation(() => sleep(systemClock, 300))
+    const closed = new Promise<void>((resolve) => {
+      vi.spyOn(EtcdClient.prototype, 'transact').mockImplementation(async function (this: EtcdClient, transaction) {
+        const result = await transact.call(this, transaction)
+        if (transaction.success.some(({ kind, key }) => kind === 'put' && key === leader)) resolve(log.close())
+        return result
+      })
+    })
+    await log.start(new Recorder())
+    await closed
+    expect(log.leader).toBeUndefined()
+  },
+)
