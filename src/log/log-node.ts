@@ -8,7 +8,6 @@ import { LogMembersError, LogStoppedError, StateMachineError } from './errors.ts
 import { LeaderLink } from './leader-link.ts'
 import { LogMembers } from './log-members.ts'
 import { LogPort } from './log-port.ts'
-import { refuseSplit, strangersIn } from './misplaced-members.ts'
 import type { CheckedLogOptions } from './options.ts'
 import type { LogEntry } from './proposals/index.ts'
 import { Proposer } from './proposer.ts'
@@ -71,8 +70,8 @@ export class LogNode {
     })
     const node = new LogNode(options, replica, network, failed, fail)
     try {
-      const strangers = strangersIn(members, replica.members())
-      refuseSplit(strangers, replica.members())
+      const { strangers } = replica
+      if (replica.isAloneAmongStrangers) throw wouldSplit(options.nodeId, replica)
       if (strangers.length > 0) logger.warn({ strangers }, strangersText(strangers))
       await node.#start()
       return node
@@ -264,6 +263,14 @@ const REFUSALS: Readonly<Record<string, string>> = {
 function ownError(error: Error): Error {
   if (error.cause instanceof StateMachineError) return error.cause
   return error instanceof NodeNotMemberError ? new LogMembersError('NODE_NOT_MEMBER', error.message, false) : error
+}
+
+/** A log of one node does not grow by the option: the new nodes would begin a log of their own, while this one goes on alone. */
+function wouldSplit(self: NodeId, replica: Replica): LogMembersError {
+  const [nodes, own] = [replica.strangers.join(' and '), `{ ${self}: '${replica.addressOf(self)}' }`]
+  const what = `members lists node ${nodes} too, but this directory holds a log of node ${self} alone`
+  const advice = `Open it with members: ${own}, start node ${nodes} with join: true, and call addMember for each`
+  return new LogMembersError('NODE_NOT_MEMBER', `${what}. ${advice}`, false)
 }
 
 function strangersText(strangers: readonly number[]): string {

@@ -141,6 +141,19 @@ test('a longer list of members does not make a second log beside that of a singl
   await expect(start(1)).rejects.toThrow('start node 2 with join: true, and call addMember')
 })
 
+test('a log that grew from one node opens again with all its members listed', async () => {
+  const ports = await freePorts(2)
+  const both = Object.fromEntries(ports.map((port, at) => [at + 1, `127.0.0.1:${port}`]))
+  members = { 1: both[1]! }
+  const first = await start(1)
+  await first.log.propose({ push: 'a' })
+  await start(2, { join: true, listen: both[2]! })
+  await first.log.addMember(2, both[2]!)
+  await stop(1)
+  members = both
+  expect((await (await start(1)).log.propose({ push: 'b' })).list).toEqual(['a', 'b'])
+})
+
 test('without a majority nothing happens, and the error names the nodes that are missing', async () => {
   const nodes = await open(3)
   await nodes[0]!.log.propose({ push: 'a' })

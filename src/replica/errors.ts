@@ -54,6 +54,18 @@ export class NodeNotMemberError extends ConcordatError {
   readonly code = 'NODE_NOT_MEMBER'
 }
 
+/** The other nodes in this node's configuration began a second log while this node was away. */
+export class FleetSplitError extends ConcordatError {
+  readonly code = 'FLEET_SPLIT'
+
+  constructor(self: number, other: number) {
+    super(
+      `node ${self} has a log of its own, and node ${other} began another one without it. Both would decide, so node ${self} stops. ` +
+        'Keep all data directories, and follow "Two logs" in docs/incidents.md',
+    )
+  }
+}
+
 /** A record of the durable log has a valid checksum but invalid content: another version or a defect wrote it. */
 export class ReplicaLogMalformedError extends ConcordatError {
   readonly code = 'REPLICA_LOG_MALFORMED'

@@ -10,7 +10,7 @@ import {
   type Rejected,
 } from '../transport/index.ts'
 import { Admission } from './admission.ts'
-import { NodeNotMemberError } from './errors.ts'
+import { FleetSplitError, NodeNotMemberError } from './errors.ts'
 import { type ChangeOptions, MemberChanges } from './member-changes.ts'
 import { isSameEndpoint, MemberList } from './member-list.ts'
 import type { MembersRequest } from './members-request.ts'
@@ -148,6 +148,27 @@ export class Membership {
     return this.#members.nodeIds.every((nodeId) => nodeId === this.#nodeId || this.#links.isConnected(nodeId))
   }
 
+  /**
+   * The nodes in this node's configuration that its directory does not know. A peer that it has met is no stranger: after a
+   * restart the entry that added the peer may not be applied yet.
+   */
+  get strangers(): readonly NodeId[] {
+    const members = this.#members
+    // A directory that waits to be added knows no member.
+    if (members.nodeIds.length === 0) return []
+    const { replica, storage } = this.#options
+    return replica.members
+      .map(({ nodeId }) => nodeId)
+      .filter((nodeId) => !members.isMember(nodeId) && !members.isRetired(nodeId) && !storage.peers.has(nodeId))
+  }
+
+  /** Whether this node has always been alone, and its configuration now lists others. These may begin a second log. */
+  get isAloneAmongStrangers(): boolean {
+    const [only, second] = this.#members.nodeIds
+    const hasBeenAlone = only === this.#nodeId && second === undefined && this.#options.storage.peers.size === 0
+    return hasBeenAlone && this.#members.dismissed.length === 0 && this.strangers.length > 0
+  }
+
   /** Why this node can't connect to a member. */
   failureOf(nodeId: NodeId): string | undefined {
     return this.#links.failureOf(nodeId)
@@ -191,6 +212,7 @@ export class Membership {
   judge(hello: Hello, from: string): Rejected | undefined {
     const objection = this.#admission.judge(hello, from)
     if (objection === undefined) this.#options.schedule()
+    else if (objection.code === 'NODE_NOT_MEMBER' && hello.node !== undefined) this.#stopBesideSecondLog(hello.node)
     return objection
   }
 
@@ -298,6 +320,12 @@ export class Membership {
     // A node that dialled itself has a wrong address in its configuration, and gets the same code.
     const isUnknown = peerCode === 'NODE_NOT_MEMBER' && !message.includes('dialled itself')
     return isUnknown && replica.join !== true && status().lastIndex === 0
+  }
+
+  /** The same mistake, seen by the old node: the new ones began their log while it was away. They can't tell, but it can. */
+  #stopBesideSecondLog({ nodeId, durableIndex }: NodeIdentity): void {
+    if (durableIndex > 0 && this.isAloneAmongStrangers && this.strangers.includes(nodeId))
+      this.#options.onFatal(new FleetSplitError(this.#nodeId, nodeId))
   }
 
   #storeIdOf(nodeId: NodeId): string | undefined {

@@ -61,6 +61,23 @@ test('new nodes beside a log of one node stop instead of beginning a second log'
   expect((await fleet.leader()).nodeId).toBe(one!.nodeId)
 })
 
+test('a log of one node decides nothing beside the log that new nodes began while it was away', async () => {
+  fleet = new ReplicaGroup()
+  const [first] = fleet.members
+  fleet.more.set(first!.nodeId, { members: [first!] })
+  await fleet.start(1)
+  ;(await fleet.leader()).propose('decided')
+  await fleet.applied(1)
+  await fleet.stop(first!.nodeId)
+  fleet.more.clear()
+  await fleet.start(2, 3)
+  await fleet.leader()
+  await fleet.start(1)
+  const { fatal, recorder } = fleet.nodes.get(first!.nodeId)!
+  await eventually('it stops or leads', () => fatal.length > 0 || recorder.leads)
+  expect(fatal).toMatchObject([{ code: 'FLEET_SPLIT' }])
+})
+
 test("an old leader's tail that no majority has is overwritten", async () => {
   const old = await startThree()
   proposeMany(old, 5, 'kept-')

@@ -45,6 +45,8 @@ const SLOW_DISK_TIMEOUTS = 2
 const SUCCESSOR_TIMEOUTS = 4
 /** How long a new node waits for the other members of its group before it campaigns. */
 const FIRST_MEETING_MS = 5_000
+/** How long a lone node waits for strangers in its configuration: those that run dial it at least every five seconds. */
+const STRANGERS_MEETING_MS = 6_000
 const MEETING_LOOK_MS = 20
 /** The first protocol version whose members know that a leader rests. */
 const REST_MINOR = 4
@@ -230,7 +232,7 @@ export class Replica implements DecisionLog {
     this.#applier.start(handler)
     this.#membership.open()
     if (this.#removed) return
-    if (this.#options.network !== undefined) this.#meetOthers(this.#options.clock.monotonicMs() + FIRST_MEETING_MS)
+    if (this.#options.network !== undefined) this.#meetOthers(this.#options.clock.monotonicMs())
     // The core requests the committed entries in its first step.
     this.#driver.tick(1)
     this.#applier.whenApplied(this.#driver.status().commitIndex, () => this.#leadAlone())
@@ -287,6 +289,16 @@ export class Replica implements DecisionLog {
     const members = view.members.map((each) => ({ ...each, problems: this.#health.problemsOf(each.nodeId) }))
     // This node's own log may not contain its removal; then the other members reported it.
     return { ...view, members, removed: view.removed || this.#removed }
+  }
+
+  /** The nodes in the option `members` that the directory does not know. */
+  get strangers(): readonly NodeId[] {
+    return this.#membership.strangers
+  }
+
+  /** Whether this node has always been alone, and the option `members` now lists others. */
+  get isAloneAmongStrangers(): boolean {
+    return this.#membership.isAloneAmongStrangers
   }
 
   /** A member's address, as `host:port`. */
@@ -415,7 +427,7 @@ export class Replica implements DecisionLog {
    * (raft/election.ts). Only then does it know the members for certain.
    */
   #leadAlone(): void {
-    if (this.#role === 'follower' && this.#membership.isAlone)
+    if (this.#role === 'follower' && this.#membership.isAlone && !this.#membership.isAloneAmongStrangers)
       this.#driver.tick(2 * electionTimeoutTicksOf(this.#tuning))
   }
 
@@ -432,14 +444,18 @@ export class Replica implements DecisionLog {
 
   /**
    * The members of a new group meet before one of them campaigns, or wait for a while. Otherwise new nodes that are a majority could
-   * begin a log although a member that is not up yet has one already, and would refuse them (membership.ts).
+   * begin a log although a member that is not up yet has one already, and would refuse them (membership.ts). If they did, that
+   * member must hear of it before it decides again.
    */
-  #meetOthers(untilMs: number): void {
+  #meetOthers(sinceMs: number): void {
     if (this.#state !== 'running' || this.#removed) return
     const { clock, join } = this.#options
     const isNew = join !== true && this.#driver.status().lastIndex === 0
-    if (isNew && !this.#membership.hasMetAll && clock.monotonicMs() < untilMs) {
-      clock.after(MEETING_LOOK_MS, () => this.#meetOthers(untilMs))
+    const waitedMs = clock.monotonicMs() - sinceMs
+    const awaitsMembers = isNew && !this.#membership.hasMetAll && waitedMs < FIRST_MEETING_MS
+    const awaitsStrangers = this.#membership.isAloneAmongStrangers && waitedMs < STRANGERS_MEETING_MS
+    if (awaitsMembers || awaitsStrangers) {
+      clock.after(MEETING_LOOK_MS, () => this.#meetOthers(sinceMs))
       return
     }
     this.#startTicking()
