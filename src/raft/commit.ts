@@ -1,4 +1,5 @@
 import { assert } from '../base/index.ts'
+import { markSpareFollowers } from './batching.ts'
 import { decodeConfiguration } from './configuration-codec.ts'
 import { applyConfiguration } from './configuration-in-force.ts'
 import type { Core } from './core.ts'
@@ -28,6 +29,7 @@ export function advanceLeaderCommit(core: Core): void {
   assert(core.log.termAt(index) === core.currentTerm, 'a leader commits entries of its own term')
   releaseBackPressure(core, leading, index)
   commitTo(core, index)
+  markSpareFollowers(core, leading)
 }
 
 /**

@@ -65,6 +65,12 @@ export class Progress {
   wasDoubtful = false
   /** It refused an entry that it had acknowledged, and has acknowledged nothing since. */
   isContradicted = false
+  /** The last commit did not need this follower (batching.ts). */
+  isSpare = false
+  /** It was sent entries since the last tick. */
+  sentThisTick = false
+  /** Entries for it are held back until the next tick. */
+  hasBatch = false
   /** The highest leaderCommit sent to it. */
   commitSent: LogIndex = NO_INDEX
   /** The newest round of leadership confirmation that it echoed. */

@@ -21,7 +21,7 @@ function quietWithoutLeading(core: Core): number {
 function quietLeading(core: Core, leading: Leadership): number {
   if (leading.transfer !== undefined) return 0
   for (const progress of leading.followers.values()) {
-    if (progress.snapshotPauseTicks > 0 || isConfigurationUnannounced(core, progress)) return 0
+    if (progress.hasBatch || progress.snapshotPauseTicks > 0 || isConfigurationUnannounced(core, progress)) return 0
   }
   return Math.min(heartbeatTicks(core) - core.heartbeatElapsedTicks, quorumTicks(core) - core.electionElapsedTicks) - 1
 }

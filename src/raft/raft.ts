@@ -24,6 +24,7 @@ import {
   onLeaderDurable,
   onLoadedForFollower,
   onUnreachable,
+  tickBatches,
   tickHeartbeat,
 } from './replication.ts'
 import { onRest } from './resting.ts'
@@ -176,6 +177,7 @@ export class Raft {
       tickCheckQuorum(core)
       tickTransfer(core)
       tickSnapshots(core)
+      tickBatches(core)
       tickHeartbeat(core)
     }
   }

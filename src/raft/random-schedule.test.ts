@@ -9,8 +9,8 @@ const REGRESSIONS: readonly number[] = [2_362, 21_550, 23_844, 25_348, 25_621, 2
 /** In these happens what happens in one schedule of several hundred. */
 const RARE: readonly number[] = [616, 1_052, 1_155, 1_159, 1_200, 1_283, 1_616, 1_978]
 
-function runSchedule(seed: number): RandomSchedule {
-  const schedule = new RandomSchedule(seed)
+function runSchedule(seed: number, batchesSpareFollowers = false): RandomSchedule {
+  const schedule = new RandomSchedule(seed, batchesSpareFollowers)
   try {
     schedule.run(STEPS)
     schedule.heal()
@@ -25,6 +25,10 @@ function runSchedule(seed: number): RandomSchedule {
 
 test.each(REGRESSIONS)('schedule %i, which failed once, keeps every safety property', (seed) => {
   runSchedule(seed)
+})
+
+test('every safety property holds, and the group is live, while spare followers get their entries once a tick', () => {
+  for (let seed = 1; seed <= SCHEDULES; seed++) runSchedule(seed, true)
 })
 
 test(`every safety property holds after each step of ${SCHEDULES} random schedules, and the group is live afterwards`, () => {

@@ -1,4 +1,5 @@
 import { assert, type NodeId } from '../base/index.ts'
+import { awaitsTick } from './batching.ts'
 import { advanceLeaderCommit } from './commit.ts'
 import type { Core } from './core.ts'
 import { checkLoaded, requestLoad } from './loads.ts'
@@ -17,6 +18,14 @@ const ONE_ENTRY_BYTES = 1
 /** Sends every follower the entries that it lacks, as far as its window allows. */
 export function broadcastAppend(core: Core): void {
   for (const [peer, progress] of core.leading?.followers ?? []) replicateTo(core, peer, progress)
+}
+
+/** A tick on the leader: sends the entries that were held back for it (batching.ts). */
+export function tickBatches(core: Core): void {
+  for (const [peer, progress] of core.leading?.followers ?? []) {
+    progress.sentThisTick = false
+    if (progress.hasBatch) replicateTo(core, peer, progress)
+  }
 }
 
 /** A tick on the leader. */
@@ -79,6 +88,14 @@ export function onLoadedForFollower(core: Core, loadId: LoadId, entries: readonl
 /** The leader's own disk made progress, which may complete a commit. */
 export function onLeaderDurable(core: Core): void {
   advanceLeaderCommit(core)
+  releaseBatches(core)
+}
+
+/** A follower that the last commit needed gets the entries that were held back for it. */
+function releaseBatches(core: Core): void {
+  for (const [peer, progress] of core.leading?.followers ?? []) {
+    if (progress.hasBatch && !progress.isSpare) replicateTo(core, peer, progress)
+  }
 }
 
 /** The connection to the peer broke, and the messages in flight are lost: continue from the last acknowledged index. */
@@ -95,6 +112,7 @@ export function noteMatch(core: Core, peer: NodeId, progress: Progress, matchInd
   progress.acknowledge(matchIndex, core.log.baseIndex)
   advanceLeaderCommit(core)
   replicateTo(core, peer, progress)
+  releaseBatches(core)
 }
 
 /**
@@ -128,6 +146,8 @@ function onRefusal(core: Core, response: AppendEntriesResponse, progress: Progre
 export function replicateTo(core: Core, peer: NodeId, progress: Progress): void {
   const { log, options } = core
   if (progress.nextIndex <= log.baseIndex && progress.state !== 'snapshot') progress.needSnapshot()
+  progress.hasBatch = awaitsTick(core, progress)
+  if (progress.hasBatch) return
   if (progress.state === 'snapshot') {
     askForSnapshot(core, peer, progress)
     return
@@ -178,6 +198,7 @@ function sendPipelined(core: Core, peer: NodeId, progress: Progress, entries: re
   const lastIndex = offset(progress.nextIndex, entries.length - 1)
   progress.inFlight.add(lastIndex, entriesBytes(entries))
   progress.nextIndex = offset(lastIndex, 1)
+  progress.sentThisTick = true
 }
 
 /** The longest prefix that fits into one message. The shell may load more than that. */

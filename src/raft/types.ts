@@ -457,6 +457,8 @@ export interface RaftOptions {
    * durable or not yet applied stay in memory regardless.
    */
   readonly cacheBytesMax: number
+  /** Followers that commits do not wait for get entries once a tick (batching.ts). Default false. */
+  readonly batchesSpareFollowers?: boolean
 }
 
 /** What the durable log held at start-up. The entries themselves stay on disk until the node needs them. */

@@ -36,6 +36,11 @@ export interface ReplicaTuning {
   readonly uncommittedBytesMax: number
   /** Bytes of entries kept in memory for followers that lag. Default 16 MiB. */
   readonly cacheBytesMax: number
+  /**
+   * Followers that commits do not wait for get entries once a tick (raft/batching.ts). Turn it off where callers wait for a
+   * follower's state machine. Default true.
+   */
+  readonly batchesSpareFollowers: boolean
   /** The size of one file of the log. Default: that of the log. */
   readonly segmentBytesMax: number | undefined
   /** A snapshot is taken after this many bytes of entries were applied since the last one. Default 64 MiB. */
@@ -132,6 +137,7 @@ const DEFAULT_TUNING: ReplicaTuning = {
   messageBytesMax: MIB / 2,
   uncommittedBytesMax: 16 * MIB,
   cacheBytesMax: 16 * MIB,
+  batchesSpareFollowers: true,
   segmentBytesMax: undefined,
   snapshotBytes: 64 * MIB,
   snapshotEntries: 250_000,
@@ -188,5 +194,6 @@ export function raftOptionsOf(
     messageBytesMax: tuning.messageBytesMax,
     uncommittedBytesMax: tuning.uncommittedBytesMax,
     cacheBytesMax: tuning.cacheBytesMax,
+    batchesSpareFollowers: tuning.batchesSpareFollowers,
   }
 }

@@ -23,10 +23,10 @@ export class RandomSchedule {
   /** Which side of the partition each node is on; all on one side when the network is whole. */
   #sides = new Map<NodeId, number>()
 
-  constructor(seed: number) {
+  constructor(seed: number, batchesSpareFollowers = false) {
     const random = new Prng(seed)
     this.#random = random
-    this.model = new ModelGroup(seed, drawOptions(random), entriesBytes)
+    this.model = new ModelGroup(seed, { ...drawOptions(random), batchesSpareFollowers }, entriesBytes)
     this.#weights = drawWeights(random)
     this.#lossRate = random.pick([0, 0.02, 0.1, 0.3])
     this.#duplicateRate = random.pick([0, 0.05, 0.2])
