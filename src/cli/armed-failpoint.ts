@@ -20,7 +20,8 @@ export type LastAct = (hit: FailpointHit, order: readonly string[], taken: strin
  */
 export const dieOrWait: LastAct = ({ name }, [, more], taken) => {
   const die = (): void => void process.kill(process.pid, 'SIGKILL')
-  if (more !== 'wait') return name.endsWith('.sent') ? void setImmediate(die) : die()
+  // A connection hands its frames to its stream in a microtask, and the stream may hold them until the end of the turn.
+  if (more !== 'wait') return name.endsWith('.sent') ? queueMicrotask(() => setImmediate(die)) : die()
   const never = new Int32Array(new SharedArrayBuffer(4))
   for (let waitedMs = 0; existsSync(taken) && waitedMs < PAUSE_MS_MAX; waitedMs++) Atomics.wait(never, 0, 0, 1)
 }

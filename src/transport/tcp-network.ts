@@ -147,7 +147,7 @@ function connectTcp(options: ConnectOptions): Promise<ByteStream> {
     socket.on('error', onError)
     socket.once(options.tls === undefined ? 'connect' : 'secureConnect', () => {
       settle()
-      resolve(new SocketStream(socket))
+      resolve(new SocketStream(socket, options.gathersWrites))
     })
   })
 }
