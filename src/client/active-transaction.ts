@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import {
   assert,
   BRANCHES_MAX,
@@ -12,7 +11,7 @@ import {
 } from '../base/index.ts'
 import type { DeadlockVictim } from '../coordinator/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../kv/index.ts'
-import { detached, type IsolationLevel, type RawUse, type Resource } from '../resources/index.ts'
+import { Cancellation, detached, type IsolationLevel, type RawUse, type Resource } from '../resources/index.ts'
 import type { AnswerHeaders } from './answer-headers.ts'
 import { BranchNumbers } from './branch-numbers.ts'
 import type { Branch, WorkingBranch } from './branches/branch.ts'
@@ -42,7 +41,7 @@ export interface TransactionParts {
   readonly clock: Clock
   readonly deadlines: Deadlines
   /** Returns the cluster's id, or asks the coordinators for it. */
-  readonly clusterId: (timeoutMs: number, signal: AbortSignal) => ClusterId | Promise<ClusterId>
+  readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>
   /** The branch numbers that this process may use. Default: all. */
   readonly numbers?: readonly BranchId[]
 }
@@ -60,10 +59,10 @@ export class ActiveTransaction implements Transaction, Deadline {
   readonly txid: Txid
   readonly dueMs: number
   readonly branches: Branch[] = []
+  readonly cancellation = new Cancellation()
   readonly #numbers: BranchNumbers
   #calls: OutgoingCalls | undefined
   readonly #parts: TransactionParts
-  readonly #controller = new AbortController()
   /** Rejects what `unlessAborted` returned last. */
   #stopWaiting: (error: Error) => void = () => {}
   #abortCause: Error | undefined
@@ -77,15 +76,13 @@ export class ActiveTransaction implements Transaction, Deadline {
     this.txid = parts.txid
     this.#numbers = new BranchNumbers(parts.numbers)
     this.dueMs = parts.clock.monotonicMs() + parts.timeoutMs
-    // Each running call and branch listens to the signal. Their number is bounded, so Node's leak warning would be wrong.
-    setMaxListeners(0, this.#controller.signal)
     parts.deadlines.add(this)
     parts.signal?.addEventListener('abort', this.#cancelled, { once: true })
     if (parts.signal?.aborted === true) this.#cancelled()
   }
 
   get signal(): AbortSignal {
-    return this.#controller.signal
+    return this.cancellation.signal
   }
 
   /** Why the transaction can only abort; undefined while it may commit. */
@@ -155,14 +152,14 @@ export class ActiveTransaction implements Transaction, Deadline {
   /** The id of the cluster that decides the transaction. */
   cluster(): ClusterId | Promise<ClusterId> {
     // Ends before the deadline, because the error "no coordinator answers" tells the caller more than "deadline exceeded".
-    return detached(() => this.#parts.clusterId(this.remainingMs * 0.9, this.signal))
+    return detached(() => this.#parts.clusterId(this.remainingMs * 0.9, this.cancellation))
   }
 
   /** Marks the transaction abort-only. Its callback goes on. */
   abortWith(error: Error): void {
     if (this.#abortCause !== undefined || this.#deciding) return
     this.#abortCause = error
-    this.#controller.abort(error)
+    this.cancellation.abort(error)
   }
 
   /** Called at the deadline: aborts the transaction, unless it aborts already or is being decided. */

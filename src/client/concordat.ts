@@ -124,7 +124,7 @@ export class Concordat {
       }),
       deadlockDetection,
       tracing,
-      clusterId: (waitMs, signal) => this.#clusterId ?? this.#askClusterId(waitMs, signal),
+      clusterId: (waitMs, cancellation) => this.#clusterId ?? this.#askClusterId(waitMs, cancellation.signal),
     })
   }
 

@@ -1,6 +1,6 @@
 import type { Clock, ClusterId, Txid } from '../base/index.ts'
 import type { CoordinatorClient } from '../coordinator/index.ts'
-import { within } from '../resources/index.ts'
+import { type Cancellation, within } from '../resources/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
 import type { Committer } from './committer.ts'
@@ -29,7 +29,7 @@ export interface TransactionRunnerParts {
   readonly deadlockDetection: boolean
   readonly tracing: Tracing
   /** Returns the cluster's id, or asks the coordinators for it. */
-  readonly clusterId: (timeoutMs: number, signal: AbortSignal) => ClusterId | Promise<ClusterId>
+  readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>
 }
 
 /** Runs the callback of each `transaction()`, and then commits its work or rolls it back. */

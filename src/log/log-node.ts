@@ -64,9 +64,13 @@ export class LogNode {
       tls,
       clock: systemClock,
       seed: randomBytes(4).readUInt32BE(),
-      options: { electionTimeoutMs, snapshotEntries, tailEntries: Math.min(snapshotEntries, TAIL_ENTRIES),
-// A caller waits until its own node has applied its command.
-batchesSpareFollowers: false },
+      options: {
+        electionTimeoutMs,
+        snapshotEntries,
+        tailEntries: Math.min(snapshotEntries, TAIL_ENTRIES),
+        // A caller waits until its own node has applied its command.
+        batchesSpareFollowers: false,
+      },
       logger,
       onFatal: (error) => fail(ownError(error)),
     })

@@ -1,5 +1,6 @@
 import type { Clock, Txid } from '../base/index.ts'
 import { surroundingTxid } from './ambient/context.ts'
+import type { Cancellable } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'
 import type { Observation } from './inspection.ts'
 import type { SetupProblem } from './resource.ts'
@@ -57,7 +58,7 @@ export interface Access<Session extends PooledSession> {
 export async function beginIn<Session extends PooledSession, T>(
   access: Access<Session>,
   txid: Txid,
-  signal: AbortSignal | undefined,
+  signal: Cancellable | undefined,
   open: (held: Session) => Promise<T>,
 ): Promise<T> {
   const held = await acquireShared(access, txid, signal)
@@ -178,7 +179,7 @@ async function givingBack<Session extends PooledSession, T>(
 async function acquireShared<Session extends PooledSession>(
   access: Access<Session>,
   txid: Txid,
-  signal: AbortSignal | undefined,
+  signal: Cancellable | undefined,
 ): Promise<Session> {
   const { pool, resource } = access
   if (pool === undefined) return acquire(access, signal)
@@ -215,7 +216,7 @@ async function acquireShared<Session extends PooledSession>(
 
 function acquire<Session extends PooledSession>(
   { resource, driver, errors }: Access<Session>,
-  signal: AbortSignal | undefined,
+  signal: Cancellable | undefined,
 ): Promise<Session> {
   return withSignal(
     () => driver.acquire(),

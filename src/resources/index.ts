@@ -13,6 +13,7 @@ export {
   within,
 } from './ambient/index.ts'
 export { BranchLife, type BranchSteps, type Verb } from './branch-life.ts'
+export { Cancellation, LazyBeginOptions } from './cancellation.ts'
 export {
   BranchAbortedError,
   BranchEndedError,

@@ -1,4 +1,5 @@
 import type { Txid } from '../base/index.ts'
+import type { Cancellable } from './cancellation.ts'
 import { ResourceUnavailableError } from './errors.ts'
 
 /** A pool of sessions that transactions share. */
@@ -102,7 +103,7 @@ export class SessionShares {
     holder: Txid,
     { key }: SharedPool,
     resource: string,
-    signal: AbortSignal | undefined,
+    signal: Cancellable | undefined,
   ): Promise<void> | undefined {
     if (signal?.aborted) return Promise.reject(signal.reason)
     const pool = this.#pools.get(key)!
@@ -125,7 +126,7 @@ export class SessionShares {
     if (this.#waiters.length > 0) this.#share()
   }
 
-  #wait(holder: Txid, pool: Pool, resource: string, signal: AbortSignal | undefined): Promise<void> {
+  #wait(holder: Txid, pool: Pool, resource: string, signal: Cancellable | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const cancel = (): void => {
         this.#leave(waiter)
@@ -146,7 +147,7 @@ export class SessionShares {
           reject(error)
         },
       }
-      signal?.addEventListener('abort', cancel, { once: true })
+      signal?.addEventListener('abort', cancel)
       const behind = this.#waiters.findIndex((other) => other.holder > holder)
       this.#waiters.splice(behind < 0 ? this.#waiters.length : behind, 0, waiter)
       this.#holders.get(holder)!.waiting += 1

@@ -1,4 +1,5 @@
 import { type Clock, sleep } from '../base/index.ts'
+import type { Cancellable } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError } from './errors.ts'
 
 /** Places for prepared branches on one server. */
@@ -53,12 +54,12 @@ export class SlotGate {
    * @returns resolves when it is in; undefined when it is in at once
    * @throws ResourceExhaustedError when there is no place after a little while; what `look` throws
    */
-  admit(look: () => Promise<Slots>, signal?: AbortSignal): Promise<void> | undefined {
+  admit(look: () => Promise<Slots>, signal?: Cancellable): Promise<void> | undefined {
     const isKnown = this.#seen !== undefined && this.#isKnown(this.#options.freshMs)
     return isKnown && this.#isOpen ? undefined : this.#admitLater(look, signal)
   }
 
-  async #admitLater(look: () => Promise<Slots>, signal: AbortSignal | undefined): Promise<void> {
+  async #admitLater(look: () => Promise<Slots>, signal: Cancellable | undefined): Promise<void> {
     const { freshMs, closedMs, patienceMs } = this.#options
     const untilMs = this.#clock.monotonicMs() + patienceMs
     for (;;) {

@@ -1,4 +1,5 @@
 import type { Clock } from '../base/index.ts'
+import type { Cancellable } from './cancellation.ts'
 
 /**
  * Waits for a session, but not beyond `signal`. A session that comes too late goes to `giveBack`.
@@ -7,15 +8,15 @@ import type { Clock } from '../base/index.ts'
  */
 export function withSignal<T>(
   pending: () => Promise<T>,
-  signal: AbortSignal | undefined,
+  signal: Cancellable | undefined,
   giveBack: (late: T) => void,
 ): Promise<T> {
   if (signal === undefined) return pending()
   return new Promise((resolve, reject) => {
-    signal.throwIfAborted()
+    if (signal.aborted) return reject(signal.reason)
     const started = pending()
     const stop = (): void => reject(signal.reason)
-    signal.addEventListener('abort', stop, { once: true })
+    signal.addEventListener('abort', stop)
     started.then(
       (value) => {
         signal.removeEventListener('abort', stop)

@@ -105,8 +105,8 @@ export class DatabaseBranch implements Branch {
     this.#phase = 'ended'
     const committed = this.opening.then((session) => session.commitOnePhase())
     try {
-      const late = new Error(`no answer within ${waitMs} ms`)
-      if ((await deadlines.within(committed, waitMs, late)) === late) throw late
+      if ((await deadlines.within(committed, waitMs, 'late')) === 'late')
+        throw new Error(`no answer within ${waitMs} ms`)
       return { kind: 'committed' }
     } catch (cause) {
       const { code } = toError(cause) as { code?: unknown }

@@ -1,6 +1,13 @@
 import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
 import type { KeyValueStore } from '../../kv/index.ts'
-import { type BranchIdentity, detached, type IsolationLevel, type Resource } from '../../resources/index.ts'
+import {
+  type BranchIdentity,
+  type Cancellation,
+  detached,
+  type IsolationLevel,
+  LazyBeginOptions,
+  type Resource,
+} from '../../resources/index.ts'
 import { TransactionEndedError } from '../errors.ts'
 import type { Service } from '../service.ts'
 import type { Branch } from './branch.ts'
@@ -17,7 +24,7 @@ export type EnlistedBranch = DatabaseBranch | StoreBranch | ServiceBranch
 /** The parts of a transaction that this file uses. */
 interface EnlistingTransaction {
   readonly txid: Txid
-  readonly signal: AbortSignal
+  readonly cancellation: Cancellation
   readonly isOpen: boolean
   readonly remainingMs: number
   cluster(): ClusterId | Promise<ClusterId>
@@ -30,19 +37,19 @@ export function openBranch(
   participant: Participant<unknown>,
   branch: BranchId,
 ): EnlistedBranch {
-  const { signal } = tx
+  const { cancellation } = tx
   if (participant.kind === 'service') {
     const cluster = begin(tx, branch, async (identity) => identity.cluster)
     return new ServiceBranch(branch, participant.name, tx, cluster)
   }
   if (participant.kind === 'kv') {
     const opening = begin(tx, branch, (identity) =>
-      participant.begin({ ...identity, timeoutMs: tx.remainingMs }, signal),
+      participant.begin({ ...identity, timeoutMs: tx.remainingMs }, cancellation.signal),
     )
     return new StoreBranch(branch, participant, opening)
   }
-  const isolation = tx.isolationOf(participant.name)
-  const opening = begin(tx, branch, (identity) => participant.begin(identity, { signal, isolation }))
+  const options = new LazyBeginOptions(cancellation, tx.isolationOf(participant.name))
+  const opening = begin(tx, branch, (identity) => participant.begin(identity, options))
   return new DatabaseBranch(branch, participant, opening)
 }
 

@@ -19,23 +19,15 @@ export interface Lent<Client> {
   readonly lease: BorrowedConnection
 }
 
-interface Lendable {
-  readonly client: unknown
+/** What is behind a branch's session, so that a pool can lend it. */
+export interface Lendable<Client = unknown> {
+  /** The driver's own client. */
+  readonly client: Client
   readonly queue: StatementQueue
 }
 
-const lendables = new WeakMap<object, Lendable>()
-
-/**
- * Notes what is behind a branch's session, so that a pool can lend it.
- *
- * @param session the client as the application sees it in the branch
- * @param client the driver's own
- */
-export function lendable<Session extends object>(session: Session, client: unknown, queue: StatementQueue): Session {
-  lendables.set(session, { client, queue })
-  return session
-}
+/** The key under which a branch's session has its `Lendable`. In a WeakMap each branch would survive the young generation. */
+export const LENDABLE = Symbol('lendable')
 
 /** Lends a resource's branch sessions to callers of its ambient pool inside a transaction. */
 export class Lending<Client> {
@@ -61,7 +53,7 @@ export class Lending<Client> {
   async run(tx: AmbientTransaction, text: string | undefined, send: (client: Client) => unknown): Promise<unknown> {
     const done = tx.started(this.#parts.resource.name)
     try {
-      const { client, lease } = await this.open(tx)
+      const { client, lease } = this.#lease(tx, await tx.enlist(this.#parts.resource))
       return await lease.runCounted(text, () => send(client))
     } finally {
       done()
@@ -70,9 +62,13 @@ export class Lending<Client> {
 
   /** Like `lend`, for a call that the transaction counts already. */
   async open(tx: AmbientTransaction): Promise<Lent<Client>> {
+    return this.#lease(tx, await tx.enlist(this.#parts.resource))
+  }
+
+  #lease(tx: AmbientTransaction, enlisted: unknown): Lent<Client> {
     const { resource, send, commandsOf, nothing } = this.#parts
-    const session = (await tx.enlist(resource)) as object
-    const { client, queue } = lendables.get(session) as Lendable & { readonly client: Client }
+    const session = enlisted as { readonly [LENDABLE]: Lendable<Client> }
+    const { client, queue } = session[LENDABLE]
     const lease = new BorrowedConnection({
       tx,
       resource: resource.name,

@@ -1,6 +1,7 @@
 import { type Clock, makeGid, systemClock } from '../../base/index.ts'
 import { type Access, assertUsable, beginIn, callIn, checkIn, examineIn, tellsSession } from '../access.ts'
 import { watchRawPool } from '../ambient/raw-pool.ts'
+import { LazyBeginOptions } from '../cancellation.ts'
 import type { DatabaseInspector } from '../inspection.ts'
 import { LOOK_MS_MAX, type LockWaitSource } from '../lock-waits.ts'
 import type { BranchIdentity, PreparedBranches } from '../prepared-branches.ts'
@@ -155,10 +156,11 @@ export class MysqlResource<Client> implements Resource<Client> {
 
   async begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
-    return beginIn(this.#access, identity.txid, options.signal, async (held) => {
+    const signal = LazyBeginOptions.signalOf(options)
+    return beginIn(this.#access, identity.txid, signal, async (held) => {
       const tellsSession = await this.#survey(held)
       const witness = await this.#witness?.rowFor((sql) => held.run(sql))
-      if (this.#gate !== undefined) await this.#gate.admit(() => this.#slots(held), options.signal)
+      if (this.#gate !== undefined) await this.#gate.admit(() => this.#slots(held), signal)
       const { isolation } = options
       // For the next transaction only: the session goes back as it was.
       if (isolation !== undefined) await held.run(`SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`)

@@ -1,5 +1,5 @@
 import type { Method } from '../ambient/facade.ts'
-import { lendable } from '../ambient/lending.ts'
+import { LENDABLE, type Lendable } from '../ambient/lending.ts'
 import { LEADING } from '../statement-head.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import type { CoreConnectionShape } from './shapes.ts'
@@ -13,7 +13,7 @@ const OWNED = new Set<PropertyKey>(
 export function guardPromises<C extends object>(connection: C, queue: StatementQueue): C {
   const inner = (connection as { connection?: CoreConnectionShape }).connection
   const parts = inner === undefined ? {} : { connection: guardCallbacks(inner, queue) }
-  const guarded = proxy(connection, queue, parts, {
+  return proxy(connection, { client: inner, queue }, parts, {
     query:
       (method) =>
       (...args) =>
@@ -29,7 +29,6 @@ export function guardPromises<C extends object>(connection: C, queue: StatementQ
         return guardPrepared(statement, queue)
       },
   })
-  return lendable(guarded, inner, queue)
 }
 
 /** The application's view of a callback connection in a branch. Its `promise()` is guarded too. */
@@ -50,7 +49,7 @@ export function guardCallbacks(connection: CoreConnectionShape, queue: Statement
       (...args) =>
         guardPromises(method(...args) as object, queue),
   }
-  return lendable(proxy(connection, queue, {}, wrappers), connection, queue)
+  return proxy(connection, { client: connection, queue }, {}, wrappers)
 }
 
 function guardPrepared(statement: object, queue: StatementQueue): object {
@@ -93,13 +92,14 @@ type Wrappers = Readonly<Record<string, Wrapper>>
 /** @param parts replacements for properties of the connection */
 function proxy<C extends object>(
   connection: C,
-  queue: StatementQueue,
+  lendable: Lendable,
   parts: Readonly<Record<string, unknown>>,
   wrappers: Wrappers,
 ): C {
   return new Proxy(connection, {
     get(target, key) {
-      if (OWNED.has(key)) return (...args: unknown[]) => refuse(queue, String(key), args)
+      if (key === LENDABLE) return lendable
+      if (OWNED.has(key)) return (...args: unknown[]) => refuse(lendable.queue, String(key), args)
       if (typeof key === 'string' && Object.hasOwn(parts, key)) return parts[key]
       const value = bound(target, key)
       const wrapper = typeof key === 'string' ? wrappers[key] : undefined

@@ -50,7 +50,8 @@ export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
 
 const READ_ONLY: PrepareResult = { kind: 'readOnly' }
 
-interface Parts<Client> extends FirstLook {
+interface Parts<Client> {
+  readonly look: FirstLook
   readonly gid: Gid
   readonly queue: StatementQueue
   readonly access: Access<DriverSession<Client>>
@@ -66,7 +67,9 @@ interface Parts<Client> extends FirstLook {
 
 /** A branch in PostgreSQL: BEGIN … PREPARE TRANSACTION … COMMIT PREPARED. */
 export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Client> {
-  return new BranchLife({ ...parts, steps: new PostgresSteps(parts) })
+  const { gid, client, queue, access, held, look, slots, phaseTwo } = parts
+  const steps = new PostgresSteps(parts)
+  return new BranchLife({ gid, client, queue, access, held, steps, tellsSession: look.tellsSession, slots, phaseTwo })
 }
 
 /**
@@ -87,7 +90,8 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly #gate: SlotGate | undefined
   readonly #slotsOf: Parts<unknown>['slotsOf']
 
-  constructor({ access, gid, queue, role, tellsSession, withPlace, witness, slots, slotsOf }: Parts<unknown>) {
+  constructor({ access, gid, queue, look, witness, slots, slotsOf }: Parts<unknown>) {
+    const { role, tellsSession, withPlace } = look
     this.#gate = slots
     this.#slotsOf = slotsOf
     this.#resource = access.resource

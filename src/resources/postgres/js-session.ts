@@ -1,4 +1,4 @@
-import { lendable } from '../ambient/lending.ts'
+import { LENDABLE, type Lendable } from '../ambient/lending.ts'
 import { leadToCall, neededSite, usualSite } from '../stacks.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import type { JsHandler, JsQueryShape, JsReservedShape } from './js-shapes.ts'
@@ -24,16 +24,16 @@ export function guardSql(sql: JsReservedShape, queue: StatementQueue): JsReserve
     made.handler = ours
     return made
   }
-  const session = new Proxy(sql, {
+  return new Proxy(sql, {
     apply: (target, self, args) => guarded(Reflect.apply(target, self, args)),
     get(target, key) {
+      if (key === LENDABLE) return { client: sql, queue } satisfies Lendable
       if (OWNED.has(key)) return () => queue.refuseCall('sql', String(key))
       const value = Reflect.get(target, key, target) as unknown
       if (!QUERYING.has(key)) return value
       return (...args: unknown[]) => guarded((value as (...args: unknown[]) => unknown)(...args))
     },
   })
-  return lendable(session, sql, queue)
 }
 
 /** Every query passes through the queue when it is sent. */

@@ -5,6 +5,9 @@ import { guardPgClient } from './pg-session.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './pg-shapes.ts'
 import { OWN_TYPES } from './reading.ts'
 
+/** These need no parsers, so they go as a text: `pg` copies a configuration property by property, which is slow. */
+const WITHOUT_ROWS = /^(?:BEGIN|COMMIT|ROLLBACK)\b/
+
 /** Adapts a `pg` pool. */
 export function pgDriver<Client>(pool: PgPoolShape): PostgresDriver<Client> {
   return { acquire: () => acquire(pool) }
@@ -56,7 +59,8 @@ class PgSession<Client> implements DriverSession<Client> {
   run(sql: string): Promise<PostgresResult> {
     return new Promise((resolve, reject) => {
       if (this.#lost !== undefined) return reject(this.#lost)
-      this.#client.query({ text: sql, types: OWN_TYPES }, (error: unknown, result: PgResultShape | PgResultShape[]) => {
+      const query = WITHOUT_ROWS.test(sql) ? sql : { text: sql, types: OWN_TYPES }
+      this.#client.query(query, (error: unknown, result: PgResultShape | PgResultShape[]) => {
         if (error) {
           if (sqlStateOf(error) === undefined) this.#lost ??= error as Error
           return reject(error)

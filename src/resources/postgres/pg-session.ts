@@ -1,4 +1,4 @@
-import { lendable } from '../ambient/lending.ts'
+import { LENDABLE, type Lendable } from '../ambient/lending.ts'
 import { callSite, leadToCall } from '../stacks.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './pg-shapes.ts'
@@ -30,15 +30,15 @@ export function guardPgClient(client: PgClientShape, queue: StatementQueue): PgC
     )
     return undefined
   }
-  const guarded = new Proxy(client, {
+  return new Proxy(client, {
     get(target, key) {
       if (key === 'query') return query
+      if (key === LENDABLE) return { client, queue } satisfies Lendable
       if (OWNED.has(key)) return () => queue.refuseCall('client', String(key))
       const value = Reflect.get(target, key, target) as unknown
       return typeof value === 'function' ? value.bind(target) : value
     },
   })
-  return lendable(guarded, client, queue)
 }
 
 /**

@@ -1,6 +1,7 @@
 import { type Clock, makeGid, systemClock } from '../../base/index.ts'
 import { type Access, assertUsable, beginIn, callIn, checkIn, examineIn } from '../access.ts'
 import { watchRawPool } from '../ambient/raw-pool.ts'
+import { LazyBeginOptions } from '../cancellation.ts'
 import type { DatabaseInspector } from '../inspection.ts'
 import { LOOK_MS_MAX, type LockWaitSource } from '../lock-waits.ts'
 import type { BranchIdentity, PreparedBranches } from '../prepared-branches.ts'
@@ -190,9 +191,10 @@ export class PostgresResource<Client> implements Resource<Client> {
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
     const { resource, clock } = this.#access
     const queue = new StatementQueue({ gid, resource, rules: POSTGRES_STATEMENTS, clock })
-    return beginIn(this.#access, identity.txid, options.signal, async (held) => {
+    const signal = LazyBeginOptions.signalOf(options)
+    return beginIn(this.#access, identity.txid, signal, async (held) => {
       this.#look ??= await this.#survey(held)
-      const admission = this.#gate?.admit(() => this.#slots(held), options.signal)
+      const admission = this.#gate?.admit(() => this.#slots(held), signal)
       if (admission !== undefined) await admission
       await held.run(openingStatements(gid, options.isolation))
       return postgresBranch({
@@ -201,7 +203,7 @@ export class PostgresResource<Client> implements Resource<Client> {
         access: this.#access,
         held,
         client: held.guarded(queue),
-        ...this.#look,
+        look: this.#look,
         slots: this.#gate,
         slotsOf: (row) => this.#slotsOf(row),
         phaseTwo: this.#phaseTwo,

@@ -1,0 +1,74 @@
+import { setMaxListeners } from 'node:events'
+import type { BeginOptions, IsolationLevel } from './resource.ts'
+
+/** The part of an AbortSignal that waits use. */
+export interface Cancellable {
+  readonly aborted: boolean
+  readonly reason: unknown
+  addEventListener(type: 'abort', listener: () => void): void
+  removeEventListener(type: 'abort', listener: () => void): void
+}
+
+/**
+ * An AbortController that makes its AbortSignal only on demand. Node's own costs about as much as sending a statement, and
+ * few transactions need it.
+ */
+export class Cancellation implements Cancellable {
+  aborted = false
+  reason: unknown
+  #listeners: readonly (() => void)[] = []
+  #controller: AbortController | undefined
+
+  get signal(): AbortSignal {
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController()
+      // Each running call listens to it. Their number is bounded, so Node's leak warning would be wrong.
+      setMaxListeners(0, this.#controller.signal)
+      if (this.aborted) this.#controller.abort(this.reason)
+    }
+    return this.#controller.signal
+  }
+
+  abort(reason: Error): void {
+    if (this.aborted) return
+    this.aborted = true
+    this.reason = reason
+    // One listener may remove another.
+    for (const listener of this.#listeners) if (this.#listeners.includes(listener)) listener()
+    this.#controller?.abort(reason)
+  }
+
+  addEventListener(_type: 'abort', listener: () => void): void {
+    this.#listeners = [...this.#listeners, listener]
+  }
+
+  removeEventListener(_type: 'abort', listener: () => void): void {
+    this.#listeners = this.#listeners.filter((each) => each !== listener)
+  }
+}
+
+/** Options for `Resource.begin`. An application's own resource finds an AbortSignal in them; ours don't ask for one. */
+export class LazyBeginOptions implements BeginOptions {
+  static readonly #SIGNAL: PropertyDescriptor = {
+    enumerable: true,
+    get(this: LazyBeginOptions) {
+      return this.#cancellation.signal
+    },
+  }
+
+  declare readonly signal: AbortSignal
+  readonly isolation: IsolationLevel | undefined
+  readonly #cancellation: Cancellation
+
+  constructor(cancellation: Cancellation, isolation: IsolationLevel | undefined) {
+    this.#cancellation = cancellation
+    this.isolation = isolation
+    // On the object itself, so that a copy (`{ ...options }`) has it too.
+    Object.defineProperty(this, 'signal', LazyBeginOptions.#SIGNAL)
+  }
+
+  /** What ends the waits of a branch that begins with `options`. */
+  static signalOf(options: BeginOptions): Cancellable | undefined {
+    return #cancellation in options ? options.#cancellation : options.signal
+  }
+}
