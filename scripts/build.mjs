@@ -1,6 +1,7 @@
 // `npm run build`: compiles `src` to `dist`, what applications import, and joins the programs' modules to `bin`.
 // It checks no types: `npm run verify` does.
 import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { buildCommonJs } from './lib/commonjs.mjs'
@@ -32,6 +33,14 @@ const programs = [
 ]
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const entries = readdirSync(join(root, 'src/entry')).map((file) => `entry/${file.replace(/\.ts$/, '')}`)
+// prom-client needs this optional peer also where the application has none, so it gets a copy of its own.
+const ownTelemetry = {
+  name: 'own-telemetry',
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /^@opentelemetry\/api$/ }, ({ path, importer }) =>
+      importer.includes('prom-client') ? { path: createRequire(importer).resolve(path) } : undefined,
+    ),
+}
 const { metafile } = await build({
   absWorkingDir: root,
   entryPoints: [
@@ -48,6 +57,7 @@ const { metafile } = await build({
   target: 'node20.19',
   // Drivers and the store's engine are the application's own, in its versions.
   external: Object.keys(manifest.peerDependencies).flatMap((name) => [name, `${name}/*`]),
+  plugins: [ownTelemetry],
   // Packages that are CommonJS inside ask for Node's own modules with it.
   banner: {
     js: "import { createRequire as makeRequire } from 'node:module'\nconst require = makeRequire(import.meta.url)",

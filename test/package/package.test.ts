@@ -4,10 +4,12 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { DEMO_PARTS } from '../../src/cli/demo-parts.ts'
+import { freePorts } from '../../src/localfleet/index.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
+import { until } from '../support/waiting.support.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'cdt-package-'))
 const fromGit = join(folder, 'from-git')
@@ -83,6 +85,20 @@ test.each(INSTALLED)('what is installed from %s can be imported, required and ru
     'function',
   )
   expect(run(application, 'npx', '--no', '--', 'concordat', '--version')).toBe(manifest.version)
+})
+
+test('the installed coordinator serves metrics without any optional package', async () => {
+  const [own, metrics] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
+  const args = `node_modules/concordat/bin/cli/main.js serve --cluster test --node 1 --data data --members 1=${own} --metrics ${metrics}`
+  const child = spawn(process.execPath, args.split(' '), { cwd: fromFile, env, stdio: ['ignore', 'ignore', 'inherit'] })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  const serves = () =>
+    fetch(`http://${metrics}/metrics`).then(
+      ({ ok }) => ok,
+      () => false,
+    )
+  await until('it serves or has ended', async () => child.exitCode !== null || (await serves()))
+  expect(child.exitCode).toBeNull()
 })
 
 test('the package has no source maps, and the manual that messages name', () => {
