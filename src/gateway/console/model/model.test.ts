@@ -6,6 +6,7 @@ import { renderPage } from '../render.tsx'
 import { branchCard, type Forcing } from './branch-card.ts'
 import { obstacleOf } from './obstacle.ts'
 import { fleetPage, frameOf, inDoubtPage, transactionPage } from './pages.ts'
+import { timelineOf } from './timeline.ts'
 import { verdict } from './verdict.ts'
 import { span } from './words.ts'
 
@@ -154,4 +155,9 @@ test('a branch whose vote is missing has not ended', () => {
   const answer = { decision: { kind: 'preparing' }, transaction, prepared: [], ended: [], unseen: [], settlements: [] }
   const page = transactionPage(TXID, answer as never, { atMs: AT_MS, places: [] }, frameOf(fleet([]), ANNA))
   expect(page.branches[0]?.state).toBe('not prepared')
+})
+
+test('the timeline does not say how a branch ended, because that may have been against the decision', () => {
+  const branches = [{ branch: 0, participant: 'flights', votedMs: 0, endedMs: 9 }]
+  expect(timelineOf({ requestedAtMs: AT_MS, decidedMs: 1, branches }, 'committed').steps.at(-1)?.what).toBe('ended')
 })

@@ -13,10 +13,9 @@ export function timelineOf(times: TransactionTimesView, decision: Knowledge['kin
   const { requestedAtMs, decidedMs, branches } = times
   const steps = branches.flatMap(({ participant, votedMs, endedMs }) => {
     const where = resourceOfJoined(participant) ?? participant
-    const ended = decision === 'committed' ? 'committed' : 'rolled back'
     return [
       ...(votedMs === undefined ? [] : [{ afterMs: votedMs, where, what: votedMs === 0 ? 'had prepared' : 'voted' }]),
-      ...(endedMs === undefined || endedMs === 0 ? [] : [{ afterMs: endedMs, where, what: ended }]),
+      ...(endedMs === undefined || endedMs === 0 ? [] : [{ afterMs: endedMs, where, what: 'ended' }]),
     ]
   })
   if (decidedMs !== undefined) {
