@@ -10,11 +10,16 @@ export function withWitnessMark(evidence: string, table?: string): string {
 
 /** The evidence without its mark; undefined when it has none. */
 export function withoutWitnessMark(evidence: string | undefined): string | undefined {
-  return MARKED.exec(evidence ?? '')?.[1]
+  return partsOf(evidence)?.[1]
 }
 
 /** The table that the mark names, or '' for the database's only one; undefined when there is no mark. */
 export function witnessTableOf(evidence: string | undefined): string | undefined {
-  const match = MARKED.exec(evidence ?? '')
+  const match = partsOf(evidence)
   return match === null ? undefined : (match[2] ?? '')
+}
+
+/** Every replica asks this of every branch, and few have a mark: the pattern alone would backtrack through each text. */
+function partsOf(evidence: string | undefined): RegExpExecArray | null {
+  return evidence?.includes(MARK) ? MARKED.exec(evidence) : null
 }
