@@ -4,13 +4,17 @@ import { measureDisk } from './lib/disk.ts'
 import { Etcd } from './lib/etcd.ts'
 import { count, ms, progress, type Report, type Run, table, times } from './lib/report.ts'
 import type { Rate } from './lib/samples.ts'
-import { Worker } from './lib/worker.ts'
+import { COMPILE_SECONDS, Worker } from './lib/worker.ts'
 
 export const RECORD_BYTES = 256
 const CALLERS = [1, 16, 64, 256]
 const WARM_UP_SECONDS = 1
+/** Each figure is that of the median slice. */
+const SLICES = 5
+/** How many times as many decisions as etcd's writes, by the number of callers. */
+const GOALS: Readonly<Record<number, number>> = { 1: 1.3, 64: 6, 256: 8 }
 
-/** One line: ours and etcd's under so many callers, measured one right after the other. */
+/** One line: ours and etcd's under so many callers, measured in turns. */
 interface Line {
   readonly ours: Rate
   readonly etcd: Rate | undefined
@@ -33,6 +37,7 @@ async function benchMembers(run: Run, members: number): Promise<Report> {
   const load = new Worker<DecisionsJob, Rate>('decisions-load.ts', run.profile)
   try {
     await load.run({ kind: 'connect', cluster: CLUSTER, addresses: coordinators.addresses, recordBytes: RECORD_BYTES })
+    await load.run({ kind: 'run', callers: 8, seconds: 2 * COMPILE_SECONDS })
     const before = await measureDisk(run.directory, run.seconds / 2)
     const lines: Line[] = []
     // Ours and etcd's in turn: what else the machine does meanwhile is shared fairly.
@@ -54,8 +59,16 @@ async function measure(
 ): Promise<Line> {
   progress(`decisions: ${callers} callers`)
   await load.run({ kind: 'run', callers, seconds: WARM_UP_SECONDS })
-  const ours = await load.run({ kind: 'run', callers, seconds })
-  return { ours, etcd: typeof etcd === 'string' ? undefined : await etcd.run(callers, seconds, RECORD_BYTES) }
+  const [ours, theirs]: [Rate[], Rate[]] = [[], []]
+  for (let slice = 0; slice < SLICES; slice++) {
+    ours.push(await load.run({ kind: 'run', callers, seconds: seconds / SLICES }))
+    if (typeof etcd !== 'string') theirs.push(await etcd.run(callers, seconds / SLICES, RECORD_BYTES))
+  }
+  return { ours: medianOf(ours)!, etcd: medianOf(theirs) }
+}
+
+function medianOf(slices: readonly Rate[]): Rate | undefined {
+  return slices.toSorted((a, b) => a.perSecond - b.perSecond)[Math.floor(slices.length / 2)]
 }
 
 function report(disk: readonly Rate[], lines: readonly Line[], skipped: string | undefined, hasMarks: boolean): Report {
@@ -91,12 +104,10 @@ function cells({ perSecond, p50Ms, p99Ms }: Rate): readonly string[] {
 
 function marks(lines: readonly Line[]): readonly string[] {
   return lines.flatMap(({ ours, etcd }) => {
-    if (etcd === undefined) return []
-    const ratio = ours.perSecond / etcd.perSecond
-    if (ours.callers === 1) return [`Goal: p50 of one caller below etcd's: ${reached(ours.p50Ms < etcd.p50Ms)}.`]
-    if (ours.callers === 64) return [`Goal: at least 3 × etcd with 64 callers: ${reached(ratio >= 3)}.`]
-    if (ours.callers === 256) return [`Goal: at least 5 × etcd with 256 callers: ${reached(ratio >= 5)}.`]
-    return []
+    const goal = GOALS[ours.callers]
+    if (etcd === undefined || goal === undefined) return []
+    const callers = ours.callers === 1 ? 'one caller' : `${ours.callers} callers`
+    return [`Goal: at least ${goal} × etcd with ${callers}: ${reached(ours.perSecond >= goal * etcd.perSecond)}.`]
   })
 }
 
