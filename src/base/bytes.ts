@@ -8,6 +8,9 @@ export class CodecError extends ConcordatError {
 /** Texts up to this length are written character by character. */
 const SHORT_TEXT_MAX = 48
 
+/** Names that were read before, by a hash of their bytes. Only ASCII, so that each character equals its byte. */
+const knownNames = new Array<string>(256).fill('')
+
 /** Writes big-endian values into a growing buffer. */
 export class ByteWriter {
   #buffer: Buffer
@@ -175,6 +178,22 @@ export class ByteReader {
     const size = this.u16()
     const at = this.take(size)
     return this.buffer.toString('utf8', at, at + size)
+  }
+
+  /** As `text`, for one of a few texts that come again and again: it returns the same string instead of making another. */
+  name(): string {
+    const { buffer } = this
+    const size = this.u16()
+    const at = this.take(size)
+    if (size === 0 || size > SHORT_TEXT_MAX) return buffer.toString('utf8', at, at + size)
+    const slot = (size + 7 * buffer[at]! + 31 * buffer[at + size - 1]!) % knownNames.length
+    const known = knownNames[slot]!
+    let isKnown = known.length === size
+    for (let i = 0; isKnown && i < size; i++) isKnown = known.charCodeAt(i) === buffer[at + i]
+    if (isKnown) return known
+    const name = buffer.toString('utf8', at, at + size)
+    if (Buffer.byteLength(name) === name.length) knownNames[slot] = name
+    return name
   }
 
   /** Checks that all bytes were read. @throws CodecError otherwise */

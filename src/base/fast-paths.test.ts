@@ -43,3 +43,15 @@ test('a text that was read is the text that was written', () => {
     reader.finish()
   }
 })
+
+test('a name reads as a text does, whichever names were read before it', () => {
+  // Few bytes, so that names share their slots; among them halves of "é".
+  const bytes = fc.array(fc.constantFrom(0x61, 0x62, 0xc3, 0xa9, 0xe9), { maxLength: 4 })
+  fc.assert(
+    fc.property(bytes, (content) => {
+      const field = Buffer.from([0, content.length, ...content])
+      expect(new ByteReader(field).name()).toBe(new ByteReader(field).text())
+    }),
+    { seed: 1, numRuns: 3_000 },
+  )
+})

@@ -41,6 +41,8 @@ export const u32: Field<number> = { write: (writer, value) => writer.u32(value),
 export const u53: Field<number> = { write: (writer, value) => writer.u53(value), read: (reader) => reader.u53() }
 /** A u16 length in bytes, then UTF-8. */
 export const text: Field<string> = { write: (writer, value) => writer.text(value), read: (reader) => reader.text() }
+/** A text that many messages repeat, such as a participant's name. */
+export const nameField: Field<string> = { write: text.write, read: (reader) => reader.name() }
 /** A u32 length, then the bytes. What is read is a view. */
 export const bytes: Field<Uint8Array> = {
   write: (writer, value) => writer.bytes(value),
@@ -87,7 +89,7 @@ export const nodeIdField: Field<NodeId> = {
 export const clusterIdField: Field<ClusterId> = {
   write: (writer, cluster) => writer.text(cluster),
   read: (reader) => {
-    const value = reader.text()
+    const value = reader.name()
     try {
       return parseClusterId(value)
     } catch (error) {

@@ -97,7 +97,10 @@ export function parseGid(
 
 /** The creation time of a txid in ms since 1970, by its client's clock (RFC 9562 §5.7, unix_ts_ms). */
 export function txidTimeMs(txid: Txid): number {
-  return Number.parseInt(txid.slice(0, 8) + txid.slice(9, 13), 16)
+  let timeMs = 0
+  // Twelve digits, with a hyphen after the eighth.
+  for (let at = 0; at < 13; at++) if (at !== 8) timeMs = timeMs * 16 + NIBBLES[txid.charCodeAt(at)]!
+  return timeMs
 }
 
 /**

@@ -38,6 +38,7 @@ export {
   flag,
   type Layout,
   list,
+  nameField,
   nodeIdField,
   optional,
   type Reading,

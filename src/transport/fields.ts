@@ -6,6 +6,7 @@ import {
   CodecError,
   type Field,
   list,
+  nameField,
   nodeIdField,
   optional,
   record,
@@ -94,7 +95,7 @@ export const branchRecords: Field<readonly BranchRecord[]> = ofBranches(
   record<BranchRecord>((read) => ({
     branch: read(branchIdField),
     kind: read(branchKind),
-    participant: read(text),
+    participant: read(nameField),
     vote: read(recordedVote),
     evidence: read(optionalText),
   })),

@@ -62,7 +62,7 @@ const branch: Field<BranchRecord> = {
     return {
       branch: number,
       kind: BRANCH_KINDS[kind]!,
-      participant: reader.text(),
+      participant: reader.name(),
       vote: VOTES[vote],
       evidence: (flags & EVIDENCE_FLAG) === 0 ? undefined : reader.text(),
     }
