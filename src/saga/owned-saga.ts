@@ -132,9 +132,9 @@ export class OwnedSaga {
    * @returns false when the saga was cancelled in the last moment
    */
   async return(result: string, isOver: boolean): Promise<boolean> {
-    await this.unlessLost(this.receipts.all)
+    const ended = this.receipts.all.filter((row) => row.state !== 'begun').length
     const state = isOver ? 'done' : 'running'
-    const write = (send: Send): Promise<void> => this.#parts.journal.return(send, this.owned, state, result)
+    const write = (send: Send): Promise<void> => this.#parts.journal.return(send, this.owned, state, result, ended)
     const isWritten = await this.#write(write, () => this.#reason !== undefined)
     if (isWritten) this.#returned = result
     if (isWritten && isOver) this.outcome = { state, result, problem: undefined }
@@ -202,7 +202,7 @@ export class OwnedSaga {
       steps: await journal.steps(send, this.owned),
     }))
     const stored = new Receipts(steps)
-    if (row?.runner !== runner || known.some(({ step }) => stored.find(step) === undefined)) await this.#abandon()
+    if (row?.runner !== runner || known.some((receipt) => stored.lacks(receipt))) await this.#abandon()
     this.#epoch = row!.epoch
     if (row!.state === 'running' && row!.problem !== undefined) this.turn(row!.problem)
     for (const step of steps) this.receipts.note(step)

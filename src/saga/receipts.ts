@@ -21,6 +21,12 @@ export class Receipts {
     return this.#rows.get(step)
   }
 
+  /** Whether a receipt that was committed earlier is missing here, or the end of its call is. */
+  lacks({ step, state }: StepRow): boolean {
+    const found = this.find(step)
+    return found === undefined || (found.state === 'begun' && state !== 'begun')
+  }
+
   note(row: StepRow): void {
     this.#rows.set(row.step, row)
     this.#lastPlace = Math.max(this.#lastPlace, row.place)

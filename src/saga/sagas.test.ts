@@ -199,6 +199,21 @@ describe.each(drivers)('sagas over $driver', ({ open }) => {
     expect(await found('changed')).toEqual(['changed'])
   })
 
+  test('S14: a saga whose database has lost a step does it again before it ends', async () => {
+    const trips = application()
+    const { plainly } = new SagaJournal(concordat, ledger.resource, 'concordat_saga')
+    let runs = 0
+    const trip = trips.define('lost', async (saga) => {
+      await saga.step('seat', () => ledger.add('lost').then(() => undefined))
+      if (++runs > 1) return
+      await plainly("DELETE FROM concordat_saga_step WHERE name = 'lost'")
+      await ledger.remove('lost')
+    })
+    await trips.start()
+    await trip.run('1', {})
+    expect(await found('lost')).toEqual(['lost'])
+  })
+
   test('a heartbeat names its session, and the database tells whether that has ended', async () => {
     const journal = new SagaJournal(concordat, ledger.resource, 'concordat_saga')
     await journal.open(true)

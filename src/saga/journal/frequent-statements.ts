@@ -15,6 +15,8 @@ export function frequentStatements(kind: SqlKind, { saga, step, now, share, inse
       `${step} (name, id, step, place, state, has_undo, result)`,
       `SELECT name, id, ?, ?, ?, ?, ? FROM ${saga} WHERE ${condition} ${share}`,
     )
+  const returns = `UPDATE ${saga} SET state = ?, result = ?, changed_ms = ${now} WHERE ${owned} AND problem IS NULL`
+  const countEnded = `SELECT count(*) FROM ${step} WHERE name = ? AND id = ? AND state <> 'begun'`
   return {
     begin: frequent(kind === 'postgres' ? `${begin} RETURNING begun_ms` : begin),
     look: frequent(`SELECT ${sagaColumns(now)} FROM ${saga} s WHERE name = ? AND id = ?`),
@@ -25,9 +27,10 @@ export function frequentStatements(kind: SqlKind, { saga, step, now, share, inse
     addRefusal: frequent(addStep(owned)),
     changeStep: frequent(`UPDATE ${step} SET state = ?, result = ? WHERE name = ? AND id = ? AND step = ? AND state <> ?
       AND EXISTS (SELECT 1 FROM ${saga} WHERE ${owned} ${share})`),
-    return: frequent(
-      `UPDATE ${saga} SET state = ?, result = ?, changed_ms = ${now} WHERE ${owned} AND problem IS NULL`,
-    ),
+    return: frequent(returns),
+    countEnded: frequent(countEnded),
+    // Both in one. InnoDB would lock the rows that it counts, and wait for those of the next saga.
+    returnCounting: kind === 'postgres' ? frequent(`${returns} AND (${countEnded}) >= ?`) : undefined,
     change: frequent(`UPDATE ${saga} SET state = ?, result = ?, problem = ?, changed_ms = ${now} WHERE ${owned}`),
   }
 }

@@ -194,9 +194,20 @@ export class SagaJournal extends ApplicationTables {
    * Notes what the function returned, unless the saga was cancelled.
    *
    * @param state `running` when reservations are still to be confirmed
+   * @param ended how many steps have ended. S14: with fewer receipts the database has lost commits, and nothing is written
    * @throws NotWritten
    */
-  async return(send: Send, { name, id, epoch }: Owned, state: 'running' | 'done', result: string): Promise<void> {
+  async return(
+    send: Send,
+    { name, id, epoch }: Owned,
+    state: 'running' | 'done',
+    result: string,
+    ended = 0,
+  ): Promise<void> {
+    const { returnCounting, countEnded } = this.#sql
+    if (returnCounting !== undefined)
+      return written(await send(returnCounting, state, result, name, id, epoch, name, id, ended))
+    if (Number((await send(countEnded, name, id)).rows[0]?.[0]) < ended) throw new NotWritten()
     written(await send(this.#sql.return, state, result, name, id, epoch))
   }
 

@@ -190,7 +190,9 @@ export class SimJournal extends SagaJournal {
     await session.put('step', keyOf(name, id, step), { ...row, state, result })
   }
 
-  override async return(send: Send, { name, id, epoch }: Owned, state: 'running' | 'done', result: string) {
+  override async return(send: Send, { name, id, epoch }: Owned, state: 'running' | 'done', result: string, ended = 0) {
+    const steps = await this.steps(send, { name, id, epoch })
+    if (steps.filter((step) => step.state !== 'begun').length < ended) throw new NotWritten()
     const row = await this.#lockRow(send, name, id)
     if (row?.epoch !== epoch || 'problem' in row) throw new NotWritten()
     await this.#put(send, { ...row, state, result })

@@ -54,7 +54,7 @@ function drawCall(prng: Prng, epochs: ReadonlyMap<string, number>): Call {
     ['rest', (journal, send) => journal.rest(send, owned, [event], withinMs)],
     ['cancel', (journal, send) => journal.operations.cancel(send, 'saga', id, 'changed my mind')],
     ['retry', (journal, send) => journal.operations.retry(send, 'saga', id)],
-    ['return', (journal, send) => journal.return(send, owned, 'running', '9')],
+    ['return', (journal, send) => journal.return(send, owned, 'running', '9', place % 3)],
     ['change', (journal, send) => journal.change(send, owned, state, '', problem)],
     ['beat', (journal, send) => journal.beat(send, runner)],
     ['leave', (journal, send) => journal.leave(send, runner)],
