@@ -2,6 +2,7 @@ import { type Concordat, currentTransaction, InvalidOptionsError } from '../clie
 import type { Resource } from '../resources/index.ts'
 import {
   ApplicationTables,
+  checkConcordat,
   columnsOf,
   type Frequent,
   frequent,
@@ -40,6 +41,7 @@ const ATTEMPTS = 5
  * await billing.once(message.id, () => bill(JSON.parse(message.body)))
  */
 export function inbox(concordat: Concordat, options: InboxOptions): Inbox {
+  checkConcordat(concordat)
   return new Inbox(concordat, options)
 }
 

@@ -9,6 +9,7 @@ import {
   type Logger,
 } from '../client/index.ts'
 import { ambientTransaction, type Resource } from '../resources/index.ts'
+import { checkConcordat } from '../tables/index.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
 import { checkedOptions } from './options.ts'
 import { OutboxTable } from './outbox-table.ts'
@@ -44,6 +45,7 @@ const LISTED_MAX = 1_000
  * })
  */
 export function outbox(concordat: Concordat, options: OutboxOptions): Outbox {
+  checkConcordat(concordat)
   return new Outbox(concordat, options)
 }
 

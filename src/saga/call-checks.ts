@@ -25,6 +25,8 @@ export function checkWork(work: unknown, options: object): void {
 
 /** A misspelt option would be left out in silence. @throws InvalidOptionsError */
 export function checkKeys(options: object, known: readonly string[]): void {
+  if (typeof options === 'function')
+    throw new InvalidOptionsError('options', `an object with ${known.join(', ')}`, options)
   const unknown = Object.keys(options).find((key) => !known.includes(key))
   if (unknown === undefined) return
   throw new InvalidOptionsError(unknown, `left out: it is unknown; known is ${known.join(', ')}`, 'set')

@@ -89,9 +89,14 @@ async function walk(sagas: Sagas, name: string, options: EveryCrashOptions<unkno
     await checkRun({ id: work.id, input: work.input, death: words, end }, options.check)
   }
   await sagas.open()
-  // The first run dies nowhere, and shows the points.
-  await run(undefined)
-  for (const death of points.flatMap((point) => deathsAt(point, options.cancel === true))) await run(death)
+  sagas.underTest.add(name)
+  try {
+    // The first run dies nowhere, and shows the points.
+    await run(undefined)
+    for (const death of points.flatMap((point) => deathsAt(point, options.cancel === true))) await run(death)
+  } finally {
+    sagas.underTest.delete(name)
+  }
   return runs
 }
 

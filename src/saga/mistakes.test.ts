@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { useApplication } from './application.support.ts'
-import type { Saga } from './index.ts'
+import { quiet, useApplication } from './application.support.ts'
+import { everyCrash, type Saga, sagas } from './index.ts'
 import { overPg } from './ledgers.support.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'mistakes'))
@@ -25,6 +25,11 @@ test.each<[string, (saga: Saga) => unknown, string]>([
     (saga) => saga.call('a', () => 1, { compensation: () => 1 } as never),
     'known is compensate, attempts, timeoutMs',
   ],
+  [
+    'a compensation in place of the options',
+    (saga) => saga.step('a', () => 1, (() => 1) as never),
+    'an object with compensate',
+  ],
   ['an event with a misspelt option', (saga) => saga.event('a', { within: 5 } as never), 'known is withinMs'],
   ['a time in words', (saga) => saga.sleep('2 days' as never), 'but it is "2 days"'],
   ['a number sign in a name', (saga) => saga.event('b#2'), 'the name of an event has 1 to 100 characters and no #'],
@@ -34,8 +39,8 @@ test.each<[string, (saga: Saga) => unknown, string]>([
   await trips.start()
   let heard = ''
   // Until it has failed once, nothing is known.
-  for (let calls = 0; calls < 100 && !heard.includes(words); calls++) {
-    heard = await saga.run('1', {}, { waitMs: 200 }).then(String, String)
+  for (let calls = 0; calls < 1_000 && !heard.includes(words); calls++) {
+    heard = await saga.run('1', {}, { waitMs: 20 }).then(String, String)
   }
   expect(heard).toContain(words)
 })
@@ -45,4 +50,29 @@ test('options that are unknown, and decisions without an author, are refused at 
   expect(() => trips.define('typo', () => 1, { deadline: 5 } as never)).toThrow('known is deadlineMs')
   const saga = trips.define('authorless', () => 1)
   await expect(saga.skip('1', 'seat', undefined as never)).rejects.toMatchObject({ code: 'INVALID_OPTIONS' })
+})
+
+test('a forgotten await, start() or function is named', async () => {
+  const options = { journal: application.ledger.resource, create: true, table: 'unstarted' }
+  expect(() => sagas(Promise.resolve(application.concordat) as never, options)).toThrow('await Concordat.embedded')
+  const trips = sagas(application.concordat, options)
+  expect(() => trips.define('empty', undefined as never)).toThrow('option code must be a function')
+  await expect(trips.define('early', () => 1).run('1', {})).rejects.toThrow('Call start() first')
+})
+
+test('everyCrash logs none of its own deaths, and loses none to an application that was started', async () => {
+  const warnings: string[] = []
+  const logger = { ...quiet, warn: (_: object, message: string) => void warnings.push(message) }
+  const trips = sagas(application.concordat, { journal: application.ledger.resource, create: true, logger })
+  const trip = trips.define('walked', (saga, seat: number) => saga.step('seat', () => seat))
+  await trips.start()
+  const looking = setInterval(() => trips.runner.look(), 1)
+  const seats: number[] = []
+  await everyCrash(
+    trip,
+    (run) => run,
+    ({ input }) => seats.push(input),
+  ).finally(() => clearInterval(looking))
+  await trips.close()
+  expect({ seats, warnings }).toEqual({ seats: [0, 1, 2, 3, 4], warnings: [] })
 })

@@ -237,6 +237,7 @@ export class OwnedSaga {
 
   /** Logs a failure, and waits until it is time for the next attempt. */
   async pauseAfter(what: string, thrown: unknown, failures: number): Promise<void> {
+    if (this.#halted.isFired) await never()
     const { clock, random, logger } = this.#parts
     this.failure = toError(thrown)
     const details = { saga: this.name, id: this.id, failures, err: this.failure }

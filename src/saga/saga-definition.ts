@@ -2,7 +2,15 @@ import { awake, type Clock, ConcordatError, sleep } from '../base/index.ts'
 import { currentTransaction, InvalidOptionsError } from '../client/index.ts'
 import type { Send } from '../tables/index.ts'
 import { assertNotChecking } from './checking.ts'
-import { Refused, SagaCompensatedError, SagaOtherInputError, SagaPendingError, SagaStuckError } from './errors.ts'
+import {
+  Refused,
+  SagaCompensatedError,
+  SagaOtherInputError,
+  SagaPendingError,
+  SagaStuckError,
+  SagaTablesError,
+} from './errors.ts'
+import { MISSING } from './journal/missing-table.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
 import type { SagaEnd, SagaRow } from './journal/saga-rows.ts'
 import { override } from './override.ts'
@@ -159,7 +167,7 @@ export class SagaDefinition<Input, Result> {
   /** @returns undefined when the saga exists. @throws SagaOtherInputError */
   async #insert(send: Send, id: string, text: string, runner: string | undefined): Promise<SagaRow | undefined> {
     const { journal } = this.#parts
-    const begun = await journal.begin(send, this.name, id, text, runner)
+    const begun = await journal.begin(send, this.name, id, text, runner).catch(explainMissing)
     const row = begun ?? (await journal.look(send, this.name, id))
     if (row === undefined || row.input === text) return begun
     const message = `${this.name} ${JSON.stringify(row.id)} was begun with another input. Take another id for other work`
@@ -210,6 +218,11 @@ export class SagaDefinition<Input, Result> {
       { cause: failure ?? lost },
     )
   }
+}
+
+function explainMissing(cause: Error & { readonly code?: unknown }): never {
+  if (!MISSING.has(cause.code)) throw cause
+  throw new SagaTablesError(`the tables of the sagas are missing: ${cause.message}. Call start() first`, { cause })
 }
 
 /** The saga goes on when its database is back, so its caller may wait. @throws what will not pass */

@@ -169,7 +169,7 @@ export class SagaRunner {
     const left = free.values()
     const takeSome = async (): Promise<void> => {
       for (const row of left) {
-        if (this.#isClosed || this.#running.has(keyOf(row))) continue
+        if (this.#isClosed || this.#running.has(keyOf(row)) || !this.#parts.names().includes(row.name)) continue
         await this.#take(row).catch((error) => this.#warn(error))
       }
     }

@@ -1,6 +1,8 @@
 import { awake, type Clock, systemClock } from '../base/index.ts'
 import { type Concordat, consoleLogger, InvalidOptionsError, type Logger } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
+import { checkConcordat } from '../tables/index.ts'
+import { checkKeys } from './call-checks.ts'
 import { checkSagas, type SagaCheck } from './check.ts'
 import { assertNotChecking, checking } from './checking.ts'
 import { countSagas, type SagaCount } from './counts.ts'
@@ -47,6 +49,7 @@ const LISTED_MAX = 1_000
  * await bookTrip.run('trip-4711', { who: 'Ann' })
  */
 export function sagas(concordat: Concordat, options: SagasOptions): Sagas {
+  checkConcordat(concordat)
   return new Sagas(concordat, options)
 }
 
@@ -66,6 +69,8 @@ export class Sagas {
   readonly clock: Clock
   /** @internal */
   readonly random: () => number
+  /** @internal The names of sagas that its runner leaves to those of `everyCrash`. */
+  readonly underTest = new Set<string>()
   readonly #concordat: Concordat
   readonly #journal: SagaJournal
   readonly #options: SagasOptions
@@ -90,7 +95,7 @@ export class Sagas {
       runner: drawName(random),
       concurrency,
       codeOf: (name) => this.#codes.get(name),
-      names: () => [...this.#codes.keys()],
+      names: () => [...this.#codes.keys()].filter((name) => !this.underTest.has(name)),
       onPoint,
       onTaken,
     })
@@ -112,10 +117,8 @@ export class Sagas {
     options: SagaOptions = {},
   ): SagaDefinition<Input, Result> {
     checkName('saga', name)
-    for (const key of Object.keys(options)) {
-      if (key !== 'deadlineMs')
-        throw new InvalidOptionsError(key, 'left out: it is unknown; known is deadlineMs', 'set')
-    }
+    if (typeof code !== 'function') throw new InvalidOptionsError('code', 'a function of the saga and its input', code)
+    checkKeys(options, ['deadlineMs'])
     if (options.deadlineMs !== undefined) checkMs('deadlineMs', options.deadlineMs)
     if (this.#codes.has(name)) throw new InvalidOptionsError('name', 'new: a saga with it is defined already', name)
     this.#codes.set(name, { run: code as SagaFunction<unknown, unknown>, options })

@@ -1,5 +1,5 @@
 import { type ConcordatError, systemClock, toError } from '../base/index.ts'
-import { type Concordat, commitLast, outside, type Transaction } from '../client/index.ts'
+import { type Concordat, commitLast, InvalidOptionsError, outside, type Transaction } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { findSession, insertNew } from './dialect.ts'
 import { type Send, sendIn } from './send.ts'
@@ -165,6 +165,13 @@ export class ApplicationTables {
     if (found === version) return
     throw error(`the tables of the ${what} have version ${found}, and this release needs ${version}`)
   }
+}
+
+/** @throws InvalidOptionsError */
+export function checkConcordat(concordat: Concordat): void {
+  if (typeof concordat?.transaction === 'function') return
+  const expected = 'the first argument, from new Concordat(…) or await Concordat.embedded(…)'
+  throw new InvalidOptionsError('concordat', expected, concordat)
 }
 
 function answeredInTime<T>(answer: Promise<T>): Promise<T> {

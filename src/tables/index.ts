@@ -1,4 +1,11 @@
 /** Tables of Concordat's own in the application's databases. */
-export { ApplicationTables, BEAT_MS, isOutcomeUnknown, MISSED_MS, type TablesPlan } from './application-tables.ts'
+export {
+  ApplicationTables,
+  BEAT_MS,
+  checkConcordat,
+  isOutcomeUnknown,
+  MISSED_MS,
+  type TablesPlan,
+} from './application-tables.ts'
 export { type Columns, columnsOf, insertNew, nowOf, quoted, type SqlKind, sessionOf } from './dialect.ts'
 export { type Frequent, frequent, type Send } from './send.ts'

@@ -1,5 +1,5 @@
 /** The codes of PostgreSQL and MySQL for a table that does not exist. */
-const MISSING = new Set<unknown>(['42P01', 'ER_NO_SUCH_TABLE'])
+export const MISSING = new Set<unknown>(['42P01', 'ER_NO_SUCH_TABLE'])
 
 /** Rows of a table that may not exist yet: release 0.3.0 made fewer, and a first deploy has none. */
 export async function unlessMissing<T>(rows: Promise<readonly T[]>): Promise<readonly T[]> {
