@@ -10,6 +10,7 @@ import { isLongRun } from '../base/testing/extent.ts'
 import { Concordat } from '../client/index.ts'
 import { findMariadb, findMysql, LocalServers } from '../localdb/index.ts'
 import { mysql, postgres, type Resource } from '../resources/index.ts'
+import { sendIn } from '../tables/send.ts'
 import { inbox, type Outbox, type OutboxOptions, outbox, type WaitingMessage } from './index.ts'
 import { OutboxTable } from './outbox-table.ts'
 
@@ -199,6 +200,30 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     await work
     await broker.has('slow', 1)
     expect(found).toContain(`${driver} slow`)
+  })
+
+  test('S17: with waitFor no message leaves while a branch that was prepared before it has not ended', async () => {
+    const broker = new Broker()
+    let looks = 0
+    const list = () => words.resource.inDoubt.list().finally(() => looks++)
+    const events = await started(broker, {
+      database: other.resource,
+      table: 'held',
+      waitFor: [{ inDoubt: { list } } as never],
+    })
+    // A branch as a dead application of any cluster leaves it.
+    const branch = await words.resource.begin({
+      cluster: 'another',
+      txid: await concordat.transaction((tx) => tx.txid),
+      branch: 1,
+    } as never)
+    await sendIn(words.resource.kind, branch.session)("INSERT INTO words VALUES ('in doubt')")
+    await branch.prepare()
+    await events.send({ topic: 'held', value: 1 })
+    await expect.poll(() => looks).toBeGreaterThan(3)
+    expect(broker.bodies('held')).toEqual([])
+    await branch.commit()
+    expect(await broker.has('held', 1)).toEqual([1])
   })
 
   test('the tables can have a name and a schema of their own, and keys without messages are forgotten', async () => {

@@ -10,6 +10,7 @@ import {
 } from '../client/index.ts'
 import { ambientTransaction, type Resource } from '../resources/index.ts'
 import { checkConcordat } from '../tables/index.ts'
+import { afterCommits } from './after-commits.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
 import { checkedOptions } from './options.ts'
 import { OutboxTable } from './outbox-table.ts'
@@ -21,6 +22,9 @@ export interface OutboxOptions {
   readonly database: Resource<any>
   /** Gives messages to your broker. Needed in processes that call `start()`. */
   readonly publish?: Publish
+  /** The other databases of your transactions. No message leaves before they have committed, even after a crash, or while one is down. */
+  // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
+  readonly waitFor?: readonly Resource<any>[]
   /** Create missing tables. Default false: create them in a migration (see `schema`). */
   readonly create?: boolean
   /** The name of the first table, with or without a schema. The others begin with it. Default `concordat_outbox`. */
@@ -29,7 +33,7 @@ export interface OutboxOptions {
   readonly logger?: Logger
 }
 
-const KEYS = ['database', 'publish', 'create', 'table', 'logger']
+const KEYS = ['database', 'publish', 'waitFor', 'create', 'table', 'logger']
 const LISTED_MAX = 1_000
 
 /**
@@ -68,9 +72,12 @@ export class Outbox {
   constructor(concordat: Concordat, options: OutboxOptions, seams: OutboxSeams = {}) {
     const { clock = systemClock, Table = OutboxTable, newId = randomUUID } = seams
     const { database, create, table } = checkedOptions(options, KEYS, 'concordat_outbox')
-    const { publish, logger = consoleLogger } = options
+    const { publish, waitFor = [], logger = consoleLogger } = options
     if (publish !== undefined && typeof publish !== 'function') {
       throw new InvalidOptionsError('publish', 'a function that gives messages to your broker', publish)
+    }
+    if (!Array.isArray(waitFor) || waitFor.some((each) => each?.inDoubt === undefined)) {
+      throw new InvalidOptionsError('waitFor', 'a list of databases, as postgres() or mysql() returns them', waitFor)
     }
     this.#database = database
     this.#create = create
@@ -78,7 +85,13 @@ export class Outbox {
     this.#newId = newId
     this.#table = new Table(concordat, database, table)
     if (publish === undefined) return
-    this.#publisher = new Publisher({ table: this.#table, publish, clock, logger, id: newId() })
+    this.#publisher = new Publisher({
+      table: this.#table,
+      publish: afterCommits(waitFor, clock, publish),
+      clock,
+      logger,
+      id: newId(),
+    })
   }
 
   /** Statements that create the tables, for a migration. */
@@ -115,7 +128,7 @@ export class Outbox {
 
   /**
    * From now on this process publishes messages, also those of other processes. One process does it at a time; when it dies, another one
-   * goes on within seconds.
+   * goes on.
    *
    * @throws InvalidOptionsError without `publish`; MessageTablesError
    */

@@ -32,8 +32,8 @@ export interface PreparedBranch {
 
 /** Finds and settles prepared branches from any process. Every call may throw ResourceUnavailableError. */
 export interface PreparedBranches {
-  /** All prepared branches of `cluster`. Foreign prepared transactions are not listed. */
-  list(cluster: ClusterId): Promise<readonly PreparedBranch[]>
+  /** All prepared branches of `cluster`, or of every cluster. Foreign prepared transactions are not listed. */
+  list(cluster?: ClusterId): Promise<readonly PreparedBranch[]>
   /** The branch if it is prepared, with the evidence that `prepare` would have returned. Left out: `list` tells, without evidence. */
   find?(identity: BranchIdentity): Promise<{ readonly evidence: string | undefined } | undefined>
   commit(identity: BranchIdentity): Promise<SettleResult>

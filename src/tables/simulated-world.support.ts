@@ -1,4 +1,5 @@
 import { silentLogger, sleep } from '../base/index.ts'
+import { isLongRun } from '../base/testing/extent.ts'
 import { Concordat, RemoteCoordinators } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { SimDatabase, type SimSession, simResource } from '../sim/databases/index.ts'
@@ -68,9 +69,9 @@ export abstract class ApplicationWorld {
     this.fleet.start({ resources: (process) => DATABASES.map((name) => resourceOf(process, name)) })
     for (const name of APPLICATIONS) this.restart(name)
     const look = (): void => {
-      const unfinished = this.unfinished()
+      const unfinished = this.unfinished() ?? APPLICATIONS.find((name) => this.world.process(name)?.paused)
       // What a replaced process still does must be there.
-      if (unfinished === undefined) this.world.after(10_000, () => this.world.stop())
+      if (unfinished === undefined) this.world.after(isLongRun ? 10_000 : 3_500, () => this.world.stop())
       else if (this.world.nowMs < END_MS) this.world.after(LOOK_MS, look)
       else this.world.fail('liveness', unfinished)
     }

@@ -5,12 +5,17 @@ import type { SimProcess } from '../../sim/kernel/types.ts'
 import { ShopWorld } from './world.support.ts'
 
 const dies = (played: ShopWorld, process: SimProcess): void => played.kill(process, 20_000)
+const diesWithDatabase = (played: ShopWorld, process: SimProcess): void => {
+  played.kill(played.world.process('hotels')!, 10_000)
+  dies(played, process)
+}
 const isSlow = (_: ShopWorld, { clock }: SimProcess): Promise<void> => sleep(clock, 3_000)
 
 describe('in the simulator each sale has one message, in its order, and one bill', () => {
   test.each([
     { scene: 'S16: the publisher dies after publishing', at: 'published', act: dies, repeats: 1 },
     { scene: 'S17: the sender dies after the decision', at: 'client.decision.heard', act: dies, repeats: 0 },
+    { scene: 'S17: the other database dies with it', at: 'client.decision.heard', act: diesWithDatabase, repeats: 0 },
     { scene: 'S17: the sender dies before the decision', at: 'client.prepare.voted', act: dies, repeats: 0 },
     { scene: 'S18: the consumer dies before it acknowledges', at: 'billed', act: dies, repeats: 1 },
     { scene: 'S19: two consumers get one message', at: 'billing', act: isSlow, repeats: 1 },

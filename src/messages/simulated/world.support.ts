@@ -35,12 +35,15 @@ export class ShopWorld extends ApplicationWorld {
       () => ++this.#lastNumber,
     )
     const publish = async (messages: readonly WaitingMessage[]): Promise<void> => {
+      const sales = this.databases[1]!.store.committedRows('sales').map(({ order }) => order)
+      if (messages.some(({ body }) => !sales.includes(body)))
+        this.world.fail('atomicity', 'a message left before its sale')
       await sleep(process.clock, process.random.below(50))
       this.#queue.push(...messages.map((message) => ({ ...message, dueMs: 0 })))
       await this.onPoint('published', process)
     }
     const seams = { clock: process.clock, Table: SimOutbox, newId: () => `id ${++this.#lastNumber}` }
-    const events = new Outbox(concordat, { database, publish, logger: silentLogger }, seams)
+    const events = new Outbox(concordat, { database, waitFor: [other], publish, logger: silentLogger }, seams)
     const inbox = new Inbox(concordat, { database, name: 'shop' }, SimInbox)
     const note = async (table: string, order: string): Promise<void> =>
       (await currentTransaction()!.enlist(other)).insert(table, { order })

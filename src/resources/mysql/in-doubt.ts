@@ -41,7 +41,7 @@ export class MysqlInDoubt implements PreparedBranches {
     this.witnesses = clock === systemClock ? witness?.rows((work) => this.#run(work)) : undefined
   }
 
-  list(cluster: ClusterId): Promise<readonly PreparedBranch[]> {
+  list(cluster?: ClusterId): Promise<readonly PreparedBranch[]> {
     return this.#run(async (run) => ownBranches(await xaRecover(run), cluster))
   }
 

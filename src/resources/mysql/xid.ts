@@ -18,11 +18,11 @@ export interface RecoverRow {
 }
 
 /** The branches of `cluster` among the prepared ones. */
-export function ownBranches(rows: readonly RecoverRow[], cluster: ClusterId): PreparedBranch[] {
+export function ownBranches(rows: readonly RecoverRow[], cluster?: ClusterId): PreparedBranch[] {
   return rows.flatMap((row) => {
     const gid = gidOf(row)
     const identity = gid === undefined ? undefined : parseGid(gid)
-    if (identity === undefined || identity.cluster !== cluster) return []
+    if (identity === undefined || (cluster !== undefined && identity.cluster !== cluster)) return []
     return [{ gid: gid as Gid, ...identity, ageMs: undefined }]
   })
 }

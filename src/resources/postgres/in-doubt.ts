@@ -44,7 +44,7 @@ export class PostgresInDoubt implements PreparedBranches {
     this.witnesses = witness?.rows((work) => this.#run(work))
   }
 
-  list(cluster: ClusterId): Promise<readonly PreparedBranch[]> {
+  list(cluster?: ClusterId): Promise<readonly PreparedBranch[]> {
     return this.#run(async (run) => {
       // Prepared transactions of another database can't be ended from this one, so they are not listed.
       const { rows } = await run(
@@ -52,7 +52,7 @@ export class PostgresInDoubt implements PreparedBranches {
       )
       return rows.flatMap(({ gid, age }) => {
         const identity = parseGid(String(gid))
-        if (identity === undefined || identity.cluster !== cluster) return []
+        if (identity === undefined || (cluster !== undefined && identity.cluster !== cluster)) return []
         return [{ gid: gid as Gid, ...identity, ageMs: Number(age) }]
       })
     })

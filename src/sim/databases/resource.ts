@@ -83,7 +83,9 @@ function inDoubt(access: Access<DatabaseConnection>): PreparedBranches {
       const listed = await call((session) => session.run({ kind: 'list' }))
       return listed.flatMap(({ gid, ageMs }) => {
         const identity = parseGid(gid)
-        return identity?.cluster === cluster ? [{ gid, ...identity, ageMs }] : []
+        return identity !== undefined && identity.cluster === (cluster ?? identity.cluster)
+          ? [{ gid, ...identity, ageMs }]
+          : []
       })
     },
     commit: (identity) => settle(identity, 'COMMIT'),

@@ -23,7 +23,7 @@ export function decisionsResource(
     begin: () => Promise.reject(new Error('nothing is begun here')),
     check: async () => [],
     inDoubt: {
-      list: async (cluster) => [...prepared(cluster, branchNumber, records())],
+      list: async (cluster) => [...prepared(cluster!, branchNumber, records())],
       commit: (identity) => end(identity, 'committed'),
       abort: (identity) => end(identity, 'aborted'),
       evidence: async ({ txid }): Promise<Evidence> => records().get(txid)?.ended[branch] ?? 'none',
