@@ -18,8 +18,8 @@ export type MessagesJob =
   | { readonly kind: 'drain'; readonly count: number }
   /** Commits one change with one message at a time. Results in the ms from each commit to the broker. */
   | { readonly kind: 'single'; readonly seconds: number }
-  /** Commits such transactions with many callers. Results in messages a second. */
-  | { readonly kind: 'stream'; readonly callers: number; readonly seconds: number }
+  /** Commits such transactions with many callers, and `each` messages in one. Results in messages a second. */
+  | { readonly kind: 'stream'; readonly callers: number; readonly seconds: number; readonly each?: number }
   /** Begins sagas, and resolves when each of them waits in a call. */
   | { readonly kind: 'begin'; readonly count: number }
   /** Results in the times, ms since 1970, at which this process went on with so many sagas of another one. */
@@ -98,10 +98,15 @@ async function fill({ shop, openOutbox }: Application, count: number, keys: numb
     from generate_series(1, ${count}::int) n`
 }
 
-async function sell({ concordat, shop }: Application, events: messagesModule.Outbox, account: number): Promise<void> {
+async function sell(
+  { concordat, shop }: Application,
+  events: messagesModule.Outbox,
+  account: number,
+  each = 1,
+): Promise<void> {
   await concordat.transaction(async () => {
     await shop.sql`update accounts set balance = balance - 1 where id = ${account}`
-    await events.send({ topic: 'sales', value: { account } })
+    for (let sent = 0; sent < each; sent++) await events.send({ topic: 'sales', value: { account } })
   })
 }
 
@@ -126,13 +131,14 @@ async function stream(
   events: messagesModule.Outbox,
   callers: number,
   seconds: number,
+  each = 1,
 ): Promise<number> {
   const [before, begunMs] = [application.published(), performance.now()]
   const { latencies } = await drive(callers, seconds, async (caller) => {
-    await sell(application, events, caller * ACCOUNTS_PER_CALLER)
+    await sell(application, events, caller * ACCOUNTS_PER_CALLER, each)
   })
-  await application.until(() => application.published() - before >= latencies.length)
-  return (latencies.length / (performance.now() - begunMs)) * 1000
+  await application.until(() => application.published() - before >= each * latencies.length)
+  return ((each * latencies.length) / (performance.now() - begunMs)) * 1000
 }
 
 async function drain({ published, until }: Application, events: messagesModule.Outbox, count: number): Promise<number> {
@@ -181,7 +187,7 @@ serveJobs<MessagesJob, unknown>(async (job) => {
     case 'single':
       return publishing(own, (events) => single(own, events, job.seconds))
     case 'stream':
-      return publishing(own, (events) => stream(own, events, job.callers, job.seconds))
+      return publishing(own, (events) => stream(own, events, job.callers, job.seconds, job.each))
     case 'begin':
       await own.work.start()
       for (let saga = 0; saga < job.count; saga++) own.wait.run(`${process.pid}-${saga}`, null).catch(() => {})

@@ -48,6 +48,7 @@ interface Speed {
   readonly drainedWithKeys: Median
   /** Messages a second, each in a transaction of its own. */
   readonly streamed: Median
+  readonly streamedInTens: Median
   /** From a commit to the broker, while nothing else happens. */
   readonly singleMs: Median
 }
@@ -58,18 +59,27 @@ async function measureSpeed(load: Load, seconds: number): Promise<Speed> {
     await load.run({ kind: 'fill', count: DRAINED, keys })
     return (DRAINED / ((await load.run({ kind: 'drain', count: DRAINED })) as number)) * 1000
   }
-  const figures = { drained: [] as number[], drainedWithKeys: [] as number[], streamed: [] as number[] }
+  const figures = {
+    drained: [] as number[],
+    drainedWithKeys: [] as number[],
+    streamed: [] as number[],
+    tens: [] as number[],
+  }
   for (let round = 1; round <= ROUNDS; round++) {
     progress(`messages: round ${round} of ${ROUNDS}`)
     figures.drained.push(await drain(0))
     figures.drainedWithKeys.push(await drain(KEYS))
     figures.streamed.push((await load.run({ kind: 'stream', callers: CALLERS, seconds: seconds / ROUNDS })) as number)
+    figures.tens.push(
+      (await load.run({ kind: 'stream', callers: CALLERS, seconds: seconds / ROUNDS, each: 10 })) as number,
+    )
   }
   const latencies = (await load.run({ kind: 'single', seconds })) as readonly number[]
   return {
     drained: median(figures.drained),
     drainedWithKeys: median(figures.drainedWithKeys),
     streamed: median(figures.streamed),
+    streamedInTens: median(figures.tens),
     singleMs: median(latencies),
   }
 }
@@ -105,11 +115,12 @@ function killNow(load: Load): number {
 }
 
 function report(speed: Speed, { sagasMs, outboxMs }: Takeovers): Report {
-  const { drained, drainedWithKeys, streamed, singleMs } = speed
+  const { drained, drainedWithKeys, streamed, streamedInTens, singleMs } = speed
   const rows = [
     ['messages that wait already', ...cells(drained, count)],
     [`the same with ${KEYS} keys`, ...cells(drainedWithKeys, count)],
     [`each in a transaction of its own, ${CALLERS} callers`, ...cells(streamed, count)],
+    [`ten in each transaction, ${CALLERS} callers`, ...cells(streamedInTens, count)],
   ]
   const sorted = sagasMs.toSorted((a, b) => a - b)
   const at = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))]!
@@ -123,7 +134,7 @@ function report(speed: Speed, { sagasMs, outboxMs }: Takeovers): Report {
     '',
     `- From a commit to the broker, one at a time: p50 ${ms(singleMs.value)}.`,
     `- Goal: at most 5 ms: ${reached(singleMs.value <= 5)}.`,
-    `- Goal: at least 5,000 messages a second: ${reached(drained.value >= 5_000)}.`,
+    `- Goal: at least 5,000 messages a second: ${reached(drained.value >= 5_000)} for waiting ones, ${reached(streamedInTens.value >= 5_000)} with ten in a transaction, ${reached(streamed.value >= 5_000)} with one.`,
     '',
     table(['after `kill -9`, in another process', 'count', 'p50', 'p99'], takeovers),
     '',

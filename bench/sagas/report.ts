@@ -1,3 +1,4 @@
+import { reached } from '../decisions.ts'
 import type { Median } from '../lib/median.ts'
 import { count, ms, type Report, table, times } from '../lib/report.ts'
 import type { Rate } from '../lib/samples.ts'
@@ -48,8 +49,14 @@ export function reportSagas(lines: readonly Line[]): Report {
     '- CPU time: of the application, its databases and its server, for one saga. It depends less on what else the machine does.',
     '- The last columns compare Concordat with that line. In brackets: where the true ratio lies with 95 % certainty.',
     ...refusals(lines),
+    ...lines.filter(({ workload }) => workload === 'steps').map(goalOf),
   ]
   return { text: text.join('\n'), figures: { lines } }
+}
+
+function goalOf({ callers, contenders }: Line): string {
+  const { value } = contenders.find(({ name }) => name === 'dbos')!.throughput
+  return `- Goal: three steps at least 2 × DBOS, with ${callers === 1 ? 'one caller' : `${callers} callers`}: ${reached(value >= 2)}.`
 }
 
 /** Without its interval, if the system did not tell the CPU time of one slice. */
