@@ -94,3 +94,9 @@ test('votes, the time in doubt and the time without a leader count once, though 
     expect(text).toContain(`concordat_${line}\n`)
   expect(text, 'what is unknown is not 0').not.toMatch(/^concordat_(data_free|snapshot)/m)
 })
+
+test('counters of rare events begin at 0, so that the first one shows', async () => {
+  expect(await new Metrics(['flights']).text(status)).toContain(
+    'settled_total{participant="flights",by="resolver"} 0\n',
+  )
+})

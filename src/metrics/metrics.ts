@@ -51,6 +51,11 @@ export class Metrics {
     this.#leaderlessSinceMs = clock.monotonicMs()
     this.#labelOf = participantLabels(configured)
     this.#durations = new TransactionDurations(clock, this.#labelOf)
+    // `rate` misses the first event of a series that does not begin at 0, and these events are rare.
+    for (const participant of configured.map(this.#labelOf)) {
+      this.#standstill.inc({ participant }, 0)
+      for (const by of ['resolver', 'operator']) this.#settled.inc({ participant, by }, 0)
+    }
     collectDefaultMetrics({ register: this.#registry })
   }
 
