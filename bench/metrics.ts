@@ -12,7 +12,7 @@ import { Worker } from './lib/worker.ts'
 
 const CALLERS = 64
 const SLICE_SECONDS = 0.1
-const WARM_UP_SECONDS = 2
+const WARM_UP_SECONDS = 3
 /** How long one pair of fleets is measured, each side. */
 const ROUND_SECONDS = 5
 const ROUNDS_MIN = 6

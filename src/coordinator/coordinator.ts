@@ -10,6 +10,7 @@ import {
   silentLogger,
   TrustedTime,
   type Txid,
+  txidTimeMs,
   withPoints,
 } from '../base/index.ts'
 import type { DecisionLog, StateRestore } from '../replica/index.ts'
@@ -181,6 +182,10 @@ export class Coordinator {
   /** The resolver or an operator has ended a prepared branch. */
   recovered(txid: Txid, branch: BranchId, resource: string, decision: Decision, by?: 'operator'): void {
     for (const observer of this.#observers) observer.recovered?.(txid, branch, resource, decision, by ?? 'resolver')
+    if (this.awaited(txid)?.some((record) => record.branch === branch)) return
+    // No request has named this branch, so only the txid tells when its work began.
+    const inDoubtMs = Math.max(0, this.#parts.clock.wallMs() - txidTimeMs(txid))
+    for (const observer of this.#observers) observer.ended?.(resource, inDoubtMs)
   }
 
   /** Adds an observer. Returns a function that removes it. */
@@ -456,6 +461,7 @@ export class Coordinator {
       schedule,
       answer: (reply, answer) => this.#answer(reply, answer),
       decided: (txid, outcome, durationMs) => this.#tellDecided(txid, outcome, durationMs),
+      ended: this.#parts.observers?.find(({ ended }) => ended)?.ended,
       notLeader: (leader) => this.#follow(leader),
       idle: () => this.#idle(),
     })

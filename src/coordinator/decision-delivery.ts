@@ -1,5 +1,6 @@
 import type { BranchId, Clock, Prng, Txid } from '../base/index.ts'
 import type { BranchRecord, Decision, Outcome } from '../txn/index.ts'
+import type { CoordinatorObserver } from './observer.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
 import { resendDelayMs } from './resend-delay.ts'
@@ -25,6 +26,7 @@ export interface DecisionDeliveryParts {
   readonly options: CoordinatorOptions
   /** Called when the last branch has acknowledged. */
   readonly delivered: (txid: Txid) => void
+  readonly ended?: CoordinatorObserver['ended']
 }
 
 /** A caller that waits until none of some branches is left to acknowledge. */
@@ -61,9 +63,9 @@ export class DecisionDelivery {
   }
 
   /** Notes which branches the decision is for. `begin` then tells them. */
-  add(txid: Txid, outcome: Outcome, branches: readonly BranchRecord[]): void {
+  add(txid: Txid, outcome: Outcome, branches: readonly BranchRecord[], decidingMs?: number): void {
     const decision = outcome.kind === 'committed' ? 'commit' : 'abort'
-    this.#undelivered.set(txid, new Delivery(this.#parts, txid, decision, branches))
+    this.#undelivered.set(txid, new Delivery(this.#parts, txid, decision, branches, decidingMs))
   }
 
   begin(txid: Txid): void {
@@ -133,10 +135,19 @@ class Delivery implements UndeliveredDecision, Alarm {
   branches: readonly BranchRecord[]
   dueTick: number | undefined = undefined
   readonly #parts: DecisionDeliveryParts
+  /** From the request to the decision. */
+  readonly #decidingMs: number | undefined
   #attempts = 0
   #waiters: Set<Waiter> | undefined
 
-  constructor(parts: DecisionDeliveryParts, txid: Txid, decision: Decision, branches: readonly BranchRecord[]) {
+  constructor(
+    parts: DecisionDeliveryParts,
+    txid: Txid,
+    decision: Decision,
+    branches: readonly BranchRecord[],
+    decidingMs?: number,
+  ) {
+    this.#decidingMs = decidingMs
     this.#parts = parts
     this.txid = txid
     this.decision = decision
@@ -161,6 +172,11 @@ class Delivery implements UndeliveredDecision, Alarm {
   acknowledge(branches: readonly BranchId[], from: string | undefined): void {
     const isMeant = ({ branch, participant }: BranchRecord): boolean =>
       branches.includes(branch) && (from === undefined || participant === from)
+    const { ended, clock } = this.#parts
+    if (ended !== undefined) {
+      const inDoubtMs = clock.monotonicMs() - this.sinceMs + (this.#decidingMs ?? 0)
+      for (const record of this.branches) if (isMeant(record)) ended(record.participant, inDoubtMs)
+    }
     this.branches = this.branches.filter((record) => !isMeant(record))
     if (!this.branches.some(isRemote)) this.stop()
     if (this.#waiters === undefined) return

@@ -14,6 +14,7 @@ import type { DecisionLog } from '../replica/index.ts'
 import type { BranchRecord, Knowledge, Ledger, LedgerCommand, LedgerEffect, Outcome, Vote } from '../txn/index.ts'
 import { CompletedBatch } from './completed-batch.ts'
 import { DecisionDelivery, isRemote } from './decision-delivery.ts'
+import type { CoordinatorObserver } from './observer.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
 import { type OnDropped, PendingDecision, type ReplyTo } from './pending-decision.ts'
@@ -40,6 +41,7 @@ export interface LeadingCoordinatorParts {
   /** Passes a reply to its caller. */
   readonly answer: (reply: ReplyTo, answer: Reply) => void
   readonly decided: (txid: Txid, outcome: Outcome, durationMs: number | undefined) => void
+  readonly ended: CoordinatorObserver['ended']
   /** Called when the log refuses a record because this node does not lead. */
   readonly notLeader: (leader: NodeId | undefined) => void
   /** Called when no transaction is open any more. */
@@ -78,7 +80,12 @@ export class LeadingCoordinator {
     this.#completed = new CompletedBatch(this.#wheel, options, (txids) => this.propose({ kind: 'completed', txids }))
     const shared = { wheel: this.#wheel, participants, prng, options }
     this.#roundParts = { ...shared, decided: (txid, verdict) => this.#verdict(txid, verdict) }
-    this.delivery = new DecisionDelivery({ ...shared, clock, delivered: (txid) => this.#completed.add(txid) })
+    this.delivery = new DecisionDelivery({
+      ...shared,
+      clock,
+      ended: parts.ended,
+      delivered: (txid) => this.#completed.add(txid),
+    })
     this.#times = new TxidTimes(parts)
     this.#watermark = clock.every(options.watermarkPeriodMs, () => this.#housekeeping())
   }
@@ -359,7 +366,7 @@ export class LeadingCoordinator {
     const open = this.#open.get(txid)
     const durationMs = open?.waiting ? this.#parts.clock.monotonicMs() - open.arrivedMs : undefined
     // Without branches to tell, the ledger has already completed the transaction.
-    if (branches.length > 0) this.delivery.add(txid, outcome, branches)
+    if (branches.length > 0) this.delivery.add(txid, outcome, branches, durationMs)
     // P1: the answers to participants depend on the branches that the decision covers, so these are noted first.
     this.#close(txid, { kind: 'outcome', outcome })
     // The callers are answered first, because calls to services take a moment to start.

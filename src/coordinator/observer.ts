@@ -17,6 +17,8 @@ export interface CoordinatorObserver {
   voted?(txid: Txid, branch: BranchId, vote: Vote): void
   /** The resolver or an operator has ended a prepared branch, because its application did not. */
   recovered?(txid: Txid, branch: BranchId, resource: string, decision: Decision, by: 'resolver' | 'operator'): void
+  /** Once for each branch that has ended, with the time since its request. Only one observer may have this. */
+  readonly ended?: (participant: string, inDoubtMs: number) => void
   /** Branches have ended. This may be told twice. */
   acknowledged?(txid: Txid, branches: readonly BranchId[]): void
   /**

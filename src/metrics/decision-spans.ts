@@ -2,6 +2,7 @@ import {
   type BranchId,
   idsOf,
   parseTraceContext,
+  RecentMap,
   resourceOfJoined,
   type TraceContext,
   type Txid,
@@ -40,7 +41,7 @@ export class DecisionSpans implements CoordinatorObserver {
   readonly #write: (span: Span) => void
   readonly #node: number
   readonly #nowMs: () => number
-  readonly #open = new Map<Txid, Traced>()
+  readonly #open = new RecentMap<Txid, Traced>(OPEN_MAX)
   #term = 0
 
   /** @param nowMs ms since 1970, with fractions */
@@ -61,8 +62,6 @@ export class DecisionSpans implements CoordinatorObserver {
 
   requested(txid: Txid, branches: readonly BranchRecord[], trace: TraceContext | undefined): void {
     if (trace === undefined || this.#open.has(txid)) return
-    // A request that is refused, or repeated after its decision, stays until it is the oldest.
-    if (this.#open.size >= OPEN_MAX) this.#open.delete(this.#open.keys().next().value!)
     const { traceId, spanId: parentId } = idsOf(trace)
     const missing = branches.filter(({ vote }) => vote === undefined)
     const votes = new Map(missing.map(({ branch, participant }) => [branch, { participant, spanId: newSpanId() }]))

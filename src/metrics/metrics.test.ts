@@ -55,14 +55,14 @@ test('a store that does not acknowledge a decision has a branch in doubt', async
   expect(text).toContain('concordat_oldest_in_doubt_seconds{participant="accounts"} 70\n')
 })
 
-test('votes, the time in doubt and the time without a leader count once, though messages are repeated', async () => {
+test('votes and the time without a leader count once, though messages are repeated', async () => {
   let nowMs = 0
-  const metrics = new Metrics([], { ...systemClock, monotonicMs: () => nowMs, wallMs: () => nowMs })
+  const metrics = new Metrics([], { ...systemClock, monotonicMs: () => nowMs })
   const at = (seconds: number) => {
     nowMs = seconds * 1_000
     return metrics.observer as Required<typeof metrics.observer>
   }
-  const [txid, dead] = [makeTxid(0, new Uint8Array(10)), makeTxid(1_000, new Uint8Array(10))]
+  const txid = makeTxid(0, new Uint8Array(10))
   const [first, second] = [0, 1] as [BranchId, BranchId]
   const participant = joinedName('0123456789ab', 'stock')
   const branches = [
@@ -73,10 +73,7 @@ test('votes, the time in doubt and the time without a leader count once, though 
   for (const seconds of [3, 4]) at(seconds).requested(txid, branches, undefined)
   for (const seconds of [5, 6]) at(seconds).voted(txid, second, 'commit')
   at(6).decided(txid, { kind: 'committed' }, 3_000)
-  for (const seconds of [8, 9]) at(seconds).acknowledged(txid, [second])
-  at(10).recovered(txid, first, 'flights', 'commit', 'resolver')
-  at(10).acknowledged(txid, [first])
-  at(11).recovered(dead, first, 'hotels', 'abort', 'resolver')
+  at(8).ended(participant, 3_000)
   at(12).following(undefined)
   at(15)
   const text = await metrics.text(status)
@@ -87,8 +84,6 @@ test('votes, the time in doubt and the time without a leader count once, though 
     'vote_duration_seconds_bucket{participant="stock",le="2.5"} 1',
     'vote_duration_seconds_bucket{participant="stock",le="+Inf"} 1',
     'in_doubt_duration_seconds_sum{participant="stock"} 3',
-    'in_doubt_duration_seconds_sum{participant="flights"} 7',
-    'in_doubt_duration_seconds_sum{participant="hotels"} 10',
     'leaderless_seconds_total 5',
   ])
     expect(text).toContain(`concordat_${line}\n`)

@@ -7,6 +7,8 @@ import { participantLabels } from './participant-labels.ts'
 import { TransactionDurations } from './transaction-durations.ts'
 
 const WRITE_SECONDS = [0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1]
+/** Each sample wakes the process. */
+const LOOP_SAMPLE_MS = 100
 const NOTHING_SEEN: Surroundings = { looks: new Map(), lookedMs: new Map(), freeBytes: undefined }
 
 /** A line of the page. */
@@ -56,7 +58,7 @@ export class Metrics {
       this.#standstill.inc({ participant }, 0)
       for (const by of ['resolver', 'operator']) this.#settled.inc({ participant, by }, 0)
     }
-    collectDefaultMetrics({ register: this.#registry })
+    collectDefaultMetrics({ register: this.#registry, eventLoopMonitoringPrecision: LOOP_SAMPLE_MS })
   }
 
   /** What the coordinator calls. */
@@ -66,8 +68,8 @@ export class Metrics {
       leading: () => this.#leaderChanged(true),
       following: (leader) => this.#leaderChanged(leader !== undefined),
       requested: (txid, branches) => durations.requested(txid, branches),
-      voted: (txid, branch, vote) => durations.voted(txid, branch, vote),
-      acknowledged: (txid, branches) => durations.acknowledged(txid, branches),
+      voted: (txid, branch) => durations.voted(txid, branch),
+      ended: (participant, inDoubtMs) => durations.inDoubt.add(this.#labelOf(participant), inDoubtMs),
       decided: (txid, outcome, durationMs) => {
         this.#decided[outcome.kind] += 1
         if (durationMs !== undefined) durations.decided(txid, durationMs)
@@ -76,8 +78,7 @@ export class Metrics {
         this.#aborts.inc({ reason, participant: participant === undefined ? '' : this.#labelOf(participant) })
       },
       refused: (code) => this.#refusals.inc({ code }),
-      recovered: (txid, branch, participant, _decision, by) => {
-        durations.recovered(txid, branch, participant)
+      recovered: (_txid, _branch, participant, _decision, by) => {
         this.#settled.inc({ participant: this.#labelOf(participant), by })
       },
     }
@@ -108,7 +109,7 @@ export class Metrics {
     const { decisions, votes, inDoubt } = this.#durations
     this.#histogram('decision', 'From the commit request to the decision', decisions, 'votes')
     this.#histogram('vote', 'From the commit request to a vote that the leader asked for', votes, 'participant')
-    this.#histogram('in_doubt', 'From a vote to commit until the branch is known to have ended', inDoubt, 'participant')
+    this.#histogram('in_doubt', 'From the request until a branch is known to have ended', inDoubt, 'participant')
     this.#histogram('disk_write', 'Durable writes of the log', this.writes)
     this.#histogram('http_request', 'Requests to the HTTP gateway', this.requests, 'route', 'code')
     return this.#registry.metrics()

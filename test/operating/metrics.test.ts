@@ -96,16 +96,17 @@ test('the leader tells which sessions wait behind a prepared branch, and how man
   const url = `http://127.0.0.1:${gatewayPort}/v1/transactions`
   await post(`${url}/${txid}/branches/0/settle`, { action: 'abort', reason: 'it blocks' })
   await waiting
+  await expect.poll(() => about('in_doubt_duration_seconds_count')).toBe(1)
   const { body: unprepared } = await post(url, { participants: ['flights'] })
   await post(`${url}/${unprepared.txid}/commit`, { branches: unprepared.branches })
   for (const series of [
     'branches_settled_total{participant="flights",by="operator"}',
-    'in_doubt_duration_seconds_count{participant="flights"}',
     'vote_duration_seconds_count{participant="flights"}',
     'aborts_total{reason="votedAbort",participant="flights"}',
     'http_request_duration_seconds_count{route="/v1/transactions/{txid}/commit",code="409"}',
   ])
     await expect.poll(() => value(port, `concordat_${series}`), { message: series }).toBe(1)
+  await expect.poll(() => about('in_doubt_duration_seconds_count')).toBe(2)
   await expect.poll(() => value(port, 'concordat_snapshot_timestamp_seconds')).toBeGreaterThan(1e9)
 })
 
