@@ -28,7 +28,7 @@ export {
 } from './failpoints/failpoint.ts'
 export { armFailpoints, type FailpointHandler, type FailpointHit, hit, isArmed } from './failpoints/hit.ts'
 export { type CallPoints, type SeamPoints, withPoints } from './failpoints/seam.ts'
-export { FAILPOINT_NAMES, FAILPOINTS, type FailpointName, isFailpointName } from './failpoints/table.ts'
+export { FAILPOINT_NAMES, FAILPOINTS, type FailpointName } from './failpoints/table.ts'
 export {
   branchIdField,
   bytes,

@@ -64,7 +64,7 @@ test('a lost write reads back correctly until the power fails', async () => {
   control.on = true
   await writeAll(file, Buffer.from('gone'), 0)
   expect(startOf(disk)).toBe('gone')
-  expect(startOf(disk.crash((bound) => bound - 1))).toBe('kept')
+  expect(startOf(disk.crash(() => 1))).toBe('kept')
 })
 
 test('a misdirected write reads back correctly until the power fails, and is then at another offset', async () => {

@@ -1,4 +1,3 @@
-import { dirname } from 'node:path'
 import type { Disk, DiskFile, OpenOptions } from './disk.ts'
 import { WalLockedError } from './errors.ts'
 import {
@@ -9,24 +8,8 @@ import {
   type OperationDetails,
   posixError,
 } from './memory-faults.ts'
-import { type FileHost, Inode, MemoryFile } from './memory-file.ts'
-
-interface NameChange {
-  readonly directory: string
-  readonly apply: (names: Map<string, Inode>) => void
-  /** Another change without which this one does not survive a crash. */
-  readonly after?: NameChange | undefined
-}
-
-interface DiskState {
-  readonly directories: Set<string>
-  readonly names: Map<string, Inode>
-  readonly syncedNames: Map<string, Inode>
-  /**
-   * Changes of names that no directory sync has confirmed. A crash keeps the first few of them, and any of the others.
-   */
-  unsyncedChanges: NameChange[]
-}
+import { type FileHost, MemoryFile } from './memory-file.ts'
+import { MemoryFileSystem } from './memory-file-system.ts'
 
 /**
  * A simulated disk. It distinguishes the bytes that processes see from those that would survive a power failure, and
@@ -35,24 +18,19 @@ interface DiskState {
  * - `crash` loses unsynced writes sector by sector, or in the middle of one, and any of the unsynced names.
  * - After a failed sync or durable write the bytes remain readable but never reach the platter, as on Linux.
  *
- * It is the simulator's hot path: a write costs only its own bytes, and a file of zeros nothing.
+ * A write costs only its own bytes, and a file of zeros nothing.
  */
 export class MemoryDisk implements Disk {
-  readonly #world: DiskState
+  readonly #files: MemoryFileSystem
   readonly #locks = new Set<string>()
   readonly #options: MemoryDiskOptions
   readonly #host: FileHost
   #operations = 0
   #dead = false
 
-  constructor(options: MemoryDiskOptions = {}, world?: DiskState) {
+  constructor(options: MemoryDiskOptions = {}, files = new MemoryFileSystem()) {
     this.#options = options
-    this.#world = world ?? {
-      directories: new Set(['/']),
-      names: new Map(),
-      syncedNames: new Map(),
-      unsyncedChanges: [],
-    }
+    this.#files = files
     this.#host = {
       hasRoom: (bytes) => this.#hasRoom(bytes),
       operate: (details, action) => this.#operate(details, action),
@@ -75,46 +53,28 @@ export class MemoryDisk implements Disk {
    */
   kill(options: MemoryDiskOptions = {}): MemoryDisk {
     this.#dead = true
-    return new MemoryDisk(options, this.#world)
+    return new MemoryDisk(options, this.#files)
   }
 
   /** Cuts the power: only synced changes are certain to survive; `draw` decides about the others. */
   crash(draw: Draw, options: MemoryDiskOptions = {}): MemoryDisk {
     this.#dead = true
-    const world = this.#world
-    const names = new Map(world.syncedNames)
-    const kept = draw(world.unsyncedChanges.length + 1)
-    // Journaling file systems keep this order, but none guarantees it.
-    const lost = new Set<NameChange>()
-    for (const [index, change] of world.unsyncedChanges.entries()) {
-      if (index < kept || (draw(3) === 2 && !lost.has(change.after ?? change))) change.apply(names)
-      else lost.add(change)
-    }
-    const inodes = new Map([...new Set(names.values())].map((inode) => [inode, inode.afterCrash(draw)]))
-    for (const [path, inode] of names) names.set(path, inodes.get(inode)!)
-    const directories = new Set(world.directories)
-    return new MemoryDisk(options, { directories, names, syncedNames: new Map(names), unsyncedChanges: [] })
+    return new MemoryDisk(options, this.#files.afterCrash(draw))
   }
 
   /** The bytes of a file as processes see them. */
   contentOf(path: string): Buffer {
-    const { cached } = this.#inode(path)
-    const content = Buffer.allocUnsafe(cached.length)
-    cached.read(content, 0)
-    return content
+    return this.#files.inode(path).cached.toBuffer()
   }
 
   /** The paths of all files, as processes see them. */
   get paths(): readonly string[] {
-    return [...this.#world.names.keys()].sort()
+    return [...this.#files.names.keys()].sort()
   }
 
   /** Durably changes a file without the log's knowledge, as an editor would. */
   overwrite(path: string, content: Uint8Array): void {
-    this.#addDirectories(dirname(path))
-    const inode = Inode.of(content)
-    this.#world.names.set(path, inode)
-    this.#world.syncedNames.set(path, inode)
+    this.#files.overwrite(path, content)
   }
 
   /**
@@ -122,74 +82,39 @@ export class MemoryDisk implements Disk {
    * nothing beyond the end of the file.
    */
   rot(path: string, offset: number, mask: number): void {
-    const { cached, synced } = this.#inode(path)
-    const byte = Buffer.alloc(1)
-    for (const bytes of [cached, synced]) {
-      if (bytes.read(byte, offset) === 0) continue
-      byte[0]! ^= mask
-      bytes.write(byte, offset)
-    }
+    this.#files.inode(path).rot(offset, mask)
   }
 
   /** Removes a file without the log's knowledge. */
   erase(path: string): void {
-    this.#world.names.delete(path)
-    this.#world.syncedNames.delete(path)
+    this.#files.erase(path)
   }
 
   makeDirectory(path: string): Promise<void> {
-    return this.#operate({ kind: 'makeDirectory', path }, () => this.#addDirectories(path))
+    return this.#operate({ kind: 'makeDirectory', path }, () => this.#files.makeDirectory(path))
   }
 
   list(path: string): Promise<readonly string[]> {
-    return this.#operate({ kind: 'list', path }, () => {
-      if (!this.#world.directories.has(path)) throw posixError('ENOENT', path)
-      const paths = [...this.#world.directories, ...this.#world.names.keys()]
-      return paths.filter((other) => other !== '/' && dirname(other) === path).map((other) => nameIn(path, other))
-    })
+    return this.#operate({ kind: 'list', path }, () => this.#files.list(path))
   }
 
   openFile(path: string, options: OpenOptions = {}): Promise<DiskFile> {
     return this.#operate({ kind: 'open', path }, () => {
-      if (options.create) this.#create(path)
-      return new MemoryFile(this.#host, path, this.#inode(path), options.durable ?? false)
+      return new MemoryFile(this.#host, path, this.#files.open(path, options), options.durable ?? false)
     })
   }
 
   rename(from: string, to: string): Promise<void> {
-    return this.#operate({ kind: 'rename', path: from }, () => {
-      const inode = this.#inode(from)
-      this.#checkDirectory(to)
-      if (dirname(from) !== dirname(to)) {
-        // Two directories, of which each is synced by itself; but a crash never leaves neither name.
-        const added = this.#change(to, (names) => names.set(to, inode))
-        this.#change(from, (names) => names.delete(from), added)
-        return
-      }
-      this.#change(to, (names) => {
-        names.delete(from)
-        names.set(to, inode)
-      })
-    })
+    return this.#operate({ kind: 'rename', path: from }, () => this.#files.rename(from, to))
   }
 
   remove(path: string): Promise<void> {
-    return this.#operate({ kind: 'remove', path }, () => {
-      this.#inode(path)
-      this.#change(path, (names) => names.delete(path))
-    })
+    return this.#operate({ kind: 'remove', path }, () => this.#files.remove(path))
   }
 
   syncDirectory(path: string): Promise<void> {
-    const world = this.#world
-    // The sync may miss renames that happen while it is in progress.
-    const covered = world.unsyncedChanges.filter((change) => change.directory === path)
-    return this.#operate({ kind: 'syncDirectory', path }, (fate) => {
-      const left = world.unsyncedChanges.filter((change) => !covered.includes(change))
-      if (left.length === world.unsyncedChanges.length) return
-      if (fate !== 'lost') for (const change of covered) change.apply(world.syncedNames)
-      world.unsyncedChanges = left
-    })
+    const end = this.#files.beginSync(path)
+    return this.#operate({ kind: 'syncDirectory', path }, (fate) => end(fate === 'lost'))
   }
 
   async lock(directory: string): Promise<() => Promise<void>> {
@@ -200,40 +125,10 @@ export class MemoryDisk implements Disk {
     }
   }
 
-  #addDirectories(path: string): void {
-    for (let at = path; !this.#world.directories.has(at); at = dirname(at)) this.#world.directories.add(at)
-  }
-
-  #checkDirectory(path: string): void {
-    if (!this.#world.directories.has(dirname(path))) throw posixError('ENOENT', path)
-  }
-
-  #create(path: string): void {
-    if (this.#world.names.has(path)) throw posixError('EEXIST', path)
-    this.#checkDirectory(path)
-    const inode = new Inode()
-    this.#change(path, (names) => names.set(path, inode))
-  }
-
-  #inode(path: string): Inode {
-    const inode = this.#world.names.get(path)
-    if (inode === undefined) throw posixError('ENOENT', path)
-    return inode
-  }
-
-  #change(path: string, apply: (names: Map<string, Inode>) => void, after?: NameChange): NameChange {
-    const change = { directory: dirname(path), apply, after }
-    apply(this.#world.names)
-    this.#world.unsyncedChanges.push(change)
-    return change
-  }
-
   #hasRoom(bytes: number): boolean {
     const { capacityBytes } = this.#options
     if (bytes <= 0 || capacityBytes === undefined) return true
-    let used = 0
-    for (const inode of this.#world.names.values()) used += inode.cached.length
-    return used + bytes <= capacityBytes
+    return this.#files.usedBytes + bytes <= capacityBytes
   }
 
   #operate<T>(details: OperationDetails, action: (fate: Fate) => T): Promise<T> {
@@ -306,8 +201,4 @@ export class MemoryDisk implements Disk {
   #answerDead(reject: () => void): void {
     if (this.#options.whenDead !== 'silent') reject()
   }
-}
-
-function nameIn(directory: string, path: string): string {
-  return path.slice(directory === '/' ? 1 : directory.length + 1)
 }

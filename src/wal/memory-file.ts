@@ -47,9 +47,22 @@ export class Inode {
     else this.unsynced.delete(write)
   }
 
-  grow(size: number): void {
-    this.cached.grow(size)
-    this.synced.grow(size)
+  /** Durably fills the first `size` bytes with zeros. */
+  preallocate(size: number): void {
+    for (const bytes of [this.cached, this.synced]) {
+      bytes.write(Buffer.alloc(Math.min(size, bytes.length)), 0)
+      bytes.grow(size)
+    }
+  }
+
+  /** Flips the bits of `mask` in one byte, in the page cache and on the platter. */
+  rot(offset: number, mask: number): void {
+    const byte = Buffer.alloc(1)
+    for (const bytes of [this.cached, this.synced]) {
+      if (bytes.read(byte, offset) === 0) continue
+      byte[0]! ^= mask
+      bytes.write(byte, offset)
+    }
   }
 
   /** The content after a power failure. */
@@ -71,7 +84,7 @@ function keepPart(content: SparseBytes, { offset, bytes }: Write, draw: Draw): v
   if (how === 2) return content.write(bytes.subarray(0, draw(bytes.length + 1)), offset)
   for (let at = offset; at < offset + bytes.length; ) {
     const next = (Math.floor(at / SECTOR_BYTES) + 1) * SECTOR_BYTES
-    if (draw(2) === 1) content.write(bytes.subarray(at - offset, next - offset), at)
+    if (draw(2) === 0) content.write(bytes.subarray(at - offset, next - offset), at)
     at = next
   }
 }
@@ -134,7 +147,7 @@ export class MemoryFile implements DiskFile {
     this.#checkOpen()
     return this.#host.operate({ kind: 'preallocate', path: this.#path, offset: 0, bytes: size }, () => {
       if (!this.#host.hasRoom(size - this.#inode.cached.length)) throw posixError('ENOSPC', this.#path)
-      this.#inode.grow(size)
+      this.#inode.preallocate(size)
     })
   }
 

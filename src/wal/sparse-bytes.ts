@@ -49,6 +49,12 @@ export class SparseBytes {
     return total
   }
 
+  toBuffer(): Buffer {
+    const content = Buffer.allocUnsafe(this.#length)
+    this.read(content, 0)
+    return content
+  }
+
   copy(): SparseBytes {
     const copy = new SparseBytes()
     copy.#length = this.#length

@@ -22,7 +22,3 @@ export const FAILPOINTS = {
 export type FailpointName = keyof typeof FAILPOINTS
 
 export const FAILPOINT_NAMES = Object.keys(FAILPOINTS) as readonly FailpointName[]
-
-export function isFailpointName(text: string): text is FailpointName {
-  return Object.hasOwn(FAILPOINTS, text)
-}

@@ -1,3 +1,5 @@
+import type { DiskOperation as MemoryOperation } from '../../wal/index.ts'
+
 /** How a disk behaves. */
 export interface DiskConditions {
   /** The shortest duration of a write or sync. It takes up to `jitterMs` longer. */
@@ -25,20 +27,7 @@ export const HEALTHY: DiskConditions = {
   capacityBytes: Number.POSITIVE_INFINITY,
 }
 
-export type DiskOperationKind =
-  | 'makeDirectory'
-  | 'list'
-  | 'open'
-  | 'rename'
-  | 'remove'
-  | 'syncDirectory'
-  | 'write'
-  | 'read'
-  | 'preallocate'
-  | 'sync'
-  | 'size'
-  | 'close'
-  | 'lock'
+export type DiskOperationKind = MemoryOperation['kind'] | 'size' | 'close' | 'lock'
 
 /** The operation that a waiting fault sees. */
 export interface DiskOperation {

@@ -1,22 +1,22 @@
 import { dirname } from 'node:path'
 import type { Prng } from '../../base/index.ts'
-import { type Disk, type DiskFile, type OpenOptions, WalLockedError } from '../../wal/index.ts'
+import {
+  type Disk,
+  type DiskFile,
+  type Inode,
+  MemoryFileSystem,
+  type OpenOptions,
+  posixError,
+  WalLockedError,
+} from '../../wal/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Death } from '../kernel/types.ts'
 import { type DiskConditions, type DiskOperation, type DiskOperationKind, HEALTHY } from './conditions.ts'
-import { Inode } from './inode.ts'
-import { posixError } from './posix-error.ts'
 import { SimFile } from './sim-file.ts'
 
 /** The part of the world that a disk uses. */
 export interface DiskWorld {
   schedule(process: Process, delayMs: number, task: () => void): unknown
-}
-
-/** A directory change that no sync has confirmed. */
-interface NameChange {
-  readonly directory: string
-  readonly apply: (names: Map<string, Inode>) => void
 }
 
 /** A process that uses the disk. It may be dead: see Process.alive. */
@@ -32,7 +32,7 @@ export type DiskTrap = (operation: DiskOperation) => 'done' | 'never' | 'EIO'
  * keeps.
  *
  * - kill -9 does not affect the page cache: the next process sees everything that was written.
- * - A power loss keeps durable data, any part of each unconfirmed write, and the first few unconfirmed names.
+ * - A power loss keeps durable data, any part of each unconfirmed write, and any of the unconfirmed names.
  * - After a failed write or sync, its bytes remain readable but never become durable, as on Linux.
  */
 export class SimDisk {
@@ -47,10 +47,7 @@ export class SimDisk {
   errorsGiven = 0
   readonly #world: DiskWorld
   readonly #prng: Prng
-  readonly #directories = new Set(['/'])
-  #names = new Map<string, Inode>()
-  #durableNames = new Map<string, Inode>()
-  #unconfirmed: NameChange[] = []
+  #files = new MemoryFileSystem()
   readonly #locks = new Map<string, DiskUser>()
 
   constructor(world: DiskWorld, prng: Prng) {
@@ -61,40 +58,43 @@ export class SimDisk {
   /** The disk as one process sees it. After the process's death, none of its operations completes. */
   attach(process: Process): Disk {
     return {
-      makeDirectory: (path) => this.#run(process, 'makeDirectory', path, () => void this.#directories.add(path)),
-      list: (path) => this.#run(process, 'list', path, () => this.#list(path)),
+      makeDirectory: (path) => this.run(process, 'makeDirectory', path, () => this.#files.makeDirectory(path)),
+      list: (path) => this.run(process, 'list', path, () => this.#files.list(path)),
       openFile: (path, options) => this.#open(process, path, options),
-      rename: (from, to) => this.#run(process, 'rename', from, () => this.#rename(from, to)),
-      remove: (path) => this.#run(process, 'remove', path, () => this.#remove(path)),
-      syncDirectory: (path) => this.#syncDirectory(process, path),
-      lock: (directory) => this.#run(process, 'lock', directory, () => this.#lock(process, directory)),
+      rename: (from, to) => this.run(process, 'rename', from, () => this.#files.rename(from, to)),
+      remove: (path) => this.run(process, 'remove', path, () => this.#files.remove(path)),
+      syncDirectory: (path) => this.run(process, 'syncDirectory', path, this.#files.beginSync(path)),
+      lock: (directory) => this.run(process, 'lock', directory, () => this.#lock(process, directory)),
     }
   }
 
   /** Applies the effect of a process's death to the data. */
   processDied(death: Death): void {
     this.misdirectBy = undefined
-    if (death === 'power') this.#losePower()
+    if (death === 'power') this.#files = this.#files.afterCrash((bound) => this.#prng.below(bound))
   }
 
   /** The files in a directory with their durable content, for faults and checks. */
   *files(directory: string): Iterable<readonly [string, Inode]> {
-    for (const [path, inode] of this.#names) if (dirname(path) === directory) yield [path, inode]
-  }
-
-  /** Replaces the disk by an empty one. */
-  wipe(): void {
-    this.#names = new Map()
-    this.#durableNames = new Map()
-    this.#unconfirmed = []
-    this.#locks.clear()
+    for (const [path, inode] of this.#files.names) if (dirname(path) === directory) yield [path, inode]
   }
 
   // ------------------------------------------------------------- for its files
 
   /** Runs an operation with its duration and settles its promise, unless the process is gone by then. */
   run<T>(process: Process, kind: DiskOperationKind, path: string, action: () => T): Promise<T> {
-    return this.#run(process, kind, path, action)
+    return new Promise((resolve, reject) => {
+      const fate = this.fate(process, kind, path)
+      if (fate === 'never') return
+      this.after(process, () => {
+        if (fate === 'EIO') return reject(posixError('EIO', path))
+        try {
+          resolve(action())
+        } catch (error) {
+          reject(error)
+        }
+      })
+    })
   }
 
   /** The fate of an operation that begins now. `never`: the process has just died. */
@@ -126,64 +126,14 @@ export class SimDisk {
   }
 
   get usedBytes(): number {
-    let used = 0
-    for (const inode of this.#names.values()) used += inode.cached.length
-    return used
+    return this.#files.usedBytes
   }
 
   // ---------------------------------------------------------------- operations
 
-  #run<T>(process: Process, kind: DiskOperationKind, path: string, action: () => T): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const fate = this.fate(process, kind, path)
-      if (fate === 'never') return
-      this.after(process, () => {
-        if (fate === 'EIO') return reject(posixError('EIO', path))
-        try {
-          resolve(action())
-        } catch (error) {
-          reject(error)
-        }
-      })
-    })
-  }
-
-  #list(path: string): readonly string[] {
-    const names: string[] = []
-    for (const name of this.#names.keys()) if (dirname(name) === path) names.push(name.slice(path.length + 1))
-    return names
-  }
-
   #open(process: Process, path: string, options: OpenOptions = {}): Promise<DiskFile> {
-    return this.#run(process, 'open', path, () => {
-      if (options.create === true) {
-        if (this.#names.has(path)) throw posixError('EEXIST', path)
-        const inode = new Inode()
-        this.#change(path, (names) => names.set(path, inode))
-      }
-      return new SimFile(this, process, path, this.#inode(path), options.durable ?? false)
-    })
-  }
-
-  #rename(from: string, to: string): void {
-    const inode = this.#inode(from)
-    this.#change(to, (names) => {
-      names.delete(from)
-      names.set(to, inode)
-    })
-  }
-
-  #remove(path: string): void {
-    this.#inode(path)
-    this.#change(path, (names) => names.delete(path))
-  }
-
-  #syncDirectory(process: Process, path: string): Promise<void> {
-    // A rename during the sync may not be covered by it.
-    const covered = this.#unconfirmed.filter((change) => change.directory === path)
-    return this.#run(process, 'syncDirectory', path, () => {
-      for (const change of covered) if (this.#unconfirmed.includes(change)) change.apply(this.#durableNames)
-      this.#unconfirmed = this.#unconfirmed.filter((change) => !covered.includes(change))
+    return this.run(process, 'open', path, () => {
+      return new SimFile(this, process, path, this.#files.open(path, options), options.durable ?? false)
     })
   }
 
@@ -195,31 +145,6 @@ export class SimDisk {
     return async () => {
       if (this.#locks.get(directory) === mine) this.#locks.delete(directory)
     }
-  }
-
-  #change(path: string, apply: (names: Map<string, Inode>) => void): void {
-    apply(this.#names)
-    this.#unconfirmed.push({ directory: dirname(path), apply })
-  }
-
-  #inode(path: string): Inode {
-    const inode = this.#names.get(path)
-    if (inode === undefined) throw posixError('ENOENT', path)
-    return inode
-  }
-
-  #losePower(): void {
-    const prng = this.#prng
-    const names = new Map(this.#durableNames)
-    for (const change of this.#unconfirmed.slice(0, prng.below(this.#unconfirmed.length + 1))) change.apply(names)
-    const survivors = new Map<Inode, Inode>()
-    for (const inode of names.values()) {
-      if (!survivors.has(inode)) survivors.set(inode, inode.afterPowerLoss(prng))
-    }
-    for (const [path, inode] of names) names.set(path, survivors.get(inode)!)
-    this.#names = names
-    this.#durableNames = new Map(names)
-    this.#unconfirmed = []
   }
 }
 

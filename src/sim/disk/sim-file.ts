@@ -1,7 +1,5 @@
-import type { DiskFile } from '../../wal/index.ts'
+import { type DiskFile, type Inode, posixError } from '../../wal/index.ts'
 import type { DiskOperationKind } from './conditions.ts'
-import type { DirtyWrite, Inode } from './inode.ts'
-import { posixError } from './posix-error.ts'
 
 /** What a file needs of its disk; see SimDisk. */
 export interface FileDisk<Process> {
@@ -42,7 +40,7 @@ export class SimFile<Process extends { readonly alive: boolean }> implements Dis
     disk.after(this.#process, () => {
       if (full) return done(posixError('ENOSPC', this.#path))
       if (fate === 'EIO') {
-        this.#inode.dropDirty()
+        this.#inode.drop()
         return done(posixError('EIO', this.#path))
       }
       if (this.#durable && write !== undefined) this.#inode.settle(write)
@@ -51,28 +49,22 @@ export class SimFile<Process extends { readonly alive: boolean }> implements Dis
   }
 
   read(target: Uint8Array, offset: number): Promise<number> {
-    return this.#run('read', () => {
-      const piece = this.#inode.cached.subarray(offset, offset + target.length)
-      target.set(piece)
-      return piece.length
-    })
+    return this.#run('read', () => this.#inode.cached.read(target, offset))
   }
 
   preallocate(size: number): Promise<void> {
     return this.#run('preallocate', () => {
-      const { cached, durable } = this.#inode
-      if (!this.#disk.hasRoom(size - cached.length)) throw posixError('ENOSPC', this.#path)
-      this.#inode.cached = zeroed(cached, size)
-      this.#inode.durable = zeroed(durable, size)
+      if (!this.#disk.hasRoom(size - this.#inode.cached.length)) throw posixError('ENOSPC', this.#path)
+      this.#inode.preallocate(size)
     })
   }
 
   sync(): Promise<void> {
-    const covered = [...this.#inode.dirty]
+    const covered = [...this.#inode.unsynced]
     return this.#run('sync', () => {
       for (const write of covered) this.#inode.settle(write)
     }).catch((error: unknown) => {
-      this.#inode.dropDirty()
+      this.#inode.drop()
       throw error
     })
   }
@@ -92,7 +84,7 @@ export class SimFile<Process extends { readonly alive: boolean }> implements Dis
     return this.#disk.run(this.#process, kind, this.#path, action)
   }
 
-  #put(bytes: Uint8Array, offset: number): DirtyWrite {
+  #put(bytes: Uint8Array, offset: number): ReturnType<Inode['put']> {
     const { misdirectBy } = this.#disk
     if (misdirectBy === undefined || !this.#durable) return this.#inode.put(bytes, offset)
     // The disk reports success but writes to another place, so the old data there is lost and the new data is missing.
@@ -103,10 +95,4 @@ export class SimFile<Process extends { readonly alive: boolean }> implements Dis
     this.#disk.onMisdirected?.(this.#path, offset, target)
     return this.#inode.put(bytes, target)
   }
-}
-
-/** The first `size` bytes are zeros that were really written. */
-function zeroed(content: Buffer, size: number): Buffer {
-  if (size < content.length) return content.fill(0, 0, size)
-  return Buffer.alloc(size)
 }

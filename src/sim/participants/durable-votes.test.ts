@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { makeTxid, parseTxid, txidToBytes } from '../../base/index.ts'
-import { Inode } from '../disk/inode.ts'
+import { Inode } from '../../wal/index.ts'
 import type { SimDisk } from '../disk/sim-disk.ts'
 import type { World } from '../kernel/types.ts'
 import { DurableVotes } from './durable-votes.ts'

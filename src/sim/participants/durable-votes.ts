@@ -45,7 +45,8 @@ export class DurableVotes {
   #isDurable(txid: Txid): boolean {
     const bytes = Buffer.alloc(TXID_BYTES)
     txidToBytes(txid, bytes, 0)
-    for (const [, { durable }] of this.#disk.files(this.#directory)) {
+    for (const [, { synced }] of this.#disk.files(this.#directory)) {
+      const durable = synced.toBuffer()
       for (let at = durable.indexOf(bytes); at >= 0; at = durable.indexOf(bytes, at + 1)) {
         if (this.#types.includes(durable[at - TYPE_BEFORE] ?? 0)) return true
       }
