@@ -6,7 +6,7 @@ import { faultOf, type SimulatedRow, simulatedRows } from './rows.ts'
 import { scenarioOf } from './scenarios.ts'
 import { FOUR_WAYS } from './ways.ts'
 
-// The suite tries only some of the ways of each point, to stay fast. `npm run crash-points` tries all.
+// The suite tries only one of the ways of each point, to stay fast. `npm run crash-points` tries all.
 const rows = simulatedRows()
 const points = [...new Set(rows.map(({ point }) => point))]
 
@@ -20,11 +20,10 @@ test('every point is reached in the simulator, in all of the four ways that ther
   }
 })
 
-/** Each point is tried in one of so many ways. The first way changes from point to point. */
-const STRIDE = isLongRun ? 1 : 48
-
+/** The way changes from point to point. */
 function waysInSuite(point: FailpointName, index: number): readonly SimulatedRow[] {
-  return rows.filter((row) => row.point === point).filter((_, nth) => (nth + index) % STRIDE === 0)
+  const ways = rows.filter((row) => row.point === point)
+  return isLongRun ? ways : [ways[index % ways.length]!]
 }
 
 test.each(points.map((point, index) => ({ point, index, promises: FAILPOINTS[point].promises })))(

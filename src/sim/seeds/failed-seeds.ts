@@ -5,7 +5,7 @@ export interface FailedSeed {
 }
 
 /**
- * All seeds of the profile `databases` that ever failed. Each `npm test` runs them, together with the first seeds. A
+ * All seeds of the profile `databases` that ever failed. `npm run test:long` runs them all, with the first seeds. A
  * seed determines the same run only as long as faults are drawn in the same way, so each mistake also has its own test
  * beside the code.
  */

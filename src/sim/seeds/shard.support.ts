@@ -7,7 +7,7 @@ import { FAULTS_OF } from './failed-faults.ts'
 import { FAILED_SEEDS } from './failed-seeds.ts'
 
 /**
- * The set has the seeds from 1 to this, and those that once failed: every fourth one in `npm test`.
+ * The set has the seeds from 1 to this, and those that once failed: every sixteenth one in `npm test`.
  * `npm run sim -- --seeds 500` runs any other number.
  */
 const FIXED_SEEDS = isLongRun ? 200 : 2
