@@ -12,9 +12,9 @@ interface Layer {
   readonly mayImport: readonly string[]
 }
 
-/** Rows of ARCHITECTURE.md's layer table: | `folder` | pure / shell / edge | `a` `b` | what it is | */
+/** Rows of the source map's layer table: | `folder` | pure / shell / edge | `a` `b` | what it is | */
 function readLayers(): readonly Layer[] {
-  const rows = readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8').matchAll(
+  const rows = readFileSync(join(root, 'docs/internals/source-map.md'), 'utf8').matchAll(
     /^\| `(\w+)` \| (pure|shell|edge|base) \| ([^|]*) \|/gm,
   )
   return [...rows].map(([, folder, kind, imports]) => ({
@@ -27,7 +27,7 @@ function readLayers(): readonly Layer[] {
 /** Folders inside of shells that are pure all the same. */
 function readPureInside(): readonly string[] {
   const line = /^Inside of shells these folders are pure as well.*$/m.exec(
-    readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8'),
+    readFileSync(join(root, 'docs/internals/source-map.md'), 'utf8'),
   )
   return [...(line?.[0] ?? '').matchAll(/`(\w+\/[\w/]+)`/g)].map((match) => match[1] ?? '')
 }
@@ -55,7 +55,7 @@ const pureInside = readPureInside()
 const byFolder = new Map(layers.map((layer) => [layer.folder, layer]))
 const files = sourceFiles(src).filter((path) => !isTestFile(path))
 
-test('ARCHITECTURE.md names every folder of src, and no other', () => {
+test('the source map names every folder of src, and no other', () => {
   const folders = readdirSync(src, { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
     .map((entry) => entry.name)

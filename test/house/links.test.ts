@@ -64,9 +64,9 @@ test('every source file that the manual names exists', () => {
       ([, path = '']) => path,
     ),
   )
-  // ARCHITECTURE.md names files from `src` on.
-  const table = /## Where is …\?([\s\S]*)/.exec(readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8'))?.[1] ?? ''
-  const ofMap = [...table.matchAll(/`([\w-]+\/[\w/.-]*)`/g)].map(([, path = '']) => path)
+  // These pages name files from `src` on; `concordat/…` is what applications import.
+  const maps = ['ARCHITECTURE.md', 'docs/internals/source-map.md'].map((page) => readFileSync(join(root, page), 'utf8'))
+  const ofMap = [...maps.join('').matchAll(/`(?!concordat\/)([\w-]+\/[\w/.-]*)`/g)].map(([, path = '']) => path)
   expect(ofMap.length).toBeGreaterThan(20)
   const missing = [...ofManual, ...ofMap].filter(
     (path) => !existsSync(join(root, path)) && !existsSync(join(root, 'src', path)),
