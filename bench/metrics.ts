@@ -8,11 +8,12 @@ import { cpuMsOf } from './lib/cpu.ts'
 import { median } from './lib/median.ts'
 import { count, progress, type Report, type Run, table } from './lib/report.ts'
 import type { Rate } from './lib/samples.ts'
-import { Worker } from './lib/worker.ts'
+import { COMPILE_SECONDS, Worker } from './lib/worker.ts'
 
 const CALLERS = 64
 const SLICE_SECONDS = 0.1
-const WARM_UP_SECONDS = 3
+/** As in `decisions`. The thread that serves metrics has work left from its start for nearly as long. */
+const WARM_UP_SECONDS = 2 * COMPILE_SECONDS
 /** How long one pair of fleets is measured, each side. */
 const ROUND_SECONDS = 5
 const ROUNDS_MIN = 6
@@ -45,6 +46,7 @@ export async function benchMetrics(run: Run): Promise<Report> {
 }
 
 async function measure(on: Side, off: Side, seconds: number) {
+  await Promise.all([on.warmUp(), off.warmUp()])
   const usedMs = new Map([on, off].map((side) => [side, side.cpuMs()]))
   for (let pair = 0; pair < seconds / SLICE_SECONDS; pair++)
     for (const side of pair % 2 === 0 ? [on, off] : [off, on]) await side.slice()
@@ -62,11 +64,11 @@ async function startSide({ directory, profile }: Run, isOn: boolean) {
   const scrape = () =>
     Promise.all(metricsPorts.map(async (port) => (await fetch(`http://127.0.0.1:${port}/metrics`)).text()))
   await load.run({ kind: 'connect', cluster: CLUSTER, addresses: coordinators.addresses, recordBytes: RECORD_BYTES })
-  await Promise.all([load.run({ kind: 'run', callers: CALLERS, seconds: WARM_UP_SECONDS }), scrape()])
   /** Decisions a second. */
   const slices: number[] = []
   return {
     slices,
+    warmUp: () => Promise.all([load.run({ kind: 'run', callers: CALLERS, seconds: WARM_UP_SECONDS }), scrape()]),
     async slice(): Promise<void> {
       const running = load.run({ kind: 'run', callers: CALLERS, seconds: SLICE_SECONDS })
       const [{ perSecond }] = await Promise.all([running, slices.length === 1 && scrape()])
