@@ -1,4 +1,4 @@
-import type { Send } from '../../tables/index.ts'
+import { frequent, type Send } from '../../tables/index.ts'
 import type { Owned } from './saga-rows.ts'
 import { type SagaTables, WAKE } from './tables.ts'
 
@@ -74,7 +74,7 @@ export class EventTable {
   }
 
   async forgetWake(send: Send, name: string, id: string): Promise<void> {
-    await send(`DELETE FROM ${this.#tables.event} WHERE name = ? AND id = ? AND event = '${WAKE}'`, name, id)
+    await send(frequent(`DELETE FROM ${this.#tables.event} WHERE name = ? AND id = ? AND event = '${WAKE}'`), name, id)
   }
 
   /** @returns false when the event is over */

@@ -123,11 +123,7 @@ export class SagaJournal extends ApplicationTables {
 
   /** Raises the epoch, and so takes the saga from the runner that has it. @returns false when another one was quicker */
   async take(send: Send, { name, id, epoch }: Owned, runner: string): Promise<boolean> {
-    const { saga, now } = this.#tables
-    const text = `UPDATE ${saga} SET epoch = epoch + 1, runner = ?, changed_ms = ${now},
-      state = CASE state WHEN 'waiting' THEN 'running' ELSE state END
-      WHERE name = ? AND id = ? AND epoch = ? AND state IN (${OPEN}, 'waiting')`
-    const isTaken = (await send(text, runner, name, id, epoch)).count === 1
+    const isTaken = (await send(this.#sql.take, runner, name, id, epoch)).count === 1
     if (isTaken) await this.events.forgetWake(send, name, id)
     return isTaken
   }
