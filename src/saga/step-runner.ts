@@ -80,7 +80,10 @@ export class StepRunner {
     const row: StepRow = known ?? { step, place: receipts.nextPlace(), state: 'begun', hasUndo, result: '' }
     // It is on disk before the call leaves, so that no crash hides that it may have happened.
     if (known === undefined) await this.#saga.add(row)
+    let attempts = 0
     const attempt = async (): Promise<string> => {
+      // No fence stops a call. So a repeat first asks whether the saga is still this runner's.
+      if (attempts++ > 0) await this.#saga.refresh()
       const result = toText(await this.#callOnce(step, limits, work), `the result of call ${step}`)
       await this.#noteCall(step, row, 'done', result)
       // If an earlier attempt was noted after all, its result counts, as in every later run.

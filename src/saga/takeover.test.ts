@@ -110,3 +110,20 @@ test('a runner works through more sagas than it has room for without waiting for
   await trips.start()
   expect(await trip.run('55', {})).toBe('done')
 })
+
+test('a runner that was replaced does not repeat a failed call, which may be compensated by now', async () => {
+  const trips = application.start()
+  const journal = new SagaJournal(application.concordat, application.ledger.resource, 'concordat_saga')
+  let calls = 0
+  const pay = async (): Promise<void> => {
+    if (++calls > 1) return
+    await journal.plainly(
+      "UPDATE concordat_saga SET epoch = 9, runner = 'next', state = 'compensated' WHERE name = 'replaced'",
+    )
+    throw new Error('the bank is busy')
+  }
+  const trip = trips.define('replaced', (saga) => saga.call('pay', pay))
+  await trips.start()
+  await expect(trip.run('1', {})).rejects.toMatchObject({ code: 'SAGA_COMPENSATED' })
+  expect(calls).toBe(1)
+})

@@ -194,7 +194,7 @@ describe('a saga in the simulator is done whole or compensated whole', () => {
   })
 
   test('P1, P7: generated sagas, while processes die, stand still and lose their connections', async () => {
-    for (let seed = 1; seed <= (isLongRun ? 1_000 : 5); seed++) {
+    for (const seed of isLongRun ? Array.from({ length: 1_000 }, (_, index) => index + 1) : [1, 2, 3, 4, 48]) {
       const plan = drawPlan(new Prng(seed))
       const played = new SagaWorld({ seed, plan, events: eventsOf(plan) })
       played.harass()

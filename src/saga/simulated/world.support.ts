@@ -35,6 +35,8 @@ export class SagaWorld extends ApplicationWorld {
   plan: Plan
   readonly #options: SagaWorldOptions
   readonly #paid = new Set<string>()
+  /** The bank remembers a key after its refund, because the call of a process that stood still may come later (S5). */
+  readonly #refunded = new Set<string>()
   readonly #generated: GeneratedSagas
   readonly #definitions: { readonly process: SimProcess; readonly definition: SagaDefinition<unknown, unknown> }[] = []
 
@@ -114,7 +116,7 @@ export class SagaWorld extends ApplicationWorld {
         await session.insert('effects', { ...row })
       },
       pay: (saga, key) => outside(saga, () => void this.#paid.add(key)),
-      refund: (saga, key) => outside(saga, () => void this.#paid.delete(key)),
+      refund: (saga, key) => outside(saga, () => void this.#refunded.add(key)),
     }
   }
 
@@ -122,7 +124,9 @@ export class SagaWorld extends ApplicationWorld {
     const effects = this.databases.flatMap(({ store }, place) =>
       store.committedRows('effects').map((row) => ({ ...row, place }) as unknown as Effect & { readonly at: number }),
     )
-    const paid = new Set([...this.#paid].map((key) => key.replace(/^.*\//, '')))
+    const paid = new Set(
+      [...this.#paid].filter((key) => !this.#refunded.has(key)).map((key) => key.replace(/^.*\//, '')),
+    )
     return problemsOf(
       this.#options.plan,
       this.state as 'done' | 'compensated',
