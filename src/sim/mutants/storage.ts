@@ -25,13 +25,15 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     'if (error === null) this.#written(batch, segment)\n      else',
     'this.#written(batch, segment)\n      if (this.#failure !== undefined)',
   ),
-  mutant(
-    'damaged-middle-cut-off',
-    'damage in the midst of the log is taken for a torn end, and everything behind it is cut',
-    'src/wal/log-reader.ts',
-    '    if (after >= 0) {\n',
-    '    if (after >= 0 && segment === undefined) {\n',
-  ),
+  {
+    name: 'damaged-middle-cut-off',
+    mistake: 'damage in the midst of the log is taken for a torn end, and everything behind it is cut',
+    // Two checks see flipped bits there: a later batch is valid, and a torn write would have left zeros.
+    edits: [
+      { find: 'if (after >= 0) {', replace: 'if (after >= 0 && segment === undefined) {' },
+      { find: 'if (blank) return undefined', replace: 'if (blank || segment !== undefined) return undefined' },
+    ].map((edit) => ({ file: 'src/wal/log-reader.ts', ...edit })),
+  },
   mutant(
     'checksum-not-checked',
     'a record whose checksum is wrong passes',
