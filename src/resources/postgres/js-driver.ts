@@ -130,6 +130,9 @@ export function assertReservable(sql: unknown): asserts sql is JsSqlShape {
   const { reserve, options } = sql as Partial<JsSqlShape>
   if (typeof reserve !== 'function' || options === undefined)
     throw new DriverMissingError('this postgres.js has no sql.reserve(); concordat needs postgres 3.4 or newer')
+  // Only version 4 has this option. Its queries would wait for ever in a branch.
+  if ('timers' in options)
+    throw new DriverMissingError('concordat does not work with postgres.js 4; run npm install postgres@3, or use pg')
   if (options.fetch_types === false)
     throw new DriverMissingError(
       'this postgres.js pool was made with fetch_types: false, and then sql.reserve() can wait for ever (porsager/postgres issue 1219); leave that option out',
