@@ -2,7 +2,8 @@ import { spawn, spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, onTestFinished, test } from 'vitest'
+import { disarmFailpoints } from '../base/failpoints/hit.ts'
 import { hit, isArmed } from '../base/index.ts'
 import { armFromEnvironment, dieOrWait } from './armed-failpoint.ts'
 
@@ -26,6 +27,7 @@ test('a process dies at the point that the file names, once, and at no other', (
   const said: string[] = []
   const died: string[] = []
   const env = { CONCORDAT_FAILPOINT_FILE: file, CONCORDAT_FAILPOINT_CONSENT: 'this-process-may-die' }
+  onTestFinished(disarmFailpoints)
   armFromEnvironment(
     env,
     (message) => said.push(message),

@@ -59,6 +59,11 @@ export function armFailpoints(handler: FailpointHandler): {
   }
 }
 
+/** Removes the handler, for a test that armed this process through its environment. */
+export function disarmFailpoints(): void {
+  armed = undefined
+}
+
 function reach({ handler, counts }: Armed, name: FailpointName, txid?: string, place?: string): void {
   const nth = (counts.get(name) ?? 0) + 1
   counts.set(name, nth)
