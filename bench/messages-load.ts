@@ -106,7 +106,7 @@ async function sell(
 ): Promise<void> {
   await concordat.transaction(async () => {
     await shop.sql`update accounts set balance = balance - 1 where id = ${account}`
-    for (let sent = 0; sent < each; sent++) await events.send({ topic: 'sales', value: { account } })
+    await events.sendAll(Array.from({ length: each }, () => ({ topic: 'sales', value: { account } })))
   })
 }
 

@@ -120,7 +120,7 @@ function report(speed: Speed, { sagasMs, outboxMs }: Takeovers): Report {
     ['messages that wait already', ...cells(drained, count)],
     [`the same with ${KEYS} keys`, ...cells(drainedWithKeys, count)],
     [`each in a transaction of its own, ${CALLERS} callers`, ...cells(streamed, count)],
-    [`ten in each transaction, ${CALLERS} callers`, ...cells(streamedInTens, count)],
+    [`ten in each transaction (\`sendAll\`), ${CALLERS} callers`, ...cells(streamedInTens, count)],
   ]
   const sorted = sagasMs.toSorted((a, b) => a - b)
   const at = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))]!

@@ -30,6 +30,7 @@ export function toWaiting(id: string, message: Message): WaitingMessage {
   if (typeof message !== 'object' || message === null) {
     throw new MessageValueError(`a message is an object with topic and value, but it is ${String(message)}`)
   }
+  if (Array.isArray(message)) throw new MessageValueError('send() takes one message; give a list to sendAll()')
   for (const field of Object.keys(message)) {
     if (!FIELDS.has(field)) throw new MessageValueError(`a message has no field ${field}: put it into value or headers`)
   }

@@ -135,6 +135,25 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     return events
   }
 
+  test('sendAll stores a list in its order, all of it or none', async () => {
+    const broker = new Broker()
+    const events = await started(broker)
+    const list = Array.from({ length: 60 }, (_, value) => ({
+      topic: 'list',
+      key: ['b', 'a', undefined][value % 3],
+      value,
+    }))
+    await expect(events.sendAll([...list, { topic: '', value: 1 }])).rejects.toThrow('the topic of a message')
+    const aborted = concordat.transaction(() => events.sendAll(list).then(() => Promise.reject(new Error('sold out'))))
+    await expect(aborted).rejects.toThrow('sold out')
+    await expect(events.send(list as never)).rejects.toThrow('give a list to sendAll()')
+    await expect(events.sendAll(list[0] as never)).rejects.toThrow('give a single one to send()')
+    expect(await events.sendAll([])).toEqual([])
+    const ids = await concordat.transaction(() => events.sendAll(list))
+    expect(await broker.has('list', 60)).toEqual(list.map(({ value }) => value))
+    expect(broker.messages.map(({ id }) => id)).toEqual(ids)
+  })
+
   test('P1: a message leaves when both databases have committed, and never without them', async () => {
     const broker = new Broker()
     const seen: string[][] = []

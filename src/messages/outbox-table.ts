@@ -15,6 +15,8 @@ import { MessageTablesError } from './errors.ts'
 import type { WaitingMessage } from './message.ts'
 
 const VERSION = 1
+/** The rows of one INSERT. So many of the largest messages stay below MariaDB's default `max_allowed_packet`, even when escaped. */
+const ROWS_MAX = 25
 
 /** A message with its place in the table. */
 export interface WaitingRow {
@@ -38,7 +40,8 @@ export class OutboxTable extends ApplicationTables {
   readonly #now: string
   readonly #session: string
   readonly #lockKey: Frequent
-  readonly #add: Frequent
+  /** For one row, for two, and so on. */
+  readonly #inserts: readonly Frequent[]
 
   constructor(concordat: Concordat, resource: Resource<unknown>, name: string) {
     const { kind } = resource
@@ -81,12 +84,24 @@ ${end}`,
     this.#session = sessionOf(kind)
     const again = kind === 'postgres' ? 'ON CONFLICT (message_key) DO UPDATE SET' : 'ON DUPLICATE KEY UPDATE'
     this.#lockKey = frequent(`INSERT INTO ${keys} (message_key, uses) VALUES (?, 1) ${again} uses = ${keys}.uses + 1`)
-    this.#add = frequent(`INSERT INTO ${table} (id, topic, message_key, body, headers) VALUES (?, ?, ?, ?, ?)`)
+    const insert = `INSERT INTO ${table} (id, topic, message_key, body, headers) VALUES (?, ?, ?, ?, ?)`
+    this.#inserts = Array.from({ length: ROWS_MAX }, (_, more) => frequent(insert + ', (?, ?, ?, ?, ?)'.repeat(more)))
   }
 
-  async add(send: Send, { id, topic, key, body, headers }: WaitingMessage): Promise<void> {
-    if (key !== undefined) await send(this.#lockKey, key)
-    await send(this.#add, id, topic, key ?? null, body, JSON.stringify(headers))
+  async add(send: Send, messages: readonly WaitingMessage[]): Promise<void> {
+    // Sorted, so that two calls with the same keys can't deadlock.
+    for (const key of new Set(messages.flatMap(({ key }) => key ?? []).sort())) await send(this.#lockKey, key)
+    for (let from = 0; from < messages.length; from += ROWS_MAX) {
+      const rows = messages.slice(from, from + ROWS_MAX)
+      const values = rows.flatMap(({ id, topic, key, body, headers }) => [
+        id,
+        topic,
+        key ?? null,
+        body,
+        JSON.stringify(headers),
+      ])
+      await send(this.#inserts[rows.length - 1]!, ...values)
+    }
   }
 
   /** The oldest first. */

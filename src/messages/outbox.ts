@@ -11,6 +11,7 @@ import {
 import { ambientTransaction, type Resource } from '../resources/index.ts'
 import { checkConcordat } from '../tables/index.ts'
 import { afterCommits } from './after-commits.ts'
+import { MessageValueError } from './errors.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
 import { checkedOptions } from './options.ts'
 import { OutboxTable } from './outbox-table.ts'
@@ -108,22 +109,40 @@ export class Outbox {
    */
   async send(message: Message): Promise<string> {
     const row = toWaiting(this.#newId(), message)
+    await this.#store([row])
+    return row.id
+  }
+
+  /**
+   * Like `send` for each message, in this order, but with one statement for many. Stores all of them or none.
+   *
+   * @returns their ids
+   * @throws MessageValueError, MessageTablesError
+   */
+  async sendAll(messages: readonly Message[]): Promise<string[]> {
+    if (!Array.isArray(messages))
+      throw new MessageValueError('sendAll() takes a list of messages; give a single one to send()')
+    const rows = Array.from(messages, (message) => toWaiting(this.#newId(), message))
+    if (rows.length > 0) await this.#store(rows)
+    return rows.map(({ id }) => id)
+  }
+
+  async #store(rows: readonly WaitingMessage[]): Promise<void> {
     // Counted from here on: a transaction must not commit without a message because this call was not awaited.
     const done = ambientTransaction()?.started(this.#database.name)
     try {
       await this.#table.open(this.#create)
       const tx = currentTransaction()
       if (tx === undefined) {
-        await this.#table.runOnce((send) => this.#table.add(send, row))
+        await this.#table.runOnce((send) => this.#table.add(send, rows))
         this.#publisher?.look()
       } else {
-        await this.#table.add(this.#table.plainly, row)
+        await this.#table.add(this.#table.plainly, rows)
         commitLast(tx, this.#database, () => this.#publisher?.look())
       }
     } finally {
       done?.()
     }
-    return row.id
   }
 
   /**

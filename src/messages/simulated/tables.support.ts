@@ -17,10 +17,12 @@ export function simTables({ concordat, resources }: SimApplication, nowMs: () =>
     override async open(): Promise<void> {}
     override async removeKeys(): Promise<void> {}
 
-    override add(_: Send, message: WaitingMessage) {
+    override add(_: Send, messages: readonly WaitingMessage[]) {
       return plainly(async (session) => {
-        if (message.key !== undefined) await session.put('key', message.key, { key: message.key })
-        await session.insert('outbox', { key: nextNumber(), message: JSON.stringify(message) })
+        for (const message of messages) {
+          if (message.key !== undefined) await session.put('key', message.key, { key: message.key })
+          await session.insert('outbox', { key: nextNumber(), message: JSON.stringify(message) })
+        }
       })
     }
 
