@@ -13,6 +13,8 @@ export default defineConfig({
       { find: /^concordat$/, replacement: source('concordat') },
       { find: 'concordat/postgres', replacement: source('postgres') },
       { find: 'concordat/mysql', replacement: source('mysql') },
+      // Tests that do not name a version of postgres.js use 3, unless the environment asks for 4.
+      ...(process.env.CONCORDAT_POSTGRES_JS === '4' ? [{ find: /^postgres$/, replacement: 'postgres-4' }] : []),
     ],
   },
   test: {

@@ -51,7 +51,9 @@ test('also with postgres.js', async () => {
     await payments.sql`SELECT 1`
     await pool`SELECT 1`
   })
-  expect(await heard()).toEqual([naming('payments')])
+  // Version 4 does not note where a tag was called.
+  const ofTag = 'batch' in pool ? expect.stringContaining('"payments" was used directly') : naming('payments')
+  expect(await heard()).toEqual([ofTag])
   await world.concordat.transaction(async () => {
     await pool.begin((sql) => sql`SELECT 1`)
     const session = await pool.reserve()
@@ -59,7 +61,7 @@ test('also with postgres.js', async () => {
     session.release()
     await pool.file(world.file('SELECT 1'))
   })
-  expect(await heard()).toEqual(Array.from({ length: 4 }, () => naming('payments')))
+  expect(await heard()).toEqual([ofTag, ...Array.from({ length: 3 }, () => naming('payments'))])
 })
 
 test.skipIf(noMariadb)('also with mysql2, with promises and with callbacks', async () => {

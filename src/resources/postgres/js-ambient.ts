@@ -1,13 +1,13 @@
 import { ambience, ambientTransaction } from '../ambient/context.ts'
-import { bound, type Method, type Own } from '../ambient/facade.ts'
+import type { Method, Own } from '../ambient/facade.ts'
 import { Lending, type Lent } from '../ambient/lending.ts'
 import { LEVEL_OPTION, levelStatement } from '../ambient/levels.ts'
 import type { AmbientTransaction } from '../ambient/transaction.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
 import { LEADING } from '../statement-head.ts'
+import { commandsOf, isQuery, leadRejectionToCall, redirect, relay, textOf } from './js-query.ts'
 import { leaveOut } from './js-raw.ts'
-import { answered, commandsOf, isQuery, leadRejectionToCall, textOf } from './js-session.ts'
 import type { JsHandler, JsQueryShape, JsReservedShape } from './js-shapes.ts'
 
 /** How a session sends a query: its handler, which for `file` knows the path. */
@@ -34,24 +34,30 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
   const sendIn =
     (tx: AmbientTransaction, handlerOf: HandlerOf): JsHandler =>
     (query) =>
-      void sendOnce(query, tx, resource.name, () => lending.open(tx), handlerOf)
+      sendOnce(query, tx, resource.name, () => lending.open(tx), handlerOf)
   const plain = sql as unknown as Record<'begin' | 'reserve' | 'notify', Method>
+  const begin = async (tx: AmbientTransaction, args: readonly unknown[]): Promise<unknown> => {
+    const [options] = args
+    const level = typeof options === 'string' ? levelStatement(`BEGIN ${options}`)?.level : undefined
+    if (args.length > 1 && (level === undefined || level !== tx.isolationOf?.(resource.name))) {
+      throw new BranchStatementRefusedError(`sql.begin() with options (${LEVEL_OPTION})`)
+    }
+    return nested(sql, tx, resource.name, await lending.lend(tx), args.at(-1) as Made)
+  }
+  const reserve = async (tx: AmbientTransaction): Promise<Sql> => {
+    const lent = await lending.lend(tx)
+    const release = (): void => lent.lease.release()
+    const ends = { release, [Symbol.dispose]: release, [Symbol.asyncDispose]: release }
+    return tagged(sql, senderOver(tx, resource.name, lent), ends)
+  }
   const own: Own = {
-    begin: async (...args: unknown[]) => {
+    begin: (...args: unknown[]) => {
       const tx = ambientTransaction()
-      if (tx === undefined) return plain.begin(...args)
-      const [options] = args
-      const level = typeof options === 'string' ? levelStatement(`BEGIN ${options}`)?.level : undefined
-      if (args.length > 1 && (level === undefined || level !== tx.isolationOf?.(resource.name))) {
-        throw new BranchStatementRefusedError(`sql.begin() with options (${LEVEL_OPTION})`)
-      }
-      return nested(sql, tx, resource.name, await lending.lend(tx), args.at(-1) as Made)
+      return tx === undefined ? plain.begin(...args) : uncancellable(begin(tx, args))
     },
-    reserve: async () => {
+    reserve: () => {
       const tx = ambientTransaction()
-      if (tx === undefined) return plain.reserve()
-      const lent = await lending.lend(tx)
-      return tagged(sql, senderOver(tx, resource.name, lent), { release: () => lent.lease.release() })
+      return tx === undefined ? plain.reserve() : uncancellable(reserve(tx))
     },
     // A query of its own, which PostgreSQL could not prepare.
     notify: (...args: unknown[]) =>
@@ -78,6 +84,11 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
   )
 }
 
+/** In version 4 a caller may stop waiting for a connection. A branch waits for its own until the transaction's deadline. */
+function uncancellable<T>(work: Promise<T>): Promise<T> {
+  return Object.assign(work, { cancel: async () => {}, signal: () => work })
+}
+
 /**
  * The tag function `sql` with another sender.
  *
@@ -98,9 +109,7 @@ function tagged<Sql extends object>(
       return made
     }
     if (chosen !== undefined) leadRejectionToCall(made)
-    const ours: JsHandler = chosen ?? ((query) => later!(handlerOf, query) || original(query))
-    ours.debug = original.debug
-    made.handler = ours
+    redirect(made, chosen ?? ((query) => later!(handlerOf, query) || original(query)))
     return made
   }
   const usual: HandlerOf = (session) =>
@@ -108,15 +117,17 @@ function tagged<Sql extends object>(
   return new Proxy(sql, {
     apply: (target, self, args) => adopt(Reflect.apply(target as unknown as Made, self, args), usual),
     get(target, key) {
-      if (typeof key === 'string' && Object.hasOwn(own, key)) return own[key]
+      if (Object.hasOwn(own, key)) return Reflect.get(own, key)
       const value = Reflect.get(target, key, target) as unknown
-      if (key === 'unsafe') return (...args: unknown[]) => adopt((value as Made)(...args), usual)
+      if (typeof value !== 'function') return value
+      if (key === 'unsafe' || key === 'batch') return (...args: unknown[]) => adopt((value as Made)(...args), usual)
       if (key === 'file') {
         const handlerOf: (args: unknown[]) => HandlerOf = (args) => (session) =>
           ((session as unknown as Record<'file', Made>).file(...args) as JsQueryShape).handler
         return (...args: unknown[]) => adopt((value as Made)(...args), handlerOf(args))
       }
-      return typeof value === 'function' && key !== 'options' ? bound(target, key) : value
+      // Unbound: the driver's functions need no `this`, and `typed` has the application's types as properties.
+      return value
     },
   })
 }
@@ -124,7 +135,7 @@ function tagged<Sql extends object>(
 /** Sends everything through one lease. */
 function senderOver(tx: AmbientTransaction, resource: string, lent: Lent<JsReservedShape>): Sender {
   return (handlerOf, made) =>
-    noted(tx, resource, made, (query) => void sendOnce(query, tx, resource, async () => lent, handlerOf))
+    noted(tx, resource, made, (query) => sendOnce(query, tx, resource, async () => lent, handlerOf))
 }
 
 /** Fragments for other queries begin differently, and may remain unused. */
@@ -140,26 +151,23 @@ function noted(tx: AmbientTransaction, resource: string, made: JsQueryShape, han
   }
 }
 
-/** Sends a query in a branch, and settles it with the result. Never rejects. */
-async function sendOnce(
+/** Sends a query in a branch, and settles it with the result. */
+function sendOnce(
   query: JsQueryShape,
   tx: AmbientTransaction,
   resource: string,
   lend: () => Promise<Lent<JsReservedShape>>,
   handlerOf: HandlerOf,
-): Promise<void> {
-  const { resolve, reject } = query
-  let done = (): void => {}
-  try {
-    done = tx.started(resource)
-    const { client, lease } = await lend()
-    const result = await lease.runCounted(textOf(query), () => answered(query, handlerOf(client)))
-    done()
-    resolve(result)
-  } catch (error) {
-    done()
-    reject(error)
-  }
+): void {
+  relay(query, async (send) => {
+    const done = tx.started(resource)
+    try {
+      const { client, lease } = await lend()
+      return await lease.runCounted(textOf(query), () => send(handlerOf(client)))
+    } finally {
+      done()
+    }
+  })
 }
 
 /** `sql.begin` inside a transaction: a savepoint. */
@@ -174,6 +182,7 @@ async function nested(
   const scope: object = tagged(sql, senderOver(tx, resource, lent), {
     savepoint: (...args: unknown[]) => savepoint(lent, scope, args.at(-1) as Made),
     begin: () => Promise.reject(new BranchStatementRefusedError('sql.begin() inside sql.begin()')),
+    rollback: () => Promise.reject(new BranchStatementRefusedError('sql.rollback() (throw an error instead)')),
   })
   await lease.begin()
   let result: unknown

@@ -4,13 +4,23 @@ import type { DriverSession, PostgresDriver, PostgresResult } from './driver.ts'
 import { isReadOnly, sqlStateOf } from './errors.ts'
 import { JsReservations } from './js-reservations.ts'
 import { guardSql } from './js-session.ts'
-import type { JsConnectionShape, JsReservedShape, JsSqlShape, JsTransform } from './js-shapes.ts'
+import {
+  isVersion3,
+  type JsConnectionShape,
+  type JsOwnQuery,
+  type JsReservedShape,
+  type JsSqlShape,
+  type JsTransform,
+} from './js-shapes.ts'
 import { type JsListResult, namedRows } from './reading.ts'
 
 /** DISCARD ALL without DEALLOCATE, because the driver keeps using its prepared statements. */
 const RENEW =
   'SET SESSION AUTHORIZATION DEFAULT; RESET ALL; CLOSE ALL; UNLISTEN *; SELECT pg_advisory_unlock_all(); ' +
   'DISCARD PLANS; DISCARD TEMP; DISCARD SEQUENCES'
+
+/** Returns no row, because version 3 would count it in the first result of the replacing connection. */
+const TERMINATE = 'SELECT 1 WHERE pg_terminate_backend(pg_backend_pid()) IS NULL'
 
 /** Adapts a `sql` function of the `postgres` package (postgres.js). */
 export function postgresJsDriver<Client>(sql: JsSqlShape): PostgresDriver<Client> {
@@ -21,21 +31,23 @@ export function postgresJsDriver<Client>(sql: JsSqlShape): PostgresDriver<Client
 }
 
 /**
- * A reserved session of postgres.js. After its connection has closed, the driver leaves the reserved function usable,
+ * A reserved session of postgres.js. After its connection has closed, version 3 leaves the reserved function usable,
  * and may have given the reopened connection to another caller. So a loss must be noticed at once, and nothing may be
  * sent afterwards.
  */
 class JsSession<Client> implements DriverSession<Client> {
-  /** The driver keeps the error with which a server closed a connection, and throws it at the next reservation. */
-  readonly closesBadly = true
+  /** Version 3 keeps the error with which a server closed a connection, and throws it at the next reservation. */
+  readonly closesBadly: boolean
   readonly #sql: JsReservedShape
   readonly #transform: JsTransform | undefined
   #connection: JsConnectionShape | undefined
+  #leased: JsOwnQuery['connection']
   #lost: Error | undefined
   #queue: StatementQueue | undefined
   #id: string | undefined
 
   constructor(sql: JsReservedShape, transform: JsTransform | undefined) {
+    this.closesBadly = isVersion3(sql)
     this.#sql = sql
     this.#transform = transform
   }
@@ -45,7 +57,7 @@ class JsSession<Client> implements DriverSession<Client> {
   }
 
   get lost(): Error | undefined {
-    return this.#lost
+    return this.#lost ?? this.#leased?.closed ?? undefined
   }
 
   guarded(queue: StatementQueue): Client {
@@ -58,11 +70,9 @@ class JsSession<Client> implements DriverSession<Client> {
   }
 
   release(): void {
-    if (isReadOnly(this.#queue?.work.poisonedBy)) return this.discard()
-    if (this.#lost === undefined) {
-      if (this.#connection !== undefined) this.#connection.onclose = null
-      this.#sql.release()
-    }
+    if (this.#lost !== undefined || isReadOnly(this.#queue?.work.poisonedBy)) return this.discard()
+    if (this.#connection !== undefined) this.#connection.onclose = null
+    this.#sql.release()
   }
 
   /** RESET returns to the pool's settings, because they are part of the connection's start. */
@@ -73,13 +83,20 @@ class JsSession<Client> implements DriverSession<Client> {
     )
   }
 
+  /** Both versions take a closed connection back by themselves. */
   discard(): void {
-    // The driver takes a closed connection back by itself. Releasing it as well would give the closed one to another
-    // caller.
-    if (this.#lost !== undefined) return
-    // The query returns no row, because the driver would count it in the first result of the replacing connection.
-    this.#send('SELECT 1 WHERE pg_terminate_backend(pg_backend_pid()) IS NULL').catch(() => {})
+    // Version 4 also fails statements whose connection stays open (`query_timeout`), and never sends over another one.
+    if (this.#lost === undefined || !isVersion3(this.#sql)) this.#terminate(TERMINATE)
     this.#lose(new Error('the session was closed'))
+  }
+
+  #terminate(text: string): void {
+    this.#sql.unsafe(text, [], { onexecute: () => true }).catch((error) => {
+      // The statement before it failed, so the server takes nothing but the end of the transaction.
+      if (sqlStateOf(error) === '25P02') this.#terminate(`ROLLBACK; ${TERMINATE}`)
+      // `query_timeout` may have cancelled it.
+      else if (!isVersion3(this.#sql) && sqlStateOf(error) !== '57P01') this.#sql.release()
+    })
   }
 
   async #send(text: string): Promise<PostgresResult> {
@@ -88,6 +105,7 @@ class JsSession<Client> implements DriverSession<Client> {
       const query = this.#sql.unsafe(text, [], { onexecute: (connection) => this.#watch(connection) })
       // If the application transforms whole rows, values pass unchanged, but bytes do not.
       const result = await (this.#transform?.row?.from ? query.values() : query.raw())
+      this.#leased = query.connection
       const results = isList(result) ? result : [result as JsResult]
       const [first] = results
       this.#id = results.at(-1)?.state?.pid?.toString()
@@ -130,10 +148,7 @@ export function assertReservable(sql: unknown): asserts sql is JsSqlShape {
   const { reserve, options } = sql as Partial<JsSqlShape>
   if (typeof reserve !== 'function' || options === undefined)
     throw new DriverMissingError('this postgres.js has no sql.reserve(); concordat needs postgres 3.4 or newer')
-  // Only version 4 has this option. Its queries would wait for ever in a branch.
-  if ('timers' in options)
-    throw new DriverMissingError('concordat does not work with postgres.js 4; run npm install postgres@3, or use pg')
-  if (options.fetch_types === false)
+  if (options.fetch_types === false && isVersion3(sql as object))
     throw new DriverMissingError(
       'this postgres.js pool was made with fetch_types: false, and then sql.reserve() can wait for ever (porsager/postgres issue 1219); leave that option out',
     )

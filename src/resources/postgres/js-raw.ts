@@ -2,6 +2,7 @@ import { ambientTransaction } from '../ambient/context.ts'
 import { rawUse } from '../ambient/raw-pool.ts'
 import type { RawUse, UsedSession } from '../ambient/raw-use.ts'
 import { usualSite } from '../stacks.ts'
+import { intercept } from './js-query.ts'
 import type { JsHandler, JsQueryShape } from './js-shapes.ts'
 
 /** A query, and the method that sends it when it is awaited. */
@@ -22,14 +23,13 @@ interface RawSql extends Made {
   begin: Made
   reserve: Made
   savepoint: Made
-  release: Made
 }
 
 /** By the handler that the application's `sql` gives to its queries. */
 const resources = new WeakMap<JsHandler, string>()
 /** The same for transactions and sessions that it gave out: their queries belong to the use that began them. */
 const uses = new WeakMap<JsHandler, RawUse>()
-/** Where queries without a tag were made. The driver knows it of the others. */
+/** Where queries without a tag were made. Version 3 knows it of the others. */
 const sites = new WeakMap<object, Error>()
 const watched = new WeakSet<object>()
 /** Queries that were made in `outside()`, wherever they are awaited. */
@@ -81,15 +81,16 @@ function note(query: Sent): void {
   const use = name === undefined ? undefined : rawUse(name, query.origin || sites.get(query)?.stack)
   if (use === undefined) return
   use.runsIn(() => sessionOf(query))
-  const { resolve, reject } = query
-  query.resolve = (result) => {
-    use.isOver = true
-    resolve(result)
-  }
-  query.reject = (error) => {
-    use.isOver = true
-    reject(error)
-  }
+  const application = intercept(query, {
+    resolve: (result) => {
+      over(use)
+      application.resolve(result)
+    },
+    reject: (error) => {
+      over(use)
+      application.reject(error)
+    },
+  })
 }
 
 function watchUntagged(sql: RawSql, resource: string): void {
@@ -116,23 +117,46 @@ function watchSessions(sql: RawSql, resource: string): void {
     beginning = use
     try {
       const running = begin(...args.map((arg) => following(use, arg))) as Promise<unknown>
-      return running.finally(() => over(use))
+      return withMethodsOf(
+        running,
+        running.finally(() => over(use)),
+      )
     } finally {
       beginning = undefined
     }
   }
-  sql.reserve = async () => {
+  sql.reserve = () => {
     const use = rawUse(resource)
-    const session = (await reserve()) as RawSql
-    if (use === undefined) return session
-    uses.set(neverSent(session).handler, use)
-    const { release } = session
-    session.release = () => {
+    const taking = reserve() as Promise<RawSql>
+    return use === undefined
+      ? taking
+      : withMethodsOf(
+          taking,
+          taking.then((session) => followed(use, session)),
+        )
+  }
+}
+
+/** Version 4 gives its promises the methods `cancel` and `signal`. */
+function withMethodsOf(original: object, promise: Promise<unknown>): Promise<unknown> {
+  const { cancel, signal } = original as Partial<Record<'cancel' | 'signal', Made>>
+  return signal === undefined
+    ? promise
+    : Object.assign(promise, { cancel, signal: (given: unknown) => signal(given) && promise })
+}
+
+/** A session that belongs to `use` until it is released. */
+function followed(use: RawUse, session: RawSql): RawSql {
+  uses.set(neverSent(session).handler, use)
+  for (const key of ['release', Symbol.dispose]) {
+    const release = Reflect.get(session, key) as Made | undefined
+    if (release === undefined) continue
+    Reflect.set(session, key, () => {
       over(use)
       return release()
-    }
-    return session
+    })
   }
+  return session
 }
 
 /** A callback whose `sql` belongs to `use`, also in savepoints; anything else as it is. */

@@ -1,5 +1,5 @@
 import { sqlStateOf } from './errors.ts'
-import type { JsReservedShape, JsSqlShape } from './js-shapes.ts'
+import { isVersion3, type JsReservedShape, type JsSqlShape } from './js-shapes.ts'
 
 /** With these a server ends sessions that exist: by a command, a crash, or a time limit. It refuses new ones with others. */
 const ENDED_SESSION = new Set(['57P01', '57P02', '57P05', '25P03', '25P04'])
@@ -14,7 +14,7 @@ interface Waiter {
 /**
  * Takes sessions out of a postgres.js pool.
  *
- * The driver forgets a `reserve()` that waits in the moment in which a connection closes (porsager/postgres issue
+ * Version 3 forgets a `reserve()` that waits in the moment in which a connection closes (porsager/postgres issue
  * 1195): it is never answered. So a waiting caller is not tied to one `reserve()`: another one is made after each
  * connection that closes, the oldest waiter gets the next session, and one without a waiting caller goes back.
  *
@@ -30,9 +30,10 @@ export class JsReservations {
   private constructor(sql: JsSqlShape) {
     this.#sql = sql
     this.#reserve = sql.reserve.bind(sql)
+    if (!isVersion3(sql)) return
     const { onclose } = sql.options
-    sql.options.onclose = (id) => {
-      onclose?.(id)
+    sql.options.onclose = (...args) => {
+      onclose?.(...args)
       // The driver passes the closed connection on after this call, and forgets then.
       queueMicrotask(() => this.#askAgain())
     }
@@ -46,6 +47,7 @@ export class JsReservations {
   }
 
   take(): Promise<JsReservedShape> {
+    if (!isVersion3(this.#sql)) return this.#reserve()
     return new Promise((resolve, reject) => {
       this.#waiters.add({ resolve, reject, spared: 0 })
       void this.#ask()

@@ -6,7 +6,7 @@ export interface JsSqlShape {
     readonly max: number
     readonly fetch_types?: boolean
     /** Called for each connection that has closed. */
-    onclose?: ((connectionId: number) => void) | undefined
+    onclose?: ((connectionId: number, error: never) => void) | undefined
     readonly transform?: JsTransform | undefined
   }
   reserve(): Promise<JsReservedShape>
@@ -26,8 +26,10 @@ export interface JsReservedShape {
   release(): void
 }
 
-/** A query of Concordat before it is sent. Each row of its result is a list. */
+/** A query of Concordat. Each row of its result is a list. */
 export interface JsOwnQuery {
+  /** In version 4, once it was sent. */
+  readonly connection?: { readonly closed: Error | null } | undefined
   /** Of bytes, as the server sent them. */
   raw(): PromiseLike<unknown>
   /** Of values, as the pool's parsers made them. */
@@ -36,7 +38,7 @@ export interface JsOwnQuery {
 
 export interface JsQueryOptions {
   /**
-   * Called when the query is sent; the driver's own `begin` finds its connection in this way. False delays later
+   * Version 3 calls it when the query is sent; the driver's own `begin` finds its connection in this way. False delays later
    * queries.
    */
   readonly onexecute: (connection: JsConnectionShape) => boolean
@@ -51,11 +53,22 @@ export interface JsConnectionShape {
 export interface JsQueryShape {
   handler: JsHandler
   readonly strings: readonly string[]
+  readonly args: readonly unknown[]
+  /** The queries of a `batch`, in version 4. */
+  readonly parts?: readonly JsQueryShape[] | undefined
+  /** Takes the rows of a cursor. */
+  readonly cursorFn?: unknown
   /** Whether it became a part of another query. */
-  readonly fragment?: boolean
+  fragment?: boolean
+  cursor(...args: unknown[]): unknown
   resolve(result: unknown): void
   reject(error: unknown): void
 }
 
 /** Sends a query. */
-export type JsHandler = ((query: JsQueryShape) => void) & { debug?: unknown }
+export type JsHandler = (query: JsQueryShape) => void
+
+/** Version 4 has a new pool, which needs none of our precautions for lost connections. @param sql a pool or a session */
+export function isVersion3(sql: object): boolean {
+  return !('batch' in sql)
+}

@@ -1,5 +1,6 @@
 import pg from 'pg'
 import postgresJs from 'postgres'
+import postgresJs4 from 'postgres-4'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { makeGid, parseClusterId } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../localdb/index.ts'
@@ -71,8 +72,11 @@ async function pgWorld(pool: pg.Pool): Promise<ContractWorld<pg.PoolClient>> {
 
 resourceContract('postgres over pg', () => pgWorld(quietPool(server.url())))
 resourceContract('postgres over pg in pipeline mode', () => pgWorld(quietPool(server.url(), { pipeline: true })))
-resourceContract('postgres over postgres.js', async (): Promise<ContractWorld<postgresJs.ReservedSql>> => {
-  const sql = postgresJs(server.url(), { max: 5, onnotice: () => {} })
+resourceContract('postgres over postgres.js', () => jsWorld(postgresJs))
+resourceContract('postgres over postgres.js 4', () => jsWorld(postgresJs4 as unknown as typeof postgresJs))
+
+async function jsWorld(open: typeof postgresJs): Promise<ContractWorld<postgresJs.ReservedSql>> {
+  const sql = open(server.url(), { max: 5, onnotice: () => {} })
   const resolver = await postgresInDoubtFromUrl(server.url(), { name: 'resolver' })
   return {
     resource: postgres(sql, { name: 'test' }),
@@ -90,7 +94,7 @@ resourceContract('postgres over postgres.js', async (): Promise<ContractWorld<po
       await sql.end({ timeout: 1 })
     },
   }
-})
+}
 
 test('a branch over postgres.js is in its transaction before its first statement can be sent', async () => {
   const sql = postgresJs(server.url(), { max: 1, onnotice: () => {} })
@@ -124,10 +128,13 @@ test('over postgres.js, who waits for a session gets one, also when the connecti
   await sql.end({ timeout: 1 })
 })
 
-test('a postgres.js pool whose sessions can not be had is refused', () => {
-  const sql = postgresJs(server.url(), { fetch_types: false })
-  expect(() => postgres(sql, { name: 'test' })).toThrow(/fetch_types/)
-})
+test.skipIf(process.env.CONCORDAT_POSTGRES_JS === '4')(
+  'a postgres.js 3 pool whose sessions can not be had is refused',
+  () => {
+    const sql = postgresJs(server.url(), { fetch_types: false })
+    expect(() => postgres(sql, { name: 'test' })).toThrow(/fetch_types/)
+  },
+)
 
 describe('PostgreSQL', () => {
   let pool: pg.Pool

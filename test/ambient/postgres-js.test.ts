@@ -1,0 +1,163 @@
+import postgresJs3 from 'postgres'
+import postgresJs4 from 'postgres-4'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { postgres } from '../../src/resources/index.ts'
+import { newIdentity } from '../../src/resources/resource.contract.ts'
+import { AmbientWorld } from './ambient.support.ts'
+
+let world: AmbientWorld
+beforeAll(async () => {
+  world = await AmbientWorld.start()
+})
+afterEach(() => world.clear())
+afterAll(() => world?.close())
+
+const REFUSED = { code: 'BRANCH_STATEMENT_REFUSED' }
+const transaction = <T>(work: () => Promise<T>): Promise<T> => world.concordat.transaction(work)
+
+function open(driver: unknown, options: object = {}) {
+  const pool = (driver as typeof postgresJs4)(world.secondUrl, { max: 1, onnotice: () => {}, ...options })
+  onTestFinished(() => pool.end({ timeout: 1 }))
+  const database = postgres(pool, { name: 'payments' })
+  return { database, sql: database.sql }
+}
+
+/** Runs `work` beside a write in another database: first in a transaction that aborts, then in one that commits. */
+async function notesOf(work: () => Promise<unknown>): Promise<readonly string[]> {
+  const { database: flights } = world.pg()
+  const both = () => flights.query("INSERT INTO notes VALUES ('other')").then(work)
+  await expect(transaction(() => both().then(() => Promise.reject(new Error('sold out'))))).rejects.toThrow('sold out')
+  expect(await world.notes('')).toEqual([])
+  await transaction(both)
+  return (await world.notes('')).filter((note) => note !== 'other')
+}
+
+describe.each([
+  [3, postgresJs3],
+  [4, postgresJs4],
+])('postgres.js %i', (_version, driver) => {
+  test('tags, texts, files, fragments and nested transactions commit with the transaction, or not at all', async () => {
+    const { sql } = open(driver)
+    const notes = await notesOf(async () => {
+      await sql`INSERT INTO notes VALUES (${'a'})`
+      await sql.unsafe('INSERT INTO notes VALUES ($1)', ['b'])
+      await sql.file(world.file("INSERT INTO notes VALUES ('c')"))
+      await sql`WITH made AS (${sql`INSERT INTO notes VALUES ('d')`}) SELECT 1`
+      await sql.begin((inner) => inner`INSERT INTO notes VALUES ('e')`)
+      await expect(sql.begin((inner) => inner`INSERT INTO notes VALUES ('a')`)).rejects.toMatchObject({ code: '23505' })
+    })
+    expect(notes).toEqual(['a', 'b', 'c', 'd', 'e'])
+  })
+
+  test('a write that is never awaited aborts the transaction', async () => {
+    const { sql } = open(driver)
+    const forgetting = transaction(async () => void sql`INSERT INTO notes VALUES ('a')`)
+    await expect(forgetting).rejects.toMatchObject({ reason: 'notAwaited' })
+  })
+
+  test.each([4, 5])('for await reads all %i rows of a cursor', async (count) => {
+    const { sql } = open(driver)
+    const notes = await notesOf(async () => {
+      let read = 0
+      for await (const rows of sql`SELECT generate_series(1, ${count}::int)`.cursor(2)) read += rows.length
+      await sql`INSERT INTO notes VALUES (${`read ${read}`})`
+    })
+    expect(notes).toEqual([`read ${count}`])
+  })
+
+  test('a transaction may end right after a break out of a cursor', async () => {
+    const { sql } = open(driver)
+    const notes = await notesOf(async () => {
+      await sql`INSERT INTO notes VALUES ('a')`
+      for await (const [row] of sql`SELECT generate_series(1, 9) AS n`.cursor()) if (row!.n === 3) break
+    })
+    expect(notes).toEqual(['a'])
+  })
+
+  test('an error in the middle of a cursor reaches its loop', async () => {
+    const { sql } = open(driver)
+    const reading = transaction(async () => {
+      for await (const rows of sql`SELECT 1 / (3 - n) FROM generate_series(1, 9) n`.cursor())
+        expect(rows).toHaveLength(1)
+    })
+    await expect(reading).rejects.toMatchObject({ code: '22012' })
+  })
+
+  test('a branch judges the fragments of a statement, too', async () => {
+    const { database } = open(driver)
+    const ending = await database.begin(newIdentity())
+    await expect(ending.session`${ending.session`COMMIT`}`).rejects.toMatchObject(REFUSED)
+    await ending.abort()
+    const locking = await database.begin(newIdentity())
+    await locking.session`SELECT ${locking.session`pg_advisory_xact_lock(8)`}`
+    expect(await locking.prepare()).toMatchObject({ kind: 'commit' })
+    await locking.abort()
+  })
+
+  test("the pool's own types are at hand", async () => {
+    const { sql } = open(driver, { types: { half: { to: 701, from: [], serialize: (n: number) => `${n / 2}` } } })
+    const { half } = sql.typed as unknown as { half: (n: number) => number }
+    expect([...(await transaction(() => sql`SELECT ${half(3)} AS n`))]).toEqual([{ n: 1.5 }])
+  })
+
+  test('the pool gets its place back when a statement fails after its branch has given up on it', async () => {
+    const { database, sql } = open(driver)
+    const branch = await database.begin(newIdentity())
+    const sleeping = branch.session`SELECT pg_sleep(600)`.catch(() => {})
+    const ofSleeper = "FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+    await expect.poll(async () => (await world.admin.query(`SELECT ${ofSleeper}`)).rowCount).toBe(1)
+    await branch.abort()
+    await world.admin.query(`SELECT pg_cancel_backend(pid) ${ofSleeper}`)
+    await sleeping
+    expect(await notesOf(() => sql`INSERT INTO notes VALUES ('a')`)).toEqual(['a'])
+  })
+})
+
+describe('what only postgres.js 4 has', () => {
+  test('a batch and joined fragments are part of the transaction', async () => {
+    const { sql } = open(postgresJs4)
+    const notes = await notesOf(async () => {
+      await sql.batch([sql`INSERT INTO notes VALUES ('a')`, sql`INSERT INTO notes VALUES (${'b'})`])
+      await sql` `.join([sql`INSERT INTO notes `, sql`VALUES ('c')`])
+    })
+    expect(notes).toEqual(['a', 'b', 'c'])
+  })
+
+  test.each(['COMMIT', 'BEGIN', 'ROLLBACK'])('a batch with %s in it is not sent', async (word) => {
+    const { sql } = open(postgresJs4)
+    const ending = transaction(() => sql.batch([sql`INSERT INTO notes VALUES ('a')`, sql.unsafe(word)]))
+    await expect(ending).rejects.toMatchObject(REFUSED)
+    expect(await world.notes('')).toEqual([])
+  })
+
+  test('the end of a using block closes neither the branch nor the pool', async () => {
+    const { sql } = open(postgresJs4)
+    const notes = await notesOf(async () => {
+      const session = await sql.reserve().signal(new AbortController().signal)
+      await session`INSERT INTO notes VALUES ('a')`
+      await session[Symbol.asyncDispose]()
+      await sql`INSERT INTO notes VALUES ('b')`
+    })
+    expect(notes).toEqual(['a', 'b'])
+  })
+
+  test('outside of a transaction, a signal still ends the wait for a connection', async () => {
+    const { sql } = open(postgresJs4)
+    await expect(sql.reserve().signal(AbortSignal.abort())).rejects.toMatchObject({ code: '57014' })
+    await expect(sql.begin(() => {}).signal(AbortSignal.abort())).rejects.toMatchObject({ code: '57014' })
+  })
+
+  test('a PREPARE that runs into query_timeout leaves no session behind', async () => {
+    const { database, sql } = open(postgresJs4)
+    await sql.unsafe(`CREATE TABLE slow (n int);
+      CREATE FUNCTION nap() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); END';
+      CREATE CONSTRAINT TRIGGER nap AFTER INSERT ON slow INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION nap()`)
+    const branch = await database.begin(newIdentity())
+    await branch.session`INSERT INTO slow VALUES (1)`
+    Object.assign(sql.options, { query_timeout: 1 })
+    expect(await branch.prepare()).toMatchObject({ kind: 'unknown' })
+    Object.assign(sql.options, { query_timeout: 0 })
+    await branch.abort()
+    expect(await notesOf(() => sql`INSERT INTO notes VALUES ('a')`)).toEqual(['a'])
+  })
+})
