@@ -7,6 +7,7 @@ import type { Branch } from './branches/branch.ts'
 import type { Deadlines } from './deadlines.ts'
 import { DEFAULTS } from './defaults.ts'
 import { OutcomeUnknownError, RequestRefusedError } from './errors.ts'
+import type { GroupCommit } from './group-commit.ts'
 import { notAwaited } from './not-awaited.ts'
 import type { Settler, TransactionBranches } from './settler.ts'
 import { contextOf, type Tracing } from './tracing.ts'
@@ -15,6 +16,7 @@ import type { UnknownOutcomes } from './unknown-outcomes.ts'
 export interface CommitterParts {
   readonly coordinators: CoordinatorClient
   readonly settler: Settler
+  readonly groupCommit: GroupCommit
   readonly unknownOutcomes: UnknownOutcomes
   readonly deadlines: Deadlines
   readonly tracing: Tracing
@@ -55,13 +57,13 @@ export class Committer {
     await this.#checkWork(tx)
     const [only, second] = tx.branches
     if (only === undefined) return tx.startDecision()
-    const { tracing, settler } = this.#parts
+    const { tracing, settler, groupCommit } = this.#parts
     const { txid } = tx
     if (second === undefined && only.commitOnePhase !== undefined)
       return tracing.step('commit', txid, only.record.participant, () => this.#commitOnePhase(tx, only))
 
     hit('client.prepare.before', txid)
-    await tx.unlessAborted(this.#prepareDatabases(tx))
+    await groupCommit.join(tx.unlessAborted(this.#prepareDatabases(tx)))
     hit('client.prepare.voted', txid)
 
     const waitMs = this.#decisionWaitMs(tx)

@@ -23,6 +23,7 @@ import {
   InvalidOptionsError,
   RequestRefusedError,
 } from './errors.ts'
+import { GroupCommit } from './group-commit.ts'
 import {
   type CommonOptions,
   type ConcordatOptions,
@@ -114,6 +115,7 @@ export class Concordat {
       txids: new TxidSource(() => clock.wallMs(), randomFill),
       deadlines,
       committer: new Committer({
+        groupCommit: new GroupCommit(clock),
         coordinators,
         settler,
         unknownOutcomes,
