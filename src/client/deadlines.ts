@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../base/index.ts'
+import { ChurnMap, type Clock, type Timer } from '../base/index.ts'
 import { DEFAULTS } from './defaults.ts'
 
 /** An operation with a deadline. */
@@ -15,7 +15,7 @@ export interface Deadline {
  */
 export class Deadlines {
   readonly #clock: Clock
-  readonly #waiting = new Set<Deadline>()
+  readonly #waiting = new ChurnMap<Deadline, Deadline>()
   #timer: Timer | undefined
 
   constructor(clock: Clock) {
@@ -23,7 +23,7 @@ export class Deadlines {
   }
 
   add(deadline: Deadline): void {
-    this.#waiting.add(deadline)
+    this.#waiting.set(deadline, deadline)
     this.#timer ??= this.#clock.every(DEFAULTS.tickMs, () => this.#sweep())
   }
 
@@ -51,7 +51,7 @@ export class Deadlines {
 
   #sweep(): void {
     const nowMs = this.#clock.monotonicMs()
-    for (const deadline of this.#waiting) {
+    for (const deadline of this.#waiting.values()) {
       if (deadline.dueMs > nowMs) continue
       this.#waiting.delete(deadline)
       deadline.expire()

@@ -1,4 +1,4 @@
-import { type Clock, hit } from '../base/index.ts'
+import { ChurnMap, type Clock, hit } from '../base/index.ts'
 import type { Refusal, RefusalCode, Reply } from '../coordinator/index.ts'
 import type { ClientMessage, Connection, ServerMessage } from '../transport/index.ts'
 import type { Deadline, Deadlines } from './deadlines.ts'
@@ -73,7 +73,7 @@ class Request implements Deadline {
  */
 export class RequestTable {
   readonly #parts: RequestTableParts
-  readonly #requests = new Map<number, Request>()
+  readonly #requests = new ChurnMap<number, Request>()
   #connection: Connection | undefined
   #lastId = 0
 

@@ -1,4 +1,4 @@
-import type { BranchId, Clock, Prng, Txid } from '../base/index.ts'
+import { type BranchId, ChurnMap, type Clock, type Prng, type Txid } from '../base/index.ts'
 import type { BranchRecord, Decision, Outcome } from '../txn/index.ts'
 import type { CoordinatorObserver } from './observer.ts'
 import type { CoordinatorOptions } from './options.ts'
@@ -45,7 +45,7 @@ interface Waiter {
 export class DecisionDelivery {
   readonly #parts: DecisionDeliveryParts
   /** Undelivered decisions, the oldest first. */
-  readonly #undelivered = new Map<Txid, Delivery>()
+  readonly #undelivered = new ChurnMap<Txid, Delivery>()
 
   constructor(parts: DecisionDeliveryParts) {
     this.#parts = parts

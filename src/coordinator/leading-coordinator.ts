@@ -1,5 +1,6 @@
 import {
   type BranchId,
+  ChurnMap,
   type Clock,
   InvariantError,
   type NodeId,
@@ -59,7 +60,7 @@ export interface LeadingCoordinatorParts {
  */
 export class LeadingCoordinator {
   readonly #parts: LeadingCoordinatorParts
-  readonly #open = new Map<Txid, PendingDecision>()
+  readonly #open = new ChurnMap<Txid, PendingDecision>()
   readonly #wheel: TimingWheel
   readonly #queue: ProposalQueue
   readonly #roundParts: VoteRoundParts

@@ -1,4 +1,4 @@
-import type { BranchId, Txid } from '../base/index.ts'
+import { type BranchId, ChurnMap, type Txid } from '../base/index.ts'
 import { OutcomeTable } from './outcome-table.ts'
 import { OutcomeWords } from './outcome-word.ts'
 import type { BranchRecord, Guard, Outcome, Settlement } from './types.ts'
@@ -53,7 +53,7 @@ export interface NotedTransaction {
  */
 export interface LedgerState {
   /** In the order of their first record. */
-  readonly open: Map<Txid, OpenTransaction>
+  readonly open: ChurnMap<Txid, OpenTransaction>
   readonly noted: Map<Txid, NotedTransaction>
   readonly finished: OutcomeTable
   readonly words: OutcomeWords
@@ -74,7 +74,7 @@ export interface LedgerState {
 /** The state before the first record. */
 export function emptyLedgerState(): LedgerState {
   return {
-    open: new Map(),
+    open: new ChurnMap(),
     noted: new Map(),
     finished: new OutcomeTable(),
     words: new OutcomeWords(),
