@@ -154,6 +154,7 @@ export class StatementQueue {
   lose(error: Error): void {
     this.#lost ??= error
     this.work.poison(error)
+    this.turns.refuseAll(error)
   }
 
   /**

@@ -75,6 +75,11 @@ export class Turns {
     for (const waiting of this.#waiting.filter(({ sender }) => !this.#mayPass(sender))) waiting.refuse(errorOf())
   }
 
+  /** Refuses all waiting statements. The running one may be a cursor whose loop waits for one of them. */
+  refuseAll(error: Error): void {
+    for (const waiting of [...this.#waiting]) waiting.refuse(error)
+  }
+
   #mayPass(sender: Sender): boolean {
     return this.#owner === undefined || sender === undefined || this.#owner === sender
   }

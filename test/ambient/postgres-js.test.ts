@@ -1,3 +1,4 @@
+import { pipeline } from 'node:stream/promises'
 import postgresJs3 from 'postgres'
 import postgresJs4 from 'postgres-4'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -83,6 +84,43 @@ describe.each([
     await expect(reading).rejects.toMatchObject({ code: '22012' })
   })
 
+  test('P7: an abort frees the session of a loop that waits for a statement behind its own cursor', async () => {
+    const { sql } = open(driver)
+    const stop = new AbortController()
+    const looping = world.concordat.transaction({ signal: stop.signal }, async () => {
+      await sql`INSERT INTO notes VALUES ('a')`
+      for await (const _rows of sql`SELECT generate_series(1, 9)`.cursor()) {
+        setImmediate(() => stop.abort())
+        await sql`SELECT 1`
+      }
+    })
+    await expect(looping).rejects.toThrow()
+    expect(await notesOf(() => sql`INSERT INTO notes VALUES ('a')`)).toEqual(['a'])
+  })
+
+  test.each([true, false])(
+    'P7: a COPY that is left open aborts, and frees its session (thrown: %s)',
+    async (throws) => {
+      const { sql } = open(driver)
+      const { database: flights } = world.pg()
+      const copying = transaction(async () => {
+        await flights.query("INSERT INTO notes VALUES ('other')")
+        const rows = await sql`COPY notes FROM STDIN`.writable()
+        rows.write('a\n')
+        if (throws) throw new Error('the file is damaged')
+      })
+      await expect(copying).rejects.toThrow()
+      const copy = async () => pipeline(['a\n'], await sql`COPY notes FROM STDIN`.writable())
+      expect(await notesOf(copy)).toEqual(['a'])
+    },
+  )
+
+  test('notify is refused in nested transactions and reserved sessions, too', async () => {
+    const { sql } = open(driver)
+    await expect(transaction(() => sql.begin((inner) => inner.notify('c', 'x')))).rejects.toMatchObject(REFUSED)
+    await expect(transaction(async () => (await sql.reserve()).notify('c', 'x'))).rejects.toMatchObject(REFUSED)
+  })
+
   test('a branch judges the fragments of a statement, too', async () => {
     const { database } = open(driver)
     const ending = await database.begin(newIdentity())
@@ -127,6 +165,18 @@ describe('what only postgres.js 4 has', () => {
     const { sql } = open(postgresJs4)
     const ending = transaction(() => sql.batch([sql`INSERT INTO notes VALUES ('a')`, sql.unsafe(word)]))
     await expect(ending).rejects.toMatchObject(REFUSED)
+    expect(await world.notes('')).toEqual([])
+  })
+
+  test('work does not commit after rollback(), even if the refusal is caught', async () => {
+    const { sql } = open(postgresJs4)
+    const undoing = transaction(() =>
+      sql.begin(async (inner) => {
+        await inner`INSERT INTO notes VALUES ('a')`
+        await expect(async () => inner.rollback()).rejects.toMatchObject(REFUSED)
+      }),
+    )
+    await expect(undoing).rejects.toMatchObject({ cause: REFUSED })
     expect(await world.notes('')).toEqual([])
   })
 

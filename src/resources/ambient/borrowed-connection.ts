@@ -96,6 +96,11 @@ export class BorrowedConnection {
     return this.#parts.tx.isolationOf?.(this.#parts.resource)
   }
 
+  /** See `StatementQueue.refuse`. */
+  refuse(what: string): Error {
+    return this.#parts.queue.refuse(what)
+  }
+
   /** An unused savepoint name in this branch. */
   nextName(): string {
     return this.#parts.queue.nextSavepoint()

@@ -48,7 +48,7 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
     const lent = await lending.lend(tx)
     const release = (): void => lent.lease.release()
     const ends = { release, [Symbol.dispose]: release, [Symbol.asyncDispose]: release }
-    return tagged(sql, senderOver(tx, resource.name, lent), ends)
+    return tagged(sql, senderOver(tx, resource.name, lent), { ...ends, notify })
   }
   const own: Own = {
     begin: (...args: unknown[]) => {
@@ -59,11 +59,7 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
       const tx = ambientTransaction()
       return tx === undefined ? plain.reserve() : uncancellable(reserve(tx))
     },
-    // A query of its own, which PostgreSQL could not prepare.
-    notify: (...args: unknown[]) =>
-      ambientTransaction() === undefined
-        ? plain.notify(...args)
-        : Promise.reject(new BranchStatementRefusedError('sql.notify()')),
+    notify: (...args: unknown[]) => (ambientTransaction() === undefined ? plain.notify(...args) : notify()),
   }
   return tagged(
     sql,
@@ -82,6 +78,11 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
       return true
     },
   )
+}
+
+/** In a branch. The driver would send it over another connection, and PostgreSQL could not prepare it in this one. */
+function notify(): Promise<never> {
+  return Promise.reject(new BranchStatementRefusedError('sql.notify()'))
 }
 
 /** In version 4 a caller may stop waiting for a connection. A branch waits for its own until the transaction's deadline. */
@@ -182,7 +183,11 @@ async function nested(
   const scope: object = tagged(sql, senderOver(tx, resource, lent), {
     savepoint: (...args: unknown[]) => savepoint(lent, scope, args.at(-1) as Made),
     begin: () => Promise.reject(new BranchStatementRefusedError('sql.begin() inside sql.begin()')),
-    rollback: () => Promise.reject(new BranchStatementRefusedError('sql.rollback() (throw an error instead)')),
+    notify,
+    // Poisons the branch, so that the work can't commit if this error is caught.
+    rollback: () => {
+      throw lease.refuse('sql.rollback() (throw an error instead)')
+    },
   })
   await lease.begin()
   let result: unknown

@@ -41,7 +41,8 @@ class JsSession<Client> implements DriverSession<Client> {
   readonly #sql: JsReservedShape
   readonly #transform: JsTransform | undefined
   #connection: JsConnectionShape | undefined
-  #leased: JsOwnQuery['connection']
+  /** A query of Concordat. In version 4 it knows the connection. */
+  #query: JsOwnQuery | undefined
   #lost: Error | undefined
   #queue: StatementQueue | undefined
   #id: string | undefined
@@ -57,7 +58,7 @@ class JsSession<Client> implements DriverSession<Client> {
   }
 
   get lost(): Error | undefined {
-    return this.#lost ?? this.#leased?.closed ?? undefined
+    return this.#lost ?? this.#query?.connection?.closed ?? undefined
   }
 
   guarded(queue: StatementQueue): Client {
@@ -85,17 +86,25 @@ class JsSession<Client> implements DriverSession<Client> {
 
   /** Both versions take a closed connection back by themselves. */
   discard(): void {
-    // Version 4 also fails statements whose connection stays open (`query_timeout`), and never sends over another one.
-    if (this.#lost === undefined || !isVersion3(this.#sql)) this.#terminate(TERMINATE)
+    if (!isVersion3(this.#sql)) this.#destroy()
+    else if (this.#lost === undefined) this.#terminate(TERMINATE)
+    // The driver sends no statement during a COPY that the application has left open.
+    else if ((this.#lost as { code?: unknown }).code === 'COPY_IN_PROGRESS') this.#connection?.terminate()
+    this.#connection = undefined
     this.#lose(new Error('the session was closed'))
+  }
+
+  /** For version 4. If nothing was sent yet, the session only goes back. */
+  #destroy(): void {
+    this.#query?.connection?.destroy()
+    this.#query = undefined
+    this.#sql.release()
   }
 
   #terminate(text: string): void {
     this.#sql.unsafe(text, [], { onexecute: () => true }).catch((error) => {
       // The statement before it failed, so the server takes nothing but the end of the transaction.
       if (sqlStateOf(error) === '25P02') this.#terminate(`ROLLBACK; ${TERMINATE}`)
-      // `query_timeout` may have cancelled it.
-      else if (!isVersion3(this.#sql) && sqlStateOf(error) !== '57P01') this.#sql.release()
     })
   }
 
@@ -103,9 +112,9 @@ class JsSession<Client> implements DriverSession<Client> {
     if (this.#lost !== undefined) throw this.#lost
     try {
       const query = this.#sql.unsafe(text, [], { onexecute: (connection) => this.#watch(connection) })
+      if (this.#query?.connection === undefined) this.#query = query
       // If the application transforms whole rows, values pass unchanged, but bytes do not.
       const result = await (this.#transform?.row?.from ? query.values() : query.raw())
-      this.#leased = query.connection
       const results = isList(result) ? result : [result as JsResult]
       const [first] = results
       this.#id = results.at(-1)?.state?.pid?.toString()

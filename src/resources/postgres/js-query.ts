@@ -1,3 +1,4 @@
+import { Stream } from 'node:stream'
 import { leadToCall, neededSite, usualSite } from '../stacks.ts'
 import { POSTGRES_STATEMENTS } from './branch.ts'
 import type { JsHandler, JsQueryShape } from './js-shapes.ts'
@@ -45,7 +46,11 @@ export function relay(query: JsQueryShape, work: (send: SendQuery) => Promise<un
         handler(query)
       }),
   ).then(
-    (result) => application.resolve(result),
+    (result) => {
+      // An abort destroys the stream of an open COPY, and that must not end the process.
+      if (result instanceof Stream) result.on('error', () => {})
+      application.resolve(result)
+    },
     (error) => application.reject(error),
   )
   if (query.cursorFn !== undefined) cursorEnds.set(query, end)

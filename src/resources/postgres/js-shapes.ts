@@ -29,7 +29,7 @@ export interface JsReservedShape {
 /** A query of Concordat. Each row of its result is a list. */
 export interface JsOwnQuery {
   /** In version 4, once it was sent. */
-  readonly connection?: { readonly closed: Error | null } | undefined
+  readonly connection?: { readonly closed: Error | null; destroy(): void } | undefined
   /** Of bytes, as the server sent them. */
   raw(): PromiseLike<unknown>
   /** Of values, as the pool's parsers made them. */
@@ -47,6 +47,7 @@ export interface JsQueryOptions {
 /** The driver's connection. It calls `onclose` once, when it closes. */
 export interface JsConnectionShape {
   onclose: ((error: Error) => void) | null
+  terminate(): void
 }
 
 /** A query: a promise that is sent when it is awaited. Fragments are queries that are never awaited. */
