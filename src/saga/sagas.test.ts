@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { silentLogger } from '../base/index.ts'
 import { isLongRun } from '../base/testing/extent.ts'
 import { Concordat } from '../client/index.ts'
 import { LocalServers } from '../localdb/index.ts'
@@ -326,3 +327,27 @@ test.each(isLongRun ? [4, 6, 8, 10] : [5, 9])(
     }
   },
 )
+
+test('a call is not repeated when its receipt turns out to be written', async () => {
+  const pool = new pg.Pool({ connectionString: (await servers.startPostgres()).url() })
+  const database = postgres(pool, { name: 'forgetful' })
+  const journal = new SagaJournal(concordat, database, 'concordat_saga')
+  const trips = new Sagas(concordat, { journal: database, create: true, logger: silentLogger }, { journal })
+  onTestFinished(() => trips.close().then(() => pool.end()))
+  let calls = 0
+  const trip = trips.define('pay', (saga) =>
+    saga.call('pay', () => {
+      if (++calls > 1) throw new Refused('paid already')
+      const { changeStep } = journal
+      journal.changeStep = async (...args) => {
+        journal.changeStep = changeStep
+        await journal.changeStep(...args)
+        throw new Error('the answer is lost, and the database stays away')
+      }
+      return 'paid'
+    }),
+  )
+  await trips.start()
+  expect(await trip.run('one', null)).toBe('paid')
+  expect(calls).toBe(1)
+})

@@ -84,6 +84,8 @@ export class StepRunner {
     const attempt = async (): Promise<string> => {
       // No fence stops a call. So a repeat first asks whether the saga is still this runner's.
       if (attempts++ > 0) await this.#saga.refresh()
+      const noted = receipts.find(step)
+      if (noted?.state === 'done') return noted.result
       const result = toText(await this.#callOnce(step, limits, work), `the result of call ${step}`)
       await this.#noteCall(step, row, 'done', result)
       // If an earlier attempt was noted after all, its result counts, as in every later run.
