@@ -1,9 +1,11 @@
+import { option } from '../base/index.ts'
 import { type Concordat, currentTransaction, InvalidOptionsError } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
 import {
   ApplicationTables,
   checkConcordat,
   columnsOf,
+  databaseOption,
   type Frequent,
   frequent,
   insertNew,
@@ -11,10 +13,10 @@ import {
   nowOf,
   quoted,
   type Send,
+  tableOptions,
 } from '../tables/index.ts'
 import { MessageTablesError } from './errors.ts'
 import { checkText } from './message.ts'
-import { checkedOptions } from './options.ts'
 
 export interface InboxOptions {
   /** The database in which the messages do their work, as `postgres()` or `mysql()` returns it. */
@@ -28,7 +30,11 @@ export interface InboxOptions {
   readonly table?: string
 }
 
-const KEYS = ['database', 'name', 'create', 'table']
+const checkOptions = option.object({
+  database: databaseOption,
+  name: option.passedOn(),
+  ...tableOptions('concordat_inbox'),
+} satisfies option.ChecksOf<InboxOptions>)
 const VERSION = 1
 const ATTEMPTS = 5
 
@@ -54,7 +60,7 @@ export class Inbox {
 
   /** Tests may have their own table. */
   constructor(concordat: Concordat, options: InboxOptions, Table = InboxTable) {
-    const { database, create, table } = checkedOptions(options, KEYS, 'concordat_inbox')
+    const { database, create, table } = checkOptions(options)
     checkText('the name of an inbox', options.name, 100)
     this.#concordat = concordat
     this.#table = new Table(concordat, database, table)

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { awake, type Clock, systemClock } from '../base/index.ts'
+import { awake, type Clock, option, systemClock } from '../base/index.ts'
 import {
   type Concordat,
   commitLast,
@@ -9,11 +9,10 @@ import {
   type Logger,
 } from '../client/index.ts'
 import { ambientTransaction, type Resource } from '../resources/index.ts'
-import { checkConcordat } from '../tables/index.ts'
+import { checkConcordat, databaseOption, tableOptions } from '../tables/index.ts'
 import { afterCommits } from './after-commits.ts'
 import { MessageValueError } from './errors.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
-import { checkedOptions } from './options.ts'
 import { OutboxTable } from './outbox-table.ts'
 import { type Publish, Publisher } from './publisher.ts'
 
@@ -34,7 +33,17 @@ export interface OutboxOptions {
   readonly logger?: Logger
 }
 
-const KEYS = ['database', 'publish', 'waitFor', 'create', 'table', 'logger']
+const databases = option.rule<readonly Resource<unknown>[]>(
+  'a list of databases, as postgres() or mysql() returns them',
+  (list) => Array.isArray(list) && list.every((each) => each?.inDoubt !== undefined),
+)
+const checkOptions = option.object({
+  database: databaseOption,
+  publish: option.optional(option.callback<Publish>()),
+  waitFor: option.withDefault(databases, []),
+  ...tableOptions('concordat_outbox'),
+  logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
+} satisfies option.ChecksOf<OutboxOptions>)
 const LISTED_MAX = 1_000
 
 /**
@@ -72,14 +81,7 @@ export class Outbox {
 
   constructor(concordat: Concordat, options: OutboxOptions, seams: OutboxSeams = {}) {
     const { clock = systemClock, Table = OutboxTable, newId = randomUUID } = seams
-    const { database, create, table } = checkedOptions(options, KEYS, 'concordat_outbox')
-    const { publish, waitFor = [], logger = consoleLogger } = options
-    if (publish !== undefined && typeof publish !== 'function') {
-      throw new InvalidOptionsError('publish', 'a function that gives messages to your broker', publish)
-    }
-    if (!Array.isArray(waitFor) || waitFor.some((each) => each?.inDoubt === undefined)) {
-      throw new InvalidOptionsError('waitFor', 'a list of databases, as postgres() or mysql() returns them', waitFor)
-    }
+    const { database, create, table, publish, waitFor, logger } = checkOptions(options)
     this.#database = database
     this.#create = create
     this.#clock = clock

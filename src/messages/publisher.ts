@@ -1,4 +1,4 @@
-import { type Clock, type Timer, toError } from '../base/index.ts'
+import { type Clock, type Timer, toError, withinTime } from '../base/index.ts'
 import { type Logger, outside } from '../client/index.ts'
 import { BEAT_MS } from '../tables/index.ts'
 import type { WaitingMessage } from './message.ts'
@@ -108,7 +108,8 @@ export class Publisher {
       if (renewing === undefined) renewing = this.#lease().then(renewed, renewed)
     })
     try {
-      await this.#inTime(publish(messages))
+      const late = (): Error => new Error(`no confirmation within ${PUBLISH_MS_MAX} ms`)
+      await withinTime(clock, PUBLISH_MS_MAX, Promise.resolve(publish(messages)), late)
     } catch (error) {
       this.#failures += 1
       const pauseMs = Math.min(PAUSE_MS_MAX, 250 * 2 ** Math.min(this.#failures, 10))
@@ -151,19 +152,6 @@ export class Publisher {
     const isOurs = await table.lease(table.plainly, id, LEASE_MS)
     this.#leasedUntilMs = isOurs ? untilMs : 0
     return isOurs
-  }
-
-  async #inTime(work: Promise<unknown>): Promise<void> {
-    const { clock } = this.#parts
-    let timer: Timer | undefined
-    const limit = new Promise<never>((_resolve, reject) => {
-      timer = clock.after(PUBLISH_MS_MAX, () => reject(new Error(`no confirmation within ${PUBLISH_MS_MAX} ms`)))
-    })
-    try {
-      await Promise.race([work, limit])
-    } finally {
-      if (timer !== undefined) clock.cancel(timer)
-    }
   }
 
   #warn(error: unknown, what: string): void {

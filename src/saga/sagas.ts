@@ -1,7 +1,7 @@
-import { awake, type Clock, systemClock } from '../base/index.ts'
+import { awake, type Clock, option, systemClock } from '../base/index.ts'
 import { type Concordat, consoleLogger, InvalidOptionsError, type Logger } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
-import { checkConcordat } from '../tables/index.ts'
+import { checkConcordat, databaseOption, tableOptions } from '../tables/index.ts'
 import { checkKeys } from './call-checks.ts'
 import { checkSagas, type SagaCheck } from './check.ts'
 import { assertNotChecking, checking } from './checking.ts'
@@ -30,8 +30,12 @@ export interface SagasOptions {
   readonly logger?: Logger
 }
 
-const TABLE = /^(?:[a-z_]\w{0,62}\.)?[a-z_]\w{0,47}$/i
-const KEYS = ['journal', 'create', 'table', 'concurrency', 'logger']
+const checkOptions = option.object({
+  journal: databaseOption,
+  ...tableOptions(DEFAULT_TABLE),
+  concurrency: option.withDefault(option.whole(1, Number.POSITIVE_INFINITY, 'a whole number from 1'), 50),
+  logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
+} satisfies option.ChecksOf<SagasOptions>)
 const CLOSE_MS = 10_000
 const LISTED_MAX = 1_000
 
@@ -79,7 +83,7 @@ export class Sagas {
 
   constructor(concordat: Concordat, options: SagasOptions, seams: SagaSeams = {}) {
     const { clock = systemClock, random = Math.random, onPoint, onTaken } = seams
-    const { journal, table = DEFAULT_TABLE, concurrency = 50, logger = consoleLogger } = checked(options)
+    const { journal, table, concurrency, logger } = checkOptions(options)
     checking()?.made.push(this)
     this.#concordat = concordat
     this.#options = options
@@ -218,25 +222,4 @@ function drawName(random: () => number): string {
       .toString(16)
       .padStart(8, '0')
   return `${word()}${word()}`
-}
-
-function checked(options: SagasOptions): SagasOptions {
-  for (const key of Object.keys(options)) {
-    if (!KEYS.includes(key)) throw new InvalidOptionsError(key, 'left out: it is unknown', 'set')
-  }
-  const { journal, table = DEFAULT_TABLE, concurrency = 1 } = options
-  if (typeof journal?.begin !== 'function') {
-    throw new InvalidOptionsError('journal', 'a database, as postgres() or mysql() returns it', journal)
-  }
-  if (!TABLE.test(table)) {
-    throw new InvalidOptionsError(
-      'table',
-      'at most 48 letters, digits and _, with or without a schema before a dot',
-      table,
-    )
-  }
-  if (!Number.isInteger(concurrency) || concurrency < 1) {
-    throw new InvalidOptionsError('concurrency', 'a whole number from 1', concurrency)
-  }
-  return options
 }

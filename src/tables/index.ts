@@ -8,4 +8,5 @@ export {
   type TablesPlan,
 } from './application-tables.ts'
 export { type Columns, columnsOf, insertNew, nowOf, quoted, type SqlKind, sessionOf } from './dialect.ts'
+export { databaseOption, tableOptions } from './options.ts'
 export { type Frequent, frequent, type Send } from './send.ts'

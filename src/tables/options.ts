@@ -1,0 +1,24 @@
+import { option } from '../base/index.ts'
+import type { Resource } from '../resources/index.ts'
+
+const TABLE = /^(?:[a-z_]\w{0,62}\.)?[a-z_]\w{0,47}$/i
+
+export const databaseOption: option.Check<Resource<unknown>> = option.methods(
+  'a database, as postgres() or mysql() returns it',
+  ['begin'],
+)
+
+/** The options of sagas, outbox and inbox that say which tables they use. */
+export function tableOptions(usual: string): {
+  readonly create: option.Check<boolean>
+  readonly table: option.Check<string>
+} {
+  const expected = 'at most 48 letters, digits and _, with or without a schema before a dot'
+  return {
+    create: Boolean,
+    table: option.withDefault(
+      option.text(expected, (name) => TABLE.test(name)),
+      usual,
+    ),
+  }
+}
