@@ -176,18 +176,6 @@ describe('sending', () => {
     near.send(admin('after'))
     expect(await arrived).toEqual([admin('before'), admin('after')])
   })
-
-  test('onBatchEnd is called once after the messages of a chunk', async () => {
-    await world.listen()
-    const [near, far] = await both()
-    const events: string[] = []
-    far.onBatchEnd = () => events.push('end')
-    const arrived = received(far, 3)
-    for (let i = 0; i < 3; i++) near.send(admin('x', i))
-    await arrived
-    await until(() => events.length > 0)
-    expect(events).toEqual(['end'])
-  })
 })
 
 describe('the queue is limited', () => {

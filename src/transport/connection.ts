@@ -54,8 +54,6 @@ export class Connection {
   readonly certificateName: string | undefined
   /** That certificate. */
   readonly certificate: X509Certificate | undefined
-  /** Called after the last message of a chunk, so that the work for several messages can be done once. */
-  onBatchEnd: (() => void) | undefined
   /** Called when all queued bytes have been sent, after the stream's buffer was full. */
   onDrain: (() => void) | undefined
 
@@ -224,7 +222,6 @@ export class Connection {
         if (message.kind === 'ping') this.send({ kind: 'pong', nonce: message.nonce })
         else if (message.kind !== 'pong') this.#onMessage(message)
       }
-      this.onBatchEnd?.()
     } finally {
       this.#delivering = false
     }

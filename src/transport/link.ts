@@ -24,8 +24,6 @@ export interface LinkOptions extends Omit<DialOptions, 'hello' | 'signal'> {
   /** Called after each lost connection (`attempts` is 0) and each failed attempt (1, 2, …). A new attempt follows. */
   readonly onDown: (error: Error, attempts: number) => void
   readonly onMessage: (message: Message) => void
-  /** Called after the last message of a chunk. */
-  readonly onBatchEnd?: () => void
 }
 
 /** Maintains one connection: dials, and reconnects with exponential back-off (50 ms to 5 s) and jitter. */
@@ -92,7 +90,6 @@ export class Link {
     this.#connection = connection
     this.#upSinceMs = this.#clock.monotonicMs()
     connection.onClose = (reason) => this.#down(reason)
-    connection.onBatchEnd = this.#options.onBatchEnd
     this.#options.onUp(connection)
     connection.onMessage = this.#options.onMessage
   }
