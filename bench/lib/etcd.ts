@@ -1,29 +1,29 @@
 import { execFile, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { root } from './built.ts'
-import { freePorts } from './coordinators.ts'
-import { Processes } from './processes.ts'
+import type * as localdb from '../../src/localdb/index.ts'
+import { built, root } from './built.ts'
 import type { Rate } from './samples.ts'
 
 const START_MS = 20_000
 
+const { findEtcd, LocalEtcd } = await built<typeof localdb>('localdb')
+
 /** etcd members on loopback, and the Go program that loads them as ours are loaded. */
 export class Etcd {
   readonly #load: string
-  readonly #processes: Processes
+  readonly #cluster: localdb.LocalEtcd
   readonly #leader: string
 
-  private constructor(load: string, processes: Processes, leader: string) {
+  private constructor(load: string, cluster: localdb.LocalEtcd, leader: string) {
     this.#load = load
-    this.#processes = processes
+    this.#cluster = cluster
     this.#leader = leader
   }
 
   /** The running members, or why there is no comparison. */
   static async start(directory: string, members: number): Promise<Etcd | string> {
-    if (!isInstalled('etcd', '--version'))
-      return 'skipped: there is no `etcd` on PATH (Debian: apt install etcd-server)'
+    if (findEtcd() === undefined) return 'skipped: there is no `etcd` on PATH (Debian: apt install etcd-server)'
     if (!isInstalled('go', 'version')) return 'skipped: there is no `go` on PATH to build the load program with'
     const load = join(directory, 'etcd-load')
     try {
@@ -31,11 +31,11 @@ export class Etcd {
     } catch (error) {
       return `skipped: \`go build\` of bench/etcd-load failed (${(error as Error).message.trim()})`
     }
-    const processes = new Processes()
+    const cluster = await LocalEtcd.start({ members })
     try {
-      return new Etcd(load, processes, await startMembers(directory, members, processes))
+      return new Etcd(load, cluster, await findLeader(cluster.endpoints.map((url) => new URL(url).host)))
     } catch (error) {
-      await processes.stop()
+      await cluster.stop()
       throw error
     }
   }
@@ -48,36 +48,12 @@ export class Etcd {
   }
 
   stop(): Promise<void> {
-    return this.#processes.stop()
+    return this.#cluster.stop()
   }
 }
 
 function isInstalled(program: string, versionFlag: string): boolean {
   return spawnSync(program, [versionFlag], { stdio: 'ignore' }).status === 0
-}
-
-async function startMembers(directory: string, count: number, processes: Processes): Promise<string> {
-  const ports = await freePorts(2 * count)
-  const members = Array.from({ length: count }, (_, index) => ({
-    name: `etcd-${index + 1}`,
-    client: `127.0.0.1:${ports[2 * index]}`,
-    peer: `127.0.0.1:${ports[2 * index + 1]}`,
-  }))
-  const cluster = members.map(({ name, peer }) => `${name}=http://${peer}`).join(',')
-  for (const { name, client, peer } of members) {
-    const flags = {
-      name,
-      'data-dir': join(directory, name),
-      'listen-client-urls': `http://${client}`,
-      'advertise-client-urls': `http://${client}`,
-      'listen-peer-urls': `http://${peer}`,
-      'initial-advertise-peer-urls': `http://${peer}`,
-      'initial-cluster': cluster,
-    }
-    const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value])
-    processes.start('etcd', args, { stdio: 'ignore' })
-  }
-  return findLeader(members.map(({ client }) => client))
 }
 
 async function findLeader(clients: readonly string[]): Promise<string> {

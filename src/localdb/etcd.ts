@@ -2,7 +2,8 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { LocalServerMissingError } from './errors.ts'
 import { findProgram } from './find-program.ts'
-import { freePort, type ServerCommand, ServerProcess } from './server-process.ts'
+import { freePorts } from './free-ports.ts'
+import { type ServerCommand, ServerProcess } from './server-process.ts'
 import { enterWorkspace, leaveWorkspace } from './workspace.ts'
 
 /** How to get etcd's server on Debian and Ubuntu. The package also sets up a service. */
@@ -80,15 +81,15 @@ export class LocalEtcd {
       throw new LocalServerMissingError(`etcd is not on this machine. On Debian run "${ETCD_INSTALL_HINT}".`)
     }
     const folder = enterWorkspace().folder()
-    const places: { readonly name: string; readonly client: string; readonly peer: string }[] = []
-    for (let number = 1; number <= count; number++) {
-      const host = hosts[number - 1] ?? HOST
-      places.push({
-        name: `etcd-${number}`,
-        client: `${tls === undefined ? 'http' : 'https'}://${host}:${await freePort()}`,
-        peer: `http://${host}:${await freePort()}`,
-      })
-    }
+    const ports = await freePorts(2 * count)
+    const places = Array.from({ length: count }, (_, index) => {
+      const host = hosts[index] ?? HOST
+      return {
+        name: `etcd-${index + 1}`,
+        client: `${tls === undefined ? 'http' : 'https'}://${host}:${ports[2 * index]}`,
+        peer: `http://${host}:${ports[2 * index + 1]}`,
+      }
+    })
     const cluster = places.map(({ name, peer }) => `${name}=${peer}`).join(',')
     const etcd = new LocalEtcd(
       folder,

@@ -2,6 +2,7 @@
 
 export { LocalServerFailedError, LocalServerMissingError } from './errors.ts'
 export { ETCD_INSTALL_HINT, findEtcd, LocalEtcd, type LocalEtcdMember, type LocalEtcdOptions } from './etcd.ts'
+export { freePorts } from './free-ports.ts'
 export type { LocalServer, LocalServerOptions } from './local-server.ts'
 export { LocalServers } from './local-servers.ts'
 export { findMariadb, MARIADB_INSTALL_HINT, type MariadbPrograms, startMariadb } from './mariadb.ts'

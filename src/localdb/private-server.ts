@@ -1,8 +1,9 @@
 import { rmSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { LocalServerFailedError } from './errors.ts'
+import { freePorts } from './free-ports.ts'
 import type { LocalServer } from './local-server.ts'
-import { freePort, type ServerCommand, ServerProcess } from './server-process.ts'
+import { type ServerCommand, ServerProcess } from './server-process.ts'
 import { leaveWorkspace } from './workspace.ts'
 
 /** What differs between the databases. */
@@ -38,7 +39,7 @@ export class PrivateServer implements LocalServer {
   /** Starts the plan on a free port. Removes the folder when that fails. */
   static async start(plan: PrivateServerPlan): Promise<PrivateServer> {
     for (let attempt = 1; ; attempt += 1) {
-      const port = await freePort()
+      const port = (await freePorts(1))[0]!
       try {
         return new PrivateServer(plan, port, await ServerProcess.start(plan.command(port)))
       } catch (error) {

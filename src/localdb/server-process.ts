@@ -1,6 +1,4 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { createServer } from 'node:net'
 import { promisify } from 'node:util'
 import { type Account, serverAccount } from './accounts.ts'
 import { LocalServerFailedError } from './errors.ts'
@@ -133,17 +131,6 @@ export async function runOnce(program: string, args: readonly string[], cwd: str
     const words = `${stdout}\n${stderr}`.slice(-OUTPUT_CHARS_MAX)
     throw new LocalServerFailedError(`${program} failed. Its last words:\n${words}`, { cause: error })
   }
-}
-
-/** A TCP port on 127.0.0.1 that was free a moment ago. */
-export async function freePort(): Promise<number> {
-  const probe = createServer()
-  probe.listen(0, '127.0.0.1')
-  await once(probe, 'listening')
-  const address = probe.address()
-  probe.close()
-  await once(probe, 'close')
-  return (address as { port: number }).port
 }
 
 /** Nothing of our own environment may steer a server (PGPORT, MYSQL_HOME, LD_PRELOAD …). */

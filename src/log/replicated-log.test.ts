@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
 import { InvalidOptionsError, silentLogger } from '../base/index.ts'
 import { isLongRun } from '../base/testing/extent.ts'
-import { freePorts } from '../localfleet/free-ports.ts'
+import { freePorts } from '../localdb/free-ports.ts'
 import { LogMembersError, type LogOptions, LogStoppedError, LogUnavailableError, ReplicatedLog } from './index.ts'
 
 type Command = { readonly push: string } | { readonly bad: true }

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { freePorts } from '../localdb/index.ts'
 import { memoryNetwork, type Network, tcpNetwork } from '../transport/index.ts'
 import { type Disk, MemoryDisk, nodeDisk } from '../wal/index.ts'
 import { decisionLogContract, type LogGroup } from './decision-log.contract.ts'
@@ -50,23 +50,12 @@ function inMemory(count: number): Promise<LogGroup> {
 
 async function onDisk(count: number): Promise<LogGroup> {
   const root = await mkdtemp(join(tmpdir(), 'concordat-replica-'))
-  const ports: number[] = []
-  for (let i = 0; i < count; i++) ports.push(await freePort())
+  const ports = await freePorts(count)
   return openGroup({
     network: tcpNetwork(),
     members: membersOn(ports),
     placeOf: ({ nodeId }) => ({ disk: nodeDisk, directory: join(root, `node-${nodeId}`) }),
     remove: () => rm(root, { recursive: true }),
-  })
-}
-
-function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer().on('error', reject)
-    server.listen(0, '127.0.0.1', () => {
-      const address = server.address()
-      server.close(() => resolve(typeof address === 'object' && address !== null ? address.port : 0))
-    })
   })
 }
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import type { Operation } from '../../src/history/index.ts'
-import { freePorts } from '../../src/localfleet/free-ports.ts'
+import { freePorts } from '../../src/localdb/free-ports.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
 
 /** How a transaction ended. `info`: it may have happened, or may happen still. */

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import { freePorts } from '../../src/localfleet/free-ports.ts'
+import { freePorts } from '../../src/localdb/free-ports.ts'
 import { ServerProcess } from '../../src/localfleet/server-process.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
 
