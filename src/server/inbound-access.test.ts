@@ -96,6 +96,14 @@ test('a peer whose certificate is not for the address of the node that it claims
   expect(named.denialOfHello(hello, remote, () => '127.0.0.1:7400')).toMatchObject({ code: 'ACCESS_DENIED' })
 })
 
+test("an operator's certificate keeps its name beside a token of another role", async () => {
+  const tokens = [{ name: 'grafana', role: 'viewer' as const, sha256 }]
+  const remote = { address: '10.0.0.9:5000', certificate: (await connectAs(application)).certificate! }
+  const nameWith = (operator: string) =>
+    new InboundAccess({ access: { operator: [operator], tokens }, tls: { ca } }).callerOf(remote, TOKEN).name
+  expect([nameWith('node-1'), nameWith('anna')]).toEqual(['node-1', 'grafana'])
+})
+
 const HELLO = {
   kind: 'hello',
   protocolMajor: PROTOCOL_MAJOR,

@@ -100,10 +100,12 @@ export class InboundAccess {
   callerOf({ address, certificate }: RemoteParty, secret: string | undefined): Caller {
     const names = certificate === undefined ? [] : namesIn(certificate)
     const token = secret === undefined ? undefined : this.#tokenOf(secret)
-    const name = token?.name ?? names[0]
     const isFree = (role: CallerRole): boolean =>
       !this.#given.has(role) && (!this.#isMutual || certificate !== undefined)
     const isNamed = (role: CallerRole): boolean => names.some((each) => matches(this.#config?.[role], each))
+    // An operator acts under the name that has this role. Otherwise any token would let one person approve their own order.
+    const isOperator = token?.role !== 'operator' && (isNamed('operator') || isFree('operator'))
+    const name = isOperator ? (names[0] ?? token?.name) : (token?.name ?? names[0])
     const isCoordinator = certificate !== undefined && this.#isCoordinator(certificate, isNamed('coordinator'))
     if (this.#config === undefined) return { address, name, roles: EVERY_ROLE, isCoordinator }
     // A coordinator's gateway decides for its HTTP callers, which it has checked. As a peer it can write any decision anyway.
