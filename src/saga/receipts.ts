@@ -41,6 +41,8 @@ export class Receipts {
   /** The function begins anew, so its first step has the first name again. */
   restart(): void {
     this.#uses.clear()
+    // A pause that was not over has never ended.
+    this.#running.clear()
   }
 
   /**

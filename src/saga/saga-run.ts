@@ -261,12 +261,24 @@ export class SagaRun implements Saga {
   }
 
   async #hear(event: string, withinMs: number | undefined): Promise<EventRow> {
-    const heard = await this.#during(this.#saga.hear(event, withinMs))
+    const heard = await this.#during(this.#listen(event, withinMs))
     if (heard !== undefined) return heard
     this.#awaited.add(event)
     this.#idle.start()
     // The function runs again when the event is over.
     return never()
+  }
+
+  /** While the saga turns back, an error of the journal would end its function before that has named all compensations. */
+  async #listen(event: string, withinMs: number | undefined): Promise<EventRow | undefined> {
+    for (let failures = 1; ; failures++) {
+      try {
+        return await this.#saga.hear(event, withinMs)
+      } catch (thrown) {
+        if (thrown instanceof Refused || thrown instanceof NotWritten || this.#saga.reason === undefined) throw thrown
+        await this.#saga.pauseAfter(`event ${event}`, thrown, failures)
+      }
+    }
   }
 
   /** The saga does not rest during this. */

@@ -1,6 +1,6 @@
 import { SagaValueError } from './errors.ts'
 
-/** What is left of a value after JSON has stored and read it: a `Date` is a text, and functions are gone. */
+/** What is left of a value after JSON has stored and read it: a `Date` is a text, a `Map` is empty, and functions are gone. */
 export type Stored<T> = T extends { toJSON(): infer Text }
   ? Text
   : T extends string | number | boolean | null | undefined
@@ -9,9 +9,11 @@ export type Stored<T> = T extends { toJSON(): infer Text }
       ? never
       : T extends readonly unknown[]
         ? { [Index in keyof T]: Stored<T[Index]> }
-        : T extends object
-          ? { [Key in keyof T]: Stored<T[Key]> }
-          : unknown
+        : T extends ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+          ? Record<never, never>
+          : T extends object
+            ? { [Key in keyof T]: Stored<T[Key]> }
+            : unknown
 
 /** A hundred years. */
 const MS_MAX = 100 * 366 * 86_400_000

@@ -1,10 +1,11 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { sleep, systemClock } from '../base/index.ts'
 import { isLongRun } from '../base/testing/extent.ts'
 import { useApplication } from './application.support.ts'
 import { Refused, type Sagas } from './index.ts'
+import { EventTable } from './journal/event-table.ts'
 import { drivers } from './ledgers.support.ts'
 
 describe.each(isLongRun ? drivers : drivers.slice(0, 1))('waiting sagas over $driver', ({ open }) => {
@@ -42,6 +43,36 @@ describe.each(isLongRun ? drivers : drivers.slice(0, 1))('waiting sagas over $dr
     expect(await approval.run('1', { word: 'one' })).toBe('Ann')
     expect(await application.found('one')).toEqual(['one', 'one ticket'])
     expect(await approval.tell('1', 'approved', { by: 'Bob' })).toBe(false)
+  })
+
+  test('a function that fails beside a pause runs again', async () => {
+    const trips = application.start()
+    let runs = 0
+    const napping = trips.define('napping', async (saga) => {
+      await Promise.all([saga.sleep(500), ++runs === 1 && Promise.reject(new Error('a passing error'))])
+      return 'awake'
+    })
+    await trips.start()
+    expect(await napping.run('nap', null)).toBe('awake')
+  })
+
+  test('a saga that turns back survives an error of the journal while it reads an old answer', async () => {
+    const trips = application.start()
+    const { add, remove } = application.ledger
+    const twice = trips.define('twice', async (saga) => {
+      await saga.event('first')
+      await saga.step('seat', () => add('twice').then(() => undefined), { compensate: () => remove('twice') })
+      await saga.event('second')
+    })
+    await twice.begin('twice', null)
+    await twice.tell('twice', 'first', null)
+    await trips.start()
+    await waits(trips, 'twice')
+    const listen = vi.spyOn(EventTable.prototype, 'listen').mockRejectedValueOnce(new Error('the database is away'))
+    onTestFinished(() => listen.mockRestore())
+    await twice.cancel('twice', 'not wanted')
+    await expect(twice.run('twice', null)).rejects.toMatchObject({ code: 'SAGA_COMPENSATED' })
+    expect(await application.found('twice')).toEqual([])
   })
 
   test('an answer may come before the saga asks, and only if the transaction that gives it commits', async () => {
