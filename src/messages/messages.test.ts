@@ -250,7 +250,8 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     const schema = words.resource.kind === 'postgres' ? 'public' : 'app'
     const events = await started(broker, { table: `${schema}.news` })
     await Promise.all(['a', 'a', 'b'].map((key) => events.send({ topic: 'news', key, value: key })))
-    await broker.has('news', 3)
+    await events.sendAll(Array.from({ length: 1_100 }, (_, value) => ({ topic: 'news', key: `${value}`, value })))
+    await broker.has('news', 1_103)
     await expect.poll(() => words.count('news_key')).toBe(0)
   })
 

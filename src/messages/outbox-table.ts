@@ -17,6 +17,7 @@ import type { WaitingMessage } from './message.ts'
 const VERSION = 1
 /** The rows of one INSERT. So many of the largest messages stay below MariaDB's default `max_allowed_packet`, even when escaped. */
 const ROWS_MAX = 25
+const KEYS_MAX = 1_000
 
 /** A message with its place in the table. */
 export interface WaitingRow {
@@ -136,8 +137,16 @@ ${end}`,
     return (await send(`DELETE FROM ${this.#table} WHERE number IN (${numbers.join(', ')})`)).count
   }
 
-  /** Forgets keys without waiting messages, unless a transaction sends with them now. */
-  async removeKeys(send: Send, keys: readonly string[]): Promise<void> {
+  /** Forgets keys without waiting messages, unless a transaction sends with them now. @returns whether more may be left */
+  async removeKeys(): Promise<boolean> {
+    // Before the transaction, whose snapshot in InnoDB must not be older than its locks.
+    const { rows } = await this.plainly(`SELECT message_key FROM ${this.#keys} LIMIT ${KEYS_MAX}`)
+    const keys = rows.map(([key]) => String(key))
+    if (keys.length > 0) await this.run((send) => this.#removeIdle(send, keys))
+    return rows.length === KEYS_MAX
+  }
+
+  async #removeIdle(send: Send, keys: readonly string[]): Promise<void> {
     const marks = keys.map(() => '?').join(', ')
     const idle = await send(
       `SELECT message_key FROM ${this.#keys} WHERE message_key IN (${marks}) ORDER BY message_key FOR UPDATE SKIP LOCKED`,

@@ -103,8 +103,8 @@ export class Outbox {
   }
 
   /**
-   * Stores a message in the running transaction. It is published when every database has committed. Outside of a transaction it is stored
-   * at once.
+   * Stores a message in the running transaction. It is published only if that commits, after the other databases (for crashes see
+   * `waitFor`). Outside of a transaction it is stored at once.
    *
    * @returns the message's id: your broker's consumers can tell by it that a message came twice
    * @throws MessageValueError, MessageTablesError

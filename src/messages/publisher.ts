@@ -21,7 +21,6 @@ const LOOK_MS = 500
 /** When a process has been silent for so long, another one publishes. Sooner if its session has ended. */
 const LEASE_MS = 5_000
 const BATCH = 200
-const KEYS_MAX = 1_000
 /** A broker that does not confirm within this time has failed. */
 const PUBLISH_MS_MAX = 60_000
 const PAUSE_MS_MAX = 30_000
@@ -34,7 +33,8 @@ export class Publisher {
   #looksAgain = false
   #isClosed = false
   #failures = 0
-  readonly #usedKeys = new Set<string>()
+  /** Whether the table of keys may have rows that are not needed any more. */
+  #isUntidy = false
   #pausedUntilMs = 0
   #leasedUntilMs = 0
   /** Lets the process end. */
@@ -84,7 +84,7 @@ export class Publisher {
     if (clock.monotonicMs() < this.#pausedUntilMs) return
     try {
       // A process that has the lease looks at once. Others look first, because asking for the lease is a write.
-      if (!this.#isLeased && (await table.waiting(table.plainly, 1)).length === 0) return
+      if (!this.#isLeased && (await table.waiting(table.plainly, 1)).length === 0) return this.#tidy()
       while (!this.#isClosed && (this.#isLeased || (await this.#lease()))) {
         // After a failure one at a time, so that a message that its broker refuses holds up none before it.
         const rows = await table.waiting(table.plainly, this.#failures > 0 ? 1 : BATCH)
@@ -126,17 +126,16 @@ export class Publisher {
       table.plainly,
       rows.map(({ number }) => number),
     )
-    for (const { key } of messages) if (key !== undefined && this.#usedKeys.size < KEYS_MAX) this.#usedKeys.add(key)
+    this.#isUntidy ||= messages.some(({ key }) => key !== undefined)
     return true
   }
 
   /** Forgets keys that were used. It looks at all waiting messages, so it waits until they have left. A key that stays costs one small row. */
   async #tidy(): Promise<void> {
     const { table } = this.#parts
-    const keys = [...this.#usedKeys]
-    this.#usedKeys.clear()
+    if (!this.#isUntidy) return
     // MariaDB before 10.6 has no SKIP LOCKED.
-    if (keys.length > 0) await table.run((send) => table.removeKeys(send, keys)).catch(() => {})
+    this.#isUntidy = await table.removeKeys().catch(() => false)
   }
 
   /** Whether the lease lasts until it is renewed while a batch is published. */

@@ -15,7 +15,9 @@ export function simTables({ concordat, resources }: SimApplication, nowMs: () =>
 
   class SimOutbox extends OutboxTable {
     override async open(): Promise<void> {}
-    override async removeKeys(): Promise<void> {}
+    override async removeKeys(): Promise<boolean> {
+      return false
+    }
 
     override add(_: Send, messages: readonly WaitingMessage[]) {
       return plainly(async (session) => {
