@@ -36,7 +36,8 @@ export function GlobalTransaction({
       return currentTransaction() === undefined ? this[CONCORDAT].transaction(options, work) : work()
     }
     keepMetadata(method, inTransaction)
-    descriptor.value = inTransaction
+    // Guards, interceptors and Swagger read the name of a handler.
+    descriptor.value = Object.defineProperty(inTransaction, 'name', { value: method.name })
   }
 }
 
