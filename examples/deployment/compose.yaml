@@ -2,6 +2,7 @@
 # Applications use the network `shop_default`. This prints a link to the console of node 1:
 #   docker compose exec node1 /nodejs/bin/node /app/node_modules/concordat/bin/cli/main.js console https://localhost:7480 \
 #     --tls-ca /tls/fleet-ca.crt --tls-cert /tls/admin.crt --tls-key /tls/admin.key
+# All nodes share one volume with all keys. In production, give each only its own pair and fleet-ca.crt.
 name: shop
 
 services:

@@ -1,7 +1,8 @@
 # Three coordinators on Kubernetes 1.31 or newer. First make the certificates and the two secrets:
 #   concordat certificates ./tls \
 #     concordat-1=concordat-1.concordat concordat-2=concordat-2.concordat concordat-3=concordat-3.concordat shop admin
-#   mv ./tls/fleet-ca.key /somewhere/safe && kubectl create secret generic concordat-tls --from-file=./tls
+#   mv ./tls/fleet-ca.key ./tls/admin.* ./tls/shop.* /somewhere/safe
+#   kubectl create secret generic concordat-tls --from-file=./tls
 #   kubectl create secret generic concordat-databases --from-literal=FLIGHTS_URL=… --from-literal=HOTELS_URL=…
 apiVersion: v1
 kind: ConfigMap

@@ -38,7 +38,8 @@ class Concordat:
                 with contextlib.suppress(psycopg.Error): connection.execute('rollback')
             self.post(path + '/abort', body)
             raise
-        return self.post(path + '/commit', body)  # 'committed', 'aborted', or 'unknown' if no coordinator answered
+        # The outcome is 'committed', 'aborted', or 'unknown' if no coordinator answered.
+        return {'txid': tx['txid'], **self.post(path + '/commit', body)}
 
 
 if __name__ == '__main__':
