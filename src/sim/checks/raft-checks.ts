@@ -68,6 +68,7 @@ export class RaftChecks {
     const marks = new RaftMarks(this.#world)
     let core: Raft | undefined
     let commitIndex = 0
+    let ledTerm: number | undefined
     return {
       opened: (raft, recovered) => {
         core = raft
@@ -91,7 +92,10 @@ export class RaftChecks {
             `node ${nodeId}: commitIndex fell from ${commitIndex} to ${status.commitIndex}`,
           )
         }
+        if (status.commitIndex > commitIndex && status.currentTerm === ledTerm)
+          this.#counted(nodeId, status.commitIndex, ledTerm)
         commitIndex = status.commitIndex
+        ledTerm = status.role === 'leader' ? status.currentTerm : undefined
       },
       sent: (message) => {
         if (!alive()) return
@@ -106,6 +110,13 @@ export class RaftChecks {
   /** The highest index that this node had written when its present run began. */
   promisedBefore(nodeId: NodeId): number {
     return this.#promised.get(nodeId) ?? 0
+  }
+
+  /** §5.4.2: a leader counts replicas only for entries of its own term. The loss in Figure 8 needs two more elections to show. */
+  #counted(nodeId: NodeId, index: number, term: number): void {
+    const own = this.#logs.get(nodeId)?.termAt(index) ?? term
+    if (own !== term)
+      this.#world.fail('commitRule', `node ${nodeId} leads term ${term} and commits ${index} of term ${own}`)
   }
 
   #recovered(nodeId: NodeId, recovered: RecoveredState): void {
