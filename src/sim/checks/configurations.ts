@@ -15,6 +15,8 @@ export class Configurations {
   /** The configuration in force, as it will be when the learners that are being rebuilt can vote again. */
   #whenRebuilt: Majorities = []
   #index = 0
+  /** The entry that last changed the voters. */
+  #changedAt = 0
   /** Configurations that a node wrote to its log after the newest applied one. Each may still be committed. */
   readonly #written = new Map<string, { readonly index: number; readonly majorities: Majorities }>()
 
@@ -45,6 +47,12 @@ export class Configurations {
     return [...this.#inForce, ...this.#whenRebuilt, ...written]
   }
 
+  /** An operator hears that the change at `index` is done. Only a later entry proves that a quorum knows of new voters. */
+  reportedDone(index: number): void {
+    if (index === this.#changedAt && index === this.#index)
+      this.#world.fail('confirmedChange', `the change at ${index} is called done before it is confirmed`)
+  }
+
   #wrote({ index, term, kind, data }: Entry): void {
     if (kind !== EntryKind.configuration || index <= this.#index) return
     const { configuration } = decodeConfiguration(data)
@@ -59,6 +67,7 @@ export class Configurations {
       const what = `the voters ${JSON.stringify(next)} at ${index} follow on ${JSON.stringify(this.#inForce)}`
       this.#world.fail('neighbouringConfigurations', what)
     }
+    if (JSON.stringify(next) !== JSON.stringify(this.#inForce)) this.#changedAt = index
     this.#index = index
     this.#inForce = next
     this.#whenRebuilt = majoritiesWhenRebuilt(configuration)

@@ -133,9 +133,10 @@ class Procedure {
     let answered = false
     world.dispatch(process, () => {
       server.replica.changeMembers(request, this.#options).then(
-        () => {
+        ({ version }) => {
           if (answered || !process.alive) return
           answered = true
+          fleet.raftChecks.configurations.reportedDone(version)
           world.mark(`members: ${request.kind} done`)
           world.after(0, () => this.#try(step + 1))
         },
