@@ -36,12 +36,17 @@ function hold(): () => void {
   }
 }
 
+/** Tasks that are so rare gain nothing from waking together. */
+const RARE_MS = 60_000
+
 export const systemClock: Clock = {
   hold,
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   after: (delayMs, task) => ({ timer: setTimeout(task, delayMs).unref() }),
-  every: (periodMs, task) => ({ timer: shareInterval(periodMs, task) }),
+  every: (periodMs, task) => ({
+    timer: periodMs < RARE_MS ? shareInterval(periodMs, task) : setInterval(task, periodMs).unref(),
+  }),
   cancel: ({ timer }) => (typeof timer === 'function' ? timer() : clearTimeout(timer as NodeJS.Timeout)),
 }
 
