@@ -1,5 +1,7 @@
+import fc from 'fast-check'
 import pg from 'pg'
 import { afterAll } from 'vitest'
+import { isLongRun } from '../../src/base/testing/extent.ts'
 import { keepWorkspace } from '../../src/localdb/index.ts'
 import { neededSite } from '../../src/resources/stacks.ts'
 import { runEndOfFileTasks } from './end-of-file.support.ts'
@@ -8,6 +10,9 @@ keepWorkspace()
 // Files share a process, which records only its first calls. Each file finds its own recorded.
 neededSite(undefined)
 afterAll(runEndOfFileTasks)
+
+// `npm test` tries the same cases each time, so a failure comes from a change. The long run draws new ones, and prints the seed of a failure.
+if (!isLongRun) fc.configureGlobal({ seed: 1 })
 
 // `pool.end()` of pg resolves before its sockets have closed. If the test then stops the server, the pool reports the lost
 // sessions, and an event without a listener fails the whole run.

@@ -62,6 +62,8 @@ test('P1, P4: whatever comes in whatever order at two instances that restart, wo
     const instances = [await start(), await start()]
     const known: readonly Known[] = [0, 1, 2].map(() => ({ txid: newTxid(), votes: [], decision: undefined }))
     const underWay: Promise<unknown>[] = []
+    // A PREPARE before any work is refused. Without a branch that begins with its work, few would commit.
+    await perform('work', instances[0]!, known[0]!)
     for (const { kind, instance, branch, isAwaited } of steps) {
       const mail = instances[instance]!
       const each = known[branch]!
@@ -72,6 +74,8 @@ test('P1, P4: whatever comes in whatever order at two instances that restart, wo
     }
     await Promise.all(underWay)
     for (const each of known) {
+      // On a busy machine each vote so far may have come too late.
+      while (each.decision === undefined && each.votes.length === 0) await perform('prepare', instances[1]!, each)
       each.decision ??= each.votes[0] === 'commit' ? 'commit' : 'abort'
       for (const mail of instances) await mail.decide(each.txid, each.decision)
       expect(await world.effect(gidOf(each.txid))).toBe(each.decision === 'commit' ? 'real 1' : 'nothing')
