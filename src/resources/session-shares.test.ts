@@ -144,3 +144,24 @@ test('a caller that gives up waiting leaves nothing behind', async () => {
   expect(shares.has(txidOf(1))).toBe(false)
   ;(await take(shares, txidOf(3), pool, 'any', undefined))()
 })
+
+test('a transaction costs the same however many others wait for a session', async () => {
+  /** Each decision reads the size of a pool, so these reads count the work. */
+  const readsForEach = async (count: number): Promise<number> => {
+    const shares = new SessionShares()
+    let reads = 0
+    const max = (): number => {
+      reads += 1
+      return 10
+    }
+    const all = ['flights', 'hotels'].map((name) => {
+      const pool = { key: {}, max }
+      shares.register(pool, name)
+      return pool
+    })
+    const prng = new Prng(1)
+    await Promise.all(Array.from({ length: count }, (_, number) => transact(shares, txidOf(number), all, prng)))
+    return reads / count
+  }
+  expect(await readsForEach(2_000)).toBeLessThan(1.5 * (await readsForEach(100)))
+})

@@ -1,4 +1,4 @@
-import type { Txid } from '../base/index.ts'
+import { ChurnMap, type Txid } from '../base/index.ts'
 import type { Cancellable } from './cancellation.ts'
 import { ResourceUnavailableError } from './errors.ts'
 
@@ -19,6 +19,8 @@ class Pool {
   readonly max: () => number
   /** Databases that are reached through it: a transaction may want a session for each. */
   readonly resources = new Set<string>()
+  /** The oldest first: a txid begins with its time. */
+  readonly waiters: Waiter[] = []
   held = 0
   /** Whether a transaction has ever wanted it together with another pool. */
   isCombined = false
@@ -46,16 +48,17 @@ class Pool {
 
 /** A transaction with what surrounds it: one that is begun within another's `outside()` works for that one. */
 interface SessionOwner {
+  readonly txid: Txid
   readonly sessions: Map<Pool, number>
-  waiting: number
+  readonly waiters: Waiter[]
 }
 
 interface Waiter {
-  readonly holder: Txid
+  readonly owner: SessionOwner
   readonly pool: Pool
   readonly resource: string
   readonly resolve: () => void
-  readonly reject: (error: Error) => void
+  readonly reject: (error: unknown) => void
 }
 
 /**
@@ -67,13 +70,18 @@ interface Waiter {
  * 2. The oldest waiter comes first. While it is passed over because of 1, transactions that hold nothing take no scarce session: so
  *    it waits only for those that are at work.
  * 3. If transactions wait for each other all the same, because a pool is too small for what is done in it, the youngest is refused.
+ *
+ * The work of each step depends on the size of the pools, not on the number of waiters. Otherwise an overloaded process would get slower
+ * the more work it has.
  */
 export class SessionShares {
   readonly #pools = new WeakMap<object, Pool>()
   readonly #active = new Set<Pool>()
-  readonly #holders = new Map<Txid, SessionOwner>()
-  /** The oldest first: a txid begins with its time. */
-  readonly #waiters: Waiter[] = []
+  /** The transactions that hold a session or wait for one. */
+  readonly #owners = new ChurnMap<Txid, SessionOwner>()
+  /** Those of them that hold one. */
+  readonly #holders: SessionOwner[] = []
+  #waiterCount = 0
 
   /** Notes that transactions may want `resource` through this pool. */
   register({ key, max }: SharedPool, resource: string): void {
@@ -84,7 +92,7 @@ export class SessionShares {
 
   /** Whether `txid` holds or waits for a session. */
   has(txid: Txid): boolean {
-    return this.#holders.has(txid)
+    return this.#owners.has(txid)
   }
 
   /** For an error message. */
@@ -94,48 +102,40 @@ export class SessionShares {
   }
 
   /**
-   * Gives `holder` the right to take a session. Call `giveBack` when that is back in its pool, or closed.
+   * Gives `txid` the right to take a session. Call `giveBack` when that is back in its pool, or closed.
    *
-   * @returns resolves when the holder has the right; undefined when it has it at once
+   * @returns resolves when the transaction has the right; undefined when it has it at once
    * @throws the reason of `signal`; ResourceUnavailableError when all others wait as well
    */
-  take(
-    holder: Txid,
-    { key }: SharedPool,
-    resource: string,
-    signal: Cancellable | undefined,
-  ): Promise<void> | undefined {
+  take(txid: Txid, { key }: SharedPool, resource: string, signal: Cancellable | undefined): Promise<void> | undefined {
     if (signal?.aborted) return Promise.reject(signal.reason)
     const pool = this.#pools.get(key)!
-    this.#note(holder, pool)
-    const isGiven = this.#waiters.length === 0 && pool.free > 0 && this.#isSafe(holder, pool)
-    if (!isGiven) return this.#wait(holder, pool, resource, signal)
-    this.#give(holder, pool)
+    const owner = this.#note(txid, pool)
+    const isGiven = this.#waiterCount === 0 && pool.free > 0 && this.#isSafe(owner, pool)
+    if (!isGiven) return this.#wait(owner, pool, resource, signal)
+    this.#give(owner, pool)
     return undefined
   }
 
   giveBack(txid: Txid, { key }: SharedPool): void {
     const pool = this.#pools.get(key)!
-    const holder = this.#holders.get(txid)!
-    const left = holder.sessions.get(pool)! - 1
-    pool.held -= 1
-    if (left > 0) holder.sessions.set(pool, left)
-    else holder.sessions.delete(pool)
+    const owner = this.#owners.get(txid)!
+    count(owner, pool, -1)
+    if (owner.sessions.size === 0) remove(this.#holders, owner)
     pool.lone += 1
-    this.#forget(txid, pool)
-    if (this.#waiters.length > 0) this.#share()
+    this.#forget(owner, pool)
+    this.#share()
   }
 
-  #wait(holder: Txid, pool: Pool, resource: string, signal: Cancellable | undefined): Promise<void> {
+  #wait(owner: SessionOwner, pool: Pool, resource: string, signal: Cancellable | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const cancel = (): void => {
-        this.#leave(waiter)
-        reject(signal?.reason)
+        this.#refuse(waiter, signal?.reason)
         this.#share()
       }
       const done = (): void => signal?.removeEventListener('abort', cancel)
       const waiter: Waiter = {
-        holder,
+        owner,
         pool,
         resource,
         resolve: () => {
@@ -148,96 +148,97 @@ export class SessionShares {
         },
       }
       signal?.addEventListener('abort', cancel)
-      const behind = this.#waiters.findIndex((other) => other.holder > holder)
-      this.#waiters.splice(behind < 0 ? this.#waiters.length : behind, 0, waiter)
-      this.#holders.get(holder)!.waiting += 1
+      pool.waiters.splice(pool.waiters.findLastIndex((other) => other.owner.txid <= owner.txid) + 1, 0, waiter)
+      owner.waiters.push(waiter)
+      this.#waiterCount += 1
       this.#share()
     })
   }
 
-  #note(txid: Txid, pool: Pool): void {
+  #note(txid: Txid, pool: Pool): SessionOwner {
     this.#active.add(pool)
-    const holder = this.#holders.get(txid) ?? { sessions: new Map<Pool, number>(), waiting: 0 }
-    this.#holders.set(txid, holder)
-    for (const other of holder.sessions.keys()) {
+    const owner = this.#owners.get(txid) ?? { txid, sessions: new Map<Pool, number>(), waiters: [] }
+    this.#owners.set(txid, owner)
+    for (const other of owner.sessions.keys()) {
       if (other === pool) continue
       other.isCombined = true
       pool.isCombined = true
     }
+    return owner
   }
 
   #share(): void {
-    let isOnePassedOver = false
-    for (const waiter of [...this.#waiters]) {
-      const { holder, pool } = waiter
-      if (pool.free <= 0) continue
-      const isNew = this.#holders.get(holder)!.sessions.size === 0
-      if (isOnePassedOver && isNew && pool.free <= pool.wanted) continue
-      if (this.#isSafe(holder, pool)) this.#grant(waiter)
-      else isOnePassedOver = true
+    while (this.#waiterCount > 0) {
+      const candidates = this.#candidates()
+      const next = this.#nextOf(candidates)
+      if (next === undefined) return this.#endStandstill(candidates)
+      this.#grant(next)
     }
-    this.#endStandstill()
   }
 
-  /** Lets transactions go on that would otherwise wait for each other for ever. */
-  #endStandstill(): void {
-    const holders = [...this.#holders.values()].filter(({ sessions }) => sessions.size > 0)
-    if (this.#waiters.length === 0 || holders.every(({ waiting }) => waiting === 0)) return
-    if (holders.every(({ waiting }) => waiting > 0)) {
-      const next = this.#waiters.find(({ pool }) => pool.free > 0)
-      if (next !== undefined) return this.#grant(next)
+  /**
+   * The waiters that may be next, the oldest first. Transactions that hold nothing are alike: if the oldest of them can't have a
+   * session of a pool, none can.
+   */
+  #candidates(): Waiter[] {
+    const candidates: Waiter[] = []
+    for (const { waiters } of this.#holders) for (const waiter of waiters) candidates.push(waiter)
+    for (const { waiters } of this.#active) {
+      const first = waiters.find(({ owner }) => owner.sessions.size === 0)
+      if (first !== undefined) candidates.push(first)
     }
+    return candidates.sort(({ owner: a }, { owner: b }) => (a.txid < b.txid ? -1 : Number(a.txid > b.txid)))
+  }
+
+  /** Rules 1 and 2. */
+  #nextOf(candidates: readonly Waiter[]): Waiter | undefined {
+    let isOnePassedOver = false
+    for (const waiter of candidates) {
+      const { owner, pool } = waiter
+      if (pool.free <= 0) continue
+      if (isOnePassedOver && owner.sessions.size === 0 && pool.free <= pool.wanted) continue
+      if (this.#isSafe(owner, pool)) return waiter
+      isOnePassedOver = true
+    }
+    return undefined
+  }
+
+  /** Rule 3: lets transactions go on that would otherwise wait for each other for ever. */
+  #endStandstill(candidates: readonly Waiter[]): void {
+    if (!this.#holders.some(isWaiting)) return
+    const next = this.#holders.every(isWaiting) ? candidates.find(({ pool }) => pool.free > 0) : undefined
+    if (next !== undefined) return this.#grant(next)
     const deadlocked = this.#deadlocked()
-    const youngest = this.#waiters.findLast(({ holder }) => deadlocked.has(holder))
+    const youngest = candidates.findLast(({ owner }) => deadlocked.has(owner))
     if (youngest === undefined) return
-    const { resource, pool } = youngest
-    this.#leave(youngest)
-    youngest.reject(
-      new ResourceUnavailableError(
-        resource,
-        `all ${pool.max()} sessions of its pool are held by transactions that wait for further sessions themselves; give the pool more`,
-      ),
-    )
+    const what = `all ${youngest.pool.max()} sessions of its pool are held by transactions that wait for further sessions themselves; give the pool more`
+    this.#refuse(youngest, new ResourceUnavailableError(youngest.resource, what))
   }
 
   /** Holders of sessions that wait for one another, also after all other transactions have ended. */
-  #deadlocked(): Set<Txid> {
+  #deadlocked(): Set<SessionOwner> {
     const free = new Map([...this.#active].map((pool) => [pool, pool.free]))
-    const wanted = new Map<Txid, Pool[]>()
-    const end = ({ sessions }: SessionOwner): void => {
-      for (const [pool, count] of sessions) free.set(pool, free.get(pool)! + count)
-    }
-    for (const [txid, holder] of this.#holders) {
-      if (holder.waiting === 0) end(holder)
-      else if (holder.sessions.size > 0) wanted.set(txid, [])
-    }
-    for (const { holder, pool } of this.#waiters) wanted.get(holder)?.push(pool)
-    for (let left = -1; left !== wanted.size; ) {
-      left = wanted.size
-      for (const [txid, pools] of wanted) {
-        if (pools.some((pool) => free.get(pool)! <= 0)) continue
-        end(this.#holders.get(txid)!)
-        wanted.delete(txid)
+    const left = new Set(this.#holders)
+    for (let before = -1; before !== left.size; ) {
+      before = left.size
+      for (const holder of left) {
+        if (holder.waiters.some(({ pool }) => free.get(pool)! <= 0)) continue
+        for (const [pool, held] of holder.sessions) free.set(pool, free.get(pool)! + held)
+        left.delete(holder)
       }
     }
-    return new Set(wanted.keys())
+    return left
   }
 
-  /** Whether a transaction that can come to its end is left when `txid` has one more session of `pool`. */
-  #isSafe(txid: Txid, pool: Pool): boolean {
-    const own = this.#holders.get(txid)!
-    const before = own.sessions.get(pool) ?? 0
-    own.sessions.set(pool, before + 1)
-    pool.held += 1
-    const isSafe = this.#canEnd(own) || [...this.#holders.values()].some((holder) => this.#canEnd(holder))
-    pool.held -= 1
-    if (before === 0) own.sessions.delete(pool)
-    else own.sessions.set(pool, before)
+  /** Whether a transaction that can come to its end is left when `owner` has one more session of `pool`. */
+  #isSafe(owner: SessionOwner, pool: Pool): boolean {
+    count(owner, pool, 1)
+    const isSafe = this.#canEnd(owner) || this.#holders.some((holder) => this.#canEnd(holder))
+    count(owner, pool, -1)
     return isSafe
   }
 
   #canEnd({ sessions }: SessionOwner): boolean {
-    if (sessions.size === 0) return false
     const [only] = sessions.keys()
     const isLone = sessions.size === 1 && only!.isAlone
     for (const pool of isLone ? [only!] : this.#active) {
@@ -247,32 +248,48 @@ export class SessionShares {
   }
 
   #grant(waiter: Waiter): void {
-    this.#remove(waiter)
-    this.#give(waiter.holder, waiter.pool)
+    this.#dequeue(waiter)
+    this.#give(waiter.owner, waiter.pool)
     waiter.resolve()
   }
 
-  #give(txid: Txid, pool: Pool): void {
-    const { sessions } = this.#holders.get(txid)!
-    sessions.set(pool, (sessions.get(pool) ?? 0) + 1)
-    pool.held += 1
+  #give(owner: SessionOwner, pool: Pool): void {
+    if (owner.sessions.size === 0) this.#holders.push(owner)
+    count(owner, pool, 1)
   }
 
-  #leave(waiter: Waiter): void {
-    this.#remove(waiter)
-    this.#forget(waiter.holder, waiter.pool)
+  #refuse(waiter: Waiter, error: unknown): void {
+    this.#dequeue(waiter)
+    this.#forget(waiter.owner, waiter.pool)
+    waiter.reject(error)
   }
 
-  #remove(waiter: Waiter): void {
-    this.#waiters.splice(this.#waiters.indexOf(waiter), 1)
-    this.#holders.get(waiter.holder)!.waiting -= 1
+  #dequeue(waiter: Waiter): void {
+    remove(waiter.pool.waiters, waiter)
+    remove(waiter.owner.waiters, waiter)
+    this.#waiterCount -= 1
   }
 
-  #forget(txid: Txid, pool: Pool): void {
-    const holder = this.#holders.get(txid)!
-    if (holder.sessions.size === 0 && holder.waiting === 0) this.#holders.delete(txid)
-    if (pool.held === 0 && !this.#waiters.some((waiter) => waiter.pool === pool)) this.#active.delete(pool)
+  #forget(owner: SessionOwner, pool: Pool): void {
+    if (owner.sessions.size === 0 && !isWaiting(owner)) this.#owners.delete(owner.txid)
+    if (pool.held === 0 && pool.waiters.length === 0) this.#active.delete(pool)
   }
+}
+
+/** Counts one session more or less for a transaction and its pool. */
+function count({ sessions }: SessionOwner, pool: Pool, change: 1 | -1): void {
+  const held = (sessions.get(pool) ?? 0) + change
+  if (held === 0) sessions.delete(pool)
+  else sessions.set(pool, held)
+  pool.held += change
+}
+
+function isWaiting({ waiters }: SessionOwner): boolean {
+  return waiters.length > 0
+}
+
+function remove<T>(list: T[], item: T): void {
+  list.splice(list.indexOf(item), 1)
 }
 
 /** Of this process: all users of a pool share it. */
