@@ -6,6 +6,15 @@ import { LongestFirst } from './test/support/sequence.support.ts'
 
 const source = (path: string): string => fileURLToPath(new URL(`src/entry/${path}.ts`, import.meta.url))
 
+/** Tests that do not name a version of postgres.js use 3, unless the environment asks for 4. */
+const usesPostgresJs4 = process.env.CONCORDAT_POSTGRES_JS === '4'
+
+/**
+ * Node itself loads the production code. In Vitest's module runner each use of an import is a chain of getters, and the simulator
+ * takes twice as long. The gateway has JSX, which only Vitest compiles, and the commands import it.
+ */
+const LOADED_BY_NODE = /\/src\/(?!gateway\/|cli\/)(?!.*\/src\/).*(?<!\.test|\.contract|support)\.ts$/
+
 export default defineConfig({
   resolve: {
     // Examples import the package by its name, as its users do; tests that load them want what is here now.
@@ -13,8 +22,7 @@ export default defineConfig({
       { find: /^concordat$/, replacement: source('concordat') },
       { find: 'concordat/postgres', replacement: source('postgres') },
       { find: 'concordat/mysql', replacement: source('mysql') },
-      // Tests that do not name a version of postgres.js use 3, unless the environment asks for 4.
-      ...(process.env.CONCORDAT_POSTGRES_JS === '4' ? [{ find: /^postgres$/, replacement: 'postgres-4' }] : []),
+      ...(usesPostgresJs4 ? [{ find: /^postgres$/, replacement: 'postgres-4' }] : []),
     ],
   },
   test: {
@@ -26,7 +34,9 @@ export default defineConfig({
       NODE_EXTRA_CA_CERTS: '',
       CONCORDAT_NPM_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '',
     },
-    setupFiles: ['test/support/each-file.support.ts'],
+    // An alias does not reach the modules that Node loads.
+    server: { deps: { external: usesPostgresJs4 ? [] : [LOADED_BY_NODE] } },
+    setupFiles: ['test/support/strip-types.support.ts', 'test/support/each-file.support.ts'],
     include: ['src/**/*.test.ts', 'test/**/*.test.ts'],
     // Limits for what hangs, not for what is slow: the machine may have other work. So no test sets a shorter one.
     testTimeout: 900_000,
@@ -35,7 +45,7 @@ export default defineConfig({
     pool: 'forks',
     // Modules are loaded once for each worker, not for each file: a minute less. So no file may leave anything behind.
     isolate: false,
-    // One more than two cores: tests of whole processes wait a good part of their time for elections and deadlines.
+    // More than two cores: tests of whole processes wait a good part of their time for elections and deadlines.
     maxWorkers: 4,
     sequence: { sequencer: LongestFirst },
   },
