@@ -12,8 +12,15 @@ function entriesSent(effects: readonly RaftEffect[]): string[] {
 function leader(): OneNode {
   const node = new OneNode(undefined, { batchesSpareFollowers: true, heartbeatTicks: 5 })
   node.becomeServing()
-  node.tick()
+  untilHeartbeat(node)
   return node
+}
+
+/** The effects of all ticks up to the next heartbeat. */
+function untilHeartbeat(node: OneNode): readonly RaftEffect[] {
+  const effects: RaftEffect[] = []
+  while (appendsOf(effects).length === 0) effects.push(...node.tick())
+  return effects
 }
 
 /** A leader that has committed entry 2 with node 2, before node 3 answered. */
@@ -33,9 +40,20 @@ test('a follower that the last commit did not need gets its entries together, at
   expect(node.raft.quietTicks).toBeGreaterThan(0)
 })
 
-test('an entry after a quiet tick goes to all followers at once', () => {
+test('entries that are committed without it wait for the heartbeat, and no tick wakes the leader for them', () => {
   const node = withSpareThree()
-  node.tick()
+  for (const index of [3, 4]) {
+    node.written(node.propose(1))
+    node.acknowledge(id(2), index)
+    expect(node.raft.quietTicks).toBeGreaterThan(0)
+    expect(entriesSent(node.tick())).toEqual([])
+  }
+  expect(entriesSent(untilHeartbeat(node))).toEqual(['3: 3,4'])
+})
+
+test('an entry after a quiet heartbeat goes to all followers at once', () => {
+  const node = withSpareThree()
+  untilHeartbeat(node)
   expect(entriesSent(node.propose(1))).toEqual(['2: 3', '3: 3'])
 })
 

@@ -67,9 +67,9 @@ export class Progress {
   isContradicted = false
   /** The last commit did not need this follower (batching.ts). */
   isSpare = false
-  /** It was sent entries since the last tick. */
-  sentThisTick = false
-  /** Entries for it are held back until the next tick. */
+  /** It was sent entries when batches were last due, or since then. */
+  wasFed = false
+  /** Entries for it are held back until batches are due. */
   hasBatch = false
   /** The highest leaderCommit sent to it. */
   commitSent: LogIndex = NO_INDEX

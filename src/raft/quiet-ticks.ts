@@ -1,3 +1,4 @@
+import { isCommitWaiting } from './batching.ts'
 import type { Core } from './core.ts'
 import type { Leadership } from './leadership.ts'
 import { heartbeatTicks, quorumTicks } from './resting.ts'
@@ -21,7 +22,8 @@ function quietWithoutLeading(core: Core): number {
 function quietLeading(core: Core, leading: Leadership): number {
   if (leading.transfer !== undefined) return 0
   for (const progress of leading.followers.values()) {
-    if (progress.hasBatch || progress.snapshotPauseTicks > 0 || isConfigurationUnannounced(core, progress)) return 0
+    if (progress.hasBatch && isCommitWaiting(core)) return 0
+    if (progress.snapshotPauseTicks > 0 || isConfigurationUnannounced(core, progress)) return 0
   }
   return Math.min(heartbeatTicks(core) - core.heartbeatElapsedTicks, quorumTicks(core) - core.electionElapsedTicks) - 1
 }

@@ -1,5 +1,5 @@
 import { assert, type NodeId } from '../base/index.ts'
-import { awaitsTick } from './batching.ts'
+import { awaitsBatch, isCommitWaiting } from './batching.ts'
 import { advanceLeaderCommit } from './commit.ts'
 import type { Core } from './core.ts'
 import { checkLoaded, requestLoad } from './loads.ts'
@@ -20,10 +20,15 @@ export function broadcastAppend(core: Core): void {
   for (const [peer, progress] of core.leading?.followers ?? []) replicateTo(core, peer, progress)
 }
 
-/** A tick on the leader: sends the entries that were held back for it (batching.ts). */
+/** A tick on the leader. */
 export function tickBatches(core: Core): void {
+  if (isCommitWaiting(core)) sendBatches(core)
+}
+
+/** Sends the entries that were held back for spare followers (batching.ts). */
+function sendBatches(core: Core): void {
   for (const [peer, progress] of core.leading?.followers ?? []) {
-    progress.sentThisTick = false
+    progress.wasFed = false
     if (progress.hasBatch) replicateTo(core, peer, progress)
   }
 }
@@ -38,6 +43,7 @@ export function tickHeartbeat(core: Core): void {
   }
   core.heartbeatElapsedTicks = 0
   for (const progress of core.leading.followers.values()) progress.offerDue = true
+  sendBatches(core)
   // The heartbeat of a rest ends it for a moment, but not the period within which a quorum must answer.
   const { electionElapsedTicks } = core
   broadcastHeartbeat(core)
@@ -146,7 +152,7 @@ function onRefusal(core: Core, response: AppendEntriesResponse, progress: Progre
 export function replicateTo(core: Core, peer: NodeId, progress: Progress): void {
   const { log, options } = core
   if (progress.nextIndex <= log.baseIndex && progress.state !== 'snapshot') progress.needSnapshot()
-  progress.hasBatch = awaitsTick(core, progress)
+  progress.hasBatch = awaitsBatch(core, progress)
   if (progress.hasBatch) return
   if (progress.state === 'snapshot') {
     askForSnapshot(core, peer, progress)
@@ -198,7 +204,7 @@ function sendPipelined(core: Core, peer: NodeId, progress: Progress, entries: re
   const lastIndex = offset(progress.nextIndex, entries.length - 1)
   progress.inFlight.add(lastIndex, entriesBytes(entries))
   progress.nextIndex = offset(lastIndex, 1)
-  progress.sentThisTick = true
+  progress.wasFed = true
 }
 
 /** The longest prefix that fits into one message. The shell may load more than that. */

@@ -457,7 +457,7 @@ export interface RaftOptions {
    * durable or not yet applied stay in memory regardless.
    */
   readonly cacheBytesMax: number
-  /** Followers that commits do not wait for get entries once a tick (batching.ts). Default false. */
+  /** Followers that commits do not wait for get their entries in batches (batching.ts). Default false. */
   readonly batchesSpareFollowers?: boolean
 }
 

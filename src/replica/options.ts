@@ -37,7 +37,7 @@ export interface ReplicaTuning {
   /** Bytes of entries kept in memory for followers that lag. Default 16 MiB. */
   readonly cacheBytesMax: number
   /**
-   * Followers that commits do not wait for get entries once a tick (raft/batching.ts). Turn it off where callers wait for a
+   * Followers that commits do not wait for get their entries in batches (raft/batching.ts). Turn it off where callers wait for a
    * follower's state machine. Default true.
    */
   readonly batchesSpareFollowers: boolean
