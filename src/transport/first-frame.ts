@@ -59,7 +59,7 @@ export function awaitFirstFrame(options: FirstFrameOptions): { cancel(): void } 
     finish()
     options.onMessage(message, reader)
   }
-  stream.receive({ onData, onClose: (error) => fail(closedEarly(error)) })
+  stream.receive({ onData, onClose: (error) => fail(closedEarly(error, stream)) })
   return { cancel: finish }
 }
 
@@ -92,11 +92,13 @@ function handshakeTimeout(timeoutMs: number): Error {
   return new ConnectTimeoutError(`no handshake within ${timeoutMs} ms; the connection is closed`)
 }
 
-function closedEarly(error: Error | undefined): Error {
+function closedEarly(error: Error | undefined, { certificate }: ByteStream): Error {
   if (error instanceof TlsFailedError) return error
   const how = error === undefined ? '' : `: ${toError(error).message}`
+  // In TLS 1.3 a listener judges the dialer's certificate only after the dialer's handshake has succeeded.
+  const question = certificate === undefined ? 'does it speak TLS on this port' : 'does its `ca` trust our certificate'
   return new ConnectionClosedError(
-    `the other side closed the connection before the handshake was done${how}; does it speak TLS on this port, or is it stopping?`,
+    `the other side closed the connection before the handshake was done${how}; ${question}, or is it stopping?`,
     { cause: error },
   )
 }

@@ -153,4 +153,9 @@ describe('mutual TLS', () => {
     await until(() => world.log.length > 0)
     expect(world.log[0]).toMatch(/TLS failed/)
   })
+
+  test('a dialer with such a certificate is pointed to its certificate, not to the port', async () => {
+    await world.listen({ tls: { ...node, requestClientCertificate: 'optional' } })
+    expect((await failure(foreign)).message).toMatch(/trust our certificate/)
+  })
 })
