@@ -1,3 +1,4 @@
+import { X509Certificate } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
@@ -30,12 +31,14 @@ export function addCertificatesCommand(program: Command): void {
     .argument('<directory>', 'where the files are, or will be')
     .argument('<names...>', 'a coordinator with its hosts, node1=10.0.0.1,node1.internal, or any other caller: anna')
     .option('--days <n>', 'how long the certificates are valid', wholeNumber, 365)
-    .option('--renew', 'replace certificates that are there, with new keys')
+    .option('--renew', 'replace certificates that are there, with new keys; a name alone keeps its hosts')
     .action(make)
 }
 
 async function make(directory: string, names: readonly string[], { days, renew = false }: CertificatesFlags) {
-  const holders = names.map(parseHolder)
+  if (/^[\w.-]+=/.test(directory) && !existsSync(directory))
+    throw new CertificatesCallError(`the directory comes first, such as ./tls ${directory}. Nothing was written`)
+  const holders = names.map(parseHolder).map((holder) => withFormerHosts(holder, directory))
   const taken = holders.find(({ name }) => existsSync(join(directory, `${name}.crt`)))
   if (taken !== undefined && !renew)
     throw new CertificatesCallError(
@@ -78,6 +81,19 @@ function parseHolder(text: string): Holder {
   throw new CertificatesCallError(
     `${JSON.stringify(wrong)} is not a host; give addresses or host names without a port, such as node1=10.0.0.1`,
   )
+}
+
+/** Coordinators load a renewed certificate at once, and one without their hosts would cut them off from the fleet. */
+function withFormerHosts(holder: Holder, directory: string): Holder {
+  if (holder.hosts.length > 0) return holder
+  try {
+    const { subjectAltName = '' } = new X509Certificate(readFileSync(join(directory, `${holder.name}.crt`)))
+    const hosts = subjectAltName.split(', ').flatMap((each) => /^(?:DNS|IP Address):(.+)/.exec(each)?.[1] ?? [])
+    return { ...holder, hosts }
+  } catch {
+    // There is no former certificate, or it is damaged.
+    return holder
+  }
 }
 
 /** Undefined when there is none yet. @throws CertificatesCallError when half of it is there */

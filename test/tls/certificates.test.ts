@@ -49,3 +49,19 @@ test('more certificates come from the same authority, and none is replaced by mi
     /fleet-ca\.key is missing; bring it back/,
   )
 })
+
+test('a coordinator’s certificate that is renewed by its name alone keeps its hosts', async () => {
+  const directory = folder()
+  const hosts = () => new X509Certificate(readFileSync(join(directory, 'node1.crt'))).subjectAltName
+  await concordat(['certificates', directory, 'node1=10.0.0.1,node1.internal,::1'])
+  const first = hosts()
+  await concordat(['certificates', directory, 'node1', '--renew'])
+  expect(hosts()).toBe(first)
+  await concordat(['certificates', directory, 'node1=10.0.0.2', '--renew'])
+  expect(hosts()).toBe('IP Address:10.0.0.2')
+})
+
+test('a coordinator is not taken for the directory', async () => {
+  const { code, stderr } = await concordat(['certificates', 'node1=10.0.0.1', 'node2=10.0.0.2'], { cwd: folder() })
+  expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining('the directory comes first') })
+})
