@@ -11,6 +11,17 @@ export class SignInRefusedError extends ConcordatError {
   readonly code = 'SIGN_IN_REFUSED'
 }
 
+const CHECK_URL = "check the URL, and http.listen in the coordinator's configuration"
+
+/** By the code of Node's error. The first that fits counts. */
+const ADVICE: readonly (readonly [RegExp, string])[] = [
+  [/ALTNAME/, "use a host that the coordinator's certificate names"],
+  [/KEY_VALUES_MISMATCH/, '--tls-cert and --tls-key must be a pair'],
+  [/SELF_SIGNED|UNABLE_TO_|CERT_SIGNATURE/, "give the fleet's authority with --tls-ca"],
+  [/CERT_HAS_EXPIRED/, "renew the coordinator's certificate"],
+  [/ECONNRESET|EPROTO/, 'use the port of http.listen, with https:// if the coordinator has tls and http:// if not'],
+]
+
 /** `concordat console`: a link that signs a browser in with the rights of this command's certificate or token. */
 export function addConsoleCommand(program: Command): void {
   const command = program
@@ -28,10 +39,9 @@ export function addConsoleCommand(program: Command): void {
 /** @throws CoordinatorUnreachableError, SignInRefusedError */
 async function askForCode(url: URL, options: AskOptions): Promise<string> {
   const { status, body } = await post(url, options).catch((cause: unknown) => {
-    throw new CoordinatorUnreachableError(
-      `no gateway answers at ${url.origin} (${toError(cause).message}); check the URL, and http.listen in the coordinator's configuration`,
-      { cause },
-    )
+    const { message, code = '' } = toError(cause) as NodeJS.ErrnoException
+    const advice = ADVICE.find(([sign]) => sign.test(code))?.[1] ?? CHECK_URL
+    throw new CoordinatorUnreachableError(`can't ask ${url.origin} (${message.trim()}); ${advice}`, { cause })
   })
   const answer = parse(body)
   if (status === 201 && answer.code !== undefined) return answer.code

@@ -3,6 +3,7 @@ import type { MembersView } from '../replica/index.ts'
 import {
   type Connection,
   dial,
+  HandshakeRejectedError,
   PROTOCOL_MAJOR,
   PROTOCOL_MINOR,
   type ServerMessage,
@@ -190,6 +191,7 @@ export async function askLeader<M extends LeaderQuestionName>(
 ): Promise<LeaderQuestions[M]['answer']> {
   const { method, ...parameters } = question
   const failures: string[] = []
+  let denial: HandshakeRejectedError | undefined
   // A Set keeps the order, and iteration includes addresses added during the loop.
   const candidates = new Set(addresses)
   for (const address of candidates) {
@@ -198,10 +200,13 @@ export async function askLeader<M extends LeaderQuestionName>(
     } catch (error) {
       if (error instanceof AdminRefusedError && error.refusal !== 'NOT_LEADER') throw error
       if (error instanceof AdminRefusedError && error.leader !== undefined) candidates.add(error.leader)
-      const { message } = toError(error)
+      const { message, cause } = toError(error)
+      if (cause instanceof HandshakeRejectedError && cause.peerCode === 'ACCESS_DENIED') denial = cause
       failures.push(message.startsWith(address) ? message : `${address}: ${message}`)
     }
   }
+  // The caller's credentials are wrong, so advice about the majority would mislead.
+  if (denial !== undefined) throw new CoordinatorUnreachableError(denial.message, { cause: denial })
   throw new CoordinatorUnreachableError(
     `no leader answered. Check that a majority of the coordinators runs, and give the addresses of all of them:\n  ${failures.join('\n  ')}`,
   )

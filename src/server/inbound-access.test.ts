@@ -12,7 +12,7 @@ import {
 } from '../transport/index.ts'
 import { MemoryDisk } from '../wal/index.ts'
 import { type CallerRole, ROLES } from './access-config.ts'
-import { AdminRefusedError, type AskOptions, answerOf, connect } from './admin-client.ts'
+import { AdminRefusedError, type AskOptions, answerOf, askLeader, connect } from './admin-client.ts'
 import { configSchema } from './config.ts'
 import { type Caller, InboundAccess } from './inbound-access.ts'
 import { CoordinatorServer } from './server.ts'
@@ -78,8 +78,11 @@ test('a token gives its own role and no other, without a certificate, and stands
   const tls = { ca }
   expect(await ask('status', {}, { tls, token: TOKEN })).toBe('done')
   expect(await ask('members.remove', { node: 9 }, { tls, token: TOKEN })).toBe('ACCESS_DENIED')
-  expect(await ask('status', {}, { tls }).catch(String)).toMatch(/ACCESS_DENIED.*without a name/)
-  expect(await ask('status', {}, { tls, token: 'another one' }).catch(String)).toMatch(/ACCESS_DENIED/)
+  expect(await ask('status', {}, { tls }).catch(String)).toMatch(/neither a token nor a certificate/)
+  const wrong = { tls, token: 'another one', timeoutMs: 60_000 }
+  const refusal = await askLeader([`127.0.0.1:${server.port}`], { method: 'guard' }, wrong).catch(String)
+  expect(refusal).toMatch(/ACCESS_DENIED.*token that is not in access\.tokens/)
+  expect(refusal, 'neither helps').not.toMatch(/access\.coordinator|majority/)
   expect(lines.join('\n')).not.toMatch(/another one|a-token-for/)
 })
 

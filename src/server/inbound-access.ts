@@ -14,6 +14,8 @@ export interface Caller {
   readonly roles: ReadonlySet<CallerRole>
   /** Its certificate proves that it is a coordinator of this fleet. */
   readonly isCoordinator: boolean
+  /** It sent a token that the configuration does not have. */
+  readonly hasWrongToken?: boolean
 }
 
 /** The reason for a refusal. */
@@ -113,16 +115,15 @@ export class InboundAccess {
       (role) => token?.role === role || isFree(role) || isNamed(role) || (isCoordinator && role === 'application'),
     )
     // A wrong token removes all roles, so that its owner notices the mistake.
-    return { address, name, roles: new Set(secret !== undefined && token === undefined ? [] : roles), isCoordinator }
+    const hasWrongToken = secret !== undefined && token === undefined
+    return { address, name, roles: new Set(hasWrongToken ? [] : roles), isCoordinator, hasWrongToken }
   }
 
   /** @param action a key of RIGHTS, or an operator's method @returns undefined if the caller has the right */
-  denialOf({ address, name, roles }: Caller, action: string): Denial | undefined {
+  denialOf(caller: Caller, action: string): Denial | undefined {
     const needed = RIGHTS.get(action) ?? OPERATORS
-    if (needed.some((role) => roles.has(role))) return undefined
-    const who = name === undefined ? `a caller at ${address} without a name` : `${JSON.stringify(name)} at ${address}`
-    const message = `${who} may not do this (${action}): it needs the role ${needed[0]}. Nothing was changed. Use a certificate or token with that role, or add the caller's certificate name to access.${needed[0]} in the coordinators' configuration`
-    return { code: 'ACCESS_DENIED', message }
+    if (needed.some((role) => caller.roles.has(role))) return undefined
+    return { code: 'ACCESS_DENIED', message: explain(caller, action, needed) }
   }
 
   /**
@@ -170,6 +171,19 @@ export class InboundAccess {
     const digest = createHash('sha256').update(secret).digest()
     return this.#config?.tokens.filter(({ sha256 }) => timingSafeEqual(digest, Buffer.from(sha256, 'hex')))[0]
   }
+}
+
+/** Why a caller has none of the `needed` roles, and what to do. */
+function explain({ address, name, hasWrongToken }: Caller, action: string, needed: readonly CallerRole[]): string {
+  const who = `${name === undefined ? 'a caller' : JSON.stringify(name)} at ${address}`
+  const refusal = `${who} may not do this (${action})`
+  if (hasWrongToken === true)
+    return `${refusal}: it sent a token that is not in access.tokens. Nothing was changed. Send the token itself, and check its hash in the coordinators' configuration: printf %s "$TOKEN" | sha256sum`
+  // Any role may connect, and advice must not lead to the mightiest one.
+  const role = needed === ROLES ? 'viewer' : needed[0]
+  if (name === undefined)
+    return `${refusal}: it sent neither a token nor a certificate of the fleet's authority. Nothing was changed. Use ${needed === ROLES ? 'a token, or a certificate with its key' : `one with the role ${role}`}`
+  return `${refusal}: it needs the role ${role}. Nothing was changed. Use a certificate or token with that role, or add the caller's certificate name to access.${role} in the coordinators' configuration`
 }
 
 /** Whether a certificate is valid for a host name or address. */

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { request } from 'node:https'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { root } from '../support/program.support.ts'
+import { concordat, root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { gatewayFleet } from './gateway.support.ts'
 
@@ -62,8 +62,14 @@ test('over HTTP, certificates and tokens have the roles that they have over the 
 
   expect(await ask(state, 'GET', {})).toBe('401 ACCESS_DENIED')
   expect(await ask(state, 'GET', { authorization: 'Bearer for-pythom' })).toBe('403 ACCESS_DENIED')
+  const mistyped = { authorization: `Basic ${Buffer.from('anyone:for-grafama').toString('base64')}` }
+  expect(await ask(state, 'GET', mistyped), 'the browser asks again').toBe('401 ACCESS_DENIED')
   const client = { certificate: 'client' }
   expect(await ask(`${state}/outcome`, 'POST', client), 'applications have tokens here').toBe('403 ACCESS_DENIED')
   expect(await ask(state, 'GET', { certificate: 'foreign' }), 'of another authority').toBe('401 ACCESS_DENIED')
   expect(await ask(state, 'GET', { ...client, ...python })).toBe('200')
+
+  const link = async (url: string) => (await concordat(['console', url, '--timeout', '60000'])).stderr
+  expect(await link(urls[0]!), 'without the authority').toContain('--tls-ca')
+  expect(await link(urls[0]!.replace('https', 'http'))).toContain('https://')
 })

@@ -55,8 +55,13 @@ export class Admission {
   refuse(caller: Caller, action: string | undefined, headers: IncomingHttpHeaders): Answer | undefined {
     const denial = action === undefined ? undefined : this.#access.denialOf(caller, action)
     if (denial === undefined) return undefined
-    if (caller.name !== undefined || headers.authorization !== undefined)
-      return problem(403, denial.code, denial.message)
+    const { authorization } = headers
+    // After a 403 a browser would keep a mistyped password, and never ask again.
+    const isMistyped = caller.hasWrongToken === true && /^basic /i.test(authorization ?? '')
+    if (!isMistyped && (caller.name !== undefined || authorization !== undefined)) {
+      const hint = /^\S+$/.test(authorization ?? '') ? '. The header is "authorization: Bearer <token>"' : ''
+      return problem(403, denial.code, denial.message + hint)
+    }
     // This makes browsers ask for a password, which is the token. Not for a page's script, whose request would wait for it.
     const asks = (headers['sec-fetch-mode'] ?? 'navigate') === 'navigate'
     const challenge = 'Basic realm="Concordat: any name, and a token as password", charset="UTF-8"'
