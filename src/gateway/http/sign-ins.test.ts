@@ -25,3 +25,9 @@ test('a code works once, for a minute, and its session for a working day', () =>
   nowMs += 8 * 3_600_000
   expect(signIns.callerOf(session)).toBeUndefined()
 })
+
+test('a browser stays signed in at two gateways of one host', () => {
+  const gateways = ['one', 'two'].map((name) => new SignIns({ monotonicMs: () => 0 } as Clock, name))
+  const cookies = gateways.map((each) => each.redeem(each.issue(anna), true)!.split(';')[0]).join('; ')
+  expect(gateways.map((each) => each.callerOf(cookies))).toEqual([anna, anna])
+})

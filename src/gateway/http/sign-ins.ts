@@ -8,7 +8,6 @@ const CODE_MS = 60_000
 const SESSION_MS = 8 * 3_600_000
 /** Of each kind; the oldest goes first. */
 const KEPT_MAX = 1_000
-const COOKIE = 'concordat'
 
 interface Kept {
   readonly caller: Caller
@@ -21,11 +20,14 @@ interface Kept {
  */
 export class SignIns {
   readonly #clock: Clock
+  readonly #cookie: string
   readonly #codes = new Map<string, Kept>()
   readonly #sessions = new Map<string, Kept>()
 
-  constructor(clock: Clock) {
+  /** @param cookie its name. Browsers share cookies among the ports of a host, so each gateway needs its own */
+  constructor(clock: Clock, cookie = 'concordat') {
     this.#clock = clock
+    this.#cookie = cookie
   }
 
   /** A code that works once, for a minute. */
@@ -40,12 +42,12 @@ export class SignIns {
     this.#codes.delete(hash(code))
     const session = this.#keep(this.#sessions, caller, SESSION_MS)
     const secure = isPrivate ? '; Secure' : ''
-    return `${COOKIE}=${session}; Path=/; Max-Age=${SESSION_MS / 1_000}; HttpOnly; SameSite=Strict${secure}`
+    return `${this.#cookie}=${session}; Path=/; Max-Age=${SESSION_MS / 1_000}; HttpOnly; SameSite=Strict${secure}`
   }
 
   /** @param cookies the header */
   callerOf(cookies: string | undefined): Caller | undefined {
-    const [, session] = new RegExp(`(?:^|; *)${COOKIE}=([\\w-]+)`).exec(cookies ?? '') ?? []
+    const [, session] = new RegExp(`(?:^|; *)${this.#cookie}=([\\w-]+)`).exec(cookies ?? '') ?? []
     return session === undefined ? undefined : this.#find(this.#sessions, session)
   }
 

@@ -9,4 +9,6 @@ async function signIn(): Promise<void> {
   else document.getElementById('words')!.textContent = (await answer.json()).message
 }
 
+// A second link in the same tab differs only behind the `#`, so the browser does not load the page again.
+addEventListener('hashchange', signIn)
 void signIn()
