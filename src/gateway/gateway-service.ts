@@ -3,6 +3,7 @@ import { RemoteCoordinators, RunningReporter } from '../client/index.ts'
 import { InboundAccess, parseAddress, type ServerConfig, type ServerLogger, tlsOptionsOf } from '../server/index.ts'
 import { tcpNetwork } from '../transport/index.ts'
 import { consoleRoutes } from './console/console-routes.ts'
+import { renderRefusal } from './console/render.tsx'
 import { Admission } from './http/admission.ts'
 import { json } from './http/answer.ts'
 import { HttpServer, type HttpServerParts } from './http/http-server.ts'
@@ -49,7 +50,7 @@ export class GatewayService {
       clock,
     })
     const names = [...(config.http?.names ?? []), ...addresses.map(({ host }) => host)]
-    const signIns = new SignIns(clock)
+    const signIns = new SignIns(clock, `concordat-${config.cluster}-${config.node}`)
     this.#server = new HttpServer({
       admission: new Admission(new InboundAccess(config), signIns, names),
       routes: [
@@ -58,6 +59,7 @@ export class GatewayService {
         ...signInRoutes(signIns, tls !== undefined),
         ...consoleRoutes({ config, ask: tls === undefined ? {} : { tls }, clock }),
       ],
+      renderRefusal,
       tls,
       logger,
       answered,

@@ -161,10 +161,32 @@ test.skipIf(chromiumPath === undefined)(
       .waitFor()
     await phone.goto(`${url}/by-hand`)
     await picture(phone, 'phone-two-dead')
+    await phone.goto(`${url}/in-doubt`)
+    await phone.getByRole('article').getByRole('link').click()
+    await phone.getByText('Nothing, until the coordinators have a leader again').waitFor()
+    await picture(phone, 'phone-two-dead-transaction')
     await fleet.kill(1)
     await page.getByText('This coordinator does not answer').waitFor()
+    await picture(page, 'all-dead')
   },
 )
+
+test('a browser gets a refusal as a page, and a program as JSON', async () => {
+  const { fleet, urls } = await gatewayFleet(1)
+  fleet.startAll()
+  await listening(urls[0]!)
+  const open = (path: string) => fetch(`${urls[0]}/${path}`, { headers: { accept: 'text/html' } })
+  for (const path of [`transactions?txid=${encodeURIComponent(EVIL)}`, 'transactions/4711']) {
+    const answer = await open(path)
+    expect([answer.status, answer.headers.get('content-type')]).toEqual([400, 'text/html; charset=utf-8'])
+    const html = await answer.text()
+    expect(html).toContain('is neither a txid nor a gid')
+    expect(html).not.toContain('<img')
+  }
+  expect(await (await open('v1/transactions/4711')).json()).toMatchObject({ code: 'HTTP_BODY_INVALID' })
+  const txid = newTxid()
+  expect((await open(`transactions?txid=cdt_test_${txid}0`)).url, 'as XA RECOVER shows it').toContain(`/${txid}`)
+})
 
 test.skipIf(chromiumPath === undefined)('without a script the page says the same, when it arrives', async () => {
   const { fleet, urls } = await gatewayFleet(1)
@@ -189,17 +211,20 @@ test.skipIf(chromiumPath === undefined)(
     })
     fleet.startAll()
     const [url = ''] = urls
+    const flags = ['--tls-ca', fixture('authority.pem')]
+    const ask = () => concordat(['console', url, ...flags, '--token', 'for-the-wall'])
+    // Not with the browser: after a refused connection each of its tries interrupts the one before.
+    await until('the gateway answers', async () => (await ask()).code === 0)
     const credentials = { ignoreHTTPSErrors: true, httpCredentials: { username: 'any', password: 'for-the-wall' } }
     const wall = await openPage(credentials)
-    await until('it answers', async () => (await wall.goto(url).catch(() => null))?.status() === 200)
+    await wall.goto(url)
     await wall.getByText('shown to wall').waitFor()
     const news = await wall.waitForResponse((answer) => answer.request().headers().accept === 'application/json')
     expect([200, 304], 'its script is let in, too').toContain(news.status())
 
-    const flags = ['--tls-ca', fixture('authority.pem')]
     const refused = await concordat(['console', url, ...flags])
     expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining('may not do this') })
-    const { stdout: link } = await concordat(['console', url, ...flags, '--token', 'for-the-wall'])
+    const { stdout: link } = await ask()
     const page = await openPage({ ignoreHTTPSErrors: true })
     await page.goto(link.trim())
     await page.getByText('shown to wall').waitFor()
@@ -210,6 +235,11 @@ test.skipIf(chromiumPath === undefined)(
     await thief.goto(link.trim())
     await thief.getByText('this link was used before').waitFor()
     await picture(thief, 'sign-in')
+    // A new link in the same tab differs only behind the `#`.
+    await thief.goto((await ask()).stdout.trim())
+    await thief.getByText('shown to wall').waitFor()
+    await thief.context().clearCookies()
+    await thief.getByText('Your sign-in has ended').waitFor()
   },
 )
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { type Clock, parseGid, type Txid, toError } from '../../base/index.ts'
-import { type AskOptions, askLeader, type ServerConfig } from '../../server/index.ts'
+import { type Clock, type Txid, toError } from '../../base/index.ts'
+import { type AskOptions, askLeader, CoordinatorUnreachableError, type ServerConfig } from '../../server/index.ts'
 import { assetRoutes } from '../assets.ts'
 import { type Answer, json, problem } from '../http/answer.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'
@@ -48,14 +48,20 @@ export function consoleRoutes(parts: ConsoleParts): readonly Route[] {
       return answerWith(made, home, parts.clock.wallMs(), request)
     },
   })
+  const options = { ...parts.ask, timeoutMs: SETTLE_MS_MAX }
+  const transaction = page('/transactions/{txid}', '../', async (seen, frame, { parameters }) => {
+    const txid = parameters.txid as Txid
+    const question = { method: 'settle', txid, cluster: undefined, waitMs: LOOK_MS_MAX } as const
+    const answer = await askLeader(answering(seen.coordinators), question, options).catch(explain)
+    return transactionPage(txid, answer, seen, frame)
+  })
   return [
     page('/', './', nowPage),
     page('/in-doubt', './', inDoubtPage),
     page('/fleet', './', fleetPage),
     page('/by-hand', './', async ({ coordinators }, frame) => {
-      const options = { ...parts.ask, timeoutMs: SETTLE_MS_MAX }
       const question = { method: 'settle.list', limit: LISTED_MAX } as const
-      return byHandPage(await askLeader(answering(coordinators), question, options).catch(toError), frame)
+      return byHandPage(await askLeader(answering(coordinators), question, options).catch(explain), frame)
     }),
     {
       method: 'GET',
@@ -63,18 +69,7 @@ export function consoleRoutes(parts: ConsoleParts): readonly Route[] {
       action: 'in-doubt',
       handle: ({ query }) => findTransaction(query.get('txid') ?? ''),
     },
-    page('/transactions/{txid}', '../', async ({ atMs, coordinators, inDoubt }, frame, { parameters }) => {
-      const txid = parameters.txid as Txid
-      const question = { method: 'settle', txid, cluster: undefined, waitMs: LOOK_MS_MAX } as const
-      const options = { ...parts.ask, timeoutMs: SETTLE_MS_MAX }
-      const sight = { atMs, places: inDoubt?.resources ?? [] }
-      return transactionPage(
-        txid,
-        await askLeader(answering(coordinators), question, options).catch(toError),
-        sight,
-        frame,
-      )
-    }),
+    { ...transaction, handle: (request) => refuseTxid(request.parameters.txid ?? '') ?? transaction.handle(request) },
     ...operatorRoutes({
       addresses: async () => answering((await observer.look()).coordinators),
       ask: parts.ask,
@@ -86,6 +81,12 @@ export function consoleRoutes(parts: ConsoleParts): readonly Route[] {
 
 function answering(coordinators: Observation['coordinators']): readonly string[] {
   return coordinators.flatMap(({ address, status }) => (status === undefined ? [] : [address]))
+}
+
+/** The error's own advice is for the command line. */
+function explain(thrown: unknown): Error {
+  if (!(thrown instanceof CoordinatorUnreachableError)) return toError(thrown)
+  return new Error('Only a leader can tell all of this, and none answers. The page Fleet shows why.')
 }
 
 /** HTML for people, JSON for the page's own script. */
@@ -101,13 +102,13 @@ function answerWith(page: Page, home: string, nowMs: number, { headers }: Gatewa
 
 /** Operators find a gid in their database, and a txid in a log. */
 function findTransaction(text: string): Answer {
-  const trimmed = text.trim()
-  const txid = parseGid(trimmed)?.txid ?? trimmed
-  if (!txidSchema.safeParse(txid).success)
-    return problem(
-      400,
-      'HTTP_BODY_INVALID',
-      `${JSON.stringify(trimmed.slice(0, 100))} is neither a txid nor a gid (cdt_…)`,
-    )
-  return { status: 303, type: 'text/plain', body: '', headers: { location: `transactions/${txid}` } }
+  const txid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/.exec(text.toLowerCase())?.[0] ?? text.trim()
+  const headers = { location: `transactions/${txid}` }
+  return refuseTxid(txid) ?? { status: 303, type: 'text/plain', body: '', headers }
+}
+
+function refuseTxid(text: string): Answer | undefined {
+  if (txidSchema.safeParse(text).success) return undefined
+  const message = `the text ${JSON.stringify(text.slice(0, 100))} is neither a txid nor a gid (cdt_…)`
+  return problem(400, 'HTTP_BODY_INVALID', message)
 }

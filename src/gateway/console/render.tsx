@@ -9,25 +9,49 @@ import { App } from './pages/app.tsx'
  * @param home the way from this page to the console's first one
  */
 export function renderPage(page: Page, home: string, nowMs: number): string {
-  const body = renderToString(<App page={page} home={home} nowMs={nowMs} />)
-  const title = renderToString(<title>{titleOf(page)}</title>)
   // In a script element only `<` can begin something else.
   const start = JSON.stringify({ page, home, nowMs }).replaceAll('<', '\\u003c')
+  const body = `<p id="trouble" role="status" hidden></p>
+<div id="app">${renderToString(<App page={page} home={home} nowMs={nowMs} />)}</div>
+<script type="application/json" id="start">${start}</script>
+<script type="module" src="${home}assets/console.js"></script>`
+  return documentOf(titleOf(page), home, body)
+}
+
+/** Why a page can't be shown, and the way on. */
+export function renderRefusal(status: number, message: string, home: string): string {
+  const title = status === 401 ? 'Sign in' : 'This page can’t be shown'
+  const body = (
+    <main>
+      <h1>{title}</h1>
+      {status === 401 && (
+        <p>
+          Run <code>concordat console URL</code> with this page’s address and your certificate, and open the link that
+          it prints. Or load this page again, and give a token as the password.
+        </p>
+      )}
+      <p class={status === 401 ? 'sentence quiet' : 'sentence notice'}>{message}</p>
+      <p>
+        <a href={home}>Back to the console</a>
+      </p>
+    </main>
+  )
+  return documentOf(title, home, renderToString(body))
+}
+
+function documentOf(title: string, home: string, body: string): string {
   return `<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
-${title}
+${renderToString(<title>{title}</title>)}
 <link rel="icon" href="${home}assets/icon.svg">
 <link rel="stylesheet" href="${home}assets/console.css">
-<script type="module" src="${home}assets/console.js"></script>
 </head>
 <body>
-<p id="trouble" role="status" hidden></p>
-<div id="app">${body}</div>
-<script type="application/json" id="start">${start}</script>
+${body}
 </body>
 </html>
 `

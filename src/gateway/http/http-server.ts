@@ -29,6 +29,8 @@ const SECURITY_HEADERS = {
 export interface HttpServerParts {
   readonly admission: Admission
   readonly routes: readonly Route[]
+  /** A refusal as HTML. @param home the way from the refused path to the console's first page */
+  readonly renderRefusal: (status: number, message: string, home: string) => string
   readonly tls: TlsOptions | undefined
   readonly logger: ServerLogger
   /** @param route its pattern, because a path may contain a txid */
@@ -87,10 +89,11 @@ export class HttpServer {
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { routes, answered } = this.#parts
     const begunMs = answered === undefined ? 0 : performance.now()
-    const answer = await this.#answer(request, response).catch((thrown: unknown) => {
+    const made = await this.#answer(request, response).catch((thrown: unknown) => {
       this.#parts.logger.error({ err: toError(thrown) }, 'the gateway could not answer a request')
       return problem(500, 'INTERNAL', 'the gateway failed; its log says why. What was asked for may still take effect')
     })
+    const answer = this.#readable(made, request)
     answered?.(patternOf(routes, request), answer.status, performance.now() - begunMs)
     if (response.destroyed) return
     const length = Buffer.byteLength(answer.body)
@@ -104,6 +107,15 @@ export class HttpServer {
       ...answer.headers,
     })
     response.end(request.method === 'HEAD' ? undefined : answer.body)
+  }
+
+  /** A person at a browser gets a refusal as a page. Some HTTP libraries ask for HTML too, so the API stays JSON. */
+  #readable(answer: Answer, { method, url = '/', headers }: IncomingMessage): Answer {
+    const isPage = method === 'GET' && headers.accept?.startsWith('text/html') === true && !url.startsWith('/v1/')
+    if (answer.status < 400 || !isPage) return answer
+    const home = `./${'../'.repeat(Math.max(0, url.split('?')[0]!.split('/').length - 2))}`
+    const body = this.#parts.renderRefusal(answer.status, JSON.parse(String(answer.body)).message, home)
+    return { ...answer, type: 'text/html; charset=utf-8', body }
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<Answer> {

@@ -52,7 +52,7 @@ function abortedBody(txid: Txid, { reason, participant }: Aborted): object {
   const retryable = reason !== 'votedAbort' && reason !== 'requested'
   const isUnprepared = reason === 'votedAbort' && name !== participant
   const why = isUnprepared
-    ? `its branch in ${name} is not prepared. Run the statements of "prepare" before the commit. After an earlier error in the transaction, PREPARE TRANSACTION rolls back without an error`
+    ? `its branch in ${name} is not prepared. Run the statements of "prepare" before the commit, on the connection to that database. After an earlier error in the transaction, PREPARE TRANSACTION rolls back without an error`
     : `${name === undefined ? '' : `${name} `}${REASONS[reason]}`
   const message = `the transaction was rolled back: ${why}`
   return { txid, outcome: 'aborted', reason, ...(name !== undefined && { participant: name }), retryable, message }

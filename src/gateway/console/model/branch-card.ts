@@ -10,7 +10,8 @@ export interface BranchCard {
   readonly sinceMs: number
   /** The database keeps no time, so it may be younger. */
   readonly isBound: boolean
-  readonly decision: Knowledge['kind'] | 'lost'
+  /** `unsure`: no leader answers, and this coordinator may have missed the decision. */
+  readonly decision: Knowledge['kind'] | 'lost' | 'unsure'
   /** Its database or participant lists it. If not, what it blocks is unknown. */
   readonly isListed: boolean
   readonly sessionCount: number
@@ -72,7 +73,7 @@ export function branchCard(
     // Whole seconds: a page that has not changed is not sent again.
     sinceMs: Math.round((atMs - ageMs) / 1_000) * 1_000,
     isBound: ageIsBound,
-    decision: branch.guarded ? 'lost' : branch.decision.kind,
+    decision: decisionOf(branch, isCurrent),
     isListed: branch.isListed,
     sessionCount: sessionCount + (holds?.waiting ?? 0),
     tables: branch.tables.map(({ name }) => name),
@@ -87,6 +88,11 @@ export function branchCard(
     byHand: isCurrent ? byHandOf(branch) : NO_LEADER,
     orders: forcing === undefined ? [] : ordersFor(branch, forcing),
   }
+}
+
+function decisionOf({ guarded, decision: { kind } }: InDoubtBranch, isCurrent: boolean): BranchCard['decision'] {
+  if (guarded) return 'lost'
+  return isCurrent || kind === 'committed' || kind === 'aborted' ? kind : 'unsure'
 }
 
 /** How each of the two orders compares to the decision. */

@@ -153,11 +153,40 @@ test('no page says that a database that can’t be read blocks nothing, or has n
 test('a branch whose vote is missing has not ended', () => {
   const transaction = { branches: [{ branch: 0, participant: 'payments' }] }
   const answer = { decision: { kind: 'preparing' }, transaction, prepared: [], ended: [], unseen: [], settlements: [] }
-  const page = transactionPage(TXID, answer as never, { atMs: AT_MS, places: [] }, frameOf(fleet([]), ANNA))
+  const page = transactionPage(TXID, answer as never, fleet([]), frameOf(fleet([]), ANNA))
   expect(page.branches[0]?.state).toBe('not prepared')
 })
 
 test('the timeline does not say how a branch ended, because that may have been against the decision', () => {
   const branches = [{ branch: 0, participant: 'flights', votedMs: 0, endedMs: 9 }]
   expect(timelineOf({ requestedAtMs: AT_MS, decidedMs: 1, branches }, 'committed').steps.at(-1)?.what).toBe('ended')
+})
+
+test('no page says that nothing is in doubt when no coordinator told what is', () => {
+  const seen = { ...fleet([]), inDoubt: undefined }
+  expect(lines(seen)).toEqual([expect.stringMatching(/^warn: The leader did not tell/)])
+  expect(renderPage(inDoubtPage(seen, frameOf(seen, ANNA)), './', AT_MS)).not.toMatch(/None is in|Nothing in doubt/)
+})
+
+test('the verdict tells an election from a lost majority', () => {
+  expect(verdict(fleet([1]))[0]?.advice).toMatch(/^The others are a majority/)
+  expect(verdict(fleet([1, 2]))[0]?.advice).toContain('The majority is lost')
+})
+
+test('the verdict names a branch in doubt and its cause in one finding', () => {
+  const resources = [{ name: 'flights', error: 'it is not available', notes: [] }] as never
+  expect(verdict(fleet([], { branches: [branch()], resources }))).toMatchObject([
+    { text: 'flights: 1 branch in doubt.', advice: 'In the way: it is not available' },
+  ])
+})
+
+test('without a leader the page of a transaction shows what this coordinator sees of it', () => {
+  const seen = fleet([2, 3], { branches: [branch(), branch({ txid: 'another' as never })], current: false })
+  const page = transactionPage(TXID, new Error('no leader'), seen, frameOf(seen, ANNA))
+  expect(page).toMatchObject({ decision: 'committed', held: [{ where: 'flights', orders: [] }] })
+})
+
+test('a coordinator without a leader does not claim that no commit was requested', () => {
+  const seen = fleet([2, 3], { branches: [branch({ decision: { kind: 'unknown' } })], current: false })
+  expect(renderPage(inDoubtPage(seen, frameOf(seen, ANNA)), './', AT_MS)).not.toContain('no commit was requested')
 })

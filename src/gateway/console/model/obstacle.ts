@@ -8,7 +8,7 @@ export interface Obstacle {
 
 /** The table "Why a decided branch stays" of docs/incidents.md. The first that fits counts. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
-  [/the user may not do this/, 'Allow it: GRANT the application’s user TO the coordinators’ user.'],
+  [/the user may not do this/, 'GRANT the application’s user TO the coordinators’ user.'],
   [
     /still connected/,
     'Nothing while its application works: it is about to end the branch. If the application hangs, stop it, or end that session with KILL CONNECTION.',

@@ -1,5 +1,5 @@
 import { resourceOfJoined, txidTimeMs } from '../../../base/index.ts'
-import type { Caller, DecisionRates, InDoubtResource, SettleAnswer, SettlementsAnswer } from '../../../server/index.ts'
+import type { Caller, DecisionRates, SettleAnswer, SettlementsAnswer } from '../../../server/index.ts'
 import type { Knowledge, Settlement } from '../../../txn/index.ts'
 import { leaderOf, type Observation } from '../fleet-observer.ts'
 import { type BranchCard, branchCard } from './branch-card.ts'
@@ -45,6 +45,8 @@ export interface NowPage {
 export interface InDoubtPage {
   readonly kind: 'in-doubt'
   readonly frame: Frame
+  /** A coordinator told what is in doubt. If none did, empty lists prove nothing. */
+  readonly isKnown: boolean
   readonly old: readonly BranchCard[]
   readonly young: readonly BranchCard[]
   /** Older ones than those listed do not exist; there may be more young ones. */
@@ -58,7 +60,7 @@ export interface TransactionPage {
   readonly frame: Frame
   readonly txid: string
   readonly begunMs: number
-  readonly decision: Knowledge['kind'] | 'lost'
+  readonly decision: BranchCard['decision']
   readonly cause: string | undefined
   readonly held: readonly BranchCard[]
   readonly branches: readonly { readonly branch: number; readonly where: string; readonly state: string }[]
@@ -68,7 +70,7 @@ export interface TransactionPage {
   readonly timeline: Timeline | undefined
   /** The leader remembers nothing from before, in ms since 1970. */
   readonly watchedSinceMs: number | undefined
-  /** Why nothing could be found out. */
+  /** Why the leader did not answer. `held` is then what another coordinator sees. */
   readonly error: string | undefined
 }
 
@@ -161,6 +163,7 @@ export function inDoubtPage({ inDoubt, atMs }: Observation, frame: Frame): InDou
   return {
     kind: 'in-doubt',
     frame,
+    isKnown: inDoubt !== undefined,
     old: byHarm(cards.filter(({ isOld }) => isOld).map(({ card }) => card)),
     young: cards.filter(({ isOld }) => !isOld).map(({ card }) => card),
     more: branchCount - branches.length,
@@ -172,7 +175,7 @@ export function inDoubtPage({ inDoubt, atMs }: Observation, frame: Frame): InDou
 export function transactionPage(
   txid: string,
   answer: SettleAnswer | Error,
-  { atMs, places }: { readonly atMs: number; readonly places: readonly InDoubtResource[] },
+  { atMs, inDoubt }: Observation,
   frame: Frame,
 ): TransactionPage {
   const base = {
@@ -181,20 +184,23 @@ export function transactionPage(
     txid,
     begunMs: txidTimeMs(txid as Parameters<typeof txidTimeMs>[0]),
   } as const
-  const nothing = { held: [], branches: [], unseen: [], settlements: [], cause: undefined, timeline: undefined }
-  if (answer instanceof Error)
-    return { ...base, ...nothing, watchedSinceMs: undefined, decision: 'unknown', error: answer.message }
+  const placeOf = (resource: string) => inDoubt?.resources.find(({ name }) => name === resource)
+  const sight = { atMs, isCurrent: !(answer instanceof Error), showsSessions: frame.mayOperate }
+  if (answer instanceof Error) {
+    const own = inDoubt?.branches.filter((branch) => branch.txid === txid) ?? []
+    const held = own.map((branch) => branchCard(branch, placeOf(branch.resource), sight))
+    const nothing = { branches: [], unseen: [], settlements: [], cause: undefined, timeline: undefined }
+    const decision = held[0]?.decision ?? 'unsure'
+    return { ...base, ...nothing, held, decision, watchedSinceMs: undefined, error: answer.message }
+  }
   const { decision, guarded, prepared, transaction, ended, unseen, settlements, forcing } = answer
-  const held = prepared.map((branch) => {
-    const place = places.find(({ name }) => name === branch.resource)
-    return branchCard(branch, place, { atMs, isCurrent: true, showsSessions: frame.mayOperate }, forcing)
-  })
+  const held = prepared.map((branch) => branchCard(branch, placeOf(branch.resource), sight, forcing))
   const branches = (transaction?.branches ?? []).map(({ branch, participant, vote }) => {
     const isHeld = held.some((card) => card.branch === branch)
     const proof = ended.find((each) => each.branch === branch)?.evidence
     const byHand = settlements.findLast((each) => each.branch === branch && each.action !== 'acknowledge')?.found
     const state = isHeld
-      ? 'prepared: it keeps its locks'
+      ? 'prepared, and keeps its locks'
       : vote === 'readOnly'
         ? 'only read'
         : decision.kind === 'preparing'

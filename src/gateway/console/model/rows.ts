@@ -56,7 +56,7 @@ export function nodeRows({ coordinators, atMs }: Observation): readonly NodeRow[
     logBytes: status?.log.bytesOnDisk,
     memoryBytes: status && Math.round(status.residentBytes / 1e6) * 1e6,
     lastSeenMs,
-    upSinceMs: status && Math.round((atMs - status.uptimeMs) / 10_000) * 10_000,
+    upSinceMs: status && Math.round((atMs - status.uptimeMs) / 1_000) * 1_000,
     error,
   }))
 }

@@ -11,6 +11,7 @@ function headlineOf(page: Page): string {
     case 'now':
       return page.findings[0]?.level === 'ok' ? 'All is well' : (page.findings[0]?.text ?? '')
     case 'in-doubt':
+      if (!page.isKnown) return 'In doubt'
       return page.old.length === 0 ? 'Nothing in doubt for long' : `${count(page.old.length, 'branch')} in doubt`
     case 'transaction':
       return `Transaction ${page.txid.slice(-6)}`

@@ -1,5 +1,6 @@
-import type { InDoubtBranch, NodeStatus } from '../../../server/index.ts'
+import type { InDoubtBranch, InDoubtResource, NodeStatus } from '../../../server/index.ts'
 import { leaderOf, type Observation } from '../fleet-observer.ts'
+import { obstacleOf } from './obstacle.ts'
 import { count, list } from './words.ts'
 
 /** One sentence about the fleet. */
@@ -27,7 +28,7 @@ export function verdict(seen: Observation): readonly Finding[] {
   const leader = leaderOf(seen.coordinators)
   const findings = [
     ...deciding(seen, leader),
-    ...doubts(seen),
+    ...doubts(seen, leader),
     ...halfDone(seen),
     ...places(seen),
     ...members(leader),
@@ -42,18 +43,28 @@ function deciding({ coordinators }: Observation, leader: NodeStatus | undefined)
   const silent = coordinators.filter(({ status }) => status === undefined).map(({ node }) => node ?? 0)
   const who = `${silent.length === 1 ? 'Node' : 'Nodes'} ${list(silent)}`
   const away = silent.length === 1 ? `${who} does not answer` : `${who} do not answer`
+  const them = silent.length === 1 ? 'it' : 'them'
   if (leader === undefined) {
     const why = silent.length === 0 ? 'The coordinators are electing a leader.' : `${away}.`
+    const election = 'takes a second. If it stays, look at the coordinators’ logs.'
     const advice =
       silent.length === 0
-        ? 'This takes a second. If it stays, look at the coordinators’ logs.'
-        : 'Start them. If a majority is lost for good, follow "The majority is lost" in docs/incidents.md.'
+        ? `This ${election}`
+        : isMajorityLeft(coordinators)
+          ? `The others are a majority, and elect a leader. This ${election}`
+          : `Start ${them}. If a majority is lost for good, follow "The majority is lost" in docs/incidents.md.`
     const text = `No coordinator decides, so transactions over several databases wait. ${why}`
     return [{ level: 'bad', text, advice, page: 'fleet' }]
   }
   if (silent.length === 0) return []
   const text = leader.log.kind === 'etcd' ? `${away}.` : textFor(away, silent, leader)
-  return [{ level: 'warn', text, advice: 'Start it, or replace it (docs/operating.md).', page: 'fleet' }]
+  return [{ level: 'warn', text, advice: `Start ${them}, or replace ${them} (docs/operating.md).`, page: 'fleet' }]
+}
+
+function isMajorityLeft(coordinators: Observation['coordinators']): boolean {
+  const alive = coordinators.flatMap(({ status }) => status ?? [])
+  const voters = alive[0]?.members.filter(({ role }) => role === 'voter') ?? []
+  return voters.filter((voter) => alive.some(({ node }) => node === voter.node)).length > voters.length / 2
 }
 
 function textFor(away: string, silent: readonly number[], leader: NodeStatus): string {
@@ -63,8 +74,11 @@ function textFor(away: string, silent: readonly number[], leader: NodeStatus): s
   return isLast ? `${away}. The next loss stops all decisions.` : `${away}.`
 }
 
-function doubts({ inDoubt, atMs }: Observation): readonly Finding[] {
-  if (inDoubt === undefined) return []
+function doubts({ inDoubt, atMs }: Observation, leader: NodeStatus | undefined): readonly Finding[] {
+  if (inDoubt === undefined) {
+    const text = 'The leader did not tell in time which branches are in doubt.'
+    return leader === undefined ? [] : [{ level: 'warn', text, advice: 'If this stays, run concordat in-doubt.' }]
+  }
   const guard: readonly Finding[] =
     inDoubt.guard === null
       ? []
@@ -72,7 +86,7 @@ function doubts({ inDoubt, atMs }: Observation): readonly Finding[] {
           {
             level: 'bad',
             text: 'A part of the log was lost, so some transactions are not decided.',
-            advice: 'concordat guard',
+            advice: 'Run concordat guard, and follow "The guard" in docs/incidents.md.',
           },
         ]
   const old = inDoubt.branches.filter(({ ageMs }) => ageMs >= OLD_MS)
@@ -82,6 +96,7 @@ function doubts({ inDoubt, atMs }: Observation): readonly Finding[] {
     ...names.map((name) =>
       doubtIn(
         name,
+        inDoubt.resources.find((place) => place.name === name),
         old.filter(({ resource }) => resource === name),
         atMs,
       ),
@@ -89,7 +104,13 @@ function doubts({ inDoubt, atMs }: Observation): readonly Finding[] {
   ]
 }
 
-function doubtIn(name: string, branches: readonly InDoubtBranch[], atMs: number): Finding {
+function doubtIn(
+  name: string,
+  place: InDoubtResource | undefined,
+  branches: readonly InDoubtBranch[],
+  atMs: number,
+): Finding {
+  const obstacle = obstacleOf(place)
   const oldestMs = Math.max(...branches.map(({ ageMs }) => ageMs))
   const waiting = branches.reduce((sum, { sessionCount, holds }) => sum + sessionCount + (holds?.waiting ?? 0), 0)
   const blocked = waiting === 0 ? '' : `, blocking ${count(waiting, 'session')}`
@@ -97,6 +118,7 @@ function doubtIn(name: string, branches: readonly InDoubtBranch[], atMs: number)
     level: waiting > 0 || oldestMs >= VERY_OLD_MS ? 'bad' : 'warn',
     text: `${name}: ${count(branches.length, 'branch')} in doubt${blocked}.`,
     sinceMs: Math.round((atMs - oldestMs) / 1_000) * 1_000,
+    advice: obstacle && `In the way: ${obstacle.reason}`,
     page: 'in-doubt',
   }
 }
@@ -112,7 +134,9 @@ function halfDone({ inDoubt }: Observation): readonly Finding[] {
 function places({ inDoubt }: Observation): readonly Finding[] {
   return (inDoubt?.resources ?? []).flatMap(({ name, error, resolverError, slots }): Finding[] => {
     const why = error ?? resolverError
-    if (why !== undefined) return [{ level: 'warn', text: `${name} can’t be looked after: ${why}`, page: 'fleet' }]
+    // The finding about its branches names the cause already.
+    const isNamed = inDoubt?.branches.some(({ resource, ageMs }) => resource === name && ageMs >= OLD_MS)
+    if (why !== undefined && !isNamed) return [{ level: 'warn', text: `${name}: ${why}`, page: 'fleet' }]
     if (slots === undefined || slots.used <= SLOTS_SHARE * slots.max) return []
     const text = `${name} has ${slots.max - slots.used} of ${slots.max} slots for prepared transactions left.`
     return [{ level: 'warn', text, advice: 'Raise max_prepared_transactions.', page: 'fleet' }]

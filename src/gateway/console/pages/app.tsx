@@ -85,7 +85,7 @@ function Now({ page, home, nowMs }: { readonly page: NowPage } & Place) {
       {rates !== undefined && (
         <p>
           In the last minute: {rates.perSecond.toLocaleString('en')} decisions a second,{' '}
-          {(rates.abortedShare * 100).toFixed(1)} % aborted
+          {(rates.abortedShare * 100).toFixed(1)}&nbsp;% aborted
           {rates.p99Ms !== undefined && <>, 99 of 100 within {rates.p99Ms} ms</>}.
         </p>
       )}
@@ -100,14 +100,15 @@ function Now({ page, home, nowMs }: { readonly page: NowPage } & Place) {
 }
 
 function InDoubt({ page, ...place }: { readonly page: InDoubtPage } & Place) {
-  const { old, young, more, unseen, attention } = page
+  const { isKnown, old, young, more, unseen, attention } = page
   return (
     <>
       <h1>In doubt</h1>
       <p>
         A branch in doubt is prepared and keeps its locks until its transaction’s decision is carried out.{' '}
-        {old.length === 0 && <strong>None is in doubt for longer than a second.</strong>}
+        {isKnown && old.length === 0 && <strong>None is in doubt for longer than a second.</strong>}
       </p>
+      {!isKnown && <p class="notice">No coordinator told in time which branches are in doubt.</p>}
       <Unseen unseen={unseen} />
       {attention.length > 0 && (
         <Section title="Did not end as decided">
@@ -154,6 +155,7 @@ const HEADLINES = {
   unknown: 'No coordinator has a record of it',
   forgotten: 'It ended long ago',
   lost: 'Its decision may be lost with a part of the log',
+  unsure: 'Its decision is not known here',
 } as const
 
 function Transaction({ page, ...place }: { readonly page: TransactionPage } & Place) {
@@ -162,7 +164,7 @@ function Transaction({ page, ...place }: { readonly page: TransactionPage } & Pl
   return (
     <>
       <h1>
-        {error === undefined ? HEADLINES[decision] : 'Nothing could be found out'}
+        {HEADLINES[decision]}
         {holders.length > 0 && (
           <>
             , and <Given>{list(holders)}</Given> still {holders.length === 1 ? 'keeps' : 'keep'} locks
@@ -170,8 +172,7 @@ function Transaction({ page, ...place }: { readonly page: TransactionPage } & Pl
         )}
       </h1>
       <p>
-        Transaction <code>{txid}</code>
-        {error === undefined && `, begun ${span(place.nowMs - begunMs)} ago`}.{' '}
+        Transaction <code>{txid}</code>, begun {span(place.nowMs - begunMs)} ago.{' '}
         {cause !== undefined && <Given>{cause}</Given>}
       </p>
       {error !== undefined && (

@@ -30,6 +30,7 @@ function isInUse(): boolean {
 }
 
 function show(): void {
+  root.classList.remove('stale')
   if (isInUse()) return say('This page stands still while you use a part of it. Esc lets it go on.')
   say(result)
   document.title = titleOf(page)
@@ -53,10 +54,18 @@ async function ask(): Promise<void> {
       tag = answer.headers.get('etag') ?? ''
     }
     if (answer.ok || answer.status === 304) show()
-    else say(`This coordinator refuses to answer (${answer.status}).`)
+    else if (answer.status === 401) sayStale('Your sign-in has ended. Run concordat console for a new link.')
+    else sayStale(`This coordinator refuses to answer (${answer.status}).`)
   } catch {
-    say('This coordinator does not answer. Below is what it said last. Open the console of another one.')
+    sayStale('This coordinator does not answer. Open the console of another one.')
   }
+}
+
+/** An old "All is well" must not look like a new one. */
+function sayStale(words: string): void {
+  say(`${words} The page below is out of date.`)
+  document.title = `Out of date · ${page.frame.cluster}`
+  root.classList.add('stale')
 }
 
 async function loop(): Promise<void> {

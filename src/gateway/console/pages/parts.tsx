@@ -28,9 +28,13 @@ export function Findings({ findings, home, nowMs }: { readonly findings: readonl
           <p>
             <Given>{text}</Given>
             {/* Screen readers announce what is new, and not each second. */}
-            {sinceMs !== undefined && <span aria-live="off"> The oldest for {span(nowMs - sinceMs)}.</span>}
+            {sinceMs !== undefined && <span aria-live="off"> Oldest: {span(nowMs - sinceMs)}.</span>}
           </p>
-          {advice !== undefined && <p class="quiet">{advice}</p>}
+          {advice !== undefined && (
+            <p class="quiet">
+              <Given>{advice}</Given>
+            </p>
+          )}
           {page !== undefined && (
             <a href={`${home}${page}`}>{page === 'fleet' ? 'Show the fleet' : 'Show the branches'}</a>
           )}
@@ -93,16 +97,16 @@ export function Places({ places, nowMs }: { readonly places: readonly PlaceRow[]
 
 export function Nodes({ nodes, nowMs }: { readonly nodes: readonly NodeRow[] } & Pick<Place, 'nowMs'>) {
   return (
-    <Table caption="Coordinators" heads={['Node', 'Address', 'State', 'Behind', 'Release', 'Up', 'Memory', 'Log']}>
+    <Table caption="Coordinators" heads={['Node', 'State', 'Address', 'Behind', 'Release', 'Up', 'Memory', 'Log']}>
       {nodes.map(({ node, address, role, lag, version, upSinceMs, memoryBytes, logBytes, error, lastSeenMs }) => (
         <tr key={address}>
           <th scope="row">{node ?? '?'}</th>
-          <td>
-            <Given>{address}</Given>
-          </td>
-          <td class={error === undefined ? '' : 'bad'} title={error}>
+          <td class={error !== undefined ? 'bad' : role === 'leads' ? 'leader' : ''} title={error}>
             {role}
             {lastSeenMs !== undefined && `, last seen ${span(nowMs - lastSeenMs)} ago`}
+          </td>
+          <td>
+            <Given>{address}</Given>
           </td>
           <td>{lag === undefined ? '–' : lag === 0 ? 'nothing' : count(lag, 'entry').replace('entrys', 'entries')}</td>
           <td>{version ?? '–'}</td>
@@ -122,6 +126,7 @@ const DECISIONS = {
   unknown: 'no commit was requested',
   forgotten: 'ended long ago',
   lost: 'perhaps lost',
+  unsure: 'not known without a leader',
 } as const
 
 /**
@@ -163,7 +168,7 @@ export function Branch({
               {sessions.map((session) => (
                 <li key={session.who}>
                   <Given>{session.who}</Given>
-                  {session.sinceMs !== undefined && ` waits for ${span(nowMs - session.sinceMs)}`}, for{' '}
+                  {session.sinceMs === undefined ? ' waits' : ` has waited ${span(nowMs - session.sinceMs)}`} for{' '}
                   <Given>{session.waitsFor}</Given>
                   {session.statement !== undefined && <code>{session.statement}</code>}
                 </li>
@@ -184,6 +189,7 @@ export function Branch({
         <dt>End it by hand?</dt>
         <dd>
           {byHand.text}
+          {byHand.isSafe && obstacle !== undefined && ' But the same obstacle may stop you, so mend it first.'}
           {children ?? (byHand.command !== undefined && <Command text={byHand.command} />)}
         </dd>
       </dl>
@@ -207,8 +213,8 @@ export function Command({ text }: { readonly text: string }) {
 export function Steps({ requestedAtMs, steps }: Timeline) {
   return (
     <Table caption={`Since the commit was requested at ${timeOf(requestedAtMs)}`} heads={['After', 'Where', 'What']}>
-      {steps.map(({ afterMs, where, what }) => (
-        <tr key={`${afterMs} ${where} ${what}`}>
+      {steps.map(({ afterMs, where, what }, at) => (
+        <tr key={at}>
           <td>{afterMs < 10_000 ? `${afterMs} ms` : span(afterMs)}</td>
           <td>
             <Given>{where ?? 'coordinators'}</Given>
