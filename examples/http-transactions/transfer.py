@@ -1,25 +1,28 @@
 """Transactions over two PostgreSQL databases, without a Concordat library: `python3 transfer.py 5` makes five transfers."""
-import contextlib, json, os, random, sys, time, urllib.error, urllib.request
+import contextlib, http.client, json, logging, os, random, sys, time, urllib.error, urllib.request
 import psycopg
 
 
 class Concordat:
     def __init__(self, urls, token):
-        self.urls = urls
+        self.urls = [url.rstrip('/') for url in urls]
         self.headers = {'authorization': f'Bearer {token}'} if token else {}
 
     def post(self, path, body):
         """Asks one coordinator after another until one answers. Repeats are harmless: the txid stays the same."""
-        answer = {}
         for _ in range(60):
             for url in self.urls:
                 headers = {'content-type': 'application/json', **self.headers}
                 request = urllib.request.Request(url + path, json.dumps(body).encode(), headers)
+                answer = {'outcome': 'unknown', 'retryable': True, 'message': 'no reason given'}
                 try:
-                    with urllib.request.urlopen(request, timeout=40) as reply: return json.load(reply)
-                except urllib.error.HTTPError as error: answer = json.load(error)
-                except OSError as error: answer = {'outcome': 'unknown', 'retryable': True, 'message': str(error)}
-                if answer.get('outcome') in ('committed', 'aborted') or not answer['retryable']: return answer
+                    try:
+                        with urllib.request.urlopen(request, timeout=40) as reply: return json.load(reply)
+                    except urllib.error.HTTPError as refusal: answer.update(json.load(refusal))
+                # No answer, half of one, or the error page of a proxy.
+                except (OSError, ValueError, http.client.HTTPException) as error: answer['message'] = str(error)
+                if answer['outcome'] != 'unknown' or not answer['retryable']: return answer
+                logging.warning('%s: %s', url, answer['message'])
             time.sleep(0.5)
         return answer
 

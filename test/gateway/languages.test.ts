@@ -83,5 +83,5 @@ async function transfers(command: readonly string[], env: object, ends: End[]): 
     }
   })
   const [code] = await once(child, 'close')
-  expect({ code, errors }).toEqual({ code: 0, errors: '' })
+  expect(code, errors).toBe(0)
 }

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
+	"log"
 	"net/http"
 	"time"
 )
@@ -86,6 +87,7 @@ func (c *Concordat) post(path string, body any) (answer Answer) {
 				return answer
 			}
 		}
+		log.Printf("%s: %s", request.URL.Host, answer.Message)
 		time.Sleep(250 * time.Millisecond)
 	}
 	return answer
