@@ -104,6 +104,6 @@ function withLate(known: readonly ParticipantStatus[], late: StatusSources['late
   })
 }
 
-function memberStatus({ nodeId, role, address, connected, lag, problems = [] }: MemberView): MemberStatus {
-  return { node: nodeId, role, address: address ?? '', connected, lag, problems }
+function memberStatus({ nodeId, role, address, connected, alive, lag, problems = [] }: MemberView): MemberStatus {
+  return { node: nodeId, role, address: address ?? '', connected, alive, lag, problems }
 }

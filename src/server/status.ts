@@ -76,6 +76,8 @@ export interface MemberStatus {
   readonly role: 'voter' | 'learner' | 'leaving'
   readonly address: string
   readonly connected: boolean
+  /** It answered recently. Only the leader knows this. */
+  readonly alive?: boolean | undefined
   /** Entries that this member has not acknowledged yet. */
   readonly lag: number | undefined
   /** Why it should not lead, as reported by the members. Undefined from older releases. */

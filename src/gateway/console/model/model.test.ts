@@ -190,3 +190,16 @@ test('a coordinator without a leader does not claim that no commit was requested
   const seen = fleet([2, 3], { branches: [branch({ decision: { kind: 'unknown' } })], current: false })
   expect(renderPage(inDoubtPage(seen, frameOf(seen, ANNA)), './', AT_MS)).not.toContain('no commit was requested')
 })
+
+test('the verdict tells a node that runs at a wrong address from one that has just died', () => {
+  const seen = fleet([3])
+  const third = seen.coordinators[0]!.status!.members[2]!
+  Object.assign(third, {
+    connected: false,
+    alive: true,
+    problems: [{ kind: 'unreachable', message: 'runs, but can’t be reached' }],
+  })
+  expect(lines(seen)).toEqual(['warn: Node 3 runs, but can’t be reached.'])
+  Object.assign(third, { alive: false })
+  expect(lines(seen)).toEqual(['warn: Node 3 does not answer. The next loss stops all decisions.'])
+})

@@ -40,7 +40,11 @@ export function verdict(seen: Observation): readonly Finding[] {
 }
 
 function deciding({ coordinators }: Observation, leader: NodeStatus | undefined): readonly Finding[] {
-  const silent = coordinators.filter(({ status }) => status === undefined).map(({ node }) => node ?? 0)
+  // A node that runs at a wrong address has a finding of its own, and starting it would not help.
+  const misplaced = running(leader).filter(({ problems }) => problems?.some(({ kind }) => kind === 'unreachable'))
+  const silent = coordinators
+    .filter(({ node, status }) => status === undefined && !misplaced.some((each) => each.node === node))
+    .map(({ node }) => node ?? 0)
   const who = `${silent.length === 1 ? 'Node' : 'Nodes'} ${list(silent)}`
   const away = silent.length === 1 ? `${who} does not answer` : `${who} do not answer`
   const them = silent.length === 1 ? 'it' : 'them'
@@ -143,8 +147,13 @@ function places({ inDoubt }: Observation): readonly Finding[] {
   })
 }
 
+/** The leader keeps the last problems of a dead member for some seconds. */
+function running(leader: NodeStatus | undefined): NodeStatus['members'] {
+  return leader?.members.filter(({ alive }) => alive !== false) ?? []
+}
+
 function members(leader: NodeStatus | undefined): readonly Finding[] {
-  return (leader?.members ?? []).flatMap(({ node, problems = [] }) =>
+  return running(leader).flatMap(({ node, problems = [] }) =>
     problems
       .filter(({ kind }) => kind !== 'diskFull')
       .map(
