@@ -137,6 +137,7 @@ test('a port that another program has is named at the start', async () => {
 })
 
 const hasPromtool = spawnSync('promtool', ['--version']).status === 0
+if (!hasPromtool) console.warn('the tests of the alerts are skipped; to run them: apt-get install prometheus')
 
 test.runIf(hasPromtool).each(['alerts', 'saga-alerts'])(
   'each of the %s comes when it should, and not before',

@@ -41,6 +41,7 @@ test('the manifests for Kubernetes have a valid configuration, with a member for
 })
 
 const hasHelm = spawnSync('helm', ['version']).status === 0
+if (!hasHelm) console.warn('the test of the chart is skipped; to run it, put helm on PATH')
 
 test.runIf(hasHelm)('the Helm chart renders the manifests', () => {
   const folder = join(root, 'examples/deployment/chart')
