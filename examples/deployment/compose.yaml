@@ -14,6 +14,8 @@ services:
 
   node1: &node
     image: concordat
+    # The first service builds it. An image of that name in a registry is a stranger's.
+    pull_policy: never
     environment: &environment
       NODE: 1
       FLIGHTS_URL: postgres://postgres:secret@flights:5432/postgres

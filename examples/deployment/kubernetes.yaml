@@ -1,9 +1,11 @@
 # Three coordinators on Kubernetes 1.31 or newer. First make the certificates and the two secrets:
 #   concordat certificates ./tls \
-#     concordat-1=concordat-1.concordat concordat-2=concordat-2.concordat concordat-3=concordat-3.concordat shop admin
+#     concordat-1=concordat-1.concordat,localhost concordat-2=concordat-2.concordat concordat-3=concordat-3.concordat shop admin
 #   mv ./tls/fleet-ca.key ./tls/admin.* ./tls/shop.* /somewhere/safe
 #   kubectl create secret generic concordat-tls --from-file=./tls
 #   kubectl create secret generic concordat-databases --from-literal=FLIGHTS_URL=… --from-literal=HOTELS_URL=…
+# A link to the console: `kubectl port-forward concordat-1 7480`, then `concordat console https://localhost:7480` with admin's files.
+# Coordinators read their configuration at the start. After a change: `kubectl rollout restart statefulset concordat`.
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: concordat }

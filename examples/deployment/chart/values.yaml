@@ -1,5 +1,6 @@
 # helm install concordat examples/deployment/chart --set image=registry.example.com/concordat:0.3.0
 # First make the two secrets, as the first lines of ../kubernetes.yaml say.
+# After a change of `databases` or `operators`: `kubectl rollout restart statefulset concordat`.
 
 # The fleet's name: part of every branch's name in the databases, so never change it.
 cluster: shop
