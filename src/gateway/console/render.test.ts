@@ -8,6 +8,7 @@ test('what users named stays text, in the page and in the data for its script', 
   const page: InDoubtPage = {
     kind: 'in-doubt',
     frame: { cluster: EVIL, node: 1, caller: EVIL, mayOperate: false, isOwnView: false },
+    isKnown: true,
     old: [],
     young: [],
     more: 0,

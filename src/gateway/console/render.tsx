@@ -26,8 +26,8 @@ export function renderRefusal(status: number, message: string, home: string): st
       <h1>{title}</h1>
       {status === 401 && (
         <p>
-          Run <code>concordat console URL</code> with this page’s address and your certificate, and open the link that
-          it prints. Or load this page again, and give a token as the password.
+          Run <code>concordat console https://HOST:PORT</code> with your certificate, and open the link that it prints.
+          Or load this page again, and give a token as the password.
         </p>
       )}
       <p class={status === 401 ? 'sentence quiet' : 'sentence notice'}>{message}</p>
