@@ -134,13 +134,18 @@ function hasDetails({ sessionCount, tables, vacuum, ageMs }: InDoubtBranch): boo
   return ageMs >= DETAILS_FROM_MS && (tables.length > 0 || vacuum?.isOldest === true)
 }
 
+/** The users of a database choose its names, and control characters in them would steer the operator's terminal. */
+function plain(text: string): string {
+  return text.replace(/[\p{Cc}\p{Bidi_Control}]/gu, '?')
+}
+
 /** Locks, vacuum and waiting sessions, one line each. */
 export function printDetails(title: string, what: Blocked & Partial<Pick<InDoubtBranch, 'vacuum' | 'owner'>>): void {
-  console.log(`\n${stdoutColors.bold(title)}${what.owner === undefined ? '' : ` (prepared by ${what.owner})`}`)
+  console.log(`\n${stdoutColors.bold(title)}${what.owner === undefined ? '' : ` (prepared by ${plain(what.owner)})`}`)
   const more = (total: number, listed: number): string => (total > listed ? ` … and ${total - listed} more` : '')
   if (what.tables.length > 0) {
     const names = what.tables.map(({ name, mode }) => `${name} (${mode})`).join(', ')
-    console.log(`  locks     ${names}${more(what.tableCount, what.tables.length)}`)
+    console.log(`  locks     ${plain(names)}${more(what.tableCount, what.tables.length)}`)
   }
   if (what.vacuum?.isOldest === true)
     console.log(
@@ -150,8 +155,8 @@ export function printDetails(title: string, what: Blocked & Partial<Pick<InDoubt
     const who = [user, client].filter((each) => each !== undefined).join('@')
     const since = waitMs === undefined ? '' : `${describeMs(waitMs)} `
     const place = behind === undefined ? `for ${waitsFor}` : `behind session ${behind} for ${waitsFor}`
-    console.log(`  waiting   session ${id}${who === '' ? '' : ` (${who})`}: ${since}${place}`)
-    if (statement !== undefined) console.log(`            ${stdoutColors.dim(statement)}`)
+    console.log(plain(`  waiting   session ${id}${who === '' ? '' : ` (${who})`}: ${since}${place}`))
+    if (statement !== undefined) console.log(`            ${stdoutColors.dim(plain(statement))}`)
   }
   if (what.sessionCount > what.sessions.length)
     console.log(`           ${more(what.sessionCount, what.sessions.length)} sessions`)
