@@ -6,10 +6,11 @@ import { built } from './lib/built.ts'
 import { Coordinators } from './lib/coordinators.ts'
 import { count, ms, progress, type Report, type Run, table, times } from './lib/report.ts'
 import { type Rate, Samples, type Stretch } from './lib/samples.ts'
-import { Worker } from './lib/worker.ts'
+import { COMPILE_SECONDS, Worker } from './lib/worker.ts'
 import type { Driver, TransferJob, Way } from './transfer-load.ts'
 
 const DRIVERS: readonly Driver[] = ['postgres', 'pg']
+const WAYS: readonly Way[] = ['concordat', 'handWritten']
 const CALLERS = [1, 8, 32]
 const CALLERS_MAX = Math.max(...CALLERS)
 const WARM_UP_SECONDS = 1
@@ -49,6 +50,7 @@ async function benchOn(servers: localdb.LocalServers, run: Run): Promise<Report>
       const { directory } = run
       const sessions = CALLERS_MAX
       await load.run({ kind: 'open', coordinators: coordinators.addresses, urls, driver, sessions, directory })
+      for (const way of WAYS) await load.run({ kind: 'run', way, callers: CALLERS_MAX, seconds: 4 * COMPILE_SECONDS })
       for (const callers of CALLERS) lines.push(await measure(load, driver, callers, run.seconds))
       await load.run({ kind: 'close' })
     }
@@ -62,12 +64,11 @@ async function benchOn(servers: localdb.LocalServers, run: Run): Promise<Report>
 
 async function measure(load: Load, driver: Driver, callers: number, seconds: number): Promise<Line> {
   progress(`transfer: ${callers} callers with ${driver}`)
-  const ways: readonly Way[] = ['concordat', 'handWritten']
   const samples = { concordat: new Samples(), handWritten: new Samples() }
-  for (const way of ways) await load.run({ kind: 'run', way, callers, seconds: WARM_UP_SECONDS })
+  for (const way of WAYS) await load.run({ kind: 'run', way, callers, seconds: WARM_UP_SECONDS })
   for (let slice = 0; slice < SLICES; slice++) {
     // Each goes first every other time.
-    for (const way of slice % 2 === 0 ? ways : ways.toReversed()) {
+    for (const way of slice % 2 === 0 ? WAYS : WAYS.toReversed()) {
       samples[way].merge(await load.run({ kind: 'run', way, callers, seconds: seconds / SLICES }))
     }
   }
