@@ -1,5 +1,5 @@
 import { option } from '../base/index.ts'
-import { type Concordat, currentTransaction, InvalidOptionsError } from '../client/index.ts'
+import { type Concordat, currentTransaction, InvalidOptionsError, type Transaction } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
 import {
   ApplicationTables,
@@ -79,17 +79,20 @@ export class Inbox {
    *
    * @param id the message's id, the same each time it arrives: a text of up to 200 characters
    * @returns false when the work was done before
-   * @throws what `transaction()` throws. Then nothing is noted, and the message must be delivered again
+   * @throws what `transaction()` throws. Then nothing is noted, a transaction around this call can only abort, and the message must be
+   * delivered again
    */
   async once(id: string, work: () => unknown): Promise<boolean> {
     checkText('the id of a message', id, 200)
+    if (typeof work !== 'function') throw new InvalidOptionsError('work', 'a function, such as () => bill()', work)
     await this.#table.open(this.#create)
     const take = async (): Promise<boolean> => {
       if (!(await this.#table.add(this.#table.plainly, this.#name, id))) return false
       await work()
       return true
     }
-    if (currentTransaction() !== undefined) return take()
+    const tx = currentTransaction()
+    if (tx !== undefined) return take().catch((error: unknown) => abortFor(tx, error))
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#concordat.transaction({ attempts: ATTEMPTS }, take)
@@ -107,6 +110,16 @@ export class Inbox {
     await this.#table.open(this.#create)
     return this.#table.run((send) => this.#table.deleteBefore(send, this.#name, beforeMs))
   }
+}
+
+/** The caller may catch the error and commit. The message would then count as done, with half of its work. */
+function abortFor(tx: Transaction, error: unknown): never {
+  try {
+    tx.abort(error)
+  } catch {
+    // The caller hears the error of its work.
+  }
+  throw error
 }
 
 export class InboxTable extends ApplicationTables {

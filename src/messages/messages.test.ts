@@ -405,6 +405,18 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     expect(await first.deleteBefore(new Date(Date.now() + 60_000))).toBe(1)
   })
 
+  test('a transaction that catches the error of a message’s work commits neither the work nor its note', async () => {
+    const caught = inbox(concordat, { database: words.resource, name: 'caught', create: true })
+    const half = async (): Promise<void> => {
+      await words.add('half')
+      throw new Error('the printer is on fire')
+    }
+    const batch = concordat.transaction(() => caught.once('1', half).catch(() => false))
+    await expect(batch).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: { message: 'the printer is on fire' } })
+    expect(await words.all()).not.toContain('half')
+    expect(await caught.once('1', () => {})).toBe(true)
+  })
+
   test('a message can be worked through and answered in one commit', async () => {
     const broker = new Broker()
     const events = await started(broker)
@@ -438,4 +450,6 @@ test('bad input is refused before anything is stored, with what to do', async ()
   expect(() => outbox(concordat, { database, broker: 1 } as never)).toThrow(/broker/)
   expect(() => outbox(concordat, { database: 'flights' } as never)).toThrow(/postgres\(\) or mysql\(\)/)
   expect(() => inbox(concordat, { database } as never)).toThrow(/name of an inbox/)
+  const billing = inbox(concordat, { database, name: 'billing' })
+  await expect(billing.once('1', Promise.resolve() as never)).rejects.toThrow('option work must be a function')
 })
