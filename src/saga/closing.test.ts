@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest'
 import { type Clock, sleep, systemClock } from '../base/index.ts'
+import { BEAT_MS } from '../tables/index.ts'
+import { sendIn } from '../tables/send.ts'
 import { useApplication } from './application.support.ts'
 import { overPg } from './ledgers.support.ts'
+import { Signal } from './signal.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'closing'))
 
@@ -47,4 +50,46 @@ test('closing does not wait for a step that is to be tried again later', async (
   while (!isTried) await sleep(systemClock, 5)
   // Its limit is ten seconds, and this clock never gets there.
   await trips.close()
+})
+
+test('another runner hears of the closing with its next heartbeat, and does not wait for its timer', async () => {
+  const beats: (() => void)[] = []
+  const byHand: Clock = {
+    ...systemClock,
+    every: (periodMs, task) => {
+      if (periodMs === BEAT_MS) beats.push(task)
+      return { timer: undefined }
+    },
+  }
+  const [first, next] = [application.start(), application.start({ clock: byHand })]
+  const [tried, taken] = [new Signal(), new Signal()]
+  const begun = first.define('handed', (saga) =>
+    saga.step('seat', () => {
+      tried.fire()
+      throw new Error('no connection')
+    }),
+  )
+  await first.start()
+  await begun.begin('1', {})
+  await tried.fired
+  await next.start()
+  // Two heartbeats never overlap, so the first one has ended when the row has changed twice.
+  const seen = new Set<unknown>()
+  const send = sendIn('postgres', (application.ledger.resource as unknown as { readonly pool: unknown }).pool)
+  const beat = (): void => beats[0]!()
+  await expect
+    .poll(async () => {
+      beat()
+      const { rows } = await send('SELECT seen_ms FROM concordat_saga_runner WHERE id = ?', next.runner.id)
+      return seen.add(rows[0]?.[0]).size
+    })
+    .toBeGreaterThan(3)
+  next.define('handed', () => taken.fire())
+  await first.close()
+  await expect
+    .poll(() => {
+      beat()
+      return taken.isFired
+    })
+    .toBe(true)
 })

@@ -7,19 +7,21 @@ export const SILENT_MS = 3_000
 /** After this time the rows of a silent runner are deleted. */
 const FORGOTTEN_MS = 60_000
 
-/** Says that a runner lives, and finds those that were killed. */
+/** Says that a runner lives, and finds those that were killed or have left. */
 export class Heartbeat {
   /** Runners that missed their heartbeats, and whose sessions have ended. */
   dead: readonly string[] = []
   readonly #parts: SagaRunParts
-  readonly #onDead: () => void
+  readonly #onGone: () => void
   #timer: Timer | undefined
   #beating: Promise<void> | undefined
   #isFailing = false
+  /** The runners that the last heartbeat found. */
+  #known: readonly string[] = []
 
-  constructor(parts: SagaRunParts, onDead: () => void) {
+  constructor(parts: SagaRunParts, onGone: () => void) {
     this.#parts = parts
-    this.#onDead = onDead
+    this.#onGone = onGone
   }
 
   start(): void {
@@ -39,10 +41,13 @@ export class Heartbeat {
   async #beat(): Promise<void> {
     const { journal, runner, logger } = this.#parts
     const dead: string[] = []
+    let hasOneLeft = false
     try {
-      const silent = await journal.runPlain((send) =>
-        journal.beat(send, runner).then(() => journal.silent(send, MISSED_MS)),
-      )
+      const all = await journal.runPlain((send) => journal.beat(send, runner).then(() => journal.runners(send)))
+      const ids = new Set(all.map(({ id }) => id))
+      hasOneLeft = this.#known.some((id) => !ids.has(id))
+      this.#known = [...ids]
+      const silent = all.filter(({ forMs }) => forMs > MISSED_MS)
       for (const { id, session, forMs } of silent) {
         if (forMs <= SILENT_MS && id !== runner && (await journal.hasEnded(session))) dead.push(id)
       }
@@ -56,6 +61,6 @@ export class Heartbeat {
       this.#isFailing = true
     }
     this.dead = dead
-    if (dead.length > 0) this.#onDead()
+    if (dead.length > 0 || hasOneLeft) this.#onGone()
   }
 }

@@ -219,7 +219,7 @@ describe.each(drivers)('sagas over $driver', ({ open }) => {
     const journal = new SagaJournal(concordat, ledger.resource, 'concordat_saga')
     await journal.open(true)
     await journal.beat(journal.plainly, 'living')
-    const living = (await journal.silent(journal.plainly, -60_000)).find(({ id }) => id === 'living')
+    const living = (await journal.runners(journal.plainly)).find(({ id }) => id === 'living')
     expect([await journal.hasEnded(living!.session), await journal.hasEnded(2_000_000_000)]).toEqual([false, true])
   })
 

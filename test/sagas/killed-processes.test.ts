@@ -102,6 +102,26 @@ test.each(
   expect(await Promise.all([booked(flights!), booked(hotels!)])).toEqual([1, 1])
 })
 
+test('on SIGTERM a process commits the step under way, and leaves the next one to another process', async () => {
+  const { start, booked, pool, hotelsUrl } = await prepare('sigterm')
+  await pool.query('create table booked (what text)')
+  const holder = await pool.connect()
+  await holder.query('begin; lock table booked')
+  const leaving = start({ HOTELS: hotelsUrl })
+  const waits = "select 1 from pg_locks where relation = 'booked'::regclass and not granted"
+  await until('it is in its step', async () => (await pool.query(waits)).rowCount === 1)
+  leaving.child.kill('SIGTERM')
+  await until('it closes', () => leaving.said().includes('closing'))
+  await holder.query('commit')
+  holder.release()
+  await leaving.ended
+  expect((await pool.query('select id from concordat_saga_runner')).rows).toEqual([])
+  const next = start({ HOTELS: hotelsUrl })
+  await next.ended
+  expect([leaving.said(), next.said()]).toEqual(['closing\nworks in flights\n', 'works in hotels\nbooked\n'])
+  expect([await booked(flights!), await booked(hotels!)]).toEqual([1, 1])
+})
+
 test('S5: a process that stood still in a step commits nothing when another one has taken its saga', async () => {
   const { start, booked, data } = await prepare('s5')
   const frozen = start({ PAUSE_MS: '1000' })

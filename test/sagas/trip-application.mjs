@@ -17,6 +17,11 @@ const trip = trips.define('trip', async (saga) => {
   return 'booked'
 })
 await trips.start()
+process.once('SIGTERM', async () => {
+  console.log('closing')
+  await trips.close()
+  process.exit()
+})
 console.log(await trip.run('one', {}))
 await trips.close()
 await concordat.close()

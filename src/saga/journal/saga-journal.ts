@@ -223,11 +223,11 @@ export class SagaJournal extends ApplicationTables {
     await send(this.#tables.beat, runner, runner + SESSION)
   }
 
-  /** The runners that have been silent for longer than `silentMs`. */
-  async silent(send: Send, silentMs: number): Promise<readonly SilentRunner[]> {
+  /** All runners that have not left, and how long each has been silent. */
+  async runners(send: Send): Promise<readonly SilentRunner[]> {
     const { runner, now } = this.#tables
     const { rows } = await send(`SELECT r.id, s.seen_ms, ${now} - r.seen_ms FROM ${runner} r
-      JOIN ${runner} s ON s.id = CONCAT(r.id, '${SESSION}') WHERE r.seen_ms < ${now} - ${silentMs}`)
+      JOIN ${runner} s ON s.id = CONCAT(r.id, '${SESSION}')`)
     return rows.map(([id, session, forMs]) => ({ id: String(id), session: Number(session), forMs: Number(forMs) }))
   }
 

@@ -215,11 +215,9 @@ export class SimJournal extends SagaJournal {
     await (send as Carrier).session.put('runner', runner, { key: runner, seenMs: this.#nowMs() })
   }
 
-  override async silent(send: Send, silentMs: number) {
+  override async runners(send: Send) {
     const rows = await (send as Carrier).session.scan('runner')
-    return rows
-      .map(({ key, seenMs }) => ({ id: String(key), session: 0, forMs: this.#nowMs() - Number(seenMs) }))
-      .filter(({ forMs }) => forMs > silentMs)
+    return rows.map(({ key, seenMs }) => ({ id: String(key), session: 0, forMs: this.#nowMs() - Number(seenMs) }))
   }
 
   /** The hint at its worst: it calls living runners dead too. */
