@@ -1,5 +1,6 @@
-import { currentTransaction, InvalidOptionsError } from '../client/index.ts'
+import { currentTransaction, InvalidOptionsError, type Logger } from '../client/index.ts'
 import { SagaNestedError } from './errors.ts'
+import type { Owned } from './journal/saga-rows.ts'
 import { checkMs, checkName } from './stored.ts'
 
 /** The receipt of a reservation's confirmation has a longer name. */
@@ -8,6 +9,13 @@ const RESERVATION_NAME_MAX = 90
 /** @throws SagaNestedError within the transaction of a step */
 export function assertBetweenSteps(call: string): void {
   if (currentTransaction() !== undefined) throw new SagaNestedError(call)
+}
+
+/** After a crash the outer step answers from its receipt, so the function never names the inner one's compensation. */
+export function warnIfNested(logger: Logger, { name, id }: Pick<Owned, 'name' | 'id'>, step: string): void {
+  if (currentTransaction() === undefined) return
+  const risk = "It commits by itself, and can't be compensated after a crash. Begin it before or after that step"
+  logger.warn({ saga: name, id }, `step ${step} began within another step. ${risk}`)
 }
 
 const LIMITS = ['attempts', 'timeoutMs']

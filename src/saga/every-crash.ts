@@ -31,11 +31,13 @@ export interface EveryCrashOptions<Input> {
 
 /** How a process ends at a point. One that is not killed stands still, and goes on when another has taken its saga over. */
 interface Death {
-  readonly point: SagaPoint
+  /** Whether it dies here. @param passed how many points it has passed before */
+  readonly isAt: (point: SagaPoint, passed: number) => boolean
   readonly isKilled: boolean
   readonly isCancelled: boolean
 }
 
+const ALONE = 'left alone'
 const WAIT_MS = 60_000
 /** A runner that has not reached a point by then may never reach it. */
 const LATE_MS = 2_000
@@ -79,13 +81,19 @@ async function walk(sagas: Sagas, name: string, options: EveryCrashOptions<unkno
   const series = `crash-${sagas.clock.wallMs().toString(36)}-${Math.floor(sagas.random() * 36 ** 4).toString(36)}`
   const points: SagaPoint[] = []
   let runs = 0
+  let survived = 0
   const run = async (death: Death | undefined): Promise<void> => {
     const work = { sagas, name, id: `${series}-${runs}`, input: options.input(runs), events: options.events ?? {} }
     runs += 1
-    const words = wordsOf(death)
-    const end = await (death === undefined ? runWhole(work, points) : crashOnce(work, death)).catch((cause: Error) => {
+    let words = ALONE
+    const onDeath = (how: string): void => {
+      words = how
+    }
+    const ending = death === undefined ? runWhole(work, points) : crashOnce(work, death, onDeath)
+    const end = await ending.catch((cause: Error) => {
       throw new Error(`when the process was ${words}, the saga did not end: ${cause.message}`, { cause })
     })
+    if (death !== undefined && words === ALONE) survived += 1
     await checkRun({ id: work.id, input: work.input, death: words, end }, options.check)
   }
   await sagas.open()
@@ -93,16 +101,25 @@ async function walk(sagas: Sagas, name: string, options: EveryCrashOptions<unkno
   try {
     // The first run dies nowhere, and shows the points.
     await run(undefined)
-    for (const death of points.flatMap((point) => deathsAt(point, options.cancel === true))) await run(death)
+    for (const death of points.flatMap((_, place) => deathsAt(points, place, options.cancel === true))) await run(death)
   } finally {
     sagas.underTest.delete(name)
+  }
+  if (survived > 0) {
+    const words = `${survived} of ${runs} runs ended before the moment at which they should die, so those crashes are not tested`
+    sagas.logger.warn({ saga: name }, `everyCrash: ${words}. Give each run an input that takes the way of the first`)
   }
   return runs
 }
 
-function deathsAt(point: SagaPoint, cancel: boolean): readonly Death[] {
-  const killed = { point, isKilled: true, isCancelled: false }
-  const frozen = { point, isKilled: false, isCancelled: false }
+/** @param points those of the first run */
+function deathsAt(points: readonly SagaPoint[], place: number, cancel: boolean): readonly Death[] {
+  const point = points[place]!
+  // A name may contain a part of the run's input. A step that the first run did not have is found by its place.
+  const isAt = ({ step, when }: SagaPoint, passed: number): boolean =>
+    when === point.when && (step === point.step || (passed === place && points.every((known) => known.step !== step)))
+  const killed = { isAt, isKilled: true, isCancelled: false }
+  const frozen = { isAt, isKilled: false, isCancelled: false }
   switch (point.when) {
     case 'beforeReceipt':
       return [frozen, ...(cancel ? [{ ...frozen, isCancelled: true }] : [])]
@@ -114,9 +131,7 @@ function deathsAt(point: SagaPoint, cancel: boolean): readonly Death[] {
   }
 }
 
-function wordsOf(death: Death | undefined): string {
-  if (death === undefined) return 'left alone'
-  const { point, isKilled, isCancelled } = death
+function wordsOf({ isKilled, isCancelled }: Death, point: SagaPoint): string {
   const what = `${isCancelled ? 'cancelled and ' : ''}${isKilled ? 'killed' : 'frozen'}`
   return `${what} ${point.when === 'afterCommit' ? 'after' : 'before'} the commit of ${point.step}`
 }
@@ -142,18 +157,21 @@ async function runWhole(work: Work, points: SagaPoint[]): Promise<CrashedSaga['e
 }
 
 /** Runs the saga in a runner that dies, and lets another one finish it. */
-async function crashOnce(work: Work, { point, isKilled, isCancelled }: Death): Promise<CrashedSaga['end']> {
+async function crashOnce(work: Work, death: Death, onDeath: (words: string) => void): Promise<CrashedSaga['end']> {
+  const { isAt, isKilled, isCancelled } = death
   const { sagas, name, id } = work
   const [reached, thawed, taken] = [new Signal(), new Signal(), new Signal()]
+  let passed = 0
   const dying = sagas.another({
-    onPoint: async ({ step, when }) => {
-      if (reached.isFired || step !== point.step || when !== point.when) return
+    onPoint: async (point) => {
+      if (reached.isFired || !isAt(point, passed++)) return
+      onDeath(wordsOf(death, point))
       await dying.runner.vanish(isKilled)
       if (isCancelled) await sagas.definition(name).cancel(id, 'it was cancelled')
       reached.fire()
       if (!isKilled) await thawed.fired
       // The server rolls back what a killed process had not committed.
-      else if (when !== 'afterCommit') throw new Error('the process was killed')
+      else if (point.when !== 'afterCommit') throw new Error('the process was killed')
     },
   })
   const next = sagas.another({ onTaken: (saga) => saga.name === name && saga.id === id && taken.fire() })

@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
+import { systemClock } from '../base/index.ts'
 import { quiet, useApplication } from './application.support.ts'
-import { everyCrash, type Saga, sagas } from './index.ts'
+import { type CrashedSaga, everyCrash, type Saga, Sagas, sagas } from './index.ts'
 import { overPg } from './ledgers.support.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'mistakes'))
@@ -60,10 +61,74 @@ test('a forgotten await, start() or function is named', async () => {
   await expect(trips.define('early', () => 1).run('1', {})).rejects.toThrow('Call start() first')
 })
 
-test('everyCrash logs none of its own deaths, and loses none to an application that was started', async () => {
+test('a time to wait that is no number is refused, because the caller would wait for ever', async () => {
+  const trips = application.start()
+  const saga = trips.define('impatient', () => 1)
+  await trips.start()
+  await expect(saga.run('1', {}, { waitMs: '1s' as never })).rejects.toThrow('option waitMs must be a number')
+  expect(await saga.run('1', {}, { waitMs: Number.POSITIVE_INFINITY })).toBe(1)
+})
+
+test('an input whose fields have another order is the same input', async () => {
+  const trips = application.start()
+  const saga = trips.define('reordered', (_saga, _: object) => 'booked')
+  await trips.start()
+  await saga.run('1', { guest: 'Ann', seats: [7, 8] })
+  expect(await saga.run('1', { seats: [7, 8], guest: 'Ann' })).toBe('booked')
+  await expect(saga.run('1', { seats: [8, 7], guest: 'Ann' })).rejects.toMatchObject({ code: 'SAGA_OTHER_INPUT' })
+})
+
+/** An application that keeps its warnings. */
+function warning(clock = systemClock): { readonly trips: Sagas; readonly warnings: readonly string[] } {
   const warnings: string[] = []
   const logger = { ...quiet, warn: (_: object, message: string) => void warnings.push(message) }
-  const trips = sagas(application.concordat, { journal: application.ledger.resource, create: true, logger })
+  const trips = new Sagas(
+    application.concordat,
+    { journal: application.ledger.resource, create: true, logger },
+    { clock },
+  )
+  onTestFinished(() => trips.close())
+  return { trips, warnings }
+}
+
+test('the log names a step that begins within another one, before a crash makes its saga stuck', async () => {
+  const { trips, warnings } = warning()
+  const saga = trips.define('nested', (each) => each.step('outer', () => each.step('inner', () => 1)))
+  const plain = trips.define('plain', (each) => each.step('only', () => 1))
+  await trips.start()
+  await application.concordat.transaction(() => plain.run('1', {}))
+  await saga.run('1', {})
+  expect(warnings).toEqual([expect.stringContaining('step inner began within another step')])
+})
+
+test('everyCrash finds a step whose name changes when the function runs again', async () => {
+  let names = 0
+  const saga = application.start().define('renamed', async (each, run: number) => {
+    const name = `seat ${++names}`
+    await each.step(name, () => application.ledger.add(`renamed ${run} ${name}`))
+  })
+  const check = async ({ input }: CrashedSaga<number>): Promise<void> =>
+    expect(await application.found(`renamed ${input} `)).toHaveLength(1)
+  await expect(everyCrash(saga, (run) => run, check)).rejects.toThrow('killed after the commit of seat')
+})
+
+test('everyCrash says so when its runs end before the moments at which they should die', async () => {
+  // It gives each run two seconds to get there.
+  const { trips, warnings } = warning({
+    ...systemClock,
+    after: (delayMs, task) => systemClock.after(delayMs === 2_000 ? 0 : delayMs, task),
+  })
+  const saga = trips.define('one seat', (each) =>
+    each.step('seat', () => application.ledger.add('one seat').then(() => {})),
+  )
+  const deaths = new Set<string>()
+  await everyCrash(saga, {}, ({ death }) => deaths.add(death))
+  expect([...deaths]).toEqual(['left alone'])
+  expect(warnings).toEqual([expect.stringContaining('4 of 5 runs ended before')])
+})
+
+test('everyCrash logs none of its own deaths, and loses none to an application that was started', async () => {
+  const { trips, warnings } = warning()
   const trip = trips.define('walked', (saga, seat: number) => saga.step('seat', () => seat))
   await trips.start()
   const looking = setInterval(() => trips.runner.look(), 1)

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { awake, type Clock, ConcordatError, sleep } from '../base/index.ts'
 import { currentTransaction, InvalidOptionsError } from '../client/index.ts'
 import type { Send } from '../tables/index.ts'
@@ -58,6 +59,7 @@ export class SagaDefinition<Input, Result> {
     return awake(this.#parts.clock, async () => {
       const { journal, runner } = this.#parts
       const text = this.#check(id, input)
+      if (Number.isNaN(Number(waitMs))) throw new InvalidOptionsError('waitMs', 'a number of milliseconds', waitMs)
       const owner = runner.isAtWork ? runner.id : undefined
       const row = await journal.runPlain((send) => this.#insert(send, id, text, owner))
       if (row?.runner !== undefined) runner.run(row, [])
@@ -170,6 +172,8 @@ export class SagaDefinition<Input, Result> {
     const begun = await journal.begin(send, this.name, id, text, runner).catch(explainMissing)
     const row = begun ?? (await journal.look(send, this.name, id))
     if (row === undefined || row.input === text) return begun
+    // A column of the type jsonb, for example, gives fields back in another order.
+    if (isDeepStrictEqual(fromText(row.input), fromText(text))) return begun
     const message = `${this.name} ${JSON.stringify(row.id)} was begun with another input. Take another id for other work`
     throw new SagaOtherInputError(message)
   }

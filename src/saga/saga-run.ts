@@ -2,7 +2,7 @@ import { sleep } from '../base/index.ts'
 import type { Transaction } from '../client/index.ts'
 import { supervised } from '../resources/index.ts'
 import { compensate, confirm, type FollowUp } from './afterwards.ts'
-import { assertBetweenSteps, checkKeys, checkReservation, checkWork } from './call-checks.ts'
+import { assertBetweenSteps, checkKeys, checkReservation, checkWork, warnIfNested } from './call-checks.ts'
 import { Deadline } from './deadline.ts'
 import { NotWritten, Refused } from './errors.ts'
 import { IdleTimer } from './idle-timer.ts'
@@ -239,6 +239,7 @@ export class SagaRun implements Saga {
     try {
       checkName('step', name)
       step = receipts.begin(name)
+      warnIfNested(this.#parts.logger, this.#saga, step)
       if (undo !== undefined) this.#followUps.set(step, undo)
       if (confirmed !== undefined) this.#followUps.set(confirmationOf(step), confirmed(step))
       return fromText(await this.#during(this.#answer(step, run)))

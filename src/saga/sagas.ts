@@ -73,6 +73,8 @@ export class Sagas {
   readonly clock: Clock
   /** @internal */
   readonly random: () => number
+  /** @internal */
+  readonly logger: Logger
   /** @internal The names of sagas that its runner leaves to those of `everyCrash`. */
   readonly underTest = new Set<string>()
   readonly #concordat: Concordat
@@ -89,6 +91,7 @@ export class Sagas {
     this.#options = options
     this.clock = clock
     this.random = random
+    this.logger = logger
     this.#journal = seams.journal ?? new SagaJournal(concordat, journal, table)
     this.#runner = new SagaRunner({
       concordat,
