@@ -19,8 +19,14 @@ const bookTrip = trips.define('book-trip', async (saga, trip) => {
     'seat',
     async () => {
       await flights.query('insert into seats values ($1, $2)', [trip.seat, trip.guest])
+      console.log(`taking seat ${trip.seat}`)
     },
-    { compensate: () => flights.query('delete from seats where id = $1', [trip.seat]) },
+    {
+      compensate: async () => {
+        await flights.query('delete from seats where id = $1', [trip.seat])
+        console.log(`freeing seat ${trip.seat}`)
+      },
+    },
   )
   return saga.call('pay', async ({ key }) => {
     console.log(`paying with the key ${key}`)
@@ -32,7 +38,8 @@ const bookTrip = trips.define('book-trip', async (saga, trip) => {
 
 await trips.start()
 try {
-  console.log(`booked, with ${await bookTrip.run(`seat-${seat}`, { guest, seat: Number(seat) })}`)
+  // The id names this one booking. With the same id, the saga never does its work twice.
+  console.log(`booked, with ${await bookTrip.run(`${guest}-${seat}`, { guest, seat: Number(seat) })}`)
 } catch (error) {
   console.log(`not booked: ${error.cause?.message ?? error.message}`)
 }

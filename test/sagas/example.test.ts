@@ -39,10 +39,13 @@ test('S6, P7: the example is killed while it pays, and its next start books the 
 
   const second = book('Ann', 7)
   await once(second.child, 'close')
-  expect(second.said()).toBe('paying with the key book-trip/seat-7/pay\nbooked, with a receipt\n')
+  expect(second.said()).toBe('paying with the key book-trip/Ann-7/pay\nbooked, with a receipt\n')
   const declined = book('Bob', 8)
   await once(declined.child, 'close')
-  expect(declined.said()).toContain('not booked: the card was declined')
+  expect(declined.said()).toContain('freeing seat 8\nnot booked: the card was declined')
+  const late = book('Bob', 7)
+  await once(late.child, 'close')
+  expect(late.said()).toContain('not booked: duplicate key')
 
   const pool = new pg.Pool({ connectionString: DATABASE, max: 1 })
   onTestFinished(() => pool.end())
