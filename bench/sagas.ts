@@ -5,7 +5,7 @@ import { installedPackages } from '../scripts/lib/packages.mjs'
 import type * as localdb from '../src/localdb/index.ts'
 import { openAccounts } from './lib/accounts.ts'
 import { built } from './lib/built.ts'
-import { median } from './lib/median.ts'
+import { type Median, median } from './lib/median.ts'
 import { progress, type Report, type Run } from './lib/report.ts'
 import { Samples, type Stretch } from './lib/samples.ts'
 import { Worker } from './lib/worker.ts'
@@ -118,11 +118,16 @@ async function measure(
     contenders: measured.map(({ way, samples, slices }) => ({
       name: way.name,
       rate: samples.rate(callers),
-      cpuMs: median(slices.map(({ cpuMs }) => cpuMs)).value,
+      cpuMs: medianOfKnown(slices.map(({ cpuMs }) => cpuMs)).value,
       throughput: median(ours.map(({ perSecond }, slice) => perSecond / slices[slice]!.perSecond)),
-      cpu: median(ours.map(({ cpuMs }, slice) => cpuMs / slices[slice]!.cpuMs)),
+      cpu: medianOfKnown(ours.map(({ cpuMs }, slice) => cpuMs / slices[slice]!.cpuMs)),
     })),
   }
+}
+
+/** The CPU time of a slice is unknown when a process ended while it was read. Such a value would disturb the order of the others. */
+function medianOfKnown(values: readonly number[]): Median {
+  return median(values.filter(Number.isFinite))
 }
 
 /** One slice: sagas a second, and CPU time for each, of the application and its databases. */
