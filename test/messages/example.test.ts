@@ -17,7 +17,8 @@ test('P7: the example is killed while it publishes, and the next process publish
     await servers.close()
     rmSync(data, { recursive: true, force: true })
   })
-  const DATABASE = (await servers.startPostgres()).url()
+  // As PostgreSQL is installed.
+  const DATABASE = (await servers.startPostgres({ settings: { max_prepared_transactions: '0' } })).url()
   const run = (...args: readonly string[]): { readonly child: ChildProcess; readonly said: () => string } => {
     const child = spawn(process.execPath, [join(root, 'examples/messages/order.mjs'), ...args], {
       env: { ...plainEnvironment(), DATABASE, DATA: data },

@@ -19,7 +19,8 @@ test('S6, P7: the example is killed while it pays, and its next start books the 
     await servers.close()
     rmSync(data, { recursive: true, force: true })
   })
-  const DATABASE = (await servers.startPostgres()).url()
+  // As PostgreSQL is installed.
+  const DATABASE = (await servers.startPostgres({ settings: { max_prepared_transactions: '0' } })).url()
   const book = (guest: string, seat: number): { readonly child: ChildProcess; readonly said: () => string } => {
     const child = spawn(process.execPath, [join(root, 'examples/sagas/book-trip.mjs'), guest, String(seat)], {
       env: { ...plainEnvironment(), DATABASE, DATA: data },

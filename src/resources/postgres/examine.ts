@@ -89,7 +89,7 @@ function preparedTransactions({ slots, used, connections }: Row): Observation {
   if (max === 0)
     return error(
       'preparedTransactionsOff',
-      'max_prepared_transactions is 0, which is the default: every transaction over this database fails.',
+      'max_prepared_transactions is 0, which is the default: every transaction over this database and another participant fails.',
       `Set it in postgresql.conf, to ${connections} (max_connections) for example, and restart PostgreSQL; standbys need at least the same value.`,
     )
   const use = `${taken} of ${max} slots for prepared transactions are in use`

@@ -2,7 +2,7 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import postgresJs4 from 'postgres-4'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { makeGid, parseClusterId } from '../../base/index.ts'
+import { makeGid, parseBranchId, parseClusterId } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../localdb/index.ts'
 import { CuttingProxy } from '../cutting-proxy.contract.ts'
 import {
@@ -508,12 +508,26 @@ describe.each(['pg', 'postgres.js'] as const)('a PostgreSQL connection lost, ove
 })
 
 describe('PostgreSQL without room for prepared branches', () => {
-  test('max_prepared_transactions = 0 is said in plain words by check and by the first branch (55000)', async () => {
+  test('max_prepared_transactions = 0 is said in plain words by check, by a second branch, and by PREPARE (55000)', async () => {
     const off = await servers.startPostgres({ settings: { max_prepared_transactions: '0' } })
     const pool = quietPool(off.url())
     const resource = postgres(pool, { name: 'off' })
     expect(await resource.check()).toMatchObject([{ severity: 'fatal', what: 'preparedTransactionsOff' }])
-    await expect(resource.begin(newIdentity())).rejects.toThrow(/max_prepared_transactions is 0/)
+    const second = newIdentity(parseBranchId(1))
+    await expect(resource.begin(second)).rejects.toThrow(/max_prepared_transactions is 0/)
+    const written = async (table: string) => {
+      const branch = await resource.begin(newIdentity())
+      await branch.session.query(`CREATE TABLE ${table} ()`)
+      return branch
+    }
+    expect(await (await written('prepared')).prepare()).toMatchObject({
+      kind: 'abort',
+      cause: { code: 'RESOURCE_MISCONFIGURED', message: expect.stringContaining('max_prepared_transactions is 0') },
+    })
+    // The only branch of a transaction needs no PREPARE.
+    await (await written('alone')).commitOnePhase()
+    const tables = await pool.query("SELECT tablename FROM pg_tables WHERE schemaname = 'public'")
+    expect(tables.rows).toEqual([{ tablename: 'alone' }])
     await pool.end()
     await off.stop()
   })

@@ -91,7 +91,7 @@ export type PostgresDatabase<Pool> = Resource<PostgresSession<Pool>> & {
       : unknown)
 
 /**
- * A PostgreSQL database (13 or newer, `max_prepared_transactions` above 0) as a participant.
+ * A PostgreSQL database (13 or newer) as a participant. Transactions with other participants need `max_prepared_transactions` above 0.
  *
  * @param pool a `pg` Pool or a postgres.js `sql` function; the application stays its owner and closes it
  * @example
@@ -142,9 +142,14 @@ export class PostgresResource<Client> implements Resource<Client> {
   readonly #preparedMax: number
   readonly #witness: PostgresWitness | undefined
   #look: FirstLook | undefined
+  /** Whether the server was seen to allow prepared transactions. */
+  #canPrepare = false
   /** The first branch surveys the server in its own session; a second one would need a second place in the pool. */
   readonly #survey = once(async (session: DriverSession<Client>) => {
-    assertUsable(this.name, await surveyPostgres((sql) => session.run(sql)))
+    const problems = await surveyPostgres((sql) => session.run(sql))
+    const ofOnePhase = problems.filter(({ what }) => what !== 'preparedTransactionsOff')
+    assertUsable(this.name, ofOnePhase)
+    this.#canPrepare = ofOnePhase.length === problems.length
     await this.#witness?.ensure((sql) => session.run(sql))
     return firstLook(this.name, session)
   })
@@ -194,6 +199,8 @@ export class PostgresResource<Client> implements Resource<Client> {
     const signal = LazyBeginOptions.signalOf(options)
     return beginIn(this.#access, identity.txid, signal, async (held) => {
       this.#look ??= await this.#survey(held)
+      // The first branch may stay the only one, and then commits without PREPARE.
+      if (!this.#canPrepare && identity.branch > 0) await this.#assertCanPrepare(held)
       const admission = this.#gate?.admit(() => this.#slots(held), signal)
       if (admission !== undefined) await admission
       await held.run(openingStatements(gid, options.isolation))
@@ -210,6 +217,12 @@ export class PostgresResource<Client> implements Resource<Client> {
         witness: this.#witness,
       })
     })
+  }
+
+  /** Asks again each time, because the operator may have changed the setting. */
+  async #assertCanPrepare(session: DriverSession<Client>): Promise<void> {
+    assertUsable(this.name, await surveyPostgres((sql) => session.run(sql)))
+    this.#canPrepare = true
   }
 
   async #slots(session: DriverSession<Client>): Promise<Slots> {
