@@ -3,8 +3,8 @@ import { Coordinators } from './lib/coordinators.ts'
 import { cpuMsOf } from './lib/cpu.ts'
 import { progress, type Report, type Run } from './lib/report.ts'
 
-/** After its start a process still compiles, and collects garbage once. */
-const SETTLE_MS = 20_000
+/** After its start a process still compiles, and V8 shrinks its heap for about 40 seconds. */
+const SETTLE_MS = 60_000
 const GOAL_MS = 10
 
 /** The CPU time that three coordinators take while nothing asks them for anything. */
