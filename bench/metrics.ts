@@ -31,7 +31,7 @@ export async function benchMetrics(run: Run): Promise<Report> {
     progress(`metrics: round ${round + 1} of ${roundCount}`)
     const sides = new Map<boolean, Side>()
     try {
-      for (const isOn of [round % 2 === 0, round % 2 === 1]) sides.set(isOn, await startSide(run, isOn))
+      for (const isOn of [round % 2 === 0, round % 2 === 1]) sides.set(isOn, await startSide(run, isOn, round))
       rounds.push(await measure(sides.get(true)!, sides.get(false)!, run.seconds / roundCount))
     } finally {
       await Promise.all([...sides.values()].map((side) => side.stop()))
@@ -56,22 +56,25 @@ async function measure(on: Side, off: Side, seconds: number) {
   return { on: rate(on), off: rate(off), throughput: rate(on) / rate(off), cpu: cpu(on) / cpu(off) }
 }
 
-async function startSide({ directory, profile }: Run, isOn: boolean) {
+async function startSide({ directory, profile }: Run, isOn: boolean, round: number) {
   const home = join(directory, isOn ? 'on' : 'off')
   const metricsPorts = isOn ? await freePorts(3) : []
   const coordinators = await Coordinators.start(home, profile, { metricsPorts })
   const load = new Worker<DecisionsJob, Rate>('decisions-load.ts', profile)
-  const scrape = () =>
-    Promise.all(metricsPorts.map(async (port) => (await fetch(`http://127.0.0.1:${port}/metrics`)).text()))
+  const scrape = (ports: readonly number[]) =>
+    Promise.all(ports.map(async (port) => (await fetch(`http://127.0.0.1:${port}/metrics`)).text()))
+  // One of three in a round of 5 s: as if Prometheus asked each of them every 15 s.
+  const scraped = metricsPorts.filter((_, index) => index === round % metricsPorts.length)
   await load.run({ kind: 'connect', cluster: CLUSTER, addresses: coordinators.addresses, recordBytes: RECORD_BYTES })
   /** Decisions a second. */
   const slices: number[] = []
   return {
     slices,
-    warmUp: () => Promise.all([load.run({ kind: 'run', callers: CALLERS, seconds: WARM_UP_SECONDS }), scrape()]),
+    warmUp: () =>
+      Promise.all([load.run({ kind: 'run', callers: CALLERS, seconds: WARM_UP_SECONDS }), scrape(metricsPorts)]),
     async slice(): Promise<void> {
       const running = load.run({ kind: 'run', callers: CALLERS, seconds: SLICE_SECONDS })
-      const [{ perSecond }] = await Promise.all([running, slices.length === 1 && scrape()])
+      const [{ perSecond }] = await Promise.all([running, slices.length === 1 && scrape(scraped)])
       slices.push(perSecond)
     },
     cpuMs: () => cpuMsOf(coordinators.pids) ?? Number.NaN,
