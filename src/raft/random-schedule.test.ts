@@ -27,7 +27,7 @@ test.each(REGRESSIONS)('schedule %i, which failed once, keeps every safety prope
   runSchedule(seed)
 })
 
-test('every safety property holds, and the group is live, while spare followers get their entries once a tick', () => {
+test('every safety property holds, and the group is live, while spare followers get their entries in batches', () => {
   for (let seed = 1; seed <= SCHEDULES; seed++) runSchedule(seed, true)
 })
 
