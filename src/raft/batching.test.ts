@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { ids } from './testing/configurations.ts'
 import { appendsOf, appliedOf, id, OneNode } from './testing/one-node.ts'
 import type { RaftEffect } from './types.ts'
 
@@ -74,4 +75,12 @@ test('a leader whose own disk is the slowest needs both followers', () => {
   node.acknowledge(id(2), 2)
   expect(appliedOf(node.acknowledge(id(3), 2))).toEqual([2])
   expect(entriesSent(node.propose(1))).toEqual(['2: 3', '3: 3'])
+})
+
+test('a change of the members reaches a spare follower at once, with the entries that were held back', () => {
+  const node = withSpareThree()
+  node.propose(1)
+  const target = { voters: ids(1, 2, 3), learners: ids(4) }
+  const effects = node.step({ kind: 'changeConfiguration', target, context: new Uint8Array(0), force: false })
+  expect(entriesSent(effects)).toEqual(['2: 4', '3: 3,4'])
 })
