@@ -55,6 +55,20 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => clock.after(delayMs, resolve))
 }
 
+/** Settles as `work` does, or resolves with undefined after `ms`. The work itself continues. */
+export function waitAtMost<T>(clock: Clock, ms: number, work: Promise<T>): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(ms, () => resolve(undefined))
+    const ending =
+      <V>(settle: (value: V) => void) =>
+      (value: V): void => {
+        clock.cancel(timer)
+        settle(value)
+      }
+    work.then(ending(resolve), ending(reject))
+  })
+}
+
 /**
  * `call`'s result, or a rejection with `late()` after `ms`. The call itself continues, and its later result is ignored.
  */

@@ -19,7 +19,7 @@ export {
 } from './call-report.ts'
 export { type CallTicket, formatCallTicket, parseCallTicket } from './call-ticket.ts'
 export { ChurnMap } from './churn-map.ts'
-export { awake, type Clock, sleep, systemClock, type Timer, withinTime } from './clock.ts'
+export { awake, type Clock, sleep, systemClock, type Timer, waitAtMost, withinTime } from './clock.ts'
 export { ConcordatError, toError } from './errors.ts'
 export {
   type Failpoint,

@@ -6,6 +6,7 @@ import {
   type ClusterId,
   ConcordatError,
   type ReportedBranch,
+  type Timer,
   type Txid,
   toError,
 } from '../base/index.ts'
@@ -19,7 +20,6 @@ import { DatabaseBranch, databasesIn } from './branches/database-branch.ts'
 import { JoinedBranch } from './branches/joined-branch.ts'
 import { type EnlistedBranch, isBranchOf, openBranch, type Participant } from './branches/open-branch.ts'
 import type { ServiceBranch } from './branches/service-branch.ts'
-import type { Deadline, Deadlines } from './deadlines.ts'
 import {
   TooManyBranchesError,
   TransactionAbortedError,
@@ -39,7 +39,6 @@ export interface TransactionParts {
   readonly signal: AbortSignal | undefined
   readonly isolation?: TransactionOptions['isolation']
   readonly clock: Clock
-  readonly deadlines: Deadlines
   /** Returns the cluster's id, or asks the coordinators for it. */
   readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>
   /** The branch numbers that this process may use. Default: all. */
@@ -55,7 +54,7 @@ export interface TransactionParts {
  * 2. After `end()` the transaction takes no more branches.
  * 3. After `startDecision()` the client must not abort the transaction: the coordinators, or its only database, may have committed it.
  */
-export class ActiveTransaction implements Transaction, Deadline {
+export class ActiveTransaction implements Transaction {
   readonly txid: Txid
   readonly dueMs: number
   readonly branches: Branch[] = []
@@ -63,6 +62,7 @@ export class ActiveTransaction implements Transaction, Deadline {
   readonly #numbers: BranchNumbers
   #calls: OutgoingCalls | undefined
   readonly #parts: TransactionParts
+  readonly #deadline: Timer
   /** Rejects what `unlessAborted` returned last. */
   #stopWaiting: (error: Error) => void = () => {}
   #abortCause: Error | undefined
@@ -76,7 +76,7 @@ export class ActiveTransaction implements Transaction, Deadline {
     this.txid = parts.txid
     this.#numbers = new BranchNumbers(parts.numbers)
     this.dueMs = parts.clock.monotonicMs() + parts.timeoutMs
-    parts.deadlines.add(this)
+    this.#deadline = parts.clock.after(parts.timeoutMs, () => this.expire())
     parts.signal?.addEventListener('abort', this.#cancelled, { once: true })
     if (parts.signal?.aborted === true) this.#cancelled()
   }
@@ -281,7 +281,7 @@ export class ActiveTransaction implements Transaction, Deadline {
 
   /** Removes the deadline's timer and the listener on the caller's signal. */
   dispose(): void {
-    this.#parts.deadlines.remove(this)
+    this.#parts.clock.cancel(this.#deadline)
     this.#parts.signal?.removeEventListener('abort', this.#cancelled)
   }
 

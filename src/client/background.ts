@@ -1,6 +1,6 @@
-import { type Clock, toError } from '../base/index.ts'
+import type { Logger } from '../base/index.ts'
+import { type Clock, toError, waitAtMost } from '../base/index.ts'
 import { backoffMs } from './defaults.ts'
-import type { Logger } from './logger.ts'
 
 export interface BackgroundParts {
   readonly clock: Clock
@@ -63,10 +63,13 @@ export class Background {
     this.#running.add(tracked)
   }
 
-  /** Resolves when no work is running. */
-  async idle(): Promise<void> {
-    // One piece of work may begin another.
-    while (this.#running.size > 0) await Promise.all(this.#running)
+  /** Resolves when no work is running, or after `limitMs`. */
+  idle(limitMs: number): Promise<void> {
+    const allDone = async (): Promise<void> => {
+      // One piece of work may begin another.
+      while (this.#running.size > 0) await Promise.all(this.#running)
+    }
+    return waitAtMost(this.#clock, limitMs, allDone())
   }
 
   /** Ends each piece of work after its present attempt. */

@@ -1,10 +1,9 @@
-import { assert, type ClusterId, hit, type TraceContext, toError } from '../base/index.ts'
+import { assert, type Clock, type ClusterId, hit, type TraceContext, toError, waitAtMost } from '../base/index.ts'
 import type { CoordinatorClient, Refusal, Reply } from '../coordinator/index.ts'
 import type { Outcome } from '../txn/index.ts'
 import { decidedAbort, refusedAbort, votedAbort } from './aborts.ts'
 import type { ActiveTransaction } from './active-transaction.ts'
 import type { Branch } from './branches/branch.ts'
-import type { Deadlines } from './deadlines.ts'
 import { DEFAULTS } from './defaults.ts'
 import { OutcomeUnknownError, RequestRefusedError } from './errors.ts'
 import type { GroupCommit } from './group-commit.ts'
@@ -18,7 +17,7 @@ export interface CommitterParts {
   readonly settler: Settler
   readonly groupCommit: GroupCommit
   readonly unknownOutcomes: UnknownOutcomes
-  readonly deadlines: Deadlines
+  readonly clock: Clock
   readonly tracing: Tracing
   /** The shortest time to wait for a decision, even if the transaction's own time is nearly over. */
   readonly decisionTimeoutMs: number
@@ -126,7 +125,7 @@ export class Committer {
     const waitMs = this.#decisionWaitMs(tx)
     tx.startDecision()
     hit('client.one-phase.before', txid)
-    const end = await branch.commitOnePhase!(waitMs, this.#parts.deadlines)
+    const end = await branch.commitOnePhase!(waitMs, this.#parts.clock)
     if (end.kind === 'committed') return hit('client.one-phase.answered', txid)
     const { cause } = end
     if (end.kind === 'aborted') throw votedAbort(txid, participant, cause)
@@ -154,7 +153,7 @@ export class Committer {
     } catch (refusal) {
       // Give the other databases a moment to finish PREPARE: a prepared branch rolls back with one statement, but a branch that is
       // still preparing may need several attempts.
-      await this.#parts.deadlines.within(Promise.allSettled(votes), DEFAULTS.otherVotesMs, undefined)
+      await waitAtMost(this.#parts.clock, DEFAULTS.otherVotesMs, Promise.allSettled(votes))
       throw refusal
     }
   }

@@ -14,7 +14,6 @@ import { tcpNetwork } from '../transport/index.ts'
 import { refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
 import { Committer } from './committer.ts'
-import { Deadlines } from './deadlines.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
 import {
@@ -77,7 +76,6 @@ export class Concordat {
   readonly #settings: Settings
   readonly #clock: Clock
   readonly #coordinators: CoordinatorClient
-  readonly #deadlines: Deadlines
   readonly #background: Background
   readonly #unknownOutcomes: UnknownOutcomes
   readonly #transactions: TransactionRunner
@@ -97,14 +95,12 @@ export class Concordat {
     const { settings, coordinators, clusterId } = given === undefined ? overFleet(options) : overClient(options, given)
     const { logger, decisionTimeoutMs, deadlockDetection } = settings
     const tracing = new Tracing(settings.tracer)
-    const deadlines = new Deadlines(clock)
     const background = new Background({ clock, random, logger })
-    const settler = new Settler({ coordinators, background, deadlines, logger })
+    const settler = new Settler({ coordinators, background, clock, logger })
     const unknownOutcomes = new UnknownOutcomes({ coordinators, settler, background })
     this.#settings = settings
     this.#clock = clock
     this.#coordinators = coordinators
-    this.#deadlines = deadlines
     this.#background = background
     this.#unknownOutcomes = unknownOutcomes
     this.#clusterId = clusterId
@@ -113,13 +109,12 @@ export class Concordat {
       clock,
       random,
       txids: new TxidSource(() => clock.wallMs(), randomFill),
-      deadlines,
       committer: new Committer({
         groupCommit: new GroupCommit(clock),
         coordinators,
         settler,
         unknownOutcomes,
-        deadlines,
+        clock,
         tracing,
         decisionTimeoutMs,
         clusterId: () => this.#clusterId,
@@ -263,10 +258,10 @@ export class Concordat {
   async #close(): Promise<void> {
     const { closeTimeoutMs, logger } = this.#settings
     await this.#transactions.close(closeTimeoutMs)
-    await this.#deadlines.within(this.#background.idle(), closeTimeoutMs, undefined)
+    await this.#background.idle(closeTimeoutMs)
     this.#background.stop()
     // The background work now hands its branches over to the resolver. A database that hangs must not delay close().
-    await this.#deadlines.within(this.#background.idle(), DEFAULTS.backoffMaxMs, undefined)
+    await this.#background.idle(DEFAULTS.backoffMaxMs)
     const left = this.#background.size
     if (left > 0) logger.warn({ left }, 'closed with unfinished branches; the coordinators finish them')
     await this.#coordinators

@@ -1,3 +1,4 @@
+import type { Logger } from '../base/index.ts'
 import { type Address, type Clock, type ClusterId, type NodeId, parseAddress } from '../base/index.ts'
 import type { WaitListener } from '../coordinator/index.ts'
 import {
@@ -16,7 +17,6 @@ import {
   type TlsOptions,
   type Welcome,
 } from '../transport/index.ts'
-import type { Logger } from './logger.ts'
 import { UnconfiguredDatabases } from './unconfigured-databases.ts'
 
 export interface CoordinatorConnectionsOptions {

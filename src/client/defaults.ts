@@ -21,8 +21,6 @@ export const DEFAULTS = {
   backoffMaxMs: 5_000,
   /** The time for one `inquire` about an outcome. */
   outcomeTimeoutMs: 10_000,
-  /** The precision of deadlines. */
-  tickMs: 20,
 } as const
 
 /**

@@ -1,6 +1,6 @@
 /** One transaction over many databases: what applications import as `concordat`. */
 
-export { ConcordatError, MalformedIdError, parseAddress, type Txid } from '../base/index.ts'
+export { ConcordatError, consoleLogger, type Logger, MalformedIdError, parseAddress, type Txid } from '../base/index.ts'
 export { type IsolationLevel, outside } from '../resources/index.ts'
 export { currentTransaction } from './ambient.ts'
 export type { AnswerHeaders } from './answer-headers.ts'
@@ -28,7 +28,6 @@ export {
 export { JoinedTransaction } from './joined-transaction.ts'
 export { type JoinedResource, JoinedWork } from './joined-work.ts'
 export { LockWaitReporter } from './lock-wait-reporter.ts'
-export { consoleLogger, type Logger } from './logger.ts'
 export type { CommonOptions, ConcordatOptions } from './options.ts'
 export type { CallOptions } from './outgoing-calls.ts'
 export { connectParticipant } from './participant-connection.ts'

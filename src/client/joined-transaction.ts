@@ -4,6 +4,7 @@ import {
   type CallTicket,
   formatCallReport,
   type ReportedBranch,
+  type Timer,
   type Txid,
 } from '../base/index.ts'
 import { calledWithin } from '../resources/index.ts'
@@ -12,7 +13,6 @@ import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
 import type { WorkingBranch } from './branches/branch.ts'
 import { type DatabaseBranch, databasesIn } from './branches/database-branch.ts'
-import type { Deadline } from './deadlines.ts'
 import type { JoinedResource, JoinedWork } from './joined-work.ts'
 import { type Unawaited, whatWasLeft } from './not-awaited.ts'
 import type { Transaction } from './transaction.ts'
@@ -36,16 +36,16 @@ const KEEP_MS = 60_000
  * Invariants:
  * 1. A branch is prepared only when a coordinator sends PREPARE, and coordinators do so only for branches that the commit request names.
  *    So a call whose report got lost, or that a proxy repeated, is never prepared and can't commit.
- * 2. An unprepared branch is rolled back when the handler fails, when the transaction was decided without the branch, and at `dueMs`. It
+ * 2. An unprepared branch is rolled back when the handler fails, when the transaction was decided without the branch, and at the deadline. It
  *    gave no vote, so it promised nothing (P4).
  */
-export class JoinedTransaction implements Deadline {
+export class JoinedTransaction {
   /** Always true, because the caller may be waiting in another service. */
   readonly mayWaitElsewhere = true
   readonly tx: Transaction
   readonly ticket: CallTicket
-  /** The monotonic time at which a branch that is not prepared is rolled back. */
-  readonly dueMs: number
+  /** Rolls back the branches that are not prepared by then. */
+  readonly #deadline: Timer
   readonly #tx: ActiveTransaction
   readonly #ambient: Ambient
   readonly #parts: JoinedParts
@@ -59,22 +59,21 @@ export class JoinedTransaction implements Deadline {
 
   constructor(parts: JoinedParts) {
     const { ticket, work, slackMs } = parts
-    const { clock, deadlines } = work
+    const { clock } = work
+    const timeoutMs = Math.max(1, ticket.timeoutMs)
     this.#parts = parts
     this.ticket = ticket
     this.#tx = new ActiveTransaction({
       txid: ticket.txid,
-      timeoutMs: Math.max(1, ticket.timeoutMs),
+      timeoutMs,
       signal: this.#hangUp.signal,
       clock,
-      deadlines,
       clusterId: () => ticket.cluster,
       numbers: ticket.numbers,
     })
     this.tx = this.#tx
     this.#ambient = new Ambient(this.#tx)
-    this.dueMs = this.#tx.dueMs + slackMs
-    deadlines.add(this)
+    this.#deadline = clock.after(timeoutMs + slackMs, () => this.expire())
   }
 
   get txid(): Txid {
@@ -190,7 +189,12 @@ export class JoinedTransaction implements Deadline {
     this.#tx.abortWith(why)
   }
 
-  /** Called at `dueMs`: rolls back branches that are not prepared. */
+  /** Lets the call leave memory before its deadline, unless a branch may still need that. */
+  dispose(): void {
+    if (this.branches.every(({ phase }) => phase !== 'open')) this.#parts.work.clock.cancel(this.#deadline)
+  }
+
+  /** Called at the deadline: rolls back branches that are not prepared. */
   expire(): void {
     if (this.#phase === 'working') this.seal(false)
     else this.giveUp('its time is over')

@@ -1,9 +1,8 @@
-import { type Address, type ClusterId, option, parseAddress } from '../base/index.ts'
+import { type Address, type ClusterId, type Logger, option, parseAddress, silentLogger } from '../base/index.ts'
 import { ISOLATION_LEVELS, type IsolationLevel } from '../resources/index.ts'
 import type { TlsOptions } from '../transport/index.ts'
 import { DEFAULTS } from './defaults.ts'
 import { InvalidOptionsError } from './errors.ts'
-import { type Logger, silentLogger } from './logger.ts'
 import type { Tracer } from './tracing.ts'
 import type { TransactionOptions } from './transaction.ts'
 

@@ -1,11 +1,10 @@
 import { randomBytes } from 'node:crypto'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { type BranchId, makeTxid, parseBranchId, parseClusterId, systemClock } from '../base/index.ts'
+import { type BranchId, makeTxid, parseBranchId, parseClusterId, silentLogger, systemClock } from '../base/index.ts'
 import type { CommitRequest, Reply } from '../coordinator/index.ts'
 import { tcpNetwork } from '../transport/index.ts'
 import type { BranchRecord } from '../txn/index.ts'
 import { FakeFleet, refused } from './fake-coordinators.support.ts'
-import { silentLogger } from './logger.ts'
 import { RemoteCoordinators } from './remote-coordinators.ts'
 
 const BRANCH: BranchRecord = {

@@ -14,18 +14,11 @@ import {
   type CoordinatorConnectionsOptions,
   type CoordinatorEvents,
 } from './coordinator-connections.ts'
-import { type Deadline, Deadlines } from './deadlines.ts'
 import { ConcordatClosedError, CoordinatorUnavailableError } from './errors.ts'
 import { RequestTable } from './request-table.ts'
 
 /** How often the client retries waiting ACKs and, while a caller waits, dials missing coordinators. */
 const RETRY_MS = 500
-
-/** A caller that waits for the cluster's id. */
-interface Waiter extends Deadline {
-  readonly resolve: (clusterId: ClusterId) => void
-  readonly reject: (error: Error) => void
-}
 
 /**
  * Talks to the coordinators over the network. It follows the leader, keeps many requests in flight on one connection, and repeats each
@@ -33,11 +26,11 @@ interface Waiter extends Deadline {
  */
 export class RemoteCoordinators implements CoordinatorClient {
   readonly #options: CoordinatorConnectionsOptions
-  readonly #deadlines: Deadlines
   readonly #fleet: CoordinatorConnections
   readonly #requests: RequestTable
   readonly #acks: AckQueue
-  readonly #waiters = new Set<Waiter>()
+  /** Callers that wait for the cluster's id. Each takes the id, or why it gets none. */
+  readonly #waiters = new Set<(id: ClusterId | undefined, error?: unknown) => void>()
   #clusterId: ClusterId | undefined
   #leader: Connection | undefined
   #running: readonly Txid[] = []
@@ -50,7 +43,6 @@ export class RemoteCoordinators implements CoordinatorClient {
     const { clock, random } = options
     this.#options = options
     this.#clusterId = options.clusterId
-    this.#deadlines = new Deadlines(clock)
     this.#acks = new AckQueue(clock)
     this.#fleet = new CoordinatorConnections(options, {
       onCluster: (clusterId) => this.#clusterFound(clusterId),
@@ -73,7 +65,6 @@ export class RemoteCoordinators implements CoordinatorClient {
     })
     this.#requests = new RequestTable({
       clock,
-      deadlines: this.#deadlines,
       random,
       describe: () => this.#fleet.describe(),
       onNotLeader: (refused, from) => this.#fleet.noteLeader(refused.leader, from),
@@ -157,7 +148,7 @@ export class RemoteCoordinators implements CoordinatorClient {
     if (this.#retryTimer !== undefined) this.#options.clock.cancel(this.#retryTimer)
     this.#requests.close()
     this.#acks.flush()
-    for (const waiter of this.#waiters) this.#rejectWaiter(waiter, new ConcordatClosedError())
+    for (const waiter of this.#waiters) waiter(undefined, new ConcordatClosedError())
     this.#fleet.close()
   }
 
@@ -177,39 +168,24 @@ export class RemoteCoordinators implements CoordinatorClient {
 
   #awaitCluster(timeoutMs: number, signal: AbortSignal | undefined): Promise<ClusterId> {
     return new Promise((resolve, reject) => {
-      const cancel = (): void => this.#rejectWaiter(waiter, signal?.reason)
-      const done = (): void => signal?.removeEventListener('abort', cancel)
-      const waiter: Waiter = {
-        dueMs: this.#options.clock.monotonicMs() + timeoutMs,
-        expire: () => this.#rejectWaiter(waiter, this.#unavailable(timeoutMs)),
-        resolve: (clusterId) => {
-          done()
-          resolve(clusterId)
-        },
-        reject: (error) => {
-          done()
-          reject(error)
-        },
+      const { clock } = this.#options
+      const waiter = (id: ClusterId | undefined, error?: unknown): void => {
+        this.#waiters.delete(waiter)
+        clock.cancel(deadline)
+        signal?.removeEventListener('abort', cancel)
+        if (id === undefined) reject(error)
+        else resolve(id)
       }
+      const cancel = (): void => waiter(undefined, signal?.reason)
+      const deadline = clock.after(timeoutMs, () => waiter(undefined, this.#unavailable(timeoutMs)))
       signal?.addEventListener('abort', cancel, { once: true })
       this.#waiters.add(waiter)
-      this.#deadlines.add(waiter)
     })
   }
 
   #clusterFound(clusterId: ClusterId): void {
     this.#clusterId = clusterId
-    for (const waiter of this.#waiters) {
-      this.#deadlines.remove(waiter)
-      waiter.resolve(clusterId)
-    }
-    this.#waiters.clear()
-  }
-
-  #rejectWaiter(waiter: Waiter, error: Error): void {
-    this.#waiters.delete(waiter)
-    this.#deadlines.remove(waiter)
-    waiter.reject(error)
+    for (const waiter of this.#waiters) waiter(clusterId)
   }
 
   #unavailable(timeoutMs: number): CoordinatorUnavailableError {

@@ -1,7 +1,6 @@
-import { ChurnMap, type Clock, hit } from '../base/index.ts'
+import { ChurnMap, type Clock, hit, type Timer } from '../base/index.ts'
 import type { Refusal, RefusalCode, Reply } from '../coordinator/index.ts'
 import type { ClientMessage, Connection, ServerMessage } from '../transport/index.ts'
-import type { Deadline, Deadlines } from './deadlines.ts'
 import { backoffMs } from './defaults.ts'
 
 /** Messages to which the coordinators reply. */
@@ -11,7 +10,6 @@ type Refused = Extract<ServerMessage, { kind: 'refused' }>
 
 export interface RequestTableParts {
   readonly clock: Clock
-  readonly deadlines: Deadlines
   readonly random: () => number
   /** Describes, for an error message, why no leader is connected. */
   readonly describe: () => string
@@ -29,40 +27,21 @@ const POINTS = {
   inquire: undefined,
 } as const
 
-/** A request without an answer yet. It is its own `Deadline`, which saves an allocation. */
-class Request implements Deadline {
-  readonly dueMs: number
+/** A request without an answer yet. */
+interface Request {
+  readonly deadline: Timer
   /** The time until which a coordinator may collect the votes of a commit. */
   readonly votesDueMs: number
   readonly resolve: (reply: Reply) => void
-  readonly #table: RequestTable
   message: RequestMessage
   /** The connection of the last attempt; undefined while the request waits for a leader. */
   sentOn: Connection | undefined
   /** The connections of earlier attempts without an answer. They may still take effect, even if the last attempt is refused. */
-  unanswered: readonly Connection[] = []
+  unanswered: readonly Connection[]
   /** Whether a coordinator answered that an attempt may still take effect. */
-  isPending = false
+  isPending: boolean
   lastRefusal: Refused | undefined
-  attempts = 0
-
-  constructor(
-    table: RequestTable,
-    message: RequestMessage,
-    nowMs: number,
-    timeoutMs: number,
-    resolve: (reply: Reply) => void,
-  ) {
-    this.#table = table
-    this.message = message
-    this.dueMs = nowMs + timeoutMs
-    this.votesDueMs = nowMs + (message.kind === 'commit' ? message.timeoutMs : timeoutMs)
-    this.resolve = resolve
-  }
-
-  expire(): void {
-    this.#table.expire(this)
-  }
+  attempts: number
 }
 
 /**
@@ -95,9 +74,19 @@ export class RequestTable {
   /** Sends `message` to the leader, and again to each new one, until an answer comes or `timeoutMs` is over. Never rejects. */
   submit(message: RequestMessage, timeoutMs: number): Promise<Reply> {
     return new Promise((resolve) => {
-      const request = new Request(this, message, this.#parts.clock.monotonicMs(), timeoutMs, resolve)
+      const { clock } = this.#parts
+      const request: Request = {
+        deadline: clock.after(timeoutMs, () => this.#expire(request)),
+        votesDueMs: clock.monotonicMs() + (message.kind === 'commit' ? message.timeoutMs : timeoutMs),
+        resolve,
+        message,
+        sentOn: undefined,
+        unanswered: [],
+        isPending: false,
+        lastRefusal: undefined,
+        attempts: 0,
+      }
       this.#requests.set(message.requestId, request)
-      this.#parts.deadlines.add(request)
       this.#send(request)
     })
   }
@@ -124,7 +113,7 @@ export class RequestTable {
     }
   }
 
-  expire(request: Request): void {
+  #expire(request: Request): void {
     const { lastRefusal } = request
     const none = refusal('NOT_LEADER', `no leading coordinator answered in time (${this.#parts.describe()})`)
     this.#finish(request, lastRefusal === undefined ? none : refusalOf(lastRefusal))
@@ -157,9 +146,8 @@ export class RequestTable {
   }
 
   #sendLater(request: Request): void {
-    const { clock, deadlines, random } = this.#parts
-    const dueMs = clock.monotonicMs() + backoffMs(request.attempts, random())
-    deadlines.add({ dueMs, expire: () => this.#sendIfIdle(request) })
+    const { clock, random } = this.#parts
+    clock.after(backoffMs(request.attempts, random()), () => this.#sendIfIdle(request))
   }
 
   #sendIfIdle(request: Request): void {
@@ -189,7 +177,7 @@ export class RequestTable {
 
   #finish(request: Request, reply: Reply): void {
     this.#requests.delete(request.message.requestId)
-    this.#parts.deadlines.remove(request)
+    this.#parts.clock.cancel(request.deadline)
     const mayTakeEffect = request.isPending || request.sentOn !== undefined || request.unanswered.length > 0
     if (reply.kind === 'outcome' || !mayTakeEffect) {
       request.resolve(reply)

@@ -1,12 +1,11 @@
-import { type ClusterId, hit, type Txid, toError } from '../base/index.ts'
+import type { Logger } from '../base/index.ts'
+import { type Clock, type ClusterId, hit, type Txid, toError, waitAtMost } from '../base/index.ts'
 import type { CoordinatorClient } from '../coordinator/index.ts'
 import type { Decision } from '../txn/index.ts'
 import type { Background } from './background.ts'
 import type { Branch } from './branches/branch.ts'
 import { DatabaseBranch, databasesIn } from './branches/database-branch.ts'
-import type { Deadlines } from './deadlines.ts'
 import { DEFAULTS } from './defaults.ts'
-import type { Logger } from './logger.ts'
 
 /** A transaction's branches, and the cluster that decides it. */
 export interface TransactionBranches {
@@ -20,7 +19,7 @@ export interface TransactionBranches {
 export interface SettlerParts {
   readonly coordinators: Pick<CoordinatorClient, 'abort' | 'ack'>
   readonly background: Background
-  readonly deadlines: Deadlines
+  readonly clock: Clock
   readonly logger: Logger
 }
 
@@ -37,13 +36,13 @@ const ATTEMPTS_MAX = 12
 export class Settler {
   readonly #coordinators: SettlerParts['coordinators']
   readonly #background: Background
-  readonly #deadlines: Deadlines
+  readonly #clock: Clock
   readonly #logger: Logger
 
   constructor(parts: SettlerParts) {
     this.#coordinators = parts.coordinators
     this.#background = parts.background
-    this.#deadlines = parts.deadlines
+    this.#clock = parts.clock
     this.#logger = parts.logger
   }
 
@@ -73,12 +72,12 @@ export class Settler {
     const last = open.filter(isLast)
     const first = Promise.all(open.filter((branch) => !isLast(branch)).map(end))
     const endLast = async (): Promise<unknown> => {
-      await this.#deadlines.within(first, DEFAULTS.settleWaitMs, undefined)
+      await waitAtMost(this.#clock, DEFAULTS.settleWaitMs, first)
       return Promise.all([first, ...last.map(end)])
     }
     const all = last.length === 0 ? first : endLast()
     this.#background.track(all)
-    await this.#deadlines.within(all, DEFAULTS.settleWaitMs, undefined)
+    await waitAtMost(this.#clock, DEFAULTS.settleWaitMs, all)
     isCallerWaiting = false
     this.#acknowledge(txid, ended)
   }
@@ -101,7 +100,7 @@ export class Settler {
       }),
     )
     this.#background.track(all)
-    await this.#deadlines.within(all, DEFAULTS.settleWaitMs, undefined)
+    await waitAtMost(this.#clock, DEFAULTS.settleWaitMs, all)
     hit('client.rollback.after', txid)
     const left = branches.filter(({ hasEnded }) => hasEnded !== true)
     if (left.length > 0 || tx.mayBeJoined) this.#reportAbort(tx, left)

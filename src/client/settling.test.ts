@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import type { Logger } from '../base/index.ts'
 import type { SettleResult } from '../resources/index.ts'
 import { Concordat, type Transaction } from './index.ts'
-import type { Logger } from './logger.ts'
 import { type MemoryBranch, MemoryResource } from './memory-resource.support.ts'
 import { refuse, ScriptedCoordinators } from './scripted-coordinators.support.ts'
 

@@ -1,10 +1,9 @@
-import type { Clock, ClusterId, Txid } from '../base/index.ts'
+import { type Clock, type ClusterId, type Txid, waitAtMost } from '../base/index.ts'
 import type { CoordinatorClient } from '../coordinator/index.ts'
 import { type Cancellation, within } from '../resources/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
 import type { Committer } from './committer.ts'
-import type { Deadlines } from './deadlines.ts'
 import { backoffMs } from './defaults.ts'
 import { ConcordatClosedError, TransactionAbortedError } from './errors.ts'
 import { LockWaitReporter } from './lock-wait-reporter.ts'
@@ -24,7 +23,6 @@ export interface TransactionRunnerParts {
   readonly clock: Clock
   readonly random: () => number
   readonly txids: TxidSource
-  readonly deadlines: Deadlines
   readonly committer: Committer
   readonly deadlockDetection: boolean
   readonly tracing: Tracing
@@ -76,10 +74,10 @@ export class TransactionRunner {
   /** Refuses new transactions and waits for running ones. Aborts those that still run after `timeoutMs`, and waits again. */
   async close(timeoutMs: number): Promise<void> {
     this.#isClosing = true
-    const { deadlines } = this.#parts
-    await deadlines.within(this.#idle(), timeoutMs, undefined)
+    const { clock } = this.#parts
+    await waitAtMost(clock, timeoutMs, this.#idle())
     for (const tx of this.#running.values()) tx.abortOnClose()
-    await deadlines.within(this.#idle(), timeoutMs, undefined)
+    await waitAtMost(clock, timeoutMs, this.#idle())
   }
 
   async #attempt<T>(options: CheckedTransactionOptions, callback: TransactionCallback<T>): Promise<T> {
@@ -97,8 +95,8 @@ export class TransactionRunner {
 
   #begin({ timeoutMs, signal, isolation }: CheckedTransactionOptions): ActiveTransaction {
     if (this.#isClosing) throw new ConcordatClosedError()
-    const { txids, clock, deadlines, clusterId } = this.#parts
-    const tx = new ActiveTransaction({ txid: txids.next(), timeoutMs, signal, isolation, clock, deadlines, clusterId })
+    const { txids, clock, clusterId } = this.#parts
+    const tx = new ActiveTransaction({ txid: txids.next(), timeoutMs, signal, isolation, clock, clusterId })
     this.#running.set(tx.txid, tx)
     this.#lockWaits?.start()
     this.#reporter.start()

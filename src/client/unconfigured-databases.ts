@@ -1,4 +1,4 @@
-import { type Logger, silentLogger } from './logger.ts'
+import { type Logger, silentLogger } from '../base/index.ts'
 
 /** Maximum number of databases to warn about. */
 const NAMED_MAX = 100

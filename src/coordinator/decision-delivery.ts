@@ -1,10 +1,9 @@
-import { type BranchId, ChurnMap, type Clock, type Prng, type Txid } from '../base/index.ts'
+import { type BranchId, ChurnMap, type Clock, type Prng, type Timer, type Txid } from '../base/index.ts'
 import type { BranchRecord, Decision, Outcome } from '../txn/index.ts'
 import type { CoordinatorObserver } from './observer.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
 import { resendDelayMs } from './resend-delay.ts'
-import type { Alarm, TimingWheel } from './timing-wheel.ts'
 
 /** A decided transaction with branches that have not acknowledged the decision. */
 export interface UndeliveredDecision {
@@ -20,12 +19,11 @@ export type OverdueBranch = readonly [UndeliveredDecision, BranchRecord]
 
 export interface DecisionDeliveryParts {
   readonly clock: Clock
-  readonly wheel: TimingWheel
   readonly participants: ParticipantClient
   readonly prng: Prng
   readonly options: CoordinatorOptions
-  /** Called when the last branch has acknowledged. */
-  readonly delivered: (txid: Txid) => void
+  /** Records that all branches of these transactions have acknowledged. */
+  readonly complete: (txids: readonly Txid[]) => void
   readonly ended?: CoordinatorObserver['ended']
 }
 
@@ -46,6 +44,9 @@ export class DecisionDelivery {
   readonly #parts: DecisionDeliveryParts
   /** Undelivered decisions, the oldest first. */
   readonly #undelivered = new ChurnMap<Txid, Delivery>()
+  /** Finished transactions share a `completed` record, because no caller waits for it. */
+  #finished: Txid[] = []
+  #finishedTimer: Timer | undefined
 
   constructor(parts: DecisionDeliveryParts) {
     this.#parts = parts
@@ -79,7 +80,9 @@ export class DecisionDelivery {
     delivery.acknowledge(branches, from)
     if (delivery.branches.length > 0) return
     this.#undelivered.delete(txid)
-    this.#parts.delivered(txid)
+    const { clock, options } = this.#parts
+    if (this.#finished.push(txid) >= options.completedBatchMax) this.#complete()
+    else this.#finishedTimer ??= clock.after(options.completedDelayMs, () => this.#complete())
   }
 
   /**
@@ -107,6 +110,7 @@ export class DecisionDelivery {
   clear(): void {
     for (const delivery of this.#undelivered.values()) delivery.stop()
     this.#undelivered.clear()
+    this.#takeFinished()
   }
 
   /** The undelivered decisions, the oldest first. */
@@ -126,18 +130,28 @@ export class DecisionDelivery {
   get(txid: Txid): UndeliveredDecision | undefined {
     return this.#undelivered.get(txid)
   }
+
+  #complete(): void {
+    this.#parts.complete(this.#takeFinished())
+  }
+
+  #takeFinished(): readonly Txid[] {
+    if (this.#finishedTimer !== undefined) this.#parts.clock.cancel(this.#finishedTimer)
+    this.#finishedTimer = undefined
+    return this.#finished.splice(0)
+  }
 }
 
-class Delivery implements UndeliveredDecision, Alarm {
+class Delivery implements UndeliveredDecision {
   readonly txid: Txid
   readonly decision: Decision
   readonly sinceMs: number
   branches: readonly BranchRecord[]
-  dueTick: number | undefined = undefined
   readonly #parts: DecisionDeliveryParts
   /** From the request to the decision. */
   readonly #decidingMs: number | undefined
   #attempts = 0
+  #resend: Timer | undefined
   #waiters: Set<Waiter> | undefined
 
   constructor(
@@ -156,12 +170,10 @@ class Delivery implements UndeliveredDecision, Alarm {
   }
 
   start(): void {
-    if (this.branches.some(isRemote)) this.ring()
-  }
-
-  ring(): void {
-    const { wheel, prng, options } = this.#parts
-    wheel.set(this, resendDelayMs(this.#attempts++, prng, options))
+    if (!this.branches.some(isRemote)) return
+    const { clock, prng, options } = this.#parts
+    this.stop()
+    this.#resend = clock.after(resendDelayMs(this.#attempts++, prng, options), () => this.start())
     for (const record of this.branches) this.#tell(record)
   }
 
@@ -197,7 +209,7 @@ class Delivery implements UndeliveredDecision, Alarm {
   }
 
   stop(): void {
-    this.#parts.wheel.cancel(this)
+    if (this.#resend !== undefined) this.#parts.clock.cancel(this.#resend)
   }
 
   #tell({ kind, participant, branch }: BranchRecord): void {

@@ -13,7 +13,6 @@ import {
 } from '../base/index.ts'
 import type { DecisionLog } from '../replica/index.ts'
 import type { BranchRecord, Knowledge, Ledger, LedgerCommand, LedgerEffect, Outcome, Vote } from '../txn/index.ts'
-import { CompletedBatch } from './completed-batch.ts'
 import { DecisionDelivery, isRemote } from './decision-delivery.ts'
 import type { CoordinatorObserver } from './observer.ts'
 import type { CoordinatorOptions } from './options.ts'
@@ -24,7 +23,6 @@ import { guardedRefusal, ledgerRefusal, refusal } from './refusals.ts'
 import { checkAbortBranches, checkCommitBranches, nameSameBranches, shortName } from './request-checks.ts'
 import type { AbortRequest, CommitRequest, InquireRequest, Refusal, Reply } from './requests.ts'
 import type { RunningTransactions } from './running-transactions.ts'
-import { TimingWheel } from './timing-wheel.ts'
 import { TxidTimes } from './txid-times.ts'
 import { type VoteResult, VoteRound, type VoteRoundParts } from './vote-round.ts'
 
@@ -61,10 +59,8 @@ export interface LeadingCoordinatorParts {
 export class LeadingCoordinator {
   readonly #parts: LeadingCoordinatorParts
   readonly #open = new ChurnMap<Txid, PendingDecision>()
-  readonly #wheel: TimingWheel
   readonly #queue: ProposalQueue
   readonly #roundParts: VoteRoundParts
-  readonly #completed: CompletedBatch
   readonly #watermark: Timer
   readonly #times: TxidTimes
   #spaceLow = false
@@ -76,16 +72,13 @@ export class LeadingCoordinator {
   constructor(parts: LeadingCoordinatorParts) {
     const { clock, options, log, schedule, notLeader, participants, prng } = parts
     this.#parts = parts
-    this.#wheel = new TimingWheel(clock, options.tickMs)
     this.#queue = new ProposalQueue({ log, clock, schedule, options, notLeader })
-    this.#completed = new CompletedBatch(this.#wheel, options, (txids) => this.propose({ kind: 'completed', txids }))
-    const shared = { wheel: this.#wheel, participants, prng, options }
+    const shared = { clock, participants, prng, options }
     this.#roundParts = { ...shared, decided: (txid, verdict) => this.#verdict(txid, verdict) }
     this.delivery = new DecisionDelivery({
       ...shared,
-      clock,
       ended: parts.ended,
-      delivered: (txid) => this.#completed.add(txid),
+      complete: (txids) => this.propose({ kind: 'completed', txids }),
     })
     this.#times = new TxidTimes(parts)
     this.#watermark = clock.every(options.watermarkPeriodMs, () => this.#housekeeping())
@@ -123,9 +116,7 @@ export class LeadingCoordinator {
     const offered = this.#queue.flushing
     this.#parts.clock.cancel(this.#watermark)
     this.#queue.clear()
-    this.#completed.clear()
     this.delivery.clear()
-    this.#wheel.clear()
     const open = [...this.#open.values()]
     this.#open.clear()
     for (const transaction of open) {

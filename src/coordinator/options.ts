@@ -33,8 +33,6 @@ export interface CoordinatorOptions {
   readonly fenceMs: number
   /** A commit whose txid is this far ahead of the leader's clock is refused with TXN_TOO_NEW. */
   readonly aheadMaxMs: number
-  /** The precision of deadlines and repeated messages. */
-  readonly tickMs: number
 }
 
 /** The default options. */
@@ -57,5 +55,4 @@ export const COORDINATOR_DEFAULTS: CoordinatorOptions = {
   // Twice the default transaction timeout of 30 s.
   fenceMs: 60_000,
   aheadMaxMs: 3_600_000,
-  tickMs: 10,
 }

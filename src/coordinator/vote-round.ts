@@ -1,9 +1,8 @@
-import { type BranchId, hit, type Prng, type Txid } from '../base/index.ts'
+import { type BranchId, type Clock, hit, type Prng, type Timer, type Txid } from '../base/index.ts'
 import type { AbortReason, BranchRecord, Vote } from '../txn/index.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
 import { resendDelayMs } from './resend-delay.ts'
-import type { Alarm, TimingWheel } from './timing-wheel.ts'
 
 /** The result of a vote round. */
 export type VoteResult =
@@ -12,7 +11,7 @@ export type VoteResult =
   | { readonly kind: 'abort'; readonly reason: AbortReason; readonly participant: string | undefined }
 
 export interface VoteRoundParts {
-  readonly wheel: TimingWheel
+  readonly clock: Clock
   readonly participants: ParticipantClient
   readonly prng: Prng
   readonly options: CoordinatorOptions
@@ -37,8 +36,8 @@ export class VoteRound {
   #attempts = 0
   #started = false
   #over = false
-  readonly #deadline: Alarm = { dueTick: undefined, ring: () => this.#expire() }
-  readonly #resend: Alarm = { dueTick: undefined, ring: () => this.#send() }
+  readonly #deadline: Timer | undefined
+  #resend: Timer | undefined
 
   /**
    * The time for the votes begins now, but PREPARE is sent only after `start`.
@@ -58,7 +57,7 @@ export class VoteRound {
     this.#branches = new Map(branches.map((record) => [record.branch, record]))
     this.#missing = new Map(branches.filter(({ vote }) => vote === undefined).map((record) => [record.branch, record]))
     this.#isPatient = isPatient
-    if (!isPatient) parts.wheel.set(this.#deadline, timeoutMs)
+    if (!isPatient) this.#deadline = parts.clock.after(timeoutMs, () => this.#expire())
   }
 
   /** Whether the verdict is still open. */
@@ -112,8 +111,7 @@ export class VoteRound {
   /** Ends the round without a verdict, because this node no longer leads. */
   stop(): void {
     this.#over = true
-    this.#parts.wheel.cancel(this.#deadline)
-    this.#parts.wheel.cancel(this.#resend)
+    for (const timer of [this.#deadline, this.#resend]) if (timer !== undefined) this.#parts.clock.cancel(timer)
   }
 
   #expire(): void {
@@ -127,9 +125,9 @@ export class VoteRound {
   }
 
   #send(): void {
-    const { participants, wheel, prng, options } = this.#parts
+    const { participants, clock, prng, options } = this.#parts
     // Set the timer first, because a participant in this process may answer before `send` returns.
-    wheel.set(this.#resend, resendDelayMs(this.#attempts++, prng, options))
+    this.#resend = clock.after(resendDelayMs(this.#attempts++, prng, options), () => this.#send())
     for (const { branch, participant } of [...this.#missing.values()]) {
       if (this.#over) return
       participants.send(participant, {

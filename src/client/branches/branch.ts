@@ -1,8 +1,7 @@
-import type { BranchId } from '../../base/index.ts'
+import type { BranchId, Clock } from '../../base/index.ts'
 import type { KvError } from '../../kv/index.ts'
 import type { BranchSession, Evidence, PrepareResult } from '../../resources/index.ts'
 import type { BranchRecord } from '../../txn/index.ts'
-import type { Deadlines } from '../deadlines.ts'
 
 /**
  * One participant's share of a running transaction, as the client sees it. There are four kinds: `DatabaseBranch`, `StoreBranch`,
@@ -30,7 +29,7 @@ export interface Branch {
   /** Phase one. */
   prepare?(): Promise<PrepareResult>
   /** Commits the only branch of a transaction, without the coordinators. */
-  commitOnePhase?(waitMs: number, deadlines: Deadlines): Promise<OnePhaseResult>
+  commitOnePhase?(waitMs: number, clock: Clock): Promise<OnePhaseResult>
   /** Asks the participant why it voted abort; undefined when it does not know. */
   explain?(): Promise<KvError | undefined>
   /** Rolls the branch back if no PREPARE was sent. Never rejects. */

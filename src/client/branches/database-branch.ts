@@ -1,7 +1,6 @@
-import { type BranchId, parseGid, toError } from '../../base/index.ts'
+import { type BranchId, type Clock, parseGid, toError, withinTime } from '../../base/index.ts'
 import type { BranchSession, Evidence, PrepareResult, Resource } from '../../resources/index.ts'
 import type { BranchRecord, Decision } from '../../txn/index.ts'
-import type { Deadlines } from '../deadlines.ts'
 import type { Branch, OnePhaseResult, WorkingBranch } from './branch.ts'
 
 /**
@@ -100,13 +99,12 @@ export class DatabaseBranch implements Branch {
     return vote
   }
 
-  async commitOnePhase(waitMs: number, deadlines: Deadlines): Promise<OnePhaseResult> {
+  async commitOnePhase(waitMs: number, clock: Clock): Promise<OnePhaseResult> {
     // From here on the database decides alone, and the client must not roll back.
     this.#phase = 'ended'
     const committed = this.opening.then((session) => session.commitOnePhase())
     try {
-      if ((await deadlines.within(committed, waitMs, 'late')) === 'late')
-        throw new Error(`no answer within ${waitMs} ms`)
+      await withinTime(clock, waitMs, committed, () => new Error(`no answer within ${waitMs} ms`))
       return { kind: 'committed' }
     } catch (cause) {
       const { code } = toError(cause) as { code?: unknown }

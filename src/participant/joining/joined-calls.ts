@@ -56,6 +56,7 @@ export class JoinedCalls {
   }
 
   #forget(joined: JoinedTransaction): void {
+    joined.dispose()
     this.#calls.delete(joined)
     for (const number of joined.ticket.numbers) this.#byBranch.delete(keyOf(joined.txid, number))
   }

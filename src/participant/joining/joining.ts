@@ -138,7 +138,7 @@ export class Joining {
   }
 
   async #close(): Promise<void> {
-    const { background, deadlines } = this.#work
+    const { background } = this.#work
     const dueMs = this.#clock.monotonicMs() + this.#closeTimeoutMs
     // The endpoints' inquiries remove ended calls.
     while (this.#calls.size > 0 && this.#clock.monotonicMs() < dueMs) {
@@ -148,7 +148,7 @@ export class Joining {
     this.#waits.stop()
     for (const joined of this.#calls.values()) joined.leave()
     background.stop()
-    await deadlines.within(background.idle(), this.#closeTimeoutMs, undefined)
+    await background.idle(this.#closeTimeoutMs)
     await Promise.all([...this.#endpoints.values()].map((endpoint) => endpoint.close()))
   }
 }

@@ -110,14 +110,17 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
-  {
-    name: 'wall-clock-deadline',
-    mistake: 'deadlines and re-sends follow the wall clock, which jumps',
-    edits: [
-      ['this.#doneTick = this.#tickOf(clock.monotonicMs())', 'this.#doneTick = this.#tickOf(clock.wallMs())'],
-      ['tick * this.#tickMs - this.#clock.monotonicMs()', 'tick * this.#tickMs - this.#clock.wallMs()'],
-      ['this.#tickOf(this.#clock.monotonicMs() + delayMs)', 'this.#tickOf(this.#clock.wallMs() + delayMs)'],
-      ['const nowMs = this.#clock.monotonicMs()', 'const nowMs = this.#clock.wallMs()'],
-    ].map(([find = '', replace = '']) => ({ file: 'src/coordinator/timing-wheel.ts', find, replace })),
-  },
+  mutant(
+    'wall-clock-deadline',
+    'deadlines and re-sends follow the wall clock, which jumps',
+    'src/coordinator/leading-coordinator.ts',
+    '    const shared = { clock, participants, prng, options }\n',
+    `    const after = (delayMs, task, dueMs = clock.wallMs() + delayMs, handle = {}) =>
+      Object.assign(handle, {
+        timer: clock.after(delayMs, () => (clock.wallMs() < dueMs ? after(dueMs - clock.wallMs(), task, dueMs, handle) : task())),
+      })
+    const byWall = { after, cancel: ({ timer }) => clock.cancel(timer), monotonicMs: () => clock.monotonicMs() }
+    const shared = { clock: byWall, participants, prng, options }
+`,
+  ),
 ]

@@ -1,1 +1,0 @@
-export { consoleLogger, type Logger, silentLogger } from '../base/index.ts'
