@@ -1,11 +1,11 @@
 import type { Clock, Txid } from '../base/index.ts'
 import { surroundingTxid } from './ambient/context.ts'
-import type { Cancellable } from './cancellation.ts'
+import { type Cancellable, withSignal } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'
 import type { Observation } from './inspection.ts'
 import type { SetupProblem } from './resource.ts'
 import { type SharedPool, sessionShares } from './session-shares.ts'
-import { withinCallTime, withSignal } from './waiting.ts'
+import { withinCallTime } from './waiting.ts'
 
 /** One session from a database's pool, in any driver. */
 export interface PooledSession {

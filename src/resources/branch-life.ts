@@ -1,17 +1,22 @@
-import { type Gid, toError } from '../base/index.ts'
+import { type Gid, toError, waitAtMost } from '../base/index.ts'
 import { type Access, callIn, type PooledSession } from './access.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError } from './errors.ts'
 import type { SettleResult } from './prepared-branches.ts'
 import type { BranchSession, PrepareResult } from './resource.ts'
 import type { SlotGate } from './slot-gate.ts'
-import { ABORT_WAIT_MS, type StatementQueue } from './statement-queue.ts'
-import { withLimit } from './waiting.ts'
+import type { StatementQueue } from './statement-queue.ts'
 
 /** How a prepared branch ends. */
 export type Verb = 'COMMIT' | 'ROLLBACK'
 
 /** How long a branch looks for itself through another session, after its own was lost. */
 const LOOK_MS_MAX = 5_000
+
+/**
+ * How long an abort waits for a running statement. One that waits for a row lock may never end. Then its session is
+ * closed, and the server rolls back as soon as it notices.
+ */
+const ABORT_WAIT_MS = 500
 
 /** How long an abort waits for the answer to a PREPARE that is under way. */
 const PREPARE_WAIT_MS = 2_000
@@ -267,12 +272,12 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
   async #lookAfterLoss(cause: Error): Promise<PrepareResult> {
     this.#discard()
     try {
-      const session = await withLimit(
-        this.#access.clock,
-        () => this.#access.driver.acquire(),
-        LOOK_MS_MAX,
-        (late) => late.release(),
-      )
+      const acquiring = this.#access.driver.acquire()
+      const session = await waitAtMost(this.#access.clock, LOOK_MS_MAX, acquiring)
+      if (session === undefined) {
+        acquiring.then((late) => late.release()).catch(() => {})
+        return { kind: 'unknown', cause }
+      }
       this.#held = session
       const found = await this.#steps.find(session)
       if (found === undefined || !this.#steps.keepsWaitingSession || this.#phaseTwo !== undefined) this.#release()
@@ -288,8 +293,10 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     if (this.#prepared === undefined) {
       if (verb === 'COMMIT') throw new BranchEndedError(this.gid)
       this.#settled = verb
-      if (await this.#queue.endWithin(ABORT_WAIT_MS)) await this.#rollBack()
-      else this.#discard()
+      const running = this.#queue.end()
+      if (running !== undefined) await waitAtMost(this.#access.clock, ABORT_WAIT_MS, running)
+      if (this.#queue.isBusy) this.#discard()
+      else await this.#rollBack()
       return { kind: 'done' }
     }
     if (verb === 'ROLLBACK' && this.#giveUp !== undefined) await this.#endPrepare(this.#prepared)
@@ -307,13 +314,8 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
    * its session, and the branch its locks. Without it the branch is looked for like one whose connection was lost.
    */
   async #endPrepare(prepared: Promise<PrepareResult>): Promise<void> {
-    const wait = withLimit(
-      this.#access.clock,
-      () => prepared,
-      PREPARE_WAIT_MS,
-      () => {},
-    )
-    await wait.catch((late: Error) => this.#giveUp?.(late))
+    await waitAtMost(this.#access.clock, PREPARE_WAIT_MS, prepared)
+    this.#giveUp?.(new Error(`no answer within ${PREPARE_WAIT_MS} ms`))
   }
 
   #repeat(verb: Verb): SettleResult {

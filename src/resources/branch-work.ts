@@ -1,6 +1,6 @@
+import { toError } from '../base/index.ts'
 import { BranchStatementRefusedError } from './errors.ts'
-import { Poison } from './poison.ts'
-import { changesSession } from './session-changes.ts'
+import { sayRetryable } from './retryable.ts'
 
 /** What tells a database's statements apart. */
 export interface StatementRules {
@@ -20,10 +20,45 @@ const READING_COMMANDS = new Set(['SELECT', 'SHOW', 'SET', 'SAVEPOINT', 'RELEASE
 
 const SAVEPOINT_COMMANDS = new Set(['SAVEPOINT', 'RELEASE', 'ROLLBACK'])
 
-/** What the application's statements did in a branch, as far as their texts and answers tell. */
+const NAME = '("[^"]*"|`[^`]*`|[\\w$]+)'
+const SET = new RegExp(`(?<!\\bto\\s+|\\brelease\\s+)\\bsavepoint\\s+${NAME}`, 'i')
+const RELEASE = new RegExp(`\\brelease\\s+(?:savepoint\\s+)?${NAME}`, 'i')
+const GO_BACK = new RegExp(`\\brollback\\s+(?:(?:work|transaction)\\s+)?to\\s+(?:savepoint\\s+)?${NAME}`, 'i')
+
+const START = String.raw`(?:^|;)(?:\s|;|--[^\n]*\n|#[^\n]*\n|/\*[\s\S]*?\*/)*`
+
+/**
+ * Statements whose effect outlives the transaction: settings and variables of the session, its temporary tables, locks and
+ * subscriptions, the database and the user that it works as. `SET LOCAL` and `set_config(…, true)` end with the transaction.
+ *
+ * In PostgreSQL a prepared transaction leaves its settings to the session even when it is rolled back; in MySQL all do.
+ */
+const CHANGES = new RegExp(
+  [
+    String.raw`${START}set\s+(?!(?:local|transaction|constraints|global|persist|statement)\b)`,
+    `${START}(?:reset|listen|use|prepare|load)\\s`,
+    String.raw`\bset_config\s*\((?![^()]*,\s*true\s*\))`,
+    String.raw`\b(?:pg_(?:try_)?advisory_lock(?:_shared)?|get_lock)\s*\(`,
+    String.raw`\b(?:create|into)\s+(?:(?:local|global)\s+)?temp(?:orary)?\s(?![\s\S]*\bon\s+commit\s+drop\b)`,
+    String.raw`\bwith\s+hold\b`,
+    String.raw`@\w+\s*:=|\binto\s+@`,
+  ].join('|'),
+  'i',
+)
+
+/**
+ * What the application's statements did in a branch, as far as their texts and answers tell.
+ *
+ * The first error poisons the branch: it can only abort. A return to a savepoint that was set before the error heals most errors,
+ * because it undoes the failed work, and the server's answer proves that the transaction still exists.
+ */
 export class BranchWork {
   readonly #rules: StatementRules
-  readonly #poison: Poison
+  #poisonedBy: Error | undefined
+  /** The first error that no savepoint heals. */
+  #lasting: Error | undefined
+  /** Savepoints that were set after the first error. A return to them keeps its effects. */
+  #late: Set<string> | undefined
   #mayHaveWritten = false
   #bindsOthers = false
   #changesSession = false
@@ -31,15 +66,12 @@ export class BranchWork {
   errors = 0
 
   constructor(rules: StatementRules) {
-    const { isHealed = () => true } = rules
     this.#rules = rules
-    // A COMMIT by hand shows that the program ends its transaction itself, which no savepoint can correct.
-    this.#poison = new Poison((error) => !(error instanceof BranchStatementRefusedError) && isHealed(error))
   }
 
-  /** The first error, which only a return to a savepoint heals; see `Poison`. A poisoned branch can only abort. */
+  /** The first error, unless it was healed. */
   get poisonedBy(): Error | undefined {
-    return this.#poison.cause
+    return this.#poisonedBy
   }
 
   /** False only when every statement was a SELECT or the like. */
@@ -81,11 +113,38 @@ export class BranchWork {
    */
   succeeded(commands: readonly string[], text: string | undefined): void {
     if (commands.length === 0 || !commands.every((tag) => READING_COMMANDS.has(tag))) this.#mayHaveWritten = true
-    if (text !== undefined && commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) this.#poison.passedSavepoint(text)
+    if (text !== undefined && commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) this.#passedSavepoint(text)
   }
 
   poison(thrown: unknown): void {
     this.errors += 1
-    this.#poison.add(thrown)
+    sayRetryable(thrown, this.#poisonedBy)
+    const error = toError(thrown)
+    this.#poisonedBy ??= error
+    // A COMMIT by hand shows that the program ends its transaction itself, which no savepoint can correct.
+    if (error instanceof BranchStatementRefusedError || this.#rules.isHealed?.(error) === false) this.#lasting ??= error
   }
+
+  /** A statement that set, released or returned to a savepoint has succeeded. */
+  #passedSavepoint(text: string): void {
+    if (this.#poisonedBy === undefined) return
+    const to = nameIn(GO_BACK, text)
+    const set = nameIn(SET, text)
+    this.#late ??= new Set()
+    if (to !== undefined && !this.#late.has(to)) {
+      this.#poisonedBy = this.#lasting
+      this.#late.clear()
+    } else if (set !== undefined) this.#late.add(set)
+    else this.#late.delete(nameIn(RELEASE, text) ?? '')
+  }
+}
+
+/** Whether a text may change its session for the next user. A function that does so inside is not seen. */
+export function changesSession(text: string): boolean {
+  return CHANGES.test(text)
+}
+
+/** Quotes and case are ignored. If two names differ only in these, a branch may abort unnecessarily. */
+function nameIn(form: RegExp, text: string): string | undefined {
+  return form.exec(text)?.[1]?.replace(/["`]/g, '').toLowerCase()
 }

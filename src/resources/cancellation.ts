@@ -47,6 +47,36 @@ export class Cancellation implements Cancellable {
   }
 }
 
+/**
+ * Waits for a session, but not beyond `signal`. A session that comes too late goes to `giveBack`.
+ *
+ * @throws the signal's reason when it fires first
+ */
+export function withSignal<T>(
+  pending: () => Promise<T>,
+  signal: Cancellable | undefined,
+  giveBack: (late: T) => void,
+): Promise<T> {
+  if (signal === undefined) return pending()
+  return new Promise((resolve, reject) => {
+    if (signal.aborted) return reject(signal.reason)
+    const started = pending()
+    const stop = (): void => reject(signal.reason)
+    signal.addEventListener('abort', stop)
+    started.then(
+      (value) => {
+        signal.removeEventListener('abort', stop)
+        if (signal.aborted) giveBack(value)
+        else resolve(value)
+      },
+      (error) => {
+        signal.removeEventListener('abort', stop)
+        reject(error)
+      },
+    )
+  })
+}
+
 /** Options for `Resource.begin`. An application's own resource finds an AbortSignal in them; ours don't ask for one. */
 export class LazyBeginOptions implements BeginOptions {
   static readonly #SIGNAL: PropertyDescriptor = {

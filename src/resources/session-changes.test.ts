@@ -3,10 +3,10 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { findMariadb, type LocalServer, LocalServers } from '../localdb/index.ts'
+import { changesSession } from './branch-work.ts'
 import { mysql, postgres } from './index.ts'
 import { newIdentity } from './resource.contract.ts'
 import type { BranchSession } from './resource.ts'
-import { changesSession } from './session-changes.ts'
 
 test.each([
   "SET search_path = 'x'",

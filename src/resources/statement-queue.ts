@@ -1,14 +1,13 @@
 import { type Clock, type Gid, systemClock, type Timer } from '../base/index.ts'
 import { BranchWork, type StatementRules } from './branch-work.ts'
-import { BranchEndedError, BranchStatementRefusedError } from './errors.ts'
+import { BranchEndedError, BranchStatementRefusedError, NestedTransactionOpenError } from './errors.ts'
 import { leadToCall } from './stacks.ts'
-import { type Sender, Turns } from './turns.ts'
 
-/**
- * How long an abort waits for a running statement. One that waits for a row lock may never end. Then its session is
- * closed, and the server rolls back as soon as it notices.
- */
-export const ABORT_WAIT_MS = 500
+/** How long a statement waits for another sender's nested transaction to end, in ms. */
+export const NESTED_WAIT_MS = 5_000
+
+/** How many statements may wait for the end of one nested transaction. */
+const WAITING_MAX = 1_000
 
 /** Driver methods that return nothing. */
 const SYNCHRONOUS = new Set(['release', 'destroy', 'close'])
@@ -22,6 +21,19 @@ export interface Statement<T> {
   readonly commandsOf: (result: T) => readonly string[]
 }
 
+/**
+ * Who sends a statement. A borrowed connection is a sender of its own. All statements of the branch's own session have
+ * the sender `undefined`, and never wait for a nested transaction.
+ */
+type Sender = object | undefined
+
+interface Waiting {
+  readonly sender: Sender
+  readonly nests: boolean
+  readonly go: () => void
+  readonly refuse: (error: Error) => void
+}
+
 interface QueueParts {
   readonly gid: Gid
   /** The name of the database, for error messages. */
@@ -31,16 +43,22 @@ interface QueueParts {
 }
 
 /**
- * Everything that the application sends in a branch passes through here, whatever the driver: it counts the statements,
- * judges them, and sends one at a time. Streams and callbacks can't wait, so they are only counted and judged.
+ * Everything that the application sends in a branch passes through here, whatever the driver.
  *
- * After `end` no statement is accepted.
+ * 1. One statement is sent at a time, in the order of the calls. Streams and callbacks can't wait, so they are only counted and judged.
+ * 2. While a sender has an open nested transaction (a savepoint), it owns the branch, and other senders wait. Otherwise a rollback of
+ *    that transaction would silently undo their statements, too.
+ * 3. After `end` no statement is accepted.
  */
 export class StatementQueue {
   readonly gid: Gid
   readonly work: BranchWork
-  readonly turns: Turns
+  readonly #resource: string
   readonly #clock: Clock
+  readonly #waiting: Waiting[] = []
+  #owner: Sender
+  #isSending = false
+  /** Statements that run or wait. */
   #pending = 0
   #statements = 0
   #savepoints = 0
@@ -51,7 +69,7 @@ export class StatementQueue {
   constructor({ gid, resource, rules, clock = systemClock }: QueueParts) {
     this.gid = gid
     this.work = new BranchWork(rules)
-    this.turns = new Turns(resource, clock)
+    this.#resource = resource
     this.#clock = clock
   }
 
@@ -73,7 +91,7 @@ export class StatementQueue {
   /**
    * Sends a statement when its turn comes, so that its driver only has to send it.
    *
-   * @param nests see `Turns.take`
+   * @param nests whether the statement begins a nested transaction: its sender then owns the branch until `leave`
    * @throws what `send` throws, with a stack that leads to the call; BranchEndedError, BranchStatementRefusedError or
    * NestedTransactionOpenError with nothing sent
    */
@@ -81,8 +99,8 @@ export class StatementQueue {
     const refusal = this.admit(text)
     if (refusal !== undefined) throw refusal
     this.started()
-    const turn = this.turns.take(sender, nests)
-    if (turn !== undefined) await this.#awaitTurn(turn)
+    if (this.#isSending || !this.#mayPass(sender)) await this.#wait(sender, nests)
+    else this.#take(sender, nests)
     try {
       if (this.#lost !== undefined) throw this.#lost
       const result = await send()
@@ -94,8 +112,21 @@ export class StatementQueue {
       throw error
     } finally {
       this.#finished()
-      this.turns.next()
+      this.#isSending = false
+      this.#callNext()
     }
+  }
+
+  /** The nested transaction of `sender` has ended. */
+  leave(sender: Sender): void {
+    if (this.#owner !== sender) return
+    this.#owner = undefined
+    if (!this.#isSending) this.#callNext()
+  }
+
+  /** Whether another sender's nested transaction is open, or about to begin. */
+  isNestedBeside(sender: Sender): boolean {
+    return !this.#mayPass(sender) || this.#waiting.some((each) => each.nests && each.sender !== sender)
   }
 
   /** An unused savepoint name in this branch. */
@@ -154,7 +185,8 @@ export class StatementQueue {
   lose(error: Error): void {
     this.#lost ??= error
     this.work.poison(error)
-    this.turns.refuseAll(error)
+    // The running statement may be a cursor whose loop waits for one of these.
+    for (const { refuse } of [...this.#waiting]) refuse(error)
   }
 
   /**
@@ -164,30 +196,50 @@ export class StatementQueue {
    */
   end(): Promise<void> | undefined {
     this.#ended = true
-    this.turns.refuseBlocked(() => new BranchEndedError(this.gid))
+    // The nested transaction for which these wait will not end any more.
+    for (const { refuse } of this.#waiting.filter(({ sender }) => !this.#mayPass(sender)))
+      refuse(new BranchEndedError(this.gid))
     return this.#pending === 0 ? undefined : new Promise<void>((resolve) => this.#whenIdle.push(resolve))
   }
 
-  /** Like `end`, but waits for `limitMs` at most. @returns whether every statement has ended */
-  async endWithin(limitMs: number): Promise<boolean> {
-    const idle = this.end()
-    if (idle === undefined) return true
-    let timer: Timer | undefined
-    const patience = new Promise<void>((resolve) => {
-      timer = this.#clock.after(limitMs, resolve)
-    })
-    await Promise.race([idle, patience])
-    if (timer !== undefined) this.#clock.cancel(timer)
-    return !this.isBusy
+  #mayPass(sender: Sender): boolean {
+    return this.#owner === undefined || sender === undefined || this.#owner === sender
   }
 
-  async #awaitTurn(turn: Promise<void>): Promise<void> {
-    try {
-      await turn
-    } catch (refusal) {
-      this.#finished()
-      throw refusal
-    }
+  #take(sender: Sender, nests: boolean): void {
+    this.#isSending = true
+    if (nests) this.#owner = sender
+  }
+
+  #callNext(): void {
+    this.#waiting.find(({ sender }) => this.#mayPass(sender))?.go()
+  }
+
+  #wait(sender: Sender, nests: boolean): Promise<void> {
+    return new Promise((resolve, reject) => {
+      let timer: Timer | undefined
+      const dequeue = (): void => {
+        if (timer !== undefined) this.#clock.cancel(timer)
+        this.#waiting.splice(this.#waiting.indexOf(waiting), 1)
+      }
+      const go = (): void => {
+        dequeue()
+        this.#take(sender, nests)
+        resolve()
+      }
+      const refuse = (error: Error): void => {
+        dequeue()
+        this.#finished()
+        reject(error)
+      }
+      const look = (mayRefuse: boolean, waitedMs: number): void => {
+        // A long statement, or many of them, are no reason to refuse the next one.
+        if (mayRefuse && !this.#mayPass(sender)) refuse(new NestedTransactionOpenError(this.#resource, waitedMs))
+        else timer = this.#clock.after(NESTED_WAIT_MS, () => look(true, NESTED_WAIT_MS))
+      }
+      const waiting: Waiting = { sender, nests, go, refuse }
+      look(this.#waiting.push(waiting) > WAITING_MAX, 0)
+    })
   }
 
   #finished(): void {

@@ -1,54 +1,4 @@
-import type { Clock } from '../base/index.ts'
-import type { Cancellable } from './cancellation.ts'
-
-/**
- * Waits for a session, but not beyond `signal`. A session that comes too late goes to `giveBack`.
- *
- * @throws the signal's reason when it fires first
- */
-export function withSignal<T>(
-  pending: () => Promise<T>,
-  signal: Cancellable | undefined,
-  giveBack: (late: T) => void,
-): Promise<T> {
-  if (signal === undefined) return pending()
-  return new Promise((resolve, reject) => {
-    if (signal.aborted) return reject(signal.reason)
-    const started = pending()
-    const stop = (): void => reject(signal.reason)
-    signal.addEventListener('abort', stop)
-    started.then(
-      (value) => {
-        signal.removeEventListener('abort', stop)
-        if (signal.aborted) giveBack(value)
-        else resolve(value)
-      },
-      (error) => {
-        signal.removeEventListener('abort', stop)
-        reject(error)
-      },
-    )
-  })
-}
-
-/** The time for a call is over. */
-class TimeOver extends Error {}
-
-/** Like `withSignal`, after `limitMs` milliseconds of `clock`. */
-export async function withLimit<T>(
-  clock: Clock,
-  pending: () => Promise<T>,
-  limitMs: number,
-  giveBack: (late: T) => void,
-): Promise<T> {
-  const limit = new AbortController()
-  const timer = clock.after(limitMs, () => limit.abort(new TimeOver(`no answer within ${limitMs} ms`)))
-  try {
-    return await withSignal(pending, limit.signal, giveBack)
-  } finally {
-    clock.cancel(timer)
-  }
-}
+import { type Clock, withinTime } from '../base/index.ts'
 
 /**
  * Remembers the first success of `work`, whatever later calls bring; a failure is forgotten, so the next call tries again
@@ -85,7 +35,7 @@ interface Closable {
  *
  * @throws what `acquire` or `work` throws; an Error when the time is over
  */
-export async function withinCallTime<S extends Closable, T>(
+export function withinCallTime<S extends Closable, T>(
   clock: Clock,
   acquire: () => Promise<S>,
   limitMs: number,
@@ -107,13 +57,9 @@ export async function withinCallTime<S extends Closable, T>(
       inUse = undefined
     }
   }
-  try {
-    return await withLimit(clock, all, limitMs, () => {})
-  } catch (error) {
-    if (error instanceof TimeOver) {
-      isOver = true
-      inUse?.discard()
-    }
-    throw error
-  }
+  return withinTime(clock, limitMs, all(), () => {
+    isOver = true
+    inUse?.discard()
+    return new Error(`no answer within ${limitMs} ms`)
+  })
 }

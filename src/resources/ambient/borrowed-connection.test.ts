@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { VirtualClock } from '../../base/testing/virtual-clock.ts'
-import { StatementQueue } from '../statement-queue.ts'
-import { NESTED_WAIT_MS } from '../turns.ts'
-import { BorrowedConnection } from './borrowed-connection.ts'
+import type { Resource } from '../resource.ts'
+import { NESTED_WAIT_MS, StatementQueue } from '../statement-queue.ts'
+import { BorrowedConnection, LENDABLE } from './borrowed-connection.ts'
 import type { AmbientTransaction } from './transaction.ts'
 
 /** A branch whose session notes what it is sent. */
@@ -19,7 +19,7 @@ class Bench {
   /** Fails the statements that begin so. */
   failing: string | undefined
 
-  lease(): BorrowedConnection {
+  lease(): BorrowedConnection<Bench> {
     const tx: AmbientTransaction = {
       txid: 'x' as AmbientTransaction['txid'],
       transaction: {},
@@ -31,14 +31,10 @@ class Bench {
         }
       },
     }
-    return new BorrowedConnection({
-      tx,
-      resource: 'flights',
-      queue: this.queue,
-      send: (sql) => this.send(sql),
-      commandsOf: () => [],
-      nothing: 'nothing',
-    })
+    const resource = { name: 'flights' } as Resource<unknown>
+    const send = (client: Bench, sql: string) => client.send(sql)
+    const session = { [LENDABLE]: { client: this, queue: this.queue } }
+    return new BorrowedConnection(tx, { resource, send, commandsOf: () => [], nothing: 'nothing' }, session)
   }
 
   async send(sql: string): Promise<string> {
@@ -48,7 +44,7 @@ class Bench {
     return sql
   }
 
-  run(lease: BorrowedConnection, sql: string): Promise<unknown> {
+  run(lease: BorrowedConnection<Bench>, sql: string): Promise<unknown> {
     return lease.run(sql, () => this.send(sql))
   }
 }

@@ -1,22 +1,33 @@
 import { BranchStatementRefusedError, ConnectionReleasedError } from '../errors.ts'
+import type { Resource } from '../resource.ts'
 import { LEADING } from '../statement-head.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import { LEVEL_OPTION, levelStatement } from './levels.ts'
-import type { AmbientTransaction } from './transaction.ts'
+import { type AmbientTransaction, inBranch } from './transaction.ts'
 
-export interface BorrowedConnectionParts {
-  readonly tx: AmbientTransaction
-  /** The resource's name. */
-  readonly resource: string
-  /** The branch's own. */
-  readonly queue: StatementQueue
-  /** Sends a text in the branch's session. */
-  readonly send: (sql: string) => Promise<unknown>
+/** A database whose branches' sessions can be borrowed, and how its driver sends. */
+export interface Lender<Client> {
+  readonly resource: Resource<unknown>
+  /** Sends a text in the driver's client. */
+  readonly send: (client: Client, sql: string) => Promise<unknown>
   /** The command tags of a result. @param text its SQL, if that is known */
   readonly commandsOf: (result: unknown, text: string | undefined) => readonly string[]
   /** The driver's answer to a statement without rows. */
   readonly nothing: unknown
 }
+
+/** What is behind a branch's session. */
+export interface Lendable<Client = unknown> {
+  /** The driver's own client. */
+  readonly client: Client
+  readonly queue: StatementQueue
+}
+
+/** The key under which a branch's session has its `Lendable`. In a WeakMap each branch would survive the young generation. */
+export const LENDABLE = Symbol('lendable')
+
+/** Sends one statement in the driver's own client. */
+export type Send<Client> = (client: Client) => unknown
 
 /** An open nested transaction. */
 interface Savepoint {
@@ -46,13 +57,24 @@ const MAY_BE_VERB = /\b(?:begin|start|commit|end|rollback|abort)\b/i
  * 1. It owns the branch only while it has an open nested transaction.
  * 2. After `release` it sends nothing.
  */
-export class BorrowedConnection {
-  readonly #parts: BorrowedConnectionParts
+export class BorrowedConnection<Client> {
+  /** The client as the application sees it in the branch. */
+  readonly session: object
+  readonly #tx: AmbientTransaction
+  readonly #lender: Lender<Client>
+  readonly #client: Client
+  readonly #queue: StatementQueue
   #savepoint: Savepoint | undefined
   #released = false
 
-  constructor(parts: BorrowedConnectionParts) {
-    this.#parts = parts
+  /** @param session what `tx.enlist` returned for the lender's database */
+  constructor(tx: AmbientTransaction, lender: Lender<Client>, session: unknown) {
+    const { client, queue } = (session as { readonly [LENDABLE]: Lendable<Client> })[LENDABLE]
+    this.session = session as object
+    this.#tx = tx
+    this.#lender = lender
+    this.#client = client
+    this.#queue = queue
   }
 
   /**
@@ -61,10 +83,9 @@ export class BorrowedConnection {
    * @param text the SQL, if it is known
    * @throws TransactionEndedError, ConnectionReleasedError, NestedTransactionOpenError, BranchStatementRefusedError
    */
-  async run(text: string | undefined, send: () => unknown): Promise<unknown> {
-    const { tx, resource } = this.#parts
+  async run(text: string | undefined, send: Send<Client>): Promise<unknown> {
     this.#assertHeld()
-    const done = tx.started(resource)
+    const done = this.#tx.started(this.#lender.resource.name)
     try {
       return await this.runCounted(text, send)
     } finally {
@@ -73,14 +94,14 @@ export class BorrowedConnection {
   }
 
   /** The same for a call that the transaction counts already. */
-  runCounted(text: string | undefined, send: () => unknown): Promise<unknown> {
+  runCounted(text: string | undefined, send: Send<Client>): Promise<unknown> {
     const verb = verbOf(text)
     if (verb === 'begin' && this.#savepoint === undefined) return this.begin()
     if (verb === 'commit' && this.#savepoint !== undefined) return this.commit()
     if (verb === 'rollback' && this.#savepoint !== undefined) return this.rollback()
     const asked = text !== undefined && MAY_SET_LEVEL.test(text) ? levelStatement(text) : undefined
     if (asked !== undefined && asked.level === this.#level) {
-      return asked.begins ? this.begin() : Promise.resolve(this.#parts.nothing)
+      return asked.begins ? this.begin() : Promise.resolve(this.#lender.nothing)
     }
     if (verb === undefined && text !== undefined && BEGIN_WITH_OPTIONS.test(text)) {
       throw new BranchStatementRefusedError(`BEGIN with an isolation level or another option (${LEVEL_OPTION})`)
@@ -93,25 +114,24 @@ export class BorrowedConnection {
 
   /** The isolation level that `transaction()` was given. */
   get #level(): string | undefined {
-    return this.#parts.tx.isolationOf?.(this.#parts.resource)
+    return this.#tx.isolationOf?.(this.#lender.resource.name)
   }
 
   /** See `StatementQueue.refuse`. */
   refuse(what: string): Error {
-    return this.#parts.queue.refuse(what)
+    return this.#queue.refuse(what)
   }
 
   /** An unused savepoint name in this branch. */
   nextName(): string {
-    return this.#parts.queue.nextSavepoint()
+    return this.#queue.nextSavepoint()
   }
 
   /** @throws unless a statement may be sent now. For streams and cursors, which can't wait. */
   assertFree(): void {
-    const { tx, resource, queue } = this.#parts
-    tx.started(resource)()
+    this.#tx.started(this.#lender.resource.name)()
     this.#assertHeld()
-    if (queue.turns.isNestedBeside(this)) {
+    if (this.#queue.isNestedBeside(this)) {
       throw new BranchStatementRefusedError(
         'a stream or cursor beside the open nested transaction of another connection',
       )
@@ -119,14 +139,13 @@ export class BorrowedConnection {
   }
 
   async begin(): Promise<unknown> {
-    const { tx, resource, queue } = this.#parts
     this.#assertHeld()
     // Counts as running until its end, because a nested transaction without an end is half of its work.
-    const done = tx.started(resource)
+    const done = this.#tx.started(this.#lender.resource.name)
     try {
-      const name = queue.nextSavepoint()
+      const name = this.#queue.nextSavepoint()
       const answer = await this.#sendText(`SAVEPOINT ${name}`, true)
-      this.#savepoint = { name, done, errorsBefore: queue.work.errors }
+      this.#savepoint = { name, done, errorsBefore: this.#queue.work.errors }
       return answer
     } catch (error) {
       this.#leave(done)
@@ -140,14 +159,13 @@ export class BorrowedConnection {
 
   rollback(): Promise<unknown> {
     return this.#end(async ({ name, errorsBefore }) => {
-      const { queue, nothing } = this.#parts
-      const hasFailed = queue.work.errors > errorsBefore
+      const hasFailed = this.#queue.work.errors > errorsBefore
       try {
         await this.#sendText(`ROLLBACK TO SAVEPOINT ${name}`)
         return await this.#sendText(`RELEASE SAVEPOINT ${name}`)
       } catch (error) {
         // A deadlock in MySQL removes the savepoints, too. The branch can only abort, and the first error says why.
-        if (hasFailed) return nothing
+        if (hasFailed) return this.#lender.nothing
         throw error
       }
     })
@@ -171,22 +189,37 @@ export class BorrowedConnection {
   }
 
   #leave(done: () => void): void {
-    this.#parts.queue.turns.leave(this)
+    this.#queue.leave(this)
     done()
   }
 
   #sendText(sql: string, nests = false): Promise<unknown> {
-    return this.#send(sql, () => this.#parts.send(sql), nests)
+    return this.#send(sql, (client) => this.#lender.send(client, sql), nests)
   }
 
-  #send(text: string | undefined, send: () => unknown, nests = false): Promise<unknown> {
-    const { queue, commandsOf } = this.#parts
-    return queue.run({ text, send, commandsOf: (result) => commandsOf(result, text) }, this, nests)
+  #send(text: string | undefined, send: Send<Client>, nests = false): Promise<unknown> {
+    const commandsOf = (result: unknown): readonly string[] => this.#lender.commandsOf(result, text)
+    return this.#queue.run({ text, send: () => send(this.#client), commandsOf }, this, nests)
   }
 
   #assertHeld(): void {
-    if (this.#released) throw new ConnectionReleasedError(this.#parts.resource)
+    if (this.#released) throw new ConnectionReleasedError(this.#lender.resource.name)
   }
+}
+
+/** Borrows the branch's session until `release`. @throws TransactionEndedError, and what opening a branch throws */
+export function borrow<Client>(tx: AmbientTransaction, lender: Lender<Client>): Promise<BorrowedConnection<Client>> {
+  return inBranch(tx, lender.resource, (session) => new BorrowedConnection(tx, lender, session))
+}
+
+/** Borrows it for one statement. */
+export function runBorrowed<Client>(
+  tx: AmbientTransaction,
+  lender: Lender<Client>,
+  text: string | undefined,
+  send: Send<Client>,
+): Promise<unknown> {
+  return inBranch(tx, lender.resource, (session) => new BorrowedConnection(tx, lender, session).runCounted(text, send))
 }
 
 function verbOf(text: string | undefined): TransactionStatement | undefined {

@@ -5,7 +5,7 @@ import type { RawUse } from './raw-use.ts'
 /** A participant with branches: a database, or a key-value store, whose `begin` returns the branch. */
 export type Enlistable<Session> =
   | Resource<Session>
-  | { readonly kind: 'kv'; readonly begin: (...args: never[]) => Promise<Session> }
+  | { readonly kind: 'kv'; readonly name: string; readonly begin: (...args: never[]) => Promise<Session> }
 
 /** The running transaction, for plain calls of a resource anywhere in its callback. */
 export interface AmbientTransaction {
@@ -38,4 +38,23 @@ export interface AmbientTransaction {
    * handled after all
    */
   unhandled?(reason: unknown): (() => void) | undefined
+}
+
+/**
+ * Runs `work` with the participant's session in `tx`. The call counts as running from its start, because a call that is not awaited
+ * may still wait for its session when the callback ends.
+ *
+ * @throws TransactionEndedError, and what opening the branch throws
+ */
+export async function inBranch<Session, T>(
+  tx: AmbientTransaction,
+  participant: Enlistable<Session>,
+  work: (session: Session) => T | Promise<T>,
+): Promise<T> {
+  const done = tx.started(participant.name)
+  try {
+    return await work(await tx.enlist(participant))
+  } finally {
+    done()
+  }
 }

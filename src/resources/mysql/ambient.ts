@@ -1,7 +1,6 @@
-import type { BorrowedConnection } from '../ambient/borrowed-connection.ts'
+import { type BorrowedConnection, borrow, type Lender, runBorrowed } from '../ambient/borrowed-connection.ts'
 import { ambientTransaction } from '../ambient/context.ts'
 import { callbackOf, calling, facade, inContext, type Method, type Own } from '../ambient/facade.ts'
-import { Lending, type Lent } from '../ambient/lending.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
 import { isPromisePool } from './driver.ts'
@@ -16,6 +15,8 @@ const NOTHING: MysqlResult = [{ affectedRows: 0, insertId: 0, warningStatus: 0 }
 /** A branch's session: mysql2's connection, of the same kind as the pool's. */
 type Session = PromiseConnectionShape | CoreConnectionShape
 
+type Lease = BorrowedConnection<CoreConnectionShape>
+
 type QueryMethod = 'query' | 'execute'
 
 /**
@@ -24,33 +25,33 @@ type QueryMethod = 'query' | 'execute'
  * @param resource the resource of the same pool
  */
 export function ambientMysqlPool<Pool extends object>(pool: Pool, resource: Resource<unknown>): Pool {
-  const lending = new Lending<CoreConnectionShape>({
+  const lender: Lender<CoreConnectionShape> = {
     resource,
     send: (core, sql) => answered(core, 'query', [sql]),
     commandsOf: (_result, text) => commandsOf(text),
     nothing: NOTHING,
-  })
-  return isPromisePool(pool) ? promisePool(pool as Pool & typeof pool, lending) : corePool(pool, lending)
+  }
+  return isPromisePool(pool) ? promisePool(pool as Pool & typeof pool, lender) : corePool(pool, lender)
 }
 
-function promisePool<Pool extends { readonly pool: unknown }>(pool: Pool, lending: Lending<CoreConnectionShape>): Pool {
+function promisePool<Pool extends { readonly pool: unknown }>(pool: Pool, lender: Lender<CoreConnectionShape>): Pool {
   const plain = pool as unknown as Record<QueryMethod | 'getConnection', Method>
   const statement =
     (method: QueryMethod) =>
     (...args: unknown[]): unknown => {
       const tx = ambientTransaction()
       if (tx === undefined) return plain[method](...args)
-      return lending.run(tx, textOf(args[0]), (core) => answered(core, method, args))
+      return runBorrowed(tx, lender, textOf(args[0]), (core) => answered(core, method, args))
     }
   const getConnection = async (): Promise<unknown> => {
     const tx = ambientTransaction()
-    return tx === undefined ? plain.getConnection() : promiseConnection(await lending.lend(tx))
+    return tx === undefined ? plain.getConnection() : promiseConnection(await borrow(tx, lender))
   }
-  const inner = corePool(pool.pool as object, lending)
+  const inner = corePool(pool.pool as object, lender)
   return facade(pool, { query: statement('query'), execute: statement('execute'), getConnection, pool: inner })
 }
 
-function corePool<Pool extends object>(pool: Pool, lending: Lending<CoreConnectionShape>): Pool {
+function corePool<Pool extends object>(pool: Pool, lender: Lender<CoreConnectionShape>): Pool {
   const plain = pool as unknown as Record<QueryMethod | 'getConnection' | 'promise', Method>
   const statement =
     (method: QueryMethod) =>
@@ -59,27 +60,26 @@ function corePool<Pool extends object>(pool: Pool, lending: Lending<CoreConnecti
       if (tx === undefined) return plain[method](...inContext(args))
       if (callbackOf(args) === undefined) throw new BranchStatementRefusedError('a stream through the pool')
       const run = (...rest: unknown[]): Promise<unknown> =>
-        lending.run(tx, textOf(rest[0]), (core) => answered(core, method, rest))
+        runBorrowed(tx, lender, textOf(rest[0]), (core) => answered(core, method, rest))
       return calling(args, run, spread)
     }
   const getConnection = (...args: unknown[]): unknown => {
     const tx = ambientTransaction()
     if (tx === undefined) return plain.getConnection(...inContext(args))
-    return calling(args, async () => coreConnection(await lending.lend(tx)))
+    return calling(args, async () => coreConnection(await borrow(tx, lender)))
   }
-  const promise = (...args: unknown[]): unknown => promisePool(plain.promise(...args) as { pool: unknown }, lending)
+  const promise = (...args: unknown[]): unknown => promisePool(plain.promise(...args) as { pool: unknown }, lender)
   return facade(pool, { query: statement('query'), execute: statement('execute'), getConnection, promise })
 }
 
 /** The branch's connection, as a promise pool would return it. */
-function promiseConnection(lent: Lent<CoreConnectionShape>): object {
-  return facade(promiseOf(lent.session as Session), promises(coreConnection(lent), lent))
+function promiseConnection(lease: Lease): object {
+  return facade(promiseOf(lease.session as Session), promises(coreConnection(lease), lease))
 }
 
 /** The branch's connection, as a callback pool would return it. */
-function coreConnection(lent: Lent<CoreConnectionShape>): object {
-  const { session, client, lease } = lent
-  const core = coreOf(session as Session)
+function coreConnection(lease: Lease): object {
+  const core = coreOf(lease.session as Session)
   const statement =
     (method: QueryMethod) =>
     (...args: unknown[]): unknown => {
@@ -89,7 +89,7 @@ function coreConnection(lent: Lent<CoreConnectionShape>): object {
         return (core as unknown as Record<QueryMethod, Method>)[method](...args)
       }
       const run = (...rest: unknown[]): Promise<unknown> =>
-        lease.run(textOf(rest[0]), () => answered(client, method, rest))
+        lease.run(textOf(rest[0]), (client) => answered(client, method, rest))
       return calling(args, run, spread)
     }
   const ending =
@@ -107,17 +107,17 @@ function coreConnection(lent: Lent<CoreConnectionShape>): object {
     commit: ending(() => lease.commit()),
     rollback: ending(() => lease.rollback()),
     ...releasing(lease),
-    promise: () => facade(core.promise(), promises(connection, lent)),
+    promise: () => facade(core.promise(), promises(connection, lease)),
   })
   return connection
 }
 
 /** The promise methods of a lent connection. @param core the same connection with callbacks */
-function promises(core: object, { client, lease }: Lent<CoreConnectionShape>): Own {
+function promises(core: object, lease: Lease): Own {
   const statement =
     (method: QueryMethod) =>
     (...args: unknown[]): unknown =>
-      lease.run(textOf(args[0]), () => answered(client, method, args))
+      lease.run(textOf(args[0]), (client) => answered(client, method, args))
   return {
     query: statement('query'),
     execute: statement('execute'),
@@ -132,7 +132,7 @@ function promises(core: object, { client, lease }: Lent<CoreConnectionShape>): O
 /**
  * An ORM may close a connection after an error. Here that only returns it, because the branch knows the error itself.
  */
-function releasing(lease: BorrowedConnection): Own {
+function releasing(lease: Lease): Own {
   return { release: () => lease.release(), destroy: () => lease.release() }
 }
 

@@ -1,5 +1,5 @@
+import { LENDABLE, type Lendable } from '../ambient/borrowed-connection.ts'
 import type { Method } from '../ambient/facade.ts'
-import { LENDABLE, type Lendable } from '../ambient/lending.ts'
 import { LEADING } from '../statement-head.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import type { CoreConnectionShape } from './shapes.ts'

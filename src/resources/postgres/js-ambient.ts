@@ -1,6 +1,6 @@
+import { type BorrowedConnection, borrow, type Lender, runBorrowed } from '../ambient/borrowed-connection.ts'
 import { ambience, ambientTransaction } from '../ambient/context.ts'
 import type { Method, Own } from '../ambient/facade.ts'
-import { Lending, type Lent } from '../ambient/lending.ts'
 import { LEVEL_OPTION, levelStatement } from '../ambient/levels.ts'
 import type { AmbientTransaction } from '../ambient/transaction.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
@@ -16,6 +16,8 @@ type HandlerOf = (session: JsReservedShape) => JsHandler
 /** Sends the queries of a tag function. `undefined` leaves a query to the function that created it. */
 type Sender = (handlerOf: HandlerOf, query: JsQueryShape) => JsHandler | undefined
 
+type Lease = BorrowedConnection<JsReservedShape>
+
 type Made = (...args: unknown[]) => unknown
 
 /**
@@ -25,16 +27,16 @@ type Made = (...args: unknown[]) => unknown
  * @param resource the same function's
  */
 export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unknown>): Sql {
-  const lending = new Lending<JsReservedShape>({
+  const lender: Lender<JsReservedShape> = {
     resource,
     send: async (client, text) => client.unsafe(text, [], { onexecute: () => true }),
     commandsOf,
     nothing: [],
-  })
+  }
   const sendIn =
     (tx: AmbientTransaction, handlerOf: HandlerOf): JsHandler =>
     (query) =>
-      sendOnce(query, tx, resource.name, () => lending.open(tx), handlerOf)
+      relay(query, (send) => runBorrowed(tx, lender, textOf(query), (client) => send(handlerOf(client))))
   const plain = sql as unknown as Record<'begin' | 'reserve' | 'notify', Method>
   const begin = async (tx: AmbientTransaction, args: readonly unknown[]): Promise<unknown> => {
     const [options] = args
@@ -42,13 +44,13 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
     if (args.length > 1 && (level === undefined || level !== tx.isolationOf?.(resource.name))) {
       throw new BranchStatementRefusedError(`sql.begin() with options (${LEVEL_OPTION})`)
     }
-    return nested(sql, tx, resource.name, await lending.lend(tx), args.at(-1) as Made)
+    return nested(sql, tx, resource.name, await borrow(tx, lender), args.at(-1) as Made)
   }
   const reserve = async (tx: AmbientTransaction): Promise<Sql> => {
-    const lent = await lending.lend(tx)
-    const release = (): void => lent.lease.release()
+    const lease = await borrow(tx, lender)
+    const release = (): void => lease.release()
     const ends = { release, [Symbol.dispose]: release, [Symbol.asyncDispose]: release }
-    return tagged(sql, senderOver(tx, resource.name, lent), { ...ends, notify })
+    return tagged(sql, senderOver(tx, resource.name, lease), { ...ends, notify })
   }
   const own: Own = {
     begin: (...args: unknown[]) => {
@@ -134,9 +136,18 @@ function tagged<Sql extends object>(
 }
 
 /** Sends everything through one lease. */
-function senderOver(tx: AmbientTransaction, resource: string, lent: Lent<JsReservedShape>): Sender {
+function senderOver(tx: AmbientTransaction, resource: string, lease: Lease): Sender {
   return (handlerOf, made) =>
-    noted(tx, resource, made, (query) => sendOnce(query, tx, resource, async () => lent, handlerOf))
+    noted(tx, resource, made, (query) =>
+      relay(query, async (send) => {
+        const done = tx.started(resource)
+        try {
+          return await lease.runCounted(textOf(query), (client) => send(handlerOf(client)))
+        } finally {
+          done()
+        }
+      }),
+    )
 }
 
 /** Fragments for other queries begin differently, and may remain unused. */
@@ -152,36 +163,16 @@ function noted(tx: AmbientTransaction, resource: string, made: JsQueryShape, han
   }
 }
 
-/** Sends a query in a branch, and settles it with the result. */
-function sendOnce(
-  query: JsQueryShape,
-  tx: AmbientTransaction,
-  resource: string,
-  lend: () => Promise<Lent<JsReservedShape>>,
-  handlerOf: HandlerOf,
-): void {
-  relay(query, async (send) => {
-    const done = tx.started(resource)
-    try {
-      const { client, lease } = await lend()
-      return await lease.runCounted(textOf(query), () => send(handlerOf(client)))
-    } finally {
-      done()
-    }
-  })
-}
-
 /** `sql.begin` inside a transaction: a savepoint. */
 async function nested(
   sql: object,
   tx: AmbientTransaction,
   resource: string,
-  lent: Lent<JsReservedShape>,
+  lease: Lease,
   work: Made,
 ): Promise<unknown> {
-  const { lease } = lent
-  const scope: object = tagged(sql, senderOver(tx, resource, lent), {
-    savepoint: (...args: unknown[]) => savepoint(lent, scope, args.at(-1) as Made),
+  const scope: object = tagged(sql, senderOver(tx, resource, lease), {
+    savepoint: (...args: unknown[]) => savepoint(lease, scope, args.at(-1) as Made),
     begin: () => Promise.reject(new BranchStatementRefusedError('sql.begin() inside sql.begin()')),
     notify,
     // Poisons the branch, so that the work can't commit if this error is caught.
@@ -201,9 +192,9 @@ async function nested(
   return result
 }
 
-async function savepoint({ lease, client }: Lent<JsReservedShape>, scope: object, work: Made): Promise<unknown> {
+async function savepoint(lease: Lease, scope: object, work: Made): Promise<unknown> {
   const run = (text: string): Promise<unknown> =>
-    lease.run(text, async () => client.unsafe(text, [], { onexecute: () => true }))
+    lease.run(text, async (client) => client.unsafe(text, [], { onexecute: () => true }))
   const name = lease.nextName()
   await run(`SAVEPOINT ${name}`)
   try {

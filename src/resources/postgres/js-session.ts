@@ -1,4 +1,4 @@
-import { LENDABLE, type Lendable } from '../ambient/lending.ts'
+import { LENDABLE, type Lendable } from '../ambient/borrowed-connection.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import { commandsOf, isQuery, leadRejectionToCall, redirect, relay, textOf } from './js-query.ts'
 import type { JsReservedShape } from './js-shapes.ts'

@@ -1,6 +1,6 @@
+import { type BorrowedConnection, borrow, type Lender, runBorrowed } from '../ambient/borrowed-connection.ts'
 import { ambientTransaction } from '../ambient/context.ts'
 import { calling, facade, inContext, type Method } from '../ambient/facade.ts'
-import { Lending, type Lent } from '../ambient/lending.ts'
 import type { Resource } from '../resource.ts'
 import { answered, commandsOf, isSubmittable, textOf } from './pg-session.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './pg-shapes.ts'
@@ -13,42 +13,43 @@ const NOTHING = { command: '', rowCount: null, oid: 0, rows: [], fields: [] }
  * @param resource the same pool's
  */
 export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resource<unknown>): Pool {
-  const lending = new Lending<PgClientShape>({
+  const lender: Lender<PgClientShape> = {
     resource,
     send: (client, sql) => answered(client, [sql]),
     commandsOf: (result) => commandsOf(result as PgResultShape),
     nothing: NOTHING,
-  })
+  }
   const plain = pool as Record<'query' | 'connect', Method>
   const query = (...args: unknown[]): unknown => {
     const tx = ambientTransaction()
     if (tx === undefined) return plain.query(...inContext(args))
-    return calling(args, (...rest) => lending.run(tx, textOf(rest[0]), (client) => answered(client, rest)))
+    return calling(args, (...rest) => runBorrowed(tx, lender, textOf(rest[0]), (client) => answered(client, rest)))
   }
   const connect = (...args: unknown[]): unknown => {
     const tx = ambientTransaction()
     if (tx === undefined) return plain.connect(...inContext(args))
-    const lend = async (): Promise<PgClientShape> => lentClient(await lending.lend(tx))
+    const lend = async (): Promise<PgClientShape> => lentClient(await borrow(tx, lender))
     return calling(args, lend, (client) => [client, (client as PgClientShape).release])
   }
   return facade(pool, { query, connect })
 }
 
 /** The branch's client as a pool would hand it out. */
-function lentClient({ session, client, lease }: Lent<PgClientShape>): PgClientShape {
+function lentClient(lease: BorrowedConnection<PgClientShape>): PgClientShape {
+  const session = lease.session as PgClientShape
   const query = (...args: unknown[]): unknown => {
     const [config] = args
     if (isSubmittable(config)) return submit(config, args)
-    return calling(args, (...rest) => lease.run(textOf(config), () => answered(client, rest)))
+    return calling(args, (...rest) => lease.run(textOf(config), (client) => answered(client, rest)))
   }
   const submit = (config: PgSubmittableShape, args: unknown[]): unknown => {
     try {
       lease.assertFree()
     } catch (error) {
-      process.nextTick(() => config.handleError(error, client.connection))
+      process.nextTick(() => config.handleError(error, session.connection))
       return config
     }
-    return (session as PgClientShape).query(...args)
+    return session.query(...args)
   }
-  return facade(session as PgClientShape, { query, release: () => lease.release() })
+  return facade(session, { query, release: () => lease.release() })
 }

@@ -1,4 +1,4 @@
-import { LENDABLE, type Lendable } from '../ambient/lending.ts'
+import { LENDABLE, type Lendable } from '../ambient/borrowed-connection.ts'
 import { callSite, leadToCall } from '../stacks.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './pg-shapes.ts'
