@@ -37,8 +37,7 @@ export class MysqlInDoubt implements PreparedBranches {
     this.#witness = witness
     this.#close = close
     this.#callMs = callMs
-    // A clock of one's own is the simulator's, and its servers don't tell when they were started.
-    this.witnesses = clock === systemClock ? witness?.rows((work) => this.#run(work)) : undefined
+    this.witnesses = witness?.rows((work) => this.#run(work))
   }
 
   list(cluster?: ClusterId): Promise<readonly PreparedBranch[]> {

@@ -1,5 +1,6 @@
 import promiseMysql, { type Pool } from 'mysql2/promise'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { systemClock } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../localdb/index.ts'
 import { CONTRACT_CLUSTER, newIdentity } from '../resource.contract.ts'
 import { mysql, mysqlFromUrl } from './index.ts'
@@ -31,6 +32,11 @@ eachProduct(
       onTestFinished(() => pool.end())
       return pool
     }
+
+    test('coordinators can look for lost branches, whatever clock the database was given', async () => {
+      const { inDoubt } = mysql(poolOf(), { name: 'hotels', clock: { ...systemClock } })
+      expect(await inDoubt.witnesses?.serverRun()).toBeDefined()
+    })
 
     async function coordinators(user = 'root', database = 'app') {
       const url = new URL(server.url(database))
