@@ -92,8 +92,7 @@ export class Coordinator {
   #leader: NodeId | undefined
   #draining = false
   #closed = false
-  #idleWaiters: (() => void)[] = []
-  #guardWaiters: ((lifted: boolean) => void)[] = []
+  readonly #idleWaiters: (() => void)[] = []
   readonly #operatorRecords = new OperatorRecords()
   readonly #orders = new OpenOrders()
   #effects: LedgerEffect[] = []
@@ -288,11 +287,8 @@ export class Coordinator {
    */
   liftGuard(reason: string, done: (lifted: boolean) => void): void {
     if (this.#ledger.guard === undefined) return done(true)
-    const leadership = this.#leadership
-    if (leadership === undefined) return done(false)
-    this.#logger.warn({ ...this.#ledger.guard, reason }, 'an operator lifts the guard')
-    this.#guardWaiters.push(done)
-    leadership.propose({ kind: 'guard', beforeMs: 0, reason })
+    if (this.isLeading) this.#logger.warn({ ...this.#ledger.guard, reason }, 'an operator lifts the guard')
+    this.record({ kind: 'guard', beforeMs: 0, reason }, done)
   }
 
   /**
@@ -410,7 +406,6 @@ export class Coordinator {
       if (isArmed()) this.#hit(command, 'applied')
       this.#operatorRecords.applied(command)
     }
-    if (this.#guardWaiters.length > 0 && this.#ledger.guard === undefined) this.#tellGuard(true)
     this.#leadership?.applied()
   }
 
@@ -485,21 +480,12 @@ export class Coordinator {
     this.#leadership = undefined
     this.#logger.info({ term: leadership.term, leader }, 'no longer leading')
     leadership.end(leader)
-    this.#tellGuard(false)
     this.#operatorRecords.lost()
     this.#idle()
   }
 
-  #tellGuard(lifted: boolean): void {
-    const waiters = this.#guardWaiters
-    this.#guardWaiters = []
-    for (const done of waiters) done(lifted)
-  }
-
   #idle(): void {
-    const waiters = this.#idleWaiters
-    this.#idleWaiters = []
-    for (const resolve of waiters) resolve()
+    for (const resolve of this.#idleWaiters.splice(0)) resolve()
   }
 
   #tellDecided(txid: Txid, outcome: Outcome, durationMs: number | undefined): void {

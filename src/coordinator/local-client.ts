@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../base/index.ts'
+import { type Clock, sleep, waitAtMost } from '../base/index.ts'
 import type { Coordinator } from './coordinator.ts'
 import type { DeadlockDetector, WaitSource } from './deadlock/index.ts'
 import { refusal } from './refusals.ts'
@@ -22,15 +22,13 @@ export function localClient(
       return true
     },
   }
-  const repeat = (timeoutMs: number, ask: (reply: (reply: Reply) => void) => void) =>
-    new Promise<Reply>((resolve) => new RepeatedRequest(clock, timeoutMs, ask, resolve).ask())
   return {
     clusterId: async () => coordinator.clusterId,
-    commit: (request) => repeat(request.timeoutMs, (reply) => coordinator.commit(request, reply)),
-    abort: (request, timeoutMs) => repeat(timeoutMs, (reply) => coordinator.abort(request, reply)),
+    commit: (request) => repeat(clock, request.timeoutMs, (reply) => coordinator.commit(request, reply)),
+    abort: (request, timeoutMs) => repeat(clock, timeoutMs, (reply) => coordinator.abort(request, reply)),
     inquire: (request, timeoutMs) => {
       coordinator.running.ended(source, request.txid)
-      return repeat(timeoutMs, (reply) => coordinator.inquire(request, reply))
+      return repeat(clock, timeoutMs, (reply) => coordinator.inquire(request, reply))
     },
     running: (txids) => coordinator.running.tell(source, txids),
     ack: (txid, branches) => coordinator.ack(txid, branches),
@@ -50,51 +48,19 @@ const PAUSE_MS = 20
 /** How long after its own deadline a coordinator should have answered. */
 const ANSWER_SLACK_MS = 500
 
-/** A request that is repeated until its answer is final or its time is over. */
-class RepeatedRequest {
-  readonly #clock: Clock
-  readonly #deadlineMs: number
-  readonly #ask: (reply: (reply: Reply) => void) => void
-  readonly #resolve: (reply: Reply) => void
-  readonly #patience: Timer
-  /** An earlier attempt may still take effect, so a later "nothing was done" must not be the final answer. */
-  #pending = false
-  #settled = false
-
-  constructor(
-    clock: Clock,
-    timeoutMs: number,
-    ask: (reply: (reply: Reply) => void) => void,
-    resolve: (reply: Reply) => void,
-  ) {
-    this.#clock = clock
-    this.#deadlineMs = clock.monotonicMs() + timeoutMs
-    this.#ask = ask
-    this.#resolve = resolve
+/** Repeats a request until its answer is final or its time is over. */
+async function repeat(clock: Clock, timeoutMs: number, ask: (reply: (reply: Reply) => void) => void): Promise<Reply> {
+  const dueMs = clock.monotonicMs() + timeoutMs
+  // An earlier attempt may still take effect, so a later "nothing was done" must not be the final answer.
+  let isPending = false
+  for (let leftMs = timeoutMs; ; leftMs = dueMs - clock.monotonicMs()) {
     // P8: a log without a majority neither commits nor refuses, so the caller would wait for ever.
-    this.#patience = clock.after(timeoutMs + ANSWER_SLACK_MS, () => this.#settle(refusal('OUTCOME_PENDING')))
-  }
-
-  ask(): void {
-    if (!this.#settled) this.#ask((reply) => this.#take(reply))
-  }
-
-  #take(reply: Reply): void {
-    if (this.#settled) return
-    if (reply.kind === 'outcome') {
-      this.#settle(reply)
-      return
-    }
-    if (reply.code === 'OUTCOME_PENDING') this.#pending = true
-    const again = reply.retryable && reply.code !== 'SHUTTING_DOWN'
-    if (again && this.#clock.monotonicMs() + PAUSE_MS < this.#deadlineMs) this.#clock.after(PAUSE_MS, () => this.ask())
-    else this.#settle(this.#pending ? refusal('OUTCOME_PENDING', reply.leader) : reply)
-  }
-
-  #settle(reply: Reply): void {
-    if (this.#settled) return
-    this.#settled = true
-    this.#clock.cancel(this.#patience)
-    this.#resolve(reply)
+    const reply = await waitAtMost(clock, Math.max(0, leftMs) + ANSWER_SLACK_MS, new Promise<Reply>(ask))
+    if (reply === undefined) return refusal('OUTCOME_PENDING')
+    if (reply.kind === 'outcome') return reply
+    isPending ||= reply.code === 'OUTCOME_PENDING'
+    const again = reply.retryable && reply.code !== 'SHUTTING_DOWN' && clock.monotonicMs() + PAUSE_MS < dueMs
+    if (!again) return isPending ? refusal('OUTCOME_PENDING', reply.leader) : reply
+    await sleep(clock, PAUSE_MS)
   }
 }

@@ -2,7 +2,7 @@ import type { BranchId, Txid } from '../base/index.ts'
 import type { LedgerCommand, Settlement } from '../txn/index.ts'
 
 /** The records of operators. They change no decision. */
-export type OperatorRecord = Extract<LedgerCommand, { kind: 'settle' | 'settled' | 'acknowledged' }>
+export type OperatorRecord = Extract<LedgerCommand, { kind: 'settle' | 'settled' | 'acknowledged' | 'guard' }>
 
 interface Waiter {
   readonly key: string
@@ -61,11 +61,12 @@ export class OpenOrders {
 const NONE: readonly BranchId[] = []
 
 function isOperators(command: LedgerCommand): command is OperatorRecord {
-  return command.kind === 'settle' || command.kind === 'settled' || command.kind === 'acknowledged'
+  return ['settle', 'settled', 'acknowledged', 'guard'].includes(command.kind)
 }
 
 /** Two orders for one branch in the same millisecond have the same key. Either is in the log then. */
 function keyOf(record: OperatorRecord): string {
+  if (record.kind === 'guard') return `guard/${record.beforeMs}`
   const { kind, txid } = record
   return [kind, txid, 'branch' in record ? record.branch : '', 'atMs' in record ? record.atMs : ''].join('/')
 }

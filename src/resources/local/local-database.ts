@@ -8,11 +8,10 @@ import { withinCallTime } from '../waiting.ts'
 export type Rows = readonly Readonly<Record<string, unknown>>[]
 
 /** A session of the application's pool in which a local transaction runs. */
-export interface LocalSession<Client> extends PooledSession {
+export interface LocalSession<Client> {
+  readonly held: PooledSession & { guarded(queue: StatementQueue): Client }
   /** Begins under READ COMMITTED, with time limits that the server enforces where it can. */
   begin(gid: Gid, limitMs: number): Promise<void>
-  /** The application's client. Its statements pass through `queue`. */
-  client(queue: StatementQueue): Promise<Client>
   /** Runs one statement of Concordat. */
   run(sql: string): Promise<Rows>
   /** Runs `last` and COMMIT, unless the transaction was replaced since it began. @throws BranchEscapedError */
@@ -105,7 +104,7 @@ export class LocalDatabase<Client> {
     await this.#sent(session.begin(gid, limitMs))
     let end: LocalEnd<T>
     try {
-      end = await work({ client: () => session.client(queue), run: (sql) => this.#sent(session.run(sql)) })
+      end = await work({ client: async () => session.held.guarded(queue), run: (sql) => this.#sent(session.run(sql)) })
       // Statements that the application did not await belong to the transaction, too.
       await queue.end()
       const cause = queue.work.poisonedBy
@@ -165,13 +164,13 @@ class HeldSession<Client> {
   }
 
   release(): void {
-    if (this.session.lost !== undefined) return this.discard()
-    if (!this.#isOver) this.session.release()
+    if (this.session.held.lost !== undefined) return this.discard()
+    if (!this.#isOver) this.session.held.release()
     this.#isOver = true
   }
 
   discard(): void {
-    if (!this.#isOver) this.session.discard()
+    if (!this.#isOver) this.session.held.discard()
     this.#isOver = true
   }
 }

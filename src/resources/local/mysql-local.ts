@@ -3,7 +3,6 @@ import { BranchEscapedError } from '../errors.ts'
 import type { MysqlDriver, MysqlPooledSession } from '../mysql/driver.ts'
 import { errnoOf, MYSQL_ERRORS, provesNoCommit } from '../mysql/errors.ts'
 import { LEADING } from '../statement-head.ts'
-import type { StatementQueue } from '../statement-queue.ts'
 import type { LocalDriver, LocalSession, Rows } from './local-database.ts'
 
 /** Lock wait timeout, deadlock, NOWAIT, and MariaDB's limit of a statement's time. */
@@ -41,48 +40,36 @@ export function mysqlLocal<Client>(driver: MysqlDriver<Client>): LocalDriver<Cli
  * is still the same transaction.
  */
 class MysqlLocalSession<Client> implements LocalSession<Client> {
-  readonly #held: MysqlPooledSession<Client>
+  readonly held: MysqlPooledSession<Client>
   readonly #limits: readonly string[]
 
   constructor(held: MysqlPooledSession<Client>, limits: readonly string[]) {
-    this.#held = held
+    this.held = held
     this.#limits = limits
-  }
-
-  get id(): string | undefined {
-    return this.#held.id
-  }
-
-  get lost(): Error | undefined {
-    return this.#held.lost
   }
 
   async begin(_gid: Gid, limitMs: number): Promise<void> {
     const seconds = Math.max(1, Math.ceil(limitMs / 1_000))
     const limit = (name: string): string => `@concordat_${name} = @@SESSION.${name}, SESSION ${name} = ${seconds}`
-    await this.#held.run(`SET ${this.#limits.map(limit).join(', ')}`)
+    await this.held.run(`SET ${this.#limits.map(limit).join(', ')}`)
     // REPEATABLE READ would lock the gaps between rows, and the newest rows of all branches are neighbours.
-    await this.#held.run('SET TRANSACTION ISOLATION LEVEL READ COMMITTED')
-    await this.#held.run('START TRANSACTION')
-    await this.#held.run(`SAVEPOINT ${SAVEPOINT}`)
-  }
-
-  async client(queue: StatementQueue): Promise<Client> {
-    return this.#held.guarded(queue)
+    await this.held.run('SET TRANSACTION ISOLATION LEVEL READ COMMITTED')
+    await this.held.run('START TRANSACTION')
+    await this.held.run(`SAVEPOINT ${SAVEPOINT}`)
   }
 
   run(sql: string): Promise<Rows> {
-    return this.#held.run(sql)
+    return this.held.run(sql)
   }
 
   async commit(gid: Gid, last: string | undefined): Promise<void> {
     try {
-      await this.#held.run(`RELEASE SAVEPOINT ${SAVEPOINT}`)
+      await this.held.run(`RELEASE SAVEPOINT ${SAVEPOINT}`)
     } catch (error) {
       if (errnoOf(error) === SAVEPOINT_UNKNOWN) throw new BranchEscapedError(gid, { cause: error })
       throw error
     }
-    if (last !== undefined) await this.#held.run(last)
+    if (last !== undefined) await this.held.run(last)
     await this.#commit()
     await this.#restore()
   }
@@ -92,29 +79,21 @@ class MysqlLocalSession<Client> implements LocalSession<Client> {
    */
   async #commit(): Promise<void> {
     try {
-      await this.#held.run('COMMIT')
+      await this.held.run('COMMIT')
     } catch (cause) {
       throw provesNoCommit(cause) ? cause : new Error('it is not known whether COMMIT was carried out', { cause })
     }
   }
 
   async rollBack(): Promise<void> {
-    await this.#held.run('ROLLBACK')
+    await this.held.run('ROLLBACK')
     await this.#restore()
-  }
-
-  release(): void {
-    this.#held.release()
-  }
-
-  discard(): void {
-    this.#held.discard()
   }
 
   /** Sessions belong to the application's pool, so it gets its own limits back. */
   async #restore(): Promise<void> {
     const sets = this.#limits.map((name) => `SESSION ${name} = @concordat_${name}`)
-    await this.#held.run(`SET ${sets.join(', ')}`)
+    await this.held.run(`SET ${sets.join(', ')}`)
   }
 }
 

@@ -3,7 +3,6 @@ import { BranchEscapedError } from '../errors.ts'
 import { POSTGRES_STATEMENTS } from '../postgres/branch.ts'
 import type { DriverSession, PostgresDriver } from '../postgres/driver.ts'
 import { POSTGRES_ERRORS, sqlStateOf } from '../postgres/errors.ts'
-import type { StatementQueue } from '../statement-queue.ts'
 import type { LocalDriver, LocalSession, Rows } from './local-database.ts'
 
 /** Serialization failure, deadlock, lock timeout, cancelled by a time limit. */
@@ -22,36 +21,24 @@ export function postgresLocal<Client>(driver: PostgresDriver<Client>): LocalDriv
 }
 
 class PostgresLocalSession<Client> implements LocalSession<Client> {
-  readonly #held: DriverSession<Client>
+  readonly held: DriverSession<Client>
 
   constructor(held: DriverSession<Client>) {
-    this.#held = held
-  }
-
-  get id(): string | undefined {
-    return this.#held.id
-  }
-
-  get lost(): Error | undefined {
-    return this.#held.lost
+    this.held = held
   }
 
   async begin(gid: Gid, limitMs: number): Promise<void> {
-    await this.#held.run(`BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; ${settings(gid, limitMs)}`)
-  }
-
-  async client(queue: StatementQueue): Promise<Client> {
-    return this.#held.guarded(queue)
+    await this.held.run(`BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; ${settings(gid, limitMs)}`)
   }
 
   async run(sql: string): Promise<Rows> {
-    return (await this.#held.run(sql)).rows
+    return (await this.held.run(sql)).rows
   }
 
   async commit(gid: Gid, last = 'SELECT'): Promise<void> {
     try {
       // One text: when its first statement fails, neither of the others is carried out.
-      await this.#held.run(`SELECT 1 / (current_setting('concordat.branch', true) = '${gid}')::int; ${last}; COMMIT`)
+      await this.held.run(`SELECT 1 / (current_setting('concordat.branch', true) = '${gid}')::int; ${last}; COMMIT`)
     } catch (error) {
       if (sqlStateOf(error) === DIVISION_BY_ZERO) throw new BranchEscapedError(gid, { cause: error })
       throw error
@@ -59,15 +46,7 @@ class PostgresLocalSession<Client> implements LocalSession<Client> {
   }
 
   async rollBack(): Promise<void> {
-    await this.#held.run('ROLLBACK')
-  }
-
-  release(): void {
-    this.#held.release()
-  }
-
-  discard(): void {
-    this.#held.discard()
+    await this.held.run('ROLLBACK')
   }
 }
 

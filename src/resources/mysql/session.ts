@@ -1,5 +1,5 @@
 import { LENDABLE, type Lendable } from '../ambient/borrowed-connection.ts'
-import type { Method } from '../ambient/facade.ts'
+import { bound, type Method } from '../ambient/facade.ts'
 import { LEADING } from '../statement-head.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import type { CoreConnectionShape } from './shapes.ts'
@@ -106,11 +106,6 @@ function proxy<C extends object>(
       return wrapper === undefined ? value : wrapper(value as Method)
     },
   })
-}
-
-function bound(target: object, key: PropertyKey): unknown {
-  const value = Reflect.get(target, key, target) as unknown
-  return typeof value === 'function' ? value.bind(target) : value
 }
 
 /** Reports a refusal as the driver would: to the callback, if there is one. */

@@ -129,7 +129,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   async find(session: DriverSession<unknown>): Promise<PrepareResult | undefined> {
     const found = await findPrepared((sql) => session.run(sql), this.#gid)
     if (found === undefined) return undefined
-    const place = this.#withPlace === '' ? undefined : (await session.run(`SELECT 1${this.#withPlace}`)).rows[0]?.place
+    const place = (await session.run(`SELECT 1${this.#withPlace}`)).rows[0]?.place
     return this.#voteCommit(found.xid, place)
   }
 

@@ -9,7 +9,7 @@ export interface FirstLook {
   readonly tellsSession: boolean
   /** The role that the pool's sessions have outside of branches; `none` is the user that logged in. */
   readonly role: string
-  /** See WITH_PLACE and WITH_RUN; empty in the simulator. */
+  /** See WITH_PLACE and WITH_RUN. */
   readonly withPlace: string
 }
 
