@@ -23,7 +23,7 @@ const DEFAULTS: Readonly<Record<string, string>> = {
  * @example
  * const server = await startPostgres({ settings: { max_prepared_transactions: '0' } })
  * try { console.log(server.url()) } finally { await server.stop() }
- * @throws LocalServerMissingError when the PostgreSQL package is not installed
+ * @throws LocalServerMissingError when this machine has no PostgreSQL
  * @throws LocalServerFailedError when the server does not come up
  */
 export async function startPostgres(options: LocalServerOptions = {}): Promise<LocalServer> {
@@ -41,19 +41,7 @@ export async function startPostgres(options: LocalServerOptions = {}): Promise<L
 }
 
 function initialise(programs: PostgresPrograms, folder: string, data: string): Promise<void> {
-  const args = [
-    '-D',
-    data,
-    '-U',
-    SUPERUSER,
-    '-A',
-    'trust',
-    '-E',
-    'UTF8',
-    '--locale=C',
-    '--no-sync',
-    '--no-instructions',
-  ]
+  const args = ['-D', data, '-U', SUPERUSER, '-A', 'trust', '-E', 'UTF8', '--locale=C', '--no-sync']
   return runOnce(programs.initdb, args, folder, serverAccount())
 }
 

@@ -197,7 +197,7 @@ test('in PostgreSQL every user may look, and only one that may signal the sessio
     expect(found?.blockers).toEqual([holder.sessionId])
     return found!
   }, PATIENCE)
-  await expect(stranger.lockWaits!.cancel(wait)).rejects.toThrow(/permission denied/)
+  await expect(stranger.lockWaits!.cancel(wait)).rejects.toMatchObject({ cause: { code: '42501' } })
   await holder.abort()
   await waiting
   await waiter.abort()

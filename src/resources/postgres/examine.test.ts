@@ -179,6 +179,8 @@ test('the table of witness rows is looked for, and the rights that coordinators 
     onTestFinished(() => resource.inDoubt.close())
     return (await resource.check()).map(({ what }) => what)
   }
+  // The default since PostgreSQL 15.
+  await run(good, 'revoke create on schema public from public')
   expect(await about('postgres'), 'it may make the table').toEqual([])
   expect(await about('app')).toEqual(['error witnessUnusable'])
   expect(await check('postgres')).toEqual([])
