@@ -19,3 +19,16 @@ export abstract class ConcordatError extends Error {
 export function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown))
 }
+
+/** A longer chain of causes is probably a circle. */
+const CAUSES_MAX = 8
+
+/** `thrown` and its causes, the outermost first. ORMs wrap a driver's error as `cause`, or as `driverError`. */
+export function* withCauses(thrown: unknown): Generator<object> {
+  let error = thrown
+  for (let depth = 0; depth < CAUSES_MAX && typeof error === 'object' && error !== null; depth++) {
+    yield error
+    const { cause, driverError } = error as { readonly cause?: unknown; readonly driverError?: unknown }
+    error = cause ?? driverError
+  }
+}

@@ -1,4 +1,4 @@
-import { ConcordatError, type Txid, toError } from '../base/index.ts'
+import { ConcordatError, type Txid, toError, withCauses } from '../base/index.ts'
 import {
   type AmbientTransaction,
   ambientTransaction,
@@ -174,17 +174,11 @@ function rejected(reason: unknown): Unawaited {
   return { kind: 'rejected', participant: undefined, place: atPlace(cause), cause }
 }
 
-/** Maximum number of causes to follow, because a chain of causes could be a circle. */
-const DEPTH_MAX = 8
-
 /** Whether an error means that the transaction has ended. ORMs wrap Concordat's error, or only repeat its message. */
 function saysTransactionEnded(thrown: unknown, txid: Txid): boolean {
-  let error = thrown
-  for (let depth = 0; depth < DEPTH_MAX && error instanceof Error; depth++) {
-    if (error instanceof ConcordatError || error.message.includes(txid)) return true
-    error = error.cause ?? (error as { driverError?: unknown }).driverError
-  }
-  return false
+  return [...withCauses(thrown)].some(
+    (error) => error instanceof ConcordatError || (error instanceof Error && error.message.includes(txid)),
+  )
 }
 
 /**

@@ -1,3 +1,4 @@
+import { withCauses } from '../base/index.ts'
 import { isRetryable, sayRetryable } from '../resources/index.ts'
 import type { Branch } from './branches/branch.ts'
 import { databasesIn } from './branches/database-branch.ts'
@@ -10,20 +11,15 @@ export function markRetryable(thrown: unknown, branches: readonly Branch[]): voi
   if (poisons.length > 0) sayRetryable(thrown, poisons.find(isRetryable))
 }
 
-/** Maximum number of causes to follow, because a chain of causes could be a circle. */
-const DEPTH_MAX = 8
-
 /**
  * Whether the whole transaction may run again after it ended with `thrown`. The outermost error with a `retryable` decides, because
  * the code that threw it knew its causes. After an unknown outcome the answer is no: the transaction may be committed.
  */
 export function mayRunAgain(thrown: unknown): boolean {
-  let error = thrown
-  for (let depth = 0; depth < DEPTH_MAX && typeof error === 'object' && error !== null; depth++) {
-    const { code, retryable, cause } = error as { code?: unknown; retryable?: unknown; cause?: unknown }
+  for (const error of withCauses(thrown)) {
+    const { code, retryable } = error as { code?: unknown; retryable?: unknown }
     if (typeof code === 'string' && code.endsWith('OUTCOME_UNKNOWN')) return false
     if (typeof retryable === 'boolean') return retryable
-    error = cause
   }
   return isRetryable(thrown)
 }

@@ -1,4 +1,4 @@
-import { ConcordatError } from '../base/index.ts'
+import { ConcordatError, withCauses } from '../base/index.ts'
 
 /**
  * SQLSTATEs after which the same transaction may succeed, and whole classes of them. It met another one, its time was over, or
@@ -45,16 +45,12 @@ const DISCONNECTED = new Set(
 const DISCONNECTED_MESSAGE =
   /connection (?:terminated|lost|ended)|(?:connection|client) (?:has encountered|was closed)|in closed state|timeout exceeded when trying to connect|query read timeout|timeout expired/i
 
-/** Causes are followed this deep: a chain made by hand could be a circle. */
-const DEPTH_MAX = 8
-
 interface Described {
   readonly code?: unknown
   readonly sqlState?: unknown
   readonly errno?: unknown
   readonly message?: unknown
   readonly retryable?: unknown
-  readonly cause?: unknown
 }
 
 /**
@@ -62,13 +58,7 @@ interface Described {
  * database and driver. What caused the error counts as well.
  */
 export function isRetryable(thrown: unknown): boolean {
-  let error = thrown
-  for (let depth = 0; depth < DEPTH_MAX && typeof error === 'object' && error !== null; depth++) {
-    const described = error as Described
-    if (described.retryable === true || isPassing(described)) return true
-    error = described.cause
-  }
-  return false
+  return [...withCauses(thrown)].some((error: Described) => error.retryable === true || isPassing(error))
 }
 
 /**
