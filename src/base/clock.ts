@@ -20,13 +20,15 @@ export interface Clock {
   hold?(): () => void
 }
 
+/** The longest delay of a Node.js timer, about 24 days. A longer one would end after 1 ms. */
+const DELAY_MS_MAX = 2 ** 31 - 1
+
 /** The number of open holds. They share one timer, because Node ends a process that only waits for promises. */
 let holds = 0
 let holdTimer: NodeJS.Timeout | undefined
-const HOLD_MS = 2 ** 31 - 1
 
 function hold(): () => void {
-  holdTimer ??= setInterval(() => {}, HOLD_MS)
+  holdTimer ??= setInterval(() => {}, DELAY_MS_MAX)
   if (holds++ === 0) holdTimer.ref()
   let isOver = false
   return () => {
@@ -43,9 +45,10 @@ export const systemClock: Clock = {
   hold,
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
-  after: (delayMs, task) => ({ timer: setTimeout(task, delayMs).unref() }),
+  after: (delayMs, task) => ({ timer: setTimeout(task, Math.min(delayMs, DELAY_MS_MAX)).unref() }),
   every: (periodMs, task) => ({
-    timer: periodMs < RARE_MS ? shareInterval(periodMs, task) : setInterval(task, periodMs).unref(),
+    timer:
+      periodMs < RARE_MS ? shareInterval(periodMs, task) : setInterval(task, Math.min(periodMs, DELAY_MS_MAX)).unref(),
   }),
   cancel: ({ timer }) => (typeof timer === 'function' ? timer() : clearTimeout(timer as NodeJS.Timeout)),
 }
