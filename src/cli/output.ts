@@ -47,10 +47,11 @@ function codeOf(error: ConcordatError): string {
 
 /** Formats a duration, such as `2 min 5 s`. */
 export function describeMs(ms: number): string {
-  if (ms < 1_000) return `${Math.round(ms)} ms`
-  if (ms < 60_000) return `${Math.round(ms / 100) / 10} s`
-  if (ms < 3_600_000) return `${Math.floor(ms / 60_000)} min ${Math.round((ms % 60_000) / 1_000)} s`
-  return `${Math.floor(ms / 3_600_000)} h ${Math.round((ms % 3_600_000) / 60_000)} min`
+  const [tenths, seconds, minutes] = [Math.round(ms / 100), Math.round(ms / 1_000), Math.round(ms / 60_000)]
+  if (Math.round(ms) < 1_000) return `${Math.round(ms)} ms`
+  if (tenths < 600) return `${tenths / 10} s`
+  if (seconds < 3_600) return `${Math.floor(seconds / 60)} min ${seconds % 60} s`
+  return `${Math.floor(minutes / 60)} h ${minutes % 60} min`
 }
 
 /** Formats a size, such as `1.4 MB`. */
