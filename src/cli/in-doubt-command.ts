@@ -4,17 +4,11 @@ import { addCoordinatorOptions, askOptions, type CoordinatorFlags, wholeNumber }
 import { ExitCode } from './exit-code.ts'
 import { printInDoubt } from './in-doubt-print.ts'
 import { printJson } from './output.ts'
-import { insist } from './patience.ts'
+import { insist, waitMsOf } from './patience.ts'
 
 interface InDoubtFlags extends CoordinatorFlags {
   readonly limit: number
 }
-
-/**
- * The coordinator may spend this share of `--timeout` on the databases, and again on its log; the rest is for the
- * network.
- */
-const WAIT_SHARE = 0.4
 
 /** `concordat in-doubt`: lists prepared branches, with their decisions and what they block. */
 export function addInDoubtCommand(program: Command): void {
@@ -35,7 +29,7 @@ export function addInDoubtCommand(program: Command): void {
 
 /** Asks the leader; without one, any coordinator, which still knows past decisions and can look into the databases. */
 async function ask(flags: InDoubtFlags): Promise<InDoubtAnswer> {
-  const question = { limit: flags.limit, waitMs: Math.max(1, Math.floor(flags.timeout * WAIT_SHARE)) }
+  const question = { limit: flags.limit, waitMs: waitMsOf(flags) }
   const options = askOptions(flags)
   try {
     // Long enough for an election.

@@ -7,6 +7,7 @@ import {
   type LeaderQuestionName,
   type LeaderQuestions,
 } from '../server/asking/index.ts'
+import type { CoordinatorFlags } from './coordinator-option.ts'
 
 const PAUSE_MS = 250
 
@@ -48,4 +49,12 @@ export async function insist<M extends LeaderQuestionName>(
       }
     }
   }
+}
+
+/**
+ * How long the leader may wait for the databases, and again for its log. The rest of `--timeout` is for the network.
+ * Leaders refuse more than a minute.
+ */
+export function waitMsOf({ timeout }: Pick<CoordinatorFlags, 'timeout'>): number {
+  return Math.min(60_000, Math.max(1, Math.floor(timeout * 0.4)))
 }

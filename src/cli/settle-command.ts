@@ -16,7 +16,7 @@ import { ExitCode } from './exit-code.ts'
 import { aloneOf, aloneOption } from './force-option.ts'
 import { reasonOf, whoIs } from './operator.ts'
 import { printJson } from './output.ts'
-import { insist } from './patience.ts'
+import { insist, waitMsOf } from './patience.ts'
 import { printForced, printKnown, printSettlements } from './settle-print.ts'
 
 interface SettleFlags extends CoordinatorFlags {
@@ -44,9 +44,6 @@ interface SettleTarget {
 export class SettleCallError extends ConcordatError {
   readonly code = 'SETTLE_CALL_INVALID'
 }
-
-/** The leader may spend this share of `--timeout` on the databases, and again on its log. */
-const WAIT_SHARE = 0.4
 
 const NONE = { orders: [] }
 
@@ -156,7 +153,7 @@ async function force(target: SettleTarget, action: Decision, flags: SettleFlags)
     ...aloneOf(flags),
   } as const
   const options = { ...askOptions(flags), timeoutMs: flags.timeout * STEPS }
-  const answer = await insist(flags.coordinators, { ...question, waitMs: waitMs(flags) }, options, patienceOf(flags))
+  const answer = await insist(flags.coordinators, { ...question, waitMs: waitMsOf(flags) }, options, patienceOf(flags))
   if (flags.json) printJson({ ...answer, before: known })
   else printForced(answer)
   if (!isAsOrdered(answer)) process.exitCode = ExitCode.failed
@@ -171,7 +168,7 @@ async function acknowledge({ txid }: SettleTarget, flags: SettleFlags): Promise<
 }
 
 async function ask({ txid, cluster }: SettleTarget, flags: SettleFlags): Promise<SettleAnswer> {
-  const question = { method: 'settle', txid, cluster, waitMs: waitMs(flags) } as const
+  const question = { method: 'settle', txid, cluster, waitMs: waitMsOf(flags) } as const
   return await insist(flags.coordinators, question, askOptions(flags), patienceOf(flags))
 }
 
@@ -197,10 +194,6 @@ function actionOf({ commit, abort }: SettleFlags): Decision | undefined {
 function meantBy({ againstDecision, withoutDecision }: SettleFlags): Meant {
   if (againstDecision) return 'againstDecision'
   return withoutDecision ? 'withoutDecision' : 'asDecided'
-}
-
-function waitMs({ timeout }: SettleFlags): number {
-  return Math.min(60_000, Math.max(1, Math.floor(timeout * WAIT_SHARE)))
 }
 
 /** Long enough for an election. Repeating a question is safe, because a repeat changes nothing. */

@@ -156,6 +156,14 @@ test('the coordinators may come from the environment, and any one of them leads 
   expect((await concordat(['outcome', txid], { env })).stdout).toBe(`${txid}: committed\n`)
 })
 
+test('in-doubt and settle take a --timeout of minutes, although a leader waits for one at most', async () => {
+  const fleet = await Fleet.start()
+  for (const command of [['in-doubt'], ['settle', newTxid()]]) {
+    const end = await ask(fleet, ...command, '--timeout', '300000', '--json')
+    expect(json(end)).toMatchObject({ cluster: clusterId })
+  }
+})
+
 test('without any coordinator every command ends with 3, and says which addresses it asked', async () => {
   const [port] = await freePorts(1)
   const silent = ['--coordinators', `127.0.0.1:${port}`]
