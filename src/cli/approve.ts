@@ -1,13 +1,10 @@
 import type { ApprovableOrder, ForceAnswer } from '../server/asking/index.ts'
 import { stdoutColors } from '../terminal/index.ts'
+import { insist, ORDER_STEPS } from './ask-fleet.ts'
 import { confirmWords } from './confirmation.ts'
-import { askOptions, type CoordinatorFlags } from './coordinator-option.ts'
+import type { CoordinatorFlags } from './coordinator-option.ts'
 import { describeMs, printJson } from './output.ts'
-import { insist, type RetryLimits } from './patience.ts'
 import { printForced } from './settle-print.ts'
-
-/** An order may take four steps, each as long as `--timeout`. */
-const STEPS = 4
 
 export interface ApproveFlags extends CoordinatorFlags {
   readonly yes?: boolean
@@ -21,12 +18,11 @@ export interface ApproveFlags extends CoordinatorFlags {
 export async function approve(
   code: string,
   flags: ApproveFlags,
-  patience: RetryLimits,
+
   show: (txid: string) => Promise<void>,
 ): Promise<void> {
-  const { coordinators, json, yes } = flags
-  const options = askOptions(flags)
-  const { orders } = await insist(coordinators, { method: 'approvals' }, options, patience)
+  const { json, yes } = flags
+  const { orders } = await insist(flags, { method: 'approvals' })
   const order = orders.find((each) => each.code === code.toUpperCase())
   // Without it the leader refuses, and says why.
   if (order !== undefined) {
@@ -36,8 +32,7 @@ export async function approve(
     }
     await confirmWords(order.words, yes === true)
   }
-  const question = { method: 'approve', code } as const
-  const answer = await insist(coordinators, question, { ...options, timeoutMs: flags.timeout * STEPS }, patience)
+  const answer = await insist(flags, { method: 'approve', code }, { steps: ORDER_STEPS })
   if (json) printJson(answer)
   else if ('settlement' in answer) printForced(answer satisfies ForceAnswer)
   else console.log(`Done: ${order?.words}. To see the members: concordat members list`)

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { BackupSummary } from '../server/index.ts'
 import { stderrColors } from '../terminal/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
-import { describeBytes, printJson } from './output.ts'
+import { describeBytes, report } from './output.ts'
 
 /** `concordat backup`: takes and verifies backups. */
 export function addBackupCommand(program: Command): void {
@@ -18,9 +18,7 @@ export function addBackupCommand(program: Command): void {
     .option('--json', 'print one line of JSON')
     .action(async (file: string, flags: { readonly json?: boolean }) => {
       const { verifyBackup } = await import('../server/index.ts')
-      const found = await verifyBackup(file)
-      if (flags.json) printJson(found)
-      else print(found)
+      report(flags, await verifyBackup(file), print)
     })
 }
 
@@ -28,8 +26,7 @@ async function take(file: string, flags: CoordinatorFlags): Promise<void> {
   const { takeBackup } = await import('../server/index.ts')
   const taken = await takeBackup(flags.coordinators, file, askOptions(flags), printProgress)
   if (process.stderr.isTTY) process.stderr.write('\r\u001b[K')
-  if (flags.json) printJson(taken)
-  else print(taken)
+  report(flags, taken, print)
 }
 
 /** Overwrites one line on stderr; prints nothing into a pipe. */

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { Command } from 'commander'
 import { ConcordatError, toError } from '../base/index.ts'
 import { stdoutColors } from '../terminal/index.ts'
-import { wholeNumber } from './coordinator-option.ts'
+import { wholeNumber } from './flag-values.ts'
 import type { Holder, KeyPair } from './fleet-authority.ts'
 import { printTable } from './output.ts'
 

@@ -1,10 +1,10 @@
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import { type Command, Option } from 'commander'
 import type { ServiceCredentials } from '../api/index.ts'
-import { type ClusterId, parseClusterId, toError } from '../base/index.ts'
+import { type ClusterId, parseClusterId } from '../base/index.ts'
 import type { CheckResult } from '../conformance/index.ts'
 import { stdoutColors } from '../terminal/index.ts'
-import { readPem, wholeNumber } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
+import { flagValue, readPem, wholeNumber } from './flag-values.ts'
 import { printJson } from './output.ts'
 
 interface CheckFlags {
@@ -27,7 +27,7 @@ export function addCheckCommand(participant: Command): void {
     .command('check')
     .description('test a service over HTTP as coordinators would call it, and report its mistakes')
     .argument('<url>', "the service's URL as in the coordinators' configuration, without /v1")
-    .addOption(new Option('--cluster <id>', 'name of the fleet').makeOptionMandatory().argParser(clusterId))
+    .requiredOption('--cluster <id>', 'name of the fleet', flagValue(parseClusterId))
     .requiredOption('--name <name>', 'name of the service')
     .addOption(
       new Option('--secret <text>', 'secret that signs the requests')
@@ -35,12 +35,12 @@ export function addCheckCommand(participant: Command): void {
         .conflicts('token'),
     )
     .addOption(new Option('--token <text>', 'bearer token, instead of a secret').env('CONCORDAT_SERVICE_TOKEN'))
-    .addOption(new Option('--ca <file>', "certificate authority of the service's certificate (PEM)").argParser(readPem))
+    .option('--ca <file>', "certificate authority of the service's certificate (PEM)", readPem)
     .option('--call <url>', 'URL that applications call (POST); one call stays committed')
     .option('--data <json>', 'body of that call', '{}')
     .option('--state <url>', 'URL that shows what users see, such as balances (GET)')
     .option('--restart <command>', 'shell command that kills the service with SIGKILL and restarts it')
-    .addOption(new Option('--timeout <ms>', 'how long to wait for each answer').default(5_000).argParser(wholeNumber))
+    .option('--timeout <ms>', 'how long to wait for each answer', wholeNumber, 5_000)
     .option('--json', 'print one line of JSON')
     .action(check)
 }
@@ -91,12 +91,4 @@ function print(verdicts: readonly CheckResult[], { call, state, restart }: Check
 function credentialsOf({ secret, token }: CheckFlags): ServiceCredentials {
   if (secret !== undefined) return { secret }
   return token === undefined ? 'none' : { token }
-}
-
-function clusterId(text: string): ClusterId {
-  try {
-    return parseClusterId(text)
-  } catch (error) {
-    throw new InvalidArgumentError(toError(error).message)
-  }
 }

@@ -4,7 +4,8 @@ import { text } from 'node:stream/consumers'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { ConcordatError, toError } from '../base/index.ts'
 import { type AskOptions, CoordinatorUnreachableError } from '../server/asking/index.ts'
-import { addTlsOptions, askOptions, type CoordinatorFlags, wholeNumber } from './coordinator-option.ts'
+import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
+import { wholeNumber } from './flag-values.ts'
 
 /** A coordinator's gateway did not let the caller in. */
 export class SignInRefusedError extends ConcordatError {
@@ -28,7 +29,7 @@ export function addConsoleCommand(program: Command): void {
     .command('console')
     .description('print a link to the console for a browser; it works once, for a minute, with your rights')
     .argument('[url]', "a coordinator's HTTP gateway", gatewayUrl, new URL('http://127.0.0.1:7480/'))
-    .addOption(new Option('--timeout <ms>', 'how long to wait for the answer').default(3_000).argParser(wholeNumber))
+    .option('--timeout <ms>', 'how long to wait for the answer', wholeNumber, 3_000)
     .addOption(new Option('--token <text>', 'access token, instead of a certificate').env('CONCORDAT_TOKEN'))
   addTlsOptions(command).action(async (url: URL, flags: Omit<CoordinatorFlags, 'coordinators'>) => {
     const code = await askForCode(new URL('v1/sign-in', url), askOptions(flags))

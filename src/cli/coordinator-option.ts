@@ -1,7 +1,6 @@
-import { readFileSync } from 'node:fs'
-import { type Command, InvalidArgumentError, Option } from 'commander'
-import { decodeText, toError } from '../base/index.ts'
-import { type AskOptions, parseAddress, typedPath } from '../server/asking/index.ts'
+import { type Command, Option } from 'commander'
+import type { AskOptions } from '../server/asking/index.ts'
+import { oneAddress, readPem, wholeNumber } from './flag-values.ts'
 
 /** The flags of every command that talks to coordinators. */
 export interface CoordinatorFlags {
@@ -57,15 +56,6 @@ function pemOption(flag: string, text: string, variable: string): Option {
   return new Option(flag, `${text} (PEM)`).env(`CONCORDAT_${variable}`).argParser(readPem).helpGroup(CONNECTION)
 }
 
-/** Reads the file that a flag names. An empty path, as from an empty variable, means no file. */
-export function readPem(path: string): string | undefined {
-  try {
-    return path === '' ? undefined : decodeText(readFileSync(typedPath(path)))
-  } catch (error) {
-    throw new InvalidArgumentError(`It can't be read (${toError(error).message}).`)
-  }
-}
-
 /** The connection settings among the flags. */
 export function askOptions({
   timeout,
@@ -86,22 +76,8 @@ export function askOptions({
   }
 }
 
-/** Parses a whole number of at least 1. */
-export function wholeNumber(text: string): number {
-  const value = Number(text)
-  if (Number.isInteger(value) && value >= 1) return value
-  throw new InvalidArgumentError('It must be a whole number, at least 1.')
-}
-
 function addresses(text: string): readonly string[] {
   // Environment variables and generated lists often end with a line break or an extra comma.
   const found = text.split(',').flatMap((address) => address.trim() || [])
-  for (const address of found) {
-    try {
-      parseAddress(address)
-    } catch (error) {
-      throw new InvalidArgumentError(toError(error).message)
-    }
-  }
-  return found.length === 0 ? COORDINATORS_DEFAULT : found
+  return found.length === 0 ? COORDINATORS_DEFAULT : found.map(oneAddress)
 }

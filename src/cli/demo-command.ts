@@ -23,38 +23,28 @@ interface DemoFlags {
 
 /** `concordat demo`: the main job. */
 export function addDemoCommand(program: Command): void {
-  const number = (flag: string, text: string, fallback: number): Option =>
-    new Option(flag, text).default(fallback).argParser(positive)
   program
     .command('demo')
     .description('book trips over databases, a key-value store and two services while all of them are killed')
     .option('--once', 'run for --seconds, then end, audit and exit')
     .option('--json', 'print the result as one line of JSON (the last line of stdout)')
     .option('--yes', 'install drivers and a database server for the demo, if they are missing, without a question')
-    .addOption(
-      new Option('--seconds <n>', 'how long a --once run books (default: 30; with --kills no limit)').argParser(
-        positive,
-      ),
-    )
-    .addOption(number('--applications <n>', 'application processes', 2))
-    .addOption(number('--concurrency <n>', 'bookings under way at a time in each', 8))
-    .addOption(number('--leader-kill-every <seconds>', 'kill -9 the leader this often', 10))
-    .addOption(number('--application-kill-every <seconds>', 'kill -9 an application this often', 7))
-    .addOption(number('--participant-kill-every <seconds>', 'kill -9 the key-value store or a service this often', 8))
-    .addOption(number('--database-kill-every <seconds>', 'kill -9 a database server this often', 20))
-    .addOption(number('--etcd-kill-every <seconds>', 'with --log etcd: kill -9 one of its members this often', 9))
+    .option('--seconds <n>', 'how long a --once run books (default: 30; with --kills no limit)', positive)
+    .option('--applications <n>', 'application processes', positive, 2)
+    .option('--concurrency <n>', 'bookings under way at a time in each', positive, 8)
+    .option('--leader-kill-every <seconds>', 'kill -9 the leader this often', positive, 10)
+    .option('--application-kill-every <seconds>', 'kill -9 an application this often', positive, 7)
+    .option('--participant-kill-every <seconds>', 'kill -9 the key-value store or a service this often', positive, 8)
+    .option('--database-kill-every <seconds>', 'kill -9 a database server this often', positive, 20)
+    .option('--etcd-kill-every <seconds>', 'with --log etcd: kill -9 one of its members this often', positive, 9)
     .addOption(
       new Option('--log <kind>', 'keep decisions in the coordinators’ own log (raft), or in etcd')
         .choices(['raft', 'etcd'])
         .default('raft'),
     )
-    .addOption(
-      new Option('--kill-every <seconds>', 'kill -9 any one process this often, instead of those above').argParser(
-        positive,
-      ),
-    )
-    .addOption(new Option('--kills <n>', 'end a --once run when so many were killed').argParser(positive))
-    .addOption(number('--seed <n>', 'chooses who is killed', 1))
+    .option('--kill-every <seconds>', 'kill -9 any one process this often, instead of those above', positive)
+    .option('--kills <n>', 'end a --once run when so many were killed', positive)
+    .option('--seed <n>', 'chooses who is killed', positive, 1)
     .action(async (flags: DemoFlags) => {
       const missing = missingParts()
       if (missing.length > 0) return await runInstalledDemo(missing, flags.yes === true)

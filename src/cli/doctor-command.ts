@@ -1,8 +1,8 @@
-import { type Command, Option } from 'commander'
+import type { Command } from 'commander'
 import type { DoctorOptions, DoctorReport, Finding, Level } from '../doctor/index.ts'
 import { stdoutColors } from '../terminal/index.ts'
-import { wholeNumber } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
+import { wholeNumber } from './flag-values.ts'
 import { printJson } from './output.ts'
 
 interface DoctorFlags {
@@ -26,9 +26,7 @@ export function addDoctorCommand(program: Command): void {
       '--config <file>',
       "YAML configuration of a coordinator or key-value store; run this on that process's machine",
     )
-    .addOption(
-      new Option('--timeout <ms>', 'how long to wait for each coordinator').default(3_000).argParser(wholeNumber),
-    )
+    .option('--timeout <ms>', 'how long to wait for each coordinator', wholeNumber, 3_000)
     .option('--quiet', 'print only warnings and errors')
     .option('--json', 'print one line of JSON')
     .action(async ({ config, timeout, json, quiet }: DoctorFlags) => {

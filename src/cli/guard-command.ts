@@ -1,10 +1,10 @@
 import type { Command } from 'commander'
-import { askLeader, type LeaderQuestions } from '../server/asking/index.ts'
+import type { LeaderQuestions } from '../server/asking/index.ts'
 import { stdoutColors } from '../terminal/index.ts'
-import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
+import { askOnce, insist } from './ask-fleet.ts'
+import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ReasonMissingError } from './force-option.ts'
-import { printJson } from './output.ts'
-import { insist } from './patience.ts'
+import { report } from './output.ts'
 
 /** `concordat guard`: shows and lifts the guard on transactions whose decisions may be lost. */
 export function addGuardCommand(program: Command): void {
@@ -15,9 +15,7 @@ export function addGuardCommand(program: Command): void {
     )
   addCoordinatorOptions(guard.command('show', { isDefault: true }))
     .description('show which transactions are guarded, and how to settle them')
-    .action(async (flags: CoordinatorFlags) =>
-      print(await askLeader(flags.coordinators, { method: 'guard' }, askOptions(flags)), flags),
-    )
+    .action(async (flags: CoordinatorFlags) => report(flags, await askOnce(flags, { method: 'guard' }), print))
   addCoordinatorOptions(guard.command('lift'))
     .description(
       'lift the guard. Settle the guarded branches first: those that are still prepared stay until `concordat settle` ends them',
@@ -29,17 +27,11 @@ export function addGuardCommand(program: Command): void {
         throw new ReasonMissingError(
           'Lifting the guard needs a reason. Add --reason "…" with what was settled, and on what evidence',
         )
-      const question = { method: 'guard.lift', reason } as const
-      const patience = { unreachableMs: flags.timeout, refusedMs: flags.timeout }
-      print(await insist(flags.coordinators, question, askOptions(flags), patience), flags)
+      report(flags, await insist(flags, { method: 'guard.lift', reason }, { refusedMs: flags.timeout }), print)
     })
 }
 
-function print({ guard }: LeaderQuestions['guard']['answer'], { json }: CoordinatorFlags): void {
-  if (json) {
-    printJson({ guard })
-    return
-  }
+function print({ guard }: LeaderQuestions['guard']['answer']): void {
   if (guard === null) {
     console.log('No transactions are guarded.')
     return

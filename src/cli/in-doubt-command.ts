@@ -1,10 +1,11 @@
-import { type Command, Option } from 'commander'
+import type { Command } from 'commander'
 import { askOwnInDoubt, type InDoubtAnswer } from '../server/asking/index.ts'
-import { addCoordinatorOptions, askOptions, type CoordinatorFlags, wholeNumber } from './coordinator-option.ts'
+import { insist, waitMsOf } from './ask-fleet.ts'
+import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
+import { wholeNumber } from './flag-values.ts'
 import { printInDoubt } from './in-doubt-print.ts'
-import { printJson } from './output.ts'
-import { insist, waitMsOf } from './patience.ts'
+import { report } from './output.ts'
 
 interface InDoubtFlags extends CoordinatorFlags {
   readonly limit: number
@@ -16,13 +17,10 @@ export function addInDoubtCommand(program: Command): void {
     .description(
       'list branches in doubt in databases, services and key-value stores: age, decision, and what they block',
     )
-    .addOption(
-      new Option('--limit <n>', 'list at most this many branches, oldest first').default(50).argParser(wholeNumber),
-    )
+    .option('--limit <n>', 'list at most this many branches, oldest first', wholeNumber, 50)
     .action(async (flags: InDoubtFlags) => {
       const answer = await ask(flags)
-      if (flags.json) printJson(answer)
-      else printInDoubt(answer)
+      report(flags, answer, printInDoubt)
       if (!isComplete(answer)) process.exitCode = ExitCode.failed
     })
 }
@@ -30,14 +28,11 @@ export function addInDoubtCommand(program: Command): void {
 /** Asks the leader; without one, any coordinator, which still knows past decisions and can look into the databases. */
 async function ask(flags: InDoubtFlags): Promise<InDoubtAnswer> {
   const question = { limit: flags.limit, waitMs: waitMsOf(flags) }
-  const options = askOptions(flags)
   try {
-    // Long enough for an election.
-    const patience = { unreachableMs: flags.timeout, refusedMs: 0 }
-    return await insist(flags.coordinators, { method: 'in-doubt', ...question }, options, patience)
+    return await insist(flags, { method: 'in-doubt', ...question })
   } catch (error) {
     for (const address of flags.coordinators) {
-      const answer = await askOwnInDoubt(address, question, options).catch(() => undefined)
+      const answer = await askOwnInDoubt(address, question, askOptions(flags)).catch(() => undefined)
       if (answer !== undefined) return answer
     }
     throw error

@@ -1,8 +1,10 @@
 import { type Command, Option } from 'commander'
-import { askLeader } from '../server/asking/index.ts'
 import type { TransactionView } from '../txn/index.ts'
-import { addCoordinatorOptions, askOptions, type CoordinatorFlags, wholeNumber } from './coordinator-option.ts'
-import { printJson, printTable } from './output.ts'
+import { askOnce } from './ask-fleet.ts'
+import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
+import { wholeNumber } from './flag-values.ts'
+import { printTable, report } from './output.ts'
+import { describeAbort } from './settle-words.ts'
 
 const STATES = ['open', 'preparing', 'committed', 'aborted', 'heuristic'] as const
 
@@ -23,15 +25,9 @@ export function addListCommand(program: Command): void {
         .choices(STATES)
         .default('open'),
     )
-    .addOption(new Option('--limit <n>', 'list at most this many').default(50).argParser(wholeNumber))
+    .option('--limit <n>', 'list at most this many', wholeNumber, 50)
     .action(async (flags: ListFlags) => {
-      const found = await askLeader(
-        flags.coordinators,
-        { method: 'list', state: flags.state, limit: flags.limit },
-        askOptions(flags),
-      )
-      if (flags.json) printJson(found)
-      else print(found)
+      report(flags, await askOnce(flags, { method: 'list', state: flags.state, limit: flags.limit }), print)
     })
 }
 
@@ -56,7 +52,6 @@ function note({ outcome, heuristics, heuristicMixed }: TransactionView): string 
     ({ branch, found }) => `branch ${branch} ${found === 'none' ? 'ended, result unknown' : `was ${found}`}`,
   )
   if (heuristicMixed) notes.push('MIXED: branches ended differently')
-  if (outcome?.kind === 'aborted')
-    notes.push(`${outcome.reason}${outcome.participant === undefined ? '' : ` by ${outcome.participant}`}`)
+  if (outcome?.kind === 'aborted') notes.push(describeAbort(outcome))
   return notes.join('; ')
 }

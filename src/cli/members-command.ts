@@ -1,22 +1,25 @@
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import { type Command, InvalidArgumentError } from 'commander'
 import { toError } from '../base/index.ts'
 import {
   AdminRefusedError,
-  askLeader,
   askOwnMembers,
   CoordinatorUnreachableError,
   type LeaderQuestions,
   parseAddress,
 } from '../server/asking/index.ts'
 import { stderrColors, stdoutColors } from '../terminal/index.ts'
-import { addCoordinatorOptions, askOptions, type CoordinatorFlags, wholeNumber } from './coordinator-option.ts'
+import { askOnce, insist } from './ask-fleet.ts'
+import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
+import { wholeNumber } from './flag-values.ts'
 import { addForceOptions, aloneOf, type ForceFlags, forceOf } from './force-option.ts'
-import { printJson, printTable } from './output.ts'
-import { insist } from './patience.ts'
+import { printTable, report } from './output.ts'
 
 type Members = LeaderQuestions['members.list']['answer']
-type ChangeMethod = 'members.add' | 'members.promote' | 'members.demote' | 'members.remove'
+type Change =
+  | { readonly method: 'members.add'; readonly node: number; readonly address: string }
+  | { readonly method: 'members.promote'; readonly node: number; readonly replaces: number | undefined }
+  | { readonly method: 'members.demote' | 'members.remove'; readonly node: number }
 
 interface ChangeFlags extends CoordinatorFlags, ForceFlags {
   readonly wait: number
@@ -34,54 +37,38 @@ export function addMembersCommand(program: Command): void {
   addChange(members.command('add'))
     .description('add a node as a learner: it receives the log but has no vote. For a member: change its address')
     .argument('<node=host:port>', "a node id that was never used, and the node's address", toMember)
-    .action(async ({ node, address }: Member, flags: ChangeFlags) =>
-      change({ method: 'members.add', node, address, force: await forceOf(flags), ...aloneOf(flags) }, flags),
-    )
+    .action(({ node, address }: Member, flags: ChangeFlags) => change({ method: 'members.add', node, address }, flags))
   addChange(members.command('promote'))
     .description('make a learner a voter as soon as it has caught up')
     .argument('<node>', 'its node id', wholeNumber)
-    .addOption(new Option('--replacing <node>', 'a voter to remove in the same step').argParser(wholeNumber))
+    .option('--replacing <node>', 'a voter to remove in the same step', wholeNumber)
     .action(async (node: number, flags: ChangeFlags & { readonly replacing?: number }, command: Command) => {
-      const question = {
-        method: 'members.promote',
-        node,
-        replaces: flags.replacing,
-        force: await forceOf(flags),
-        ...aloneOf(flags),
-      } as const
+      const question = { method: 'members.promote', node, replaces: flags.replacing } as const
       const isPatient = command.getOptionValueSource('wait') !== 'default'
       await change(question, flags, isPatient ? Number.POSITIVE_INFINITY : NO_ANSWER_MS)
     })
   addChange(members.command('demote'))
     .description('make a voter a learner')
     .argument('<node>', 'its node id', wholeNumber)
-    .action(async (node: number, flags: ChangeFlags) =>
-      change({ method: 'members.demote', node, force: await forceOf(flags), ...aloneOf(flags) }, flags),
-    )
+    .action((node: number, flags: ChangeFlags) => change({ method: 'members.demote', node }, flags))
   addChange(members.command('remove'))
     .description('remove a member for good: its node id can never be used again')
     .argument('<node>', 'its node id', wholeNumber)
-    .action(async (node: number, flags: ChangeFlags) =>
-      change({ method: 'members.remove', node, force: await forceOf(flags), ...aloneOf(flags) }, flags),
-    )
+    .action((node: number, flags: ChangeFlags) => change({ method: 'members.remove', node }, flags))
 }
 
 function addChange(command: Command): Command {
-  return addForceOptions(addCoordinatorOptions(command)).addOption(
-    new Option('--wait <seconds>', 'how long to wait until a learner has caught up, or another change is finished')
-      .default(3_600)
-      .argParser(wholeNumber),
+  return addForceOptions(addCoordinatorOptions(command)).option(
+    '--wait <seconds>',
+    'how long to wait until a learner has caught up, or another change is finished',
+    wholeNumber,
+    3_600,
   )
 }
 
 async function list(flags: CoordinatorFlags): Promise<void> {
-  const options = askOptions(flags)
   try {
-    // Long enough for an election.
-    const patience = { unreachableMs: flags.timeout, refusedMs: 0 }
-    const found = await insist(flags.coordinators, { method: 'members.list' }, options, patience)
-    if (flags.json) printJson(found)
-    else print(found)
+    report(flags, await insist(flags, { method: 'members.list' }), print)
   } catch (error) {
     if (!(error instanceof CoordinatorUnreachableError)) throw error
     const heard = await anyView(flags)
@@ -91,8 +78,7 @@ async function list(flags: CoordinatorFlags): Promise<void> {
     console.error(
       stderrColors.red('No leader answers, so this is the newest list that a coordinator has. It may be out of date.'),
     )
-    if (flags.json) printJson(heard)
-    else print(heard)
+    report(flags, heard, print)
   }
 }
 
@@ -105,15 +91,10 @@ async function anyView(flags: CoordinatorFlags): Promise<Members | undefined> {
   return views.reduce((best, view) => ((view?.version ?? -1) > (best?.version ?? -1) ? view : best), undefined)
 }
 
-async function change(
-  question: LeaderQuestions[ChangeMethod]['question'] & { readonly method: ChangeMethod },
-  flags: ChangeFlags,
-  noAnswerMs = Number.POSITIVE_INFINITY,
-): Promise<void> {
-  const options = askOptions(flags)
+async function change(question: Change, flags: ChangeFlags, noAnswerMs = Number.POSITIVE_INFINITY): Promise<void> {
+  const order = { ...question, force: await forceOf(flags), ...aloneOf(flags) }
   const begin = performance.now()
-  const found = await insist(flags.coordinators, question, options, {
-    unreachableMs: flags.timeout,
+  const found = await insist(flags, order, {
     refusedMs: flags.wait * 1_000,
     onRefused: (refusal) => {
       if (refusal.refusal === 'MEMBERS_NO_ANSWER' && performance.now() - begin > noAnswerMs) throw refusal
@@ -122,15 +103,14 @@ async function change(
   }).catch(async (error: unknown) => {
     // The change was already made, for example because the answer to a first request got lost.
     if (!(error instanceof AdminRefusedError && error.refusal === 'MEMBERS_UNCHANGED')) throw error
-    return await askLeader(flags.coordinators, { method: 'members.list' }, options)
+    return await askOnce(flags, { method: 'members.list' })
   })
-  if (flags.json) printJson(found)
-  else print(found)
+  report(flags, found, print)
 }
 
 /** Overwrites one line on stderr; prints nothing into a pipe. */
 async function printProgress(
-  { method, node }: { readonly method: ChangeMethod; readonly node: number },
+  { method, node }: Change,
   { refusal }: AdminRefusedError,
   flags: ChangeFlags,
 ): Promise<void> {
@@ -147,7 +127,7 @@ async function reasonToWait(refusal: string, node: number, flags: ChangeFlags): 
 
 async function lagOf(node: number, flags: ChangeFlags): Promise<string> {
   try {
-    const { members } = await askLeader(flags.coordinators, { method: 'members.list' }, askOptions(flags))
+    const { members } = await askOnce(flags, { method: 'members.list' })
     const lag = members.find(({ nodeId }) => nodeId === node)?.lag
     return lag === undefined ? 'lag not known yet' : `${lag} entries behind`
   } catch (error) {

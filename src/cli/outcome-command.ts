@@ -1,9 +1,11 @@
 import type { Command } from 'commander'
-import { parseGid, parseTxid, type Txid } from '../base/index.ts'
-import { askLeader } from '../server/asking/index.ts'
-import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
+import type { Knowledge } from '../txn/index.ts'
+import { askOnce } from './ask-fleet.ts'
+import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
+import { parseTarget } from './flag-values.ts'
 import { printJson } from './output.ts'
+import { describeAbort } from './settle-words.ts'
 
 interface OutcomeFlags extends CoordinatorFlags {
   readonly settle?: boolean
@@ -25,29 +27,13 @@ export function addOutcomeCommand(program: Command): void {
     .option('--settle', 'abort it for good if no coordinator has a record of it (presumed abort)')
     .action(async (text: string, flags: OutcomeFlags) => {
       const { txid, cluster } = parseTarget(text)
-      const found = await askLeader(
-        flags.coordinators,
-        { method: 'outcome', txid, cluster, settle: flags.settle === true },
-        askOptions(flags),
-      )
+      const found = await askOnce(flags, { method: 'outcome', txid, cluster, settle: flags.settle === true })
       if (flags.json) printJson({ txid, ...found })
       else console.log(`${txid}: ${describe(found)}`)
       if (found.kind === 'unknown') process.exitCode = ExitCode.failed
     })
 }
 
-/** A gid contains the cluster's name, so the coordinators can refuse a transaction of another cluster. */
-function parseTarget(text: string): { readonly txid: Txid; readonly cluster: string | undefined } {
-  const parts = parseGid(text)
-  if (parts !== undefined) return { txid: parts.txid, cluster: parts.cluster }
-  return { txid: parseTxid(text), cluster: undefined }
-}
-
-function describe(found: {
-  readonly kind: string
-  readonly reason?: string
-  readonly participant?: string | undefined
-}): string {
-  if (found.kind !== 'aborted') return MEANING[found.kind] ?? found.kind
-  return `aborted (${found.reason}${found.participant === undefined ? '' : ` by ${found.participant}`})`
+function describe(found: Knowledge): string {
+  return found.kind === 'aborted' ? `aborted (${describeAbort(found)})` : (MEANING[found.kind] ?? found.kind)
 }

@@ -8,6 +8,16 @@ export function printJson(value: unknown): void {
   console.log(JSON.stringify(value))
 }
 
+/** Prints a command's result: as one line of JSON with `--json`, and otherwise for people. */
+export function report<T>(
+  { json }: { readonly json?: boolean | undefined },
+  result: T,
+  print: (result: T) => void,
+): void {
+  if (json) printJson(result)
+  else print(result)
+}
+
 /** Prints rows under their heads, each column as wide as its widest cell. */
 export function printTable(heads: readonly string[], rows: readonly (readonly string[])[]): void {
   const widths = heads.map((head, column) => Math.max(head.length, ...rows.map((row) => row[column]?.length ?? 0)))

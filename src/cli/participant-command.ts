@@ -1,15 +1,14 @@
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import type { Command } from 'commander'
 import { pino } from 'pino'
-import { toError } from '../base/index.ts'
 import type { KvStatus } from '../kv/index.ts'
 import { parseAddress } from '../server/asking/index.ts'
 import { stdoutColors } from '../terminal/index.ts'
 import { armFromEnvironment } from './armed-failpoint.ts'
 import { addCheckCommand } from './check-command.ts'
-import { addTlsOptions, askOptions, type CoordinatorFlags, wholeNumber } from './coordinator-option.ts'
-import { exitCodeOf } from './exit-code.ts'
-import { describeBytes, describeMs, printError, printJson, printTable } from './output.ts'
-import { stopRequest, supervised } from './stop-request.ts'
+import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
+import { oneAddress, wholeNumber } from './flag-values.ts'
+import { describeBytes, describeMs, printTable, report } from './output.ts'
+import { stopRequest, supervised, untilStopped } from './stop-request.ts'
 
 interface RunFlags {
   readonly config: string
@@ -32,10 +31,8 @@ export function addParticipantCommand(program: Command): void {
   const status = participant
     .command('status')
     .description('show open and in-doubt branches of a key-value store, and which transactions wait for them')
-    .addOption(
-      new Option('-a, --address <host:port>', 'address of the store').default('127.0.0.1:7500').argParser(oneAddress),
-    )
-    .addOption(new Option('--timeout <ms>', 'how long to wait for the answer').default(3_000).argParser(wholeNumber))
+    .option('-a, --address <host:port>', 'address of the store', oneAddress, '127.0.0.1:7500')
+    .option('--timeout <ms>', 'how long to wait for the answer', wholeNumber, 3_000)
     .option('--json', 'print one line of JSON')
   addTlsOptions(status).action(showStatus)
   addCheckCommand(participant)
@@ -55,14 +52,8 @@ async function run({ config: file, logLevel }: RunFlags): Promise<void> {
   const stopped = stopRequest()
   const spans = config.traces && (await import('../metrics/index.ts')).exportSteps(config.traces.url, config, logger)
   const participant = await keyValueParticipant({ ...optionsOf(config, checkTlsFile), logger })
-  const ending = await Promise.race([stopped.then((why) => ({ why })), participant.failed.then((error) => ({ error }))])
-  if ('error' in ending) {
-    logger.fatal({ err: ending.error }, 'fatal error: this participant stops')
-    printError(ending.error)
-    // Fail-stop: open sockets would keep the process alive while applications wait for answers that never come.
-    process.exit(exitCodeOf(ending.error))
-  }
-  logger.info({ why: ending.why }, 'stopping: new branches are refused')
+  const why = await untilStopped(stopped, participant.failed, 'participant', logger)
+  logger.info({ why }, 'stopping: new branches are refused')
   await participant.close()
   await spans?.close()
   logger.info('stopped')
@@ -70,9 +61,7 @@ async function run({ config: file, logLevel }: RunFlags): Promise<void> {
 
 async function showStatus(flags: StatusFlags): Promise<void> {
   const { askKvStatus } = await import('../kv/index.ts')
-  const status = await askKvStatus(parseAddress(flags.address), askOptions(flags))
-  if (flags.json) printJson(status)
-  else print(status)
+  report(flags, await askKvStatus(parseAddress(flags.address), askOptions(flags)), print)
 }
 
 function print(status: KvStatus): void {
@@ -104,13 +93,4 @@ function print(status: KvStatus): void {
   )
   if (inDoubt.length < inDoubtCount) console.log(`… and ${inDoubtCount - inDoubt.length} more, prepared later`)
   console.log('To see the decision: concordat outcome TXID')
-}
-
-function oneAddress(text: string): string {
-  try {
-    parseAddress(text)
-    return text
-  } catch (error) {
-    throw new InvalidArgumentError(toError(error).message)
-  }
 }

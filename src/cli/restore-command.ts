@@ -1,5 +1,5 @@
-import { type Command, Option } from 'commander'
-import { wholeNumber } from './coordinator-option.ts'
+import type { Command } from 'commander'
+import { wholeNumber } from './flag-values.ts'
 import { printJson } from './output.ts'
 
 interface RestoreFlags {
@@ -19,9 +19,7 @@ export function addRestoreCommand(program: Command): void {
     .description('make the data directory of a new fleet’s first node from a backup; the other nodes join it')
     .requiredOption('--from <file>', 'the backup')
     .requiredOption('--data <directory>', 'a new or empty directory')
-    .addOption(
-      new Option('--node <n>', "the node's id; must never have been used").argParser(wholeNumber).makeOptionMandatory(),
-    )
+    .requiredOption('--node <n>', "the node's id; must never have been used", wholeNumber)
     .requiredOption('--address <host:port>', 'address at which the other nodes will reach it')
     .option('--old-fleet-destroyed', 'no node of the old fleet will ever run again, so its node ids can be reused')
     .option('--reason <text>', 'why; stored in the replicated log', 'concordat restore')

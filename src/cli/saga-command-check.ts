@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { toError } from '../base/index.ts'
 import type { SagaCheck } from '../saga/index.ts'
 import { ExitCode } from './exit-code.ts'
-import { printJson, printTable } from './output.ts'
+import { printTable, report } from './output.ts'
 
 /** `concordat saga check`: whether the sagas that are open can go on with new code. */
 export function addCheckCommand(saga: Command): void {
@@ -15,11 +15,10 @@ export function addCheckCommand(saga: Command): void {
     )
     .argument('<module>', 'the file that calls sagas() and define()')
     .option('--json', 'print one line of JSON')
-    .action(async (path: string, { json }: { readonly json?: boolean }) => {
+    .action(async (path: string, flags: { readonly json?: boolean }) => {
       try {
         const check = await checkModule(path)
-        if (json) printJson(check)
-        else printCheck(check)
+        report(flags, check, printCheck)
         if (check.stopping.length > 0) process.exitCode = ExitCode.failed
       } finally {
         endSoon()

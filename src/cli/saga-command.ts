@@ -1,8 +1,8 @@
 import { type Command, Option } from 'commander'
 import type { SagaState, SagaView, StoredSaga, StoredSagas } from '../saga/index.ts'
-import { wholeNumber } from './coordinator-option.ts'
+import { wholeNumber } from './flag-values.ts'
 import { type OperatorFlags, whoIs } from './operator.ts'
-import { describeMs, printJson, printTable } from './output.ts'
+import { describeMs, printJson, printTable, report } from './output.ts'
 import { addCheckCommand } from './saga-command-check.ts'
 import { addDatabaseOptions, done, type SagaFlags, within } from './saga-command-database.ts'
 import { addOverrideCommands, BY } from './saga-command-override.ts'
@@ -18,12 +18,10 @@ export function addSagaCommand(program: Command): void {
   addDatabaseOptions(saga.command('list'))
     .description('list the newest sagas')
     .addOption(new Option('--state <state>', 'only those in this state').choices(STATES))
-    .addOption(new Option('--limit <n>', 'list at most this many').default(50).argParser(wholeNumber))
+    .option('--limit <n>', 'list at most this many', wholeNumber, 50)
     .action((flags: SagaFlags & { readonly state?: SagaState; readonly limit: number }) =>
       within(flags, async (sagas) => {
-        const found = await sagas.list(flags.state, flags.limit)
-        if (flags.json) printJson(found)
-        else printList(found)
+        report(flags, await sagas.list(flags.state, flags.limit), printList)
       }),
     )
   addDatabaseOptions(saga.command('show'))

@@ -1,22 +1,16 @@
-import { type Command, InvalidArgumentError, Option } from 'commander'
-import { type BranchId, ConcordatError, parseBranchId, parseGid, parseTxid, type Txid, toError } from '../base/index.ts'
-import {
-  askLeader,
-  assertMeant,
-  type ForceAnswer,
-  type Meant,
-  type SettleAnswer,
-  wordsFor,
-} from '../server/asking/index.ts'
+import { type Command, Option } from 'commander'
+import { type BranchId, ConcordatError, parseBranchId } from '../base/index.ts'
+import { assertMeant, type ForceAnswer, type Meant, type SettleAnswer, wordsFor } from '../server/asking/index.ts'
 import type { Decision } from '../txn/index.ts'
 import { approve, printWaiting } from './approve.ts'
+import { askOnce, insist, ORDER_STEPS, waitMsOf } from './ask-fleet.ts'
 import { confirmWords } from './confirmation.ts'
-import { addCoordinatorOptions, askOptions, type CoordinatorFlags, wholeNumber } from './coordinator-option.ts'
+import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
+import { flagValue, parseTarget, type Target, wholeNumber } from './flag-values.ts'
 import { aloneOf, aloneOption } from './force-option.ts'
 import { reasonOf, whoIs } from './operator.ts'
-import { printJson } from './output.ts'
-import { insist, waitMsOf } from './patience.ts'
+import { printJson, report } from './output.ts'
 import { printForced, printKnown, printSettlements } from './settle-print.ts'
 
 interface SettleFlags extends CoordinatorFlags {
@@ -34,12 +28,6 @@ interface SettleFlags extends CoordinatorFlags {
   readonly limit: number
 }
 
-interface SettleTarget {
-  readonly txid: Txid
-  readonly branch: BranchId | undefined
-  readonly cluster: string | undefined
-}
-
 /** The flags of `settle` contradict each other, or one is missing. */
 export class SettleCallError extends ConcordatError {
   readonly code = 'SETTLE_CALL_INVALID'
@@ -50,9 +38,6 @@ const NONE = { orders: [] }
 /** Where reasons are stored. */
 const PLACE = 'in the replicated log'
 
-/** Forcing takes four steps (look, write, end the branch, write again), and each may take `--timeout`. */
-const STEPS = 4
-
 /** `concordat settle`: shows a transaction, and ends one of its branches by hand. */
 export function addSettleCommand(program: Command): void {
   addCoordinatorOptions(program.command('settle'))
@@ -61,7 +46,7 @@ export function addSettleCommand(program: Command): void {
       '[txid]',
       "a txid, or a branch's gid as a database shows it (cdt_…); without it, list what was settled by hand",
     )
-    .addOption(new Option('--branch <n>', 'which branch to end').argParser(branchNumber))
+    .option('--branch <n>', 'which branch to end', flagValue(branchNumber))
     .addOption(new Option('--commit', 'commit that branch').conflicts(['abort', 'acknowledge']))
     .addOption(new Option('--abort', 'roll that branch back').conflicts(['commit', 'acknowledge']))
     .option(
@@ -71,11 +56,7 @@ export function addSettleCommand(program: Command): void {
     .option('--reason <text>', 'why; stored in the replicated log')
     .option('--by <name>', 'name of the operator; stored in the replicated log (default: this user at this machine)')
     .option('--yes', 'do not ask for confirmation, for scripts')
-    .addOption(
-      new Option('--limit <n>', 'without a transaction: list at most this many, the latest')
-        .default(50)
-        .argParser(wholeNumber),
-    )
+    .option('--limit <n>', 'without a transaction: list at most this many, the latest', wholeNumber, 50)
     .option('--against-decision', 'allow a branch to end against the decision on its transaction')
     .option(
       '--without-decision',
@@ -92,7 +73,7 @@ export function addSettleCommand(program: Command): void {
     .action(async (text: string | undefined, flags: SettleFlags) => {
       if (flags.approve !== undefined) return await allow(flags.approve, text, flags)
       if (text === undefined) return await list(flags)
-      const target = parseTarget(text, flags.branch)
+      const target = withBranch(parseTarget(text), flags.branch)
       const action = actionOf(flags)
       if (flags.acknowledge) await acknowledge(target, flags)
       else if (action === undefined) await show(target, flags)
@@ -102,35 +83,27 @@ export function addSettleCommand(program: Command): void {
 
 async function allow(code: string, target: string | undefined, flags: SettleFlags): Promise<void> {
   if (target !== undefined) throw new SettleCallError('--approve takes a code and no transaction: leave that out')
-  await approve(code, flags, patienceOf(flags), async (txid) => {
-    printKnown(await ask({ txid: parseTxid(txid), branch: undefined, cluster: undefined }, flags))
-  })
+  await approve(code, flags, async (txid) => printKnown(await ask(parseTarget(txid), flags)))
 }
 
 async function list(flags: SettleFlags): Promise<void> {
   if (actionOf(flags) !== undefined || flags.acknowledge)
     throw new SettleCallError('this needs a transaction: give its txid or gid')
-  const answer = await insist(
-    flags.coordinators,
-    { method: 'settle.list', limit: flags.limit },
-    askOptions(flags),
-    patienceOf(flags),
-  )
+  const answer = await insist(flags, { method: 'settle.list', limit: flags.limit })
   if (flags.json) return printJson(answer.settlements)
   // An older leader does not know this question, and no order waits there.
-  const { orders } = await askLeader(flags.coordinators, { method: 'approvals' }, askOptions(flags)).catch(() => NONE)
+  const { orders } = await askOnce(flags, { method: 'approvals' }).catch(() => NONE)
   printWaiting(orders)
   printSettlements(answer.settlements)
 }
 
-async function show(target: SettleTarget, flags: SettleFlags): Promise<void> {
+async function show(target: Target, flags: SettleFlags): Promise<void> {
   const known = await ask(target, flags)
-  if (flags.json) printJson(known)
-  else printKnown(known)
+  report(flags, known, printKnown)
   if (known.unseen.length > 0) process.exitCode = ExitCode.failed
 }
 
-async function force(target: SettleTarget, action: Decision, flags: SettleFlags): Promise<void> {
+async function force(target: Target, action: Decision, flags: SettleFlags): Promise<void> {
   const { txid, branch } = target
   if (branch === undefined)
     throw new SettleCallError('this needs a branch: add --branch N. concordat settle TXID lists the branches')
@@ -142,48 +115,33 @@ async function force(target: SettleTarget, action: Decision, flags: SettleFlags)
   const reason = await reasonOf(flags, `${action} branch ${branch}`, PLACE)
   const place = known.prepared.find((each) => each.branch === branch)?.resource ?? `branch ${branch}`
   await confirmWords(wordsFor(action, place, known.forcing[action]), flags.yes === true)
-  const question = {
-    method: 'settle.force',
-    txid,
-    branch,
-    action,
-    mean,
-    by: whoIs(flags),
-    reason,
-    ...aloneOf(flags),
-  } as const
-  const options = { ...askOptions(flags), timeoutMs: flags.timeout * STEPS }
-  const answer = await insist(flags.coordinators, { ...question, waitMs: waitMsOf(flags) }, options, patienceOf(flags))
+  const order = { txid, branch, action, mean, by: whoIs(flags), reason, waitMs: waitMsOf(flags), ...aloneOf(flags) }
+  const answer = await insist(flags, { method: 'settle.force', ...order }, { steps: ORDER_STEPS })
   if (flags.json) printJson({ ...answer, before: known })
   else printForced(answer)
   if (!isAsOrdered(answer)) process.exitCode = ExitCode.failed
 }
 
-async function acknowledge({ txid }: SettleTarget, flags: SettleFlags): Promise<void> {
+async function acknowledge({ txid }: Target, flags: SettleFlags): Promise<void> {
   const reason = await reasonOf(flags, 'acknowledge', PLACE)
-  const question = { method: 'settle.acknowledge', txid, by: whoIs(flags), reason } as const
-  const answer = await insist(flags.coordinators, question, askOptions(flags), patienceOf(flags))
-  if (flags.json) printJson(answer.settlements)
-  else printSettlements(answer.settlements)
+  const { settlements } = await insist(flags, { method: 'settle.acknowledge', txid, by: whoIs(flags), reason })
+  report(flags, settlements, printSettlements)
 }
 
-async function ask({ txid, cluster }: SettleTarget, flags: SettleFlags): Promise<SettleAnswer> {
-  const question = { method: 'settle', txid, cluster, waitMs: waitMsOf(flags) } as const
-  return await insist(flags.coordinators, question, askOptions(flags), patienceOf(flags))
+function ask({ txid, cluster }: Target, flags: SettleFlags): Promise<SettleAnswer> {
+  return insist(flags, { method: 'settle', txid, cluster, waitMs: waitMsOf(flags) })
 }
 
 function isAsOrdered({ settlement: { action, found } }: ForceAnswer): boolean {
   return found === (action === 'commit' ? 'committed' : 'aborted')
 }
 
-function parseTarget(text: string, branch: BranchId | undefined): SettleTarget {
-  const parts = parseGid(text)
-  if (parts === undefined) return { txid: parseTxid(text), branch, cluster: undefined }
-  if (branch !== undefined && branch !== parts.branch)
-    throw new SettleCallError(
-      `the gid names branch ${parts.branch}, but --branch is ${branch}; remove --branch or correct it`,
-    )
-  return { txid: parts.txid, branch: parts.branch, cluster: parts.cluster }
+function withBranch(target: Target, branch: BranchId | undefined): Target {
+  if (branch === undefined) return target
+  if (target.branch === undefined || target.branch === branch) return { ...target, branch }
+  throw new SettleCallError(
+    `the gid names branch ${target.branch}, but --branch is ${branch}; remove --branch or correct it`,
+  )
 }
 
 function actionOf({ commit, abort }: SettleFlags): Decision | undefined {
@@ -196,15 +154,6 @@ function meantBy({ againstDecision, withoutDecision }: SettleFlags): Meant {
   return withoutDecision ? 'withoutDecision' : 'asDecided'
 }
 
-/** Long enough for an election. Repeating a question is safe, because a repeat changes nothing. */
-function patienceOf({ timeout }: SettleFlags) {
-  return { unreachableMs: timeout, refusedMs: 0 }
-}
-
 function branchNumber(text: string): BranchId {
-  try {
-    return parseBranchId(/^\d+$/.test(text) ? Number(text) : Number.NaN)
-  } catch (error) {
-    throw new InvalidArgumentError(toError(error).message)
-  }
+  return parseBranchId(/^\d+$/.test(text) ? Number(text) : Number.NaN)
 }

@@ -3,7 +3,7 @@ import { stdoutColors } from '../terminal/index.ts'
 import type { BranchRecord, Decision, Knowledge, Settlement } from '../txn/index.ts'
 import { describeHeld, printDetails } from './in-doubt-print.ts'
 import { describeMs, printTable } from './output.ts'
-import { describeSettlement, FOUND } from './settle-words.ts'
+import { describeAbort, describeSettlement, FOUND } from './settle-words.ts'
 
 const DECISION: Readonly<Record<Knowledge['kind'], string>> = {
   committed: 'committed',
@@ -85,8 +85,7 @@ function printOptions({ prepared, forcing }: SettleAnswer): void {
 }
 
 function cause({ decision }: SettleAnswer): string {
-  if (decision.kind !== 'aborted') return ''
-  return ` (${decision.reason}${decision.participant === undefined ? '' : ` by ${decision.participant}`})`
+  return decision.kind === 'aborted' ? ` (${describeAbort(decision)})` : ''
 }
 
 function printStanding(action: Decision, standing: ForceStanding): void {

@@ -1,4 +1,4 @@
-import type { Settlement } from '../txn/index.ts'
+import type { Knowledge, Settlement } from '../txn/index.ts'
 
 /** How a branch ended. */
 export const FOUND = { committed: 'committed', aborted: 'rolled back', none: 'ended, result unknown' } as const
@@ -24,4 +24,9 @@ export function describeSettlement({ action, found, standing, acknowledged }: Se
     default:
       return `ordered to ${action}, result unknown${seen}`
   }
+}
+
+/** Why a transaction aborted, and which participant caused it. */
+export function describeAbort({ reason, participant }: Extract<Knowledge, { kind: 'aborted' }>): string {
+  return participant === undefined ? reason : `${reason} by ${participant}`
 }

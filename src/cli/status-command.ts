@@ -5,7 +5,7 @@ import { stdoutColors } from '../terminal/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
 import { explainLeaderless, type StatusAnswer } from './leaderless.ts'
-import { describeBytes, describeMs, printJson, printTable } from './output.ts'
+import { describeBytes, describeMs, printTable, report } from './output.ts'
 
 const NO_RESOURCES =
   'No databases are configured on the leader (`resources`), so branches that an application leaves in doubt are not settled and keep their locks.'
@@ -16,8 +16,7 @@ export function addStatusCommand(program: Command): void {
     .description('show the state of coordinators, transactions, databases and participants')
     .action(async (flags: CoordinatorFlags) => {
       const answers = await Promise.all(flags.coordinators.map((address) => ask(address, flags)))
-      if (flags.json) printJson(answers)
-      else print(answers)
+      report(flags, answers, print)
       if (answers.every(({ status }) => status === undefined)) process.exitCode = ExitCode.unavailable
     })
 }

@@ -1,3 +1,7 @@
+import type { Logger } from 'pino'
+import { exitCodeOf } from './exit-code.ts'
+import { printError } from './output.ts'
+
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const
 
 /** Resolves with the reason when this process should stop. */
@@ -51,4 +55,19 @@ export async function supervised(work: () => Promise<void>): Promise<void> {
   } finally {
     if (process.connected) process.disconnect()
   }
+}
+
+/** Resolves with the reason of the request to stop. If the server fails first, ends the process. */
+export async function untilStopped(
+  stopped: Promise<string>,
+  failed: Promise<Error>,
+  what: 'coordinator' | 'participant',
+  logger: Logger,
+): Promise<string> {
+  const ending = await Promise.race([stopped, failed])
+  if (typeof ending === 'string') return ending
+  logger.fatal({ err: ending }, `fatal error: this ${what} stops`)
+  printError(ending)
+  // Fail-stop: open sockets would keep the process alive while clients wait for answers that never come.
+  process.exit(exitCodeOf(ending))
 }

@@ -1,7 +1,8 @@
 import type { Command } from 'commander'
-import { addCoordinatorOptions, askOptions, type CoordinatorFlags, wholeNumber } from './coordinator-option.ts'
+import { insist } from './ask-fleet.ts'
+import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
+import { wholeNumber } from './flag-values.ts'
 import { printJson } from './output.ts'
-import { insist } from './patience.ts'
 
 /** `concordat transfer [NODE]`: makes another coordinator the leader. */
 export function addTransferCommand(program: Command): void {
@@ -9,10 +10,7 @@ export function addTransferCommand(program: Command): void {
     .description('hand the leadership to another voter; takes about one round trip')
     .argument('[node]', 'the new leader (default: the most up-to-date voter)', wholeNumber)
     .action(async (node: number | undefined, flags: CoordinatorFlags) => {
-      const found = await insist(flags.coordinators, { method: 'transfer', node }, askOptions(flags), {
-        unreachableMs: flags.timeout,
-        refusedMs: 0,
-      })
+      const found = await insist(flags, { method: 'transfer', node })
       if (flags.json) printJson(found)
       else console.log(`Node ${found.leader} ${found.already ? 'is already the' : 'is now the'} leader.`)
     })

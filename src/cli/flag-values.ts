@@ -1,0 +1,50 @@
+import { readFileSync } from 'node:fs'
+import { InvalidArgumentError } from 'commander'
+import { type BranchId, decodeText, parseGid, parseTxid, type Txid, toError } from '../base/index.ts'
+import { parseAddress, typedPath } from '../server/asking/index.ts'
+
+/** Makes a parser report its errors as mistakes on the command line. */
+export function flagValue<T>(parse: (text: string) => T): (text: string) => T {
+  return (text) => {
+    try {
+      return parse(text)
+    } catch (error) {
+      throw new InvalidArgumentError(toError(error).message)
+    }
+  }
+}
+
+/** Checks `host:port`. */
+export const oneAddress = flagValue((text): string => {
+  parseAddress(text)
+  return text
+})
+
+/** Parses a whole number of at least 1. */
+export function wholeNumber(text: string): number {
+  const value = Number(text)
+  if (Number.isInteger(value) && value >= 1) return value
+  throw new InvalidArgumentError('It must be a whole number, at least 1.')
+}
+
+/** Reads the file that a flag names. An empty path, as from an empty variable, means no file. */
+export function readPem(path: string): string | undefined {
+  try {
+    return path === '' ? undefined : decodeText(readFileSync(typedPath(path)))
+  } catch (error) {
+    throw new InvalidArgumentError(`It can't be read (${toError(error).message}).`)
+  }
+}
+
+/** A transaction, as a txid or a branch's gid names it. */
+export interface Target {
+  readonly txid: Txid
+  readonly branch?: BranchId | undefined
+  /** A gid contains the cluster's name, so the coordinators can refuse a transaction of another cluster. */
+  readonly cluster?: string
+}
+
+/** @throws MalformedIdError */
+export function parseTarget(text: string): Target {
+  return parseGid(text) ?? { txid: parseTxid(text) }
+}
