@@ -10,14 +10,15 @@ export type MembersRequest =
   /** Adds a new node as a learner, or changes the address of a member, which keeps its role. */
   | ({ readonly kind: 'add' } & Member)
   /** Makes a learner a voter. With `replaces`, that voter is removed in the same step. */
-  | { readonly kind: 'promote'; readonly nodeId: NodeId; readonly replaces?: NodeId }
+  | { readonly kind: 'promote'; readonly nodeId: NodeId; readonly replaces?: NodeId | undefined }
   /** Makes a voter a learner. */
   | { readonly kind: 'demote'; readonly nodeId: NodeId }
   /** Removes a member for good: its id is never used again. */
   | { readonly kind: 'remove'; readonly nodeId: NodeId }
-  /** These members and no others. */
+
   /** Changes only the addresses of these members. */
   | { readonly kind: 'move'; readonly moved: readonly Member[] }
+  /** These members and no others. */
   | { readonly kind: 'replaceAll'; readonly voters: readonly Member[]; readonly learners: readonly Member[] }
 
 /** The result of a request. */

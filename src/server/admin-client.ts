@@ -1,4 +1,4 @@
-import { type Clock, ConcordatError, systemClock, type Txid, toError } from '../base/index.ts'
+import { type Clock, ConcordatError, systemClock, toError, withinTime } from '../base/index.ts'
 import type { MembersView } from '../replica/index.ts'
 import {
   type Connection,
@@ -10,13 +10,9 @@ import {
   type TlsOptions,
   tcpNetwork,
 } from '../transport/index.ts'
-import type { Decision, Knowledge, TransactionView } from '../txn/index.ts'
 import { parseAddress } from './address.ts'
-import type { ApprovalsAnswer } from './approvals.ts'
-import type { GuardAnswer } from './guard-handler.ts'
 import type { InDoubtAnswer } from './in-doubt-view.ts'
-import type { TransferAnswer } from './members-handler.ts'
-import type { ForceAnswer, SettleAnswer, SettlementsAnswer } from './settle-view.ts'
+import type { LeaderQuestionName, LeaderQuestions } from './leader-questions.ts'
 import type { NodeStatus } from './status.ts'
 
 /** No coordinator answered an operator's question. */
@@ -54,109 +50,6 @@ export interface AskOptions {
   readonly clock?: Clock
 }
 
-/** The requests that only the leader answers, each with the type of its answer. */
-export interface LeaderQuestions {
-  outcome: {
-    readonly question: {
-      readonly method: 'outcome'
-      readonly txid: Txid
-      readonly cluster: string | undefined
-      readonly settle: boolean
-    }
-    readonly answer: Knowledge
-  }
-  list: {
-    readonly question: { readonly method: 'list'; readonly state: string; readonly limit: number }
-    readonly answer: readonly TransactionView[]
-  }
-  'in-doubt': {
-    readonly question: { readonly method: 'in-doubt'; readonly limit: number; readonly waitMs: number }
-    readonly answer: InDoubtAnswer
-  }
-  'members.list': { readonly question: { readonly method: 'members.list' }; readonly answer: MembersView }
-  'members.add': {
-    readonly question: { readonly method: 'members.add'; readonly node: number; readonly address: string } & ForceOption
-    readonly answer: MembersView
-  }
-  'members.promote': {
-    readonly question: {
-      readonly method: 'members.promote'
-      readonly node: number
-      readonly replaces: number | undefined
-    } & ForceOption
-    readonly answer: MembersView
-  }
-  'members.demote': {
-    readonly question: { readonly method: 'members.demote'; readonly node: number } & ForceOption
-    readonly answer: MembersView
-  }
-  'members.remove': {
-    readonly question: { readonly method: 'members.remove'; readonly node: number } & ForceOption
-    readonly answer: MembersView
-  }
-  guard: { readonly question: { readonly method: 'guard' }; readonly answer: GuardAnswer }
-  'guard.lift': {
-    readonly question: { readonly method: 'guard.lift'; readonly reason: string }
-    readonly answer: GuardAnswer
-  }
-  settle: {
-    readonly question: {
-      readonly method: 'settle'
-      readonly txid: Txid
-      readonly cluster: string | undefined
-      readonly waitMs: number
-    }
-    readonly answer: SettleAnswer
-  }
-  'settle.force': {
-    readonly question: {
-      readonly method: 'settle.force'
-      readonly txid: Txid
-      readonly branch: number
-      readonly action: Decision
-      readonly mean: 'asDecided' | 'againstDecision' | 'withoutDecision'
-      readonly by: string
-      readonly reason: string
-      readonly waitMs: number
-    } & AloneOption
-    readonly answer: ForceAnswer
-  }
-  'settle.acknowledge': {
-    readonly question: {
-      readonly method: 'settle.acknowledge'
-      readonly txid: Txid
-      readonly by: string
-      readonly reason: string
-    }
-    readonly answer: SettlementsAnswer
-  }
-  'settle.list': {
-    readonly question: { readonly method: 'settle.list'; readonly limit: number }
-    readonly answer: SettlementsAnswer
-  }
-  approvals: { readonly question: { readonly method: 'approvals' }; readonly answer: ApprovalsAnswer }
-  approve: {
-    readonly question: { readonly method: 'approve'; readonly code: string }
-    readonly answer: ForceAnswer | MembersView
-  }
-  transfer: {
-    readonly question: { readonly method: 'transfer'; readonly node: number | undefined }
-    readonly answer: TransferAnswer
-  }
-}
-
-interface AloneOption {
-  /** With the key of a coordinator: no second person is there. */
-  readonly alone?: true | undefined
-}
-
-interface ForceOption extends AloneOption {
-  /** Skips the safeguards; the reason is stored in the replicated log. */
-  readonly force: { readonly reason: string } | undefined
-}
-
-export type LeaderQuestionName = keyof LeaderQuestions
-
 /** One coordinator's own view. @throws CoordinatorUnreachableError, AdminRefusedError */
 export async function askStatus(address: string, options: AskOptions): Promise<NodeStatus> {
   return (await ask(address, 'status', {}, options)) as NodeStatus
@@ -189,7 +82,7 @@ export async function askLeader<M extends LeaderQuestionName>(
   question: LeaderQuestions[M]['question'] & { readonly method: M },
   options: AskOptions,
 ): Promise<LeaderQuestions[M]['answer']> {
-  const { method, ...parameters } = question
+  const { method, ...parameters }: { readonly method: M } = question
   const failures: string[] = []
   let denial: HandshakeRejectedError | undefined
   // A Set keeps the order, and iteration includes addresses added during the loop.
@@ -259,27 +152,16 @@ export function answerOf(
   timeoutMs: number,
   clock: Clock,
 ): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const timer = clock.after(timeoutMs, () =>
-      reject(new CoordinatorUnreachableError(`${connection.remoteAddress} did not answer within ${timeoutMs} ms`)),
-    )
-    const settle = (finish: () => void): void => {
-      clock.cancel(timer)
-      finish()
-    }
+  const { remoteAddress } = connection
+  const answer = new Promise((resolve, reject) => {
     connection.onClose = (cause) =>
-      settle(() =>
-        reject(
-          new CoordinatorUnreachableError(`${connection.remoteAddress} closed the connection (${cause.message})`, {
-            cause,
-          }),
-        ),
-      )
+      reject(new CoordinatorUnreachableError(`${remoteAddress} closed the connection (${cause.message})`, { cause }))
     connection.onMessage = (message) => {
-      const answer = message as ServerMessage
-      if (answer.kind === 'adminResult') settle(() => resolve(JSON.parse(answer.json)))
-      if (answer.kind === 'refused') settle(() => reject(new AdminRefusedError(answer)))
+      if (message.kind === 'adminResult') resolve(JSON.parse(message.json))
+      if (message.kind === 'refused') reject(new AdminRefusedError(message))
     }
     connection.send({ kind: 'admin', requestId: 1, method, json: JSON.stringify(parameters) })
   })
+  const late = () => new CoordinatorUnreachableError(`${remoteAddress} did not answer within ${timeoutMs} ms`)
+  return withinTime(clock, timeoutMs, answer, late)
 }

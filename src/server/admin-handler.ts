@@ -1,21 +1,24 @@
 import * as z from 'zod'
-import { type ClusterId, type NodeId, parseNodeId, parseTxid, toError } from '../base/index.ts'
-import type { Coordinator } from '../coordinator/index.ts'
+import { type ClusterId, type NodeId, parseTxid, toError } from '../base/index.ts'
+import type { Coordinator, Reply } from '../coordinator/index.ts'
 import type { DecisionLog } from '../replica/index.ts'
+import type { Knowledge, TransactionView } from '../txn/index.ts'
+import { parseAddress } from './address.ts'
 import type { AdminAnswer } from './admin-answer.ts'
+import { type AdminMethod, type Asked, QUESTIONS } from './admin-questions.ts'
 import type { Approvals, SecondPerson } from './approvals.ts'
 import type { BackupHandler } from './backup-handler.ts'
-import { checkedBy } from './config.ts'
 import type { GuardHandler } from './guard-handler.ts'
 import { heuristicsOf } from './heuristics.ts'
 import type { InDoubtHandler } from './in-doubt-handler.ts'
 import type { Caller, InboundAccess } from './inbound-access.ts'
+import type { AnswerTo } from './leader-questions.ts'
 import type { MembersHandler } from './members-handler.ts'
-import { receiveOrder } from './order-giver.ts'
+import { type OrderGiver, receiveOrder } from './order-giver.ts'
 import { logOrder } from './order-log.ts'
 import type { OutsideView } from './outside.ts'
 import type { ServerLogger } from './server-logger.ts'
-import type { SettleHandler } from './settle-handler.ts'
+import { assertOwnCluster, type SettleHandler } from './settle-handler.ts'
 import type { NodeStatus } from './status.ts'
 
 interface AdminHandlerParts {
@@ -37,18 +40,10 @@ interface AdminHandlerParts {
 /** A frame holds four times as many bytes, enough for any UTF-8 text. */
 const ANSWER_CHARACTERS_MAX = 1_000_000
 
-const outcomeQuestion = z.object({
-  txid: z.string(),
-  cluster: z.string().optional(),
-  settle: z.boolean().default(false),
-})
-/** From an application, not an operator: it can't connect to the leader that this coordinator named. */
-const approveQuestion = z.strictObject({ code: z.string() })
-const missedQuestion = z.object({ node: checkedBy(z.number(), parseNodeId) })
-const listQuestion = z.object({
-  state: z.enum(['open', 'preparing', 'committed', 'aborted', 'heuristic']).default('open'),
-  limit: z.int().min(1).max(1_000).default(50),
-})
+/** For each request, the function that answers it. */
+type Methods = {
+  readonly [M in AdminMethod]: (asked: Asked<M>, giver: OrderGiver) => AnswerTo<M> | Promise<AnswerTo<M>>
+}
 
 /**
  * Answers the requests of the command line. Any node answers `status`, with its own view. Any node in contact with the
@@ -56,49 +51,89 @@ const listQuestion = z.object({
  */
 export class AdminHandler {
   readonly #parts: AdminHandlerParts
+  readonly #methods: Methods
 
   constructor(parts: AdminHandlerParts) {
+    const { members, guard, backups, inDoubt, settle, approvals, outside, status } = parts
     this.#parts = parts
+    this.#methods = {
+      status,
+      'leader.missed': ({ node }, { caller }) => {
+        outside.complain(caller.address, node)
+        return {}
+      },
+      outcome: (asked) => this.#outcome(asked),
+      list: (asked) => this.#list(asked),
+      'in-doubt': (asked) => inDoubt.look(asked),
+      'members.list': (asked) => members.list(asked),
+      'members.add': ({ node, address, force }, giver) =>
+        members.change({ kind: 'add', nodeId: node, ...parseAddress(address) }, force, giver),
+      'members.promote': ({ node, replaces, force }, giver) =>
+        members.change({ kind: 'promote', nodeId: node, replaces }, force, giver),
+      'members.demote': ({ node, force }, giver) => members.change({ kind: 'demote', nodeId: node }, force, giver),
+      'members.remove': ({ node, force }, giver) => members.change({ kind: 'remove', nodeId: node }, force, giver),
+      transfer: ({ node }) => members.transfer(node),
+      guard: () => guard.show(),
+      'guard.lift': ({ reason }) => guard.lift(reason),
+      'backup.begin': () => backups.begin(),
+      'backup.next': ({ id }) => backups.next(id),
+      'backup.end': ({ id }) => backups.end(id),
+      settle: (asked) => settle.show(asked),
+      'settle.force': (asked, giver) => settle.force(asked, giver),
+      'settle.acknowledge': (asked, { from }) => settle.acknowledge(asked, from),
+      'settle.list': ({ limit }) => settle.list(limit),
+      approvals: () => approvals.answer(),
+      approve: ({ code }, { caller }) => this.#approve(code, caller),
+    }
   }
 
   /** @param caller the identity that the connection proves; stored with orders and written to the log */
-  async ask(method: string, json: string, answer: (answer: AdminAnswer) => void, caller: Caller): Promise<void> {
+  async ask(method: string, json: string, caller: Caller): Promise<AdminAnswer> {
     const found = await this.#answer(method, json, caller).catch((error: unknown) => this.#refusalOf(error))
     logOrder(this.#parts.logger, caller, method, json, found)
-    answer(found)
+    return found
   }
 
   async #answer(method: string, json: string, sender: Caller): Promise<AdminAnswer> {
     const { access, approvals } = this.#parts
     const given = receiveOrder(access, approvals, sender, method, JSON.parse(json))
     if ('code' in given) return refused(given.code, given.message)
-    const { parameters } = given
-    if (method === 'status') return result(this.#parts.status())
-    if (method === 'leader.missed') {
-      this.#parts.outside.complain(sender.address, missedQuestion.parse(parameters).node)
-      return result({})
+    if (!Object.hasOwn(QUESTIONS, method)) {
+      return refused(
+        'ADMIN_UNKNOWN_METHOD',
+        `this coordinator does not support the request ${JSON.stringify(method)}. It may be older than the command: upgrade it`,
+      )
     }
-    if (method === 'list') return await this.#list(listQuestion.parse(parameters))
-    if (method === 'outcome') return await this.#outcome(outcomeQuestion.parse(parameters))
-    if (method === 'approvals') return result(approvals.answer())
-    if (method === 'approve') return await this.#approve(approveQuestion.parse(parameters).code, given.caller)
-    const from = describe(given.caller)
+    const { parameters, caller, isAlone } = given
+    const from = describe(caller)
     const secondPerson: SecondPerson = () => {
-      if (given.isAlone) return '; alone'
+      if (isAlone) return '; alone'
       if (!approvals.isNeeded) return ''
-      return approvals.demand({ method, parameters, by: given.caller.name ?? given.caller.address, from })
+      return approvals.demand({ method, parameters, by: caller.name ?? caller.address, from })
     }
-    const seesSessions = given.caller.isCoordinator || given.caller.roles.has('operator')
-    return await this.#carryOut(method, parameters, from, secondPerson, seesSessions)
+    const answer = await this.#carryOut(method as AdminMethod, parameters, { caller, from, secondPerson })
+    const seesSessions = caller.isCoordinator || caller.roles.has('operator')
+    return result(answer, seesSessions ? undefined : hideSessions)
+  }
+
+  /** @throws z.ZodError for invalid parameters */
+  async #carryOut<M extends AdminMethod>(method: M, parameters: unknown, giver: OrderGiver): Promise<AnswerTo<M>> {
+    return await this.#methods[method](QUESTIONS[method].parse(parameters) as Asked<M>, giver)
   }
 
   /** Carries out an order that waited for a second person. */
-  async #approve(code: string, caller: Caller): Promise<AdminAnswer> {
+  async #approve(code: string, caller: Caller): Promise<AnswerTo<'approve'>> {
     const { approvals } = this.#parts
     const order = approvals.approvedBy(code, caller.name)
     const { method, parameters, from } = order
+    const giver = { caller, from, secondPerson: () => `; approved by ${describe(caller)}` }
     try {
-      const answer = await this.#carryOut(method, parameters, from, () => `; approved by ${describe(caller)}`)
+      // Only these orders call `secondPerson`, and so only they can wait.
+      const answer = await this.#carryOut(
+        method as 'settle.force' | `members.${'add' | 'promote' | 'demote' | 'remove'}`,
+        parameters,
+        giver,
+      )
       approvals.done(order)
       return answer
     } catch (error) {
@@ -108,48 +143,22 @@ export class AdminHandler {
     }
   }
 
-  /** @param from who gives the order, for the log */
-  async #carryOut(
-    method: string,
-    parameters: unknown,
-    from: string,
-    secondPerson: SecondPerson,
-    seesSessions = true,
-  ): Promise<AdminAnswer> {
-    const { members, guard, backups, inDoubt, settle } = this.#parts
-    for (const handler of [members, guard, backups, inDoubt, settle]) {
-      const answer = handler.answer(method, parameters, from, secondPerson)
-      if (answer !== undefined) return result(await answer, seesSessions ? undefined : hideSessions)
-    }
-    return refused(
-      'ADMIN_UNKNOWN_METHOD',
-      `this coordinator does not support the request ${JSON.stringify(method)}. It may be older than the command: upgrade it`,
-    )
-  }
-
-  async #list({ state, limit }: z.output<typeof listQuestion>): Promise<AdminAnswer> {
+  async #list({ state, limit }: Asked<'list'>): Promise<readonly TransactionView[]> {
     // After the barrier, this node has applied everything that was committed before the request.
     await this.#parts.log.readBarrier()
     const { coordinator } = this.#parts
-    if (state === 'heuristic') return result(heuristicsOf(coordinator).slice(0, limit))
-    if (state !== 'open') return result(coordinator.list({ state, limit }))
-    return result(coordinator.list({ limit }).filter((each) => each.state !== 'completed'))
+    if (state === 'heuristic') return heuristicsOf(coordinator).slice(0, limit)
+    if (state !== 'open') return coordinator.list({ state, limit })
+    return coordinator.list({ limit }).filter((each) => each.state !== 'completed')
   }
 
-  async #outcome({ txid: text, cluster, settle }: z.output<typeof outcomeQuestion>): Promise<AdminAnswer> {
+  async #outcome({ txid: text, cluster, settle }: Asked<'outcome'>): Promise<Knowledge> {
     const { clusterId, coordinator } = this.#parts
-    if (cluster !== undefined && cluster !== clusterId) {
-      return refused(
-        'WRONG_CLUSTER',
-        `the branch belongs to cluster ${cluster}, but this is cluster ${clusterId}; ask the coordinators of ${cluster}`,
-      )
-    }
-    const txid = parseTxid(text)
-    return await new Promise((resolve) => {
-      coordinator.inquire({ clusterId, txid, settle, isOrdered: settle }, (reply) =>
-        resolve(reply.kind === 'outcome' ? result(reply.outcome) : reply),
-      )
-    })
+    assertOwnCluster(cluster, clusterId)
+    const inquiry = { clusterId, txid: parseTxid(text), settle, isOrdered: settle }
+    const reply = await new Promise<Reply>((resolve) => coordinator.inquire(inquiry, resolve))
+    if (reply.kind === 'outcome') return reply.outcome
+    throw Object.assign(new Error(reply.message), reply)
   }
 
   #refusalOf(thrown: unknown): AdminAnswer {

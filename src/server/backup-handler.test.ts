@@ -35,9 +35,9 @@ function open(...texts: readonly string[]) {
 
 test('a backup is handed out piece by piece, and its state let go behind the last', async () => {
   const { handler, clock, streams } = open('one', 'two')
-  expect(await handler.answer('backup.begin', {})).toEqual({ id: '1', cluster: 'trips', index: 7, takenAtMs: 5 })
+  expect(await handler.begin()).toEqual({ id: '1', cluster: 'trips', index: 7, takenAtMs: 5 })
   const data = []
-  for (let n = 0; n < 3; n++) data.push(await handler.answer('backup.next', { id: '1' }))
+  for (let n = 0; n < 3; n++) data.push(await handler.next('1'))
   expect(data).toEqual([{ data: 'b25l' }, { data: 'dHdv' }, { data: null }])
   expect(streams[0]?.closed).toBe(true)
   expect(clock.timers).toBe(0)
@@ -45,35 +45,34 @@ test('a backup is handed out piece by piece, and its state let go behind the las
 
 test('only one backup is under way at a time, also while the first one begins', async () => {
   const { handler } = open('one')
-  const first = handler.answer('backup.begin', {})
-  await expect(handler.answer('backup.begin', {})).rejects.toMatchObject({ code: 'BACKUP_BUSY', retryable: true })
+  const first = handler.begin()
+  await expect(handler.begin()).rejects.toMatchObject({ code: 'BACKUP_BUSY', retryable: true })
   await first
-  await expect(handler.answer('backup.begin', {})).rejects.toMatchObject({ code: 'BACKUP_BUSY' })
-  await handler.answer('backup.end', { id: '1' })
-  expect(await handler.answer('backup.begin', {})).toMatchObject({ id: '2' })
+  await expect(handler.begin()).rejects.toMatchObject({ code: 'BACKUP_BUSY' })
+  await handler.end('1')
+  expect(await handler.begin()).toMatchObject({ id: '2' })
 })
 
 test('a backup that is not continued is given up', async () => {
   const { handler, clock, streams } = open('one', 'two')
-  await handler.answer('backup.begin', {})
-  await handler.answer('backup.next', { id: '1' })
+  await handler.begin()
+  await handler.next('1')
   expect(clock.timers).toBe(1)
   clock.fireNext()
   expect(streams[0]?.closed).toBe(true)
-  await expect(handler.answer('backup.next', { id: '1' })).rejects.toMatchObject({
+  await expect(handler.next('1')).rejects.toMatchObject({
     code: 'BACKUP_GONE',
     retryable: true,
   })
-  expect(await handler.answer('backup.begin', {})).toMatchObject({ id: '2' })
+  expect(await handler.begin()).toMatchObject({ id: '2' })
 })
 
-test('the end of another backup ends nothing, and other questions are not its', async () => {
+test('the end of another backup ends nothing', async () => {
   const { handler, streams } = open('one')
-  await handler.answer('backup.begin', {})
-  await handler.answer('backup.end', { id: '0' })
+  await handler.begin()
+  await handler.end('0')
   expect(streams[0]?.closed).toBe(false)
-  expect(handler.answer('status', {})).toBeUndefined()
-  expect(() => handler.answer('backup.next', { id: 1 })).toThrow()
+
   handler.close()
   expect(streams[0]?.closed).toBe(true)
 })

@@ -1,11 +1,8 @@
-import * as z from 'zod'
 import { type Clock, ConcordatError, type Timer } from '../base/index.ts'
 import type { FleetLog, SnapshotStream } from '../replica/index.ts'
 
 /** An idle backup ends after this time, because it keeps a frozen state in memory. */
 const IDLE_MS = 30_000
-
-const nextQuestion = z.strictObject({ id: z.string() })
 
 /** Another backup is under way. */
 class BackupBusyError extends ConcordatError {
@@ -54,18 +51,11 @@ export class BackupHandler {
     this.#clock = clock
   }
 
-  /** @returns undefined for a method of another handler @throws z.ZodError for invalid parameters */
-  answer(method: string, question: unknown): Promise<BackupBegin | BackupPiece> | undefined {
-    if (method === 'backup.begin') return this.#begin()
-    if (method === 'backup.next') return this.#next(nextQuestion.parse(question).id)
-    return method === 'backup.end' ? this.#endOf(nextQuestion.parse(question).id) : undefined
-  }
-
   close(): void {
     this.#end()
   }
 
-  async #begin(): Promise<BackupBegin> {
+  async begin(): Promise<BackupBegin> {
     if (this.#running !== undefined || this.#isBeginning) {
       throw new BackupBusyError(
         'this coordinator is sending another backup; wait until it is finished, or use another coordinator',
@@ -83,7 +73,7 @@ export class BackupHandler {
     }
   }
 
-  async #next(id: string): Promise<BackupPiece> {
+  async next(id: string): Promise<BackupPiece> {
     const running = this.#find(id)
     this.#keepAlive(running)
     const piece = await running.stream.next()
@@ -91,7 +81,7 @@ export class BackupHandler {
     return { data: piece?.toString('base64') ?? null }
   }
 
-  async #endOf(id: string): Promise<BackupPiece> {
+  async end(id: string): Promise<BackupPiece> {
     if (this.#running?.id === id) this.#end()
     return { data: null }
   }

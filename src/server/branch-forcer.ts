@@ -1,6 +1,7 @@
 import { type BranchId, type Clock, type ClusterId, type Txid, toError } from '../base/index.ts'
 import type { Evidence, Resource, SettleResult } from '../resources/index.ts'
 import { type BranchRecord, type Decision, databaseOf, type Settlement } from '../txn/index.ts'
+import type { Asked } from './admin-questions.ts'
 import type { SecondPerson } from './approvals.ts'
 import type { InDoubtHandler } from './in-doubt-handler.ts'
 import type { InDoubtBranch } from './in-doubt-view.ts'
@@ -13,21 +14,12 @@ import {
 } from './settle-errors.ts'
 import { evidenceText, resourceIn } from './settle-evidence.ts'
 import { lost, type SettleLog, type SettleLogParts } from './settle-log.ts'
-import { assertMeant, type KnownDecision, type Meant, standingOf } from './settle-rules.ts'
+import { assertMeant, type KnownDecision, standingOf } from './settle-rules.ts'
 import type { ForceAnswer, SettleAnswer } from './settle-view.ts'
 import { withTimeout } from './with-timeout.ts'
 
 /** An operator's order for one branch. */
-export interface Force {
-  readonly txid: Txid
-  readonly branch: BranchId
-  readonly action: Decision
-  readonly mean: Meant
-  readonly by: string
-  readonly reason: string
-  /** How long to wait for each answer of a database or the log. */
-  readonly waitMs: number
-}
+type Force = Asked<'settle.force'>
 
 interface BranchForcerParts {
   readonly coordinator: SettleLogParts['coordinator']

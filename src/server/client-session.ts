@@ -106,7 +106,7 @@ export class ClientSession implements WaitSource {
       case 'waiting':
         return this.#services.deadlocks.waiting(this, message.transactions)
       case 'admin':
-        return this.#ask(message)
+        return void this.#ask(message)
       default:
         // The connection accepts only messages of clients, but not every one of them is for a coordinator.
         return this.close(`a coordinator does not accept ${message.kind} messages from clients`)
@@ -172,19 +172,10 @@ export class ClientSession implements WaitSource {
     return { ...record, vote: isVote ? vote : undefined, evidence: undefined }
   }
 
-  #ask({ method, json, requestId }: Extract<Message, { kind: 'admin' }>): void {
-    const { handler, hint } = this.#services
-    handler.ask(
-      method,
-      json,
-      (answer) =>
-        this.#send(
-          answer.kind === 'result'
-            ? { kind: 'adminResult', requestId, json: answer.json }
-            : { ...answer, requestId, leader: hint(answer.leader) },
-        ),
-      this.#caller,
-    )
+  async #ask({ method, json, requestId }: Extract<Message, { kind: 'admin' }>): Promise<void> {
+    const answer = await this.#services.handler.ask(method, json, this.#caller)
+    if (answer.kind === 'result') this.#send({ kind: 'adminResult', requestId, json: answer.json })
+    else this.#send({ ...answer, requestId, leader: this.#services.hint(answer.leader) })
   }
 
   #reply(

@@ -1,10 +1,7 @@
-import * as z from 'zod'
 import { ConcordatError } from '../base/index.ts'
 import type { Coordinator } from '../coordinator/index.ts'
 import { type DecisionLog, NotLeaderError } from '../replica/index.ts'
 import type { Guard } from '../txn/index.ts'
-
-const liftQuestion = z.strictObject({ reason: z.string().trim().min(1, 'expected a reason').max(500) })
 
 /** The guarded span of txids; null without a guard. */
 export interface GuardAnswer {
@@ -27,18 +24,12 @@ export class GuardHandler {
     this.#log = log
   }
 
-  /** @returns undefined for a method of another handler @throws z.ZodError for invalid parameters */
-  answer(method: string, question: unknown): Promise<GuardAnswer> | undefined {
-    if (method === 'guard') return this.#show()
-    return method === 'guard.lift' ? this.#lift(liftQuestion.parse(question).reason) : undefined
-  }
-
-  async #show(): Promise<GuardAnswer> {
+  async show(): Promise<GuardAnswer> {
     await this.#log.readBarrier()
     return { guard: this.#coordinator.guard ?? null }
   }
 
-  async #lift(reason: string): Promise<GuardAnswer> {
+  async lift(reason: string): Promise<GuardAnswer> {
     // Only the leader can lift the guard; the error names it.
     const { leading, leader } = this.#coordinator.status()
     if (!leading) throw new NotLeaderError(leader)
@@ -47,6 +38,6 @@ export class GuardHandler {
       throw new GuardNotLiftedError(
         'this coordinator lost the leadership, so the guard may or may not be lifted; check with concordat guard',
       )
-    return await this.#show()
+    return await this.show()
   }
 }

@@ -4,6 +4,7 @@ import { type BranchId, type ClusterId, makeGid, makeTxid, systemClock, type Txi
 import { NotLeaderError } from '../replica/index.ts'
 import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, type Resource } from '../resources/index.ts'
 import type { Knowledge } from '../txn/index.ts'
+import { QUESTIONS } from './admin-questions.ts'
 import { InDoubtHandler } from './in-doubt-handler.ts'
 import type { InDoubtAnswer } from './in-doubt-view.ts'
 import { inspectedPlace } from './inspected.ts'
@@ -45,7 +46,7 @@ interface Given {
 }
 
 function ask(given: Given, question: object = {}): Promise<InDoubtAnswer> {
-  return handlerOf(given).answer('in-doubt', { waitMs: 50, ...question })!
+  return handlerOf(given).look(QUESTIONS['in-doubt'].parse({ waitMs: 50, ...question }))
 }
 
 function handlerOf(given: Given): InDoubtHandler {
@@ -68,11 +69,6 @@ function handlerOf(given: Given): InDoubtHandler {
     clock: systemClock,
   })
 }
-
-test('another question is none of its business', () => {
-  const handler = new InDoubtHandler({} as never)
-  expect(handler.answer('list', {})).toBeUndefined()
-})
 
 test('branches come with what is known of their transactions, the oldest first', async () => {
   const [young, old] = [madeAgo(5), madeAgo(50)]
@@ -191,11 +187,14 @@ test('however many ask at once, a database is looked into once at a time, and ag
   }
   const handler = handlerOf({ resources: [database('flights', list)] })
   const question = { waitMs: 5_000 }
-  const both = [handler.answer('in-doubt', question), handler.answer('in-doubt', question)]
+  const both = [
+    handler.look(QUESTIONS['in-doubt'].parse(question)),
+    handler.look(QUESTIONS['in-doubt'].parse(question)),
+  ]
   finish()
   await Promise.all(both)
   expect(looks).toBe(1)
-  const later = handler.answer('in-doubt', question)
+  const later = handler.look(QUESTIONS['in-doubt'].parse(question))
   finish()
   await later
   expect(looks).toBe(2)

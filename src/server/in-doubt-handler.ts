@@ -1,15 +1,9 @@
-import * as z from 'zod'
 import type { Txid } from '../base/index.ts'
 import { NotLeaderError } from '../replica/index.ts'
+import type { Asked } from './admin-questions.ts'
 import { heuristicsOf } from './heuristics.ts'
 import { InDoubtSurvey, type InDoubtSurveyParts } from './in-doubt-survey.ts'
 import type { InDoubtAnswer, InDoubtBranch } from './in-doubt-view.ts'
-
-const question = z.strictObject({
-  own: z.boolean().default(false),
-  limit: z.int().min(1).max(1_000).default(50),
-  waitMs: z.int().min(1).max(60_000).default(2_000),
-})
 
 interface InDoubtHandlerParts extends InDoubtSurveyParts {
   readonly coordinator: InDoubtSurveyParts['coordinator'] & Parameters<typeof heuristicsOf>[0]
@@ -34,16 +28,11 @@ export class InDoubtHandler {
     this.#survey = new InDoubtSurvey(parts)
   }
 
-  /** @returns undefined for a method of another handler @throws z.ZodError for invalid parameters */
-  answer(method: string, parameters: unknown): Promise<InDoubtAnswer> | undefined {
-    return method === 'in-doubt' ? this.#look(question.parse(parameters)) : undefined
-  }
-
   /**
    * Only the leader's resolver runs, so the leader knows why a branch still exists. With `own`, any coordinator
    * answers.
    */
-  async #look({ own, limit, waitMs }: z.output<typeof question>): Promise<InDoubtAnswer> {
+  async look({ own, limit, waitMs }: Asked<'in-doubt'>): Promise<InDoubtAnswer> {
     const { coordinator, clusterId, node } = this.#parts
     const { leading, leader } = coordinator.status()
     if (!own && !leading) throw new NotLeaderError(leader)

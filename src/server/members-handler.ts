@@ -1,5 +1,4 @@
-import * as z from 'zod'
-import { ConcordatError, type NodeId, parseNodeId } from '../base/index.ts'
+import { ConcordatError, type NodeId } from '../base/index.ts'
 import {
   type ChangeOptions,
   type FleetLog,
@@ -7,18 +6,8 @@ import {
   type MembersView,
   NotLeaderError,
 } from '../replica/index.ts'
-import { parseAddress } from './address.ts'
-import type { SecondPerson } from './approvals.ts'
-import { address, checkedBy } from './config.ts'
-
-const node = checkedBy(z.number(), parseNodeId)
-const force = z.strictObject({ reason: z.string().trim().min(1, 'expected a reason').max(500) }).optional()
-
-const listQuestion = z.strictObject({ own: z.boolean().default(false) })
-const addQuestion = z.strictObject({ node, address, force })
-const promoteQuestion = z.strictObject({ node, replaces: node.optional(), force })
-const nodeQuestion = z.strictObject({ node, force })
-const transferQuestion = z.strictObject({ node: node.optional() })
+import type { Asked } from './admin-questions.ts'
+import type { OrderGiver } from './order-giver.ts'
 
 export type MemberLog = Pick<FleetLog, 'members' | 'changeMembers' | 'transferLeadership'>
 
@@ -48,50 +37,17 @@ export class MembersHandler {
     this.#log = log
   }
 
-  /** @returns undefined for a method of another handler @throws z.ZodError for invalid parameters */
-  answer(
-    method: string,
-    question: unknown,
-    from = '',
-    secondPerson: SecondPerson = () => '',
-  ): Promise<MembersView | TransferAnswer> | undefined {
-    const change = (request: MembersRequest, why: ChangeOptions['force']): Promise<MembersView> =>
-      this.#change(request, why, from, secondPerson)
-    switch (method) {
-      case 'members.list':
-        return this.#list(listQuestion.parse(question))
-      case 'members.add': {
-        const { node: nodeId, address: text, force: why } = addQuestion.parse(question)
-        return change({ kind: 'add', nodeId, ...parseAddress(text) }, why)
-      }
-      case 'members.promote': {
-        const { node: nodeId, replaces, force: why } = promoteQuestion.parse(question)
-        return change({ kind: 'promote', nodeId, ...(replaces === undefined ? {} : { replaces }) }, why)
-      }
-      case 'members.demote':
-      case 'members.remove': {
-        const { node: nodeId, force: why } = nodeQuestion.parse(question)
-        return change({ kind: method === 'members.remove' ? 'remove' : 'demote', nodeId }, why)
-      }
-      case 'transfer':
-        return this.#transfer(transferQuestion.parse(question))
-      default:
-        return undefined
-    }
-  }
-
   /** Only the leader knows the lag of the others. With `own`, any node returns its own list. */
-  async #list({ own }: z.output<typeof listQuestion>): Promise<MembersView> {
+  async list({ own }: Asked<'members.list'>): Promise<MembersView> {
     const view = this.#log.members()
     if (!own && view.leader !== this.#self) throw new NotLeaderError(view.leader)
     return view
   }
 
-  async #change(
+  async change(
     request: MembersRequest,
     why: ChangeOptions['force'],
-    from: string,
-    secondPerson: SecondPerson,
+    { from, secondPerson }: OrderGiver,
   ): Promise<MembersView> {
     if (why === undefined) return await this.#log.changeMembers(request, {})
     const { leader } = this.#log.members()
@@ -102,7 +58,7 @@ export class MembersHandler {
     return await this.#log.changeMembers(request, { force: { reason } })
   }
 
-  async #transfer({ node: to }: z.output<typeof transferQuestion>): Promise<TransferAnswer> {
+  async transfer(to: NodeId | undefined): Promise<TransferAnswer> {
     const { leader, members, log } = this.#log.members()
     if (to !== undefined && leader === this.#self) {
       if (to === leader) return { leader, already: true }

@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import type { Approvals } from './approvals.ts'
+import type { Approvals, SecondPerson } from './approvals.ts'
 import { actionOf, type Caller, type Denial, type InboundAccess } from './inbound-access.ts'
 
 /** What a request may have besides the parameters of its method. */
@@ -16,6 +16,14 @@ export interface GivenOrder {
   /** The operator, if a gateway passed the request on; else the caller itself. */
   readonly caller: Caller
   readonly isAlone: boolean
+}
+
+/** Who gives an order that is carried out. */
+export interface OrderGiver {
+  readonly caller: Caller
+  /** The address and proven name of the first person, for the log. */
+  readonly from: string
+  readonly secondPerson: SecondPerson
 }
 
 /**

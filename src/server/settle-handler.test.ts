@@ -11,11 +11,11 @@ import {
 } from '../coordinator/coordinator.test-support.ts'
 import { FakeDatabase } from '../coordinator/fake-database.test-support.ts'
 import type { Resource } from '../resources/index.ts'
+import { QUESTIONS } from './admin-questions.ts'
 import { InDoubtHandler } from './in-doubt-handler.ts'
 import { inspectedPlace } from './inspected.ts'
 import type { Release } from './releases.ts'
 import { SettleHandler } from './settle-handler.ts'
-import type { ForceAnswer, SettleAnswer } from './settle-view.ts'
 
 /** A leader with two databases, and its handler. */
 async function handler(releases: readonly Release[] = []) {
@@ -32,10 +32,14 @@ async function handler(releases: readonly Release[] = []) {
     resolver: { status: () => ({ resources: [] }) as never },
   })
   const settleHandler = new SettleHandler({ ...shared, inDoubt, releases: async () => releases })
-  const ask = <T>(method: string, question: object) => settleHandler.answer(method, question, 'here:1') as Promise<T>
-  const force = (txid: Txid, action: 'commit' | 'abort', more: object = {}) =>
-    ask<ForceAnswer>('settle.force', { txid, branch: 0, action, by: 'ann', reason: 'because', ...more })
-  return { bench, flights, hotels, mail, ask, force }
+  const show = (question: object) => settleHandler.show(QUESTIONS.settle.parse(question))
+  const acknowledge = (question: object) =>
+    settleHandler.acknowledge(QUESTIONS['settle.acknowledge'].parse(question), 'here:1')
+  const force = (txid: Txid, action: 'commit' | 'abort', more: object = {}) => {
+    const order = QUESTIONS['settle.force'].parse({ txid, branch: 0, action, by: 'ann', reason: 'because', ...more })
+    return settleHandler.force(order, { from: 'here:1', secondPerson: () => '' })
+  }
+  return { bench, flights, hotels, mail, show, acknowledge, force }
 }
 
 function resource(name: string, inDoubt: FakeDatabase): Resource<unknown> {
@@ -98,7 +102,7 @@ test('P2: an unknown transaction of which a branch is forced to commit is aborte
 })
 
 test('while votes are gathered nothing is forced', async () => {
-  const { bench, flights, force, ask } = await handler()
+  const { bench, flights, force, show } = await handler()
   const txid = newTxid()
   bench.commit(txid, MIXED)
   await settle()
@@ -106,7 +110,7 @@ test('while votes are gathered nothing is forced', async () => {
   for (const mean of ['asDecided', 'againstDecision', 'withoutDecision'])
     await expect(force(txid, 'abort', { mean })).rejects.toMatchObject({ code: 'SETTLE_TOO_EARLY', retryable: true })
   expect(flights.done).toEqual([])
-  expect(await ask('settle', { txid })).toMatchObject({ forcing: { commit: 'tooEarly', abort: 'tooEarly' } })
+  expect(await show({ txid })).toMatchObject({ forcing: { commit: 'tooEarly', abort: 'tooEarly' } })
 })
 
 test('a branch that ended in the same moment is recorded as its database proves', async () => {
@@ -127,7 +131,7 @@ test('a branch that ended in the same moment is recorded as its database proves'
 })
 
 test('an order that its database did not carry out stays open, and its repeat finds out how the branch ended', async () => {
-  const { bench, flights, force, ask } = await handler()
+  const { bench, flights, force, acknowledge } = await handler()
   const txid = await committed(bench)
   const gid = flights.prepare(txid, 0)
   const { commit } = flights
@@ -148,7 +152,7 @@ test('an order that its database did not carry out stays open, and its repeat fi
   const records = bench.kinds().length
   expect(await force(txid, 'commit'), 'and once more').toMatchObject({ settlement: { found: 'committed' } })
   expect(bench.kinds()).toHaveLength(records)
-  await expect(ask('settle.acknowledge', { txid, by: 'ann', reason: 'seen' })).rejects.toMatchObject({
+  await expect(acknowledge({ txid, by: 'ann', reason: 'seen' })).rejects.toMatchObject({
     code: 'NOTHING_TO_ACKNOWLEDGE',
   })
 })
@@ -232,11 +236,11 @@ test('two orders for one branch are not carried out at the same time', async () 
 })
 
 test('shows votes, prepared branches, how the others ended, and earlier orders', async () => {
-  const { bench, flights, hotels, force, ask } = await handler()
+  const { bench, flights, hotels, force, show } = await handler()
   const txid = await committed(bench)
   flights.prepare(txid, 0)
   hotels.evidenceOf.set(makeGid(CLUSTER, txid, 1 as BranchId), 'aborted')
-  const shown = await ask<SettleAnswer>('settle', { txid })
+  const shown = await show({ txid })
   expect(shown).toMatchObject({
     decision: { kind: 'committed' },
     transaction: { branches: [{ vote: 'commit' }, { vote: 'commit' }] },
@@ -247,6 +251,6 @@ test('shows votes, prepared branches, how the others ended, and earlier orders',
     settlements: [],
   })
   await force(txid, 'commit')
-  expect(await ask('settle', { txid })).toMatchObject({ prepared: [], settlements: [{ action: 'commit' }] })
-  await expect(ask('settle', { txid, cluster: 'others' })).rejects.toMatchObject({ code: 'WRONG_CLUSTER' })
+  expect(await show({ txid })).toMatchObject({ prepared: [], settlements: [{ action: 'commit' }] })
+  await expect(show({ txid, cluster: 'others' })).rejects.toMatchObject({ code: 'WRONG_CLUSTER' })
 })

@@ -1,44 +1,17 @@
-import * as z from 'zod'
-import { type ClusterId, ConcordatError, parseBranchId, parseTxid, type Txid } from '../base/index.ts'
+import { type ClusterId, ConcordatError, type Txid } from '../base/index.ts'
 import type { DecisionLog } from '../replica/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { databaseOf } from '../txn/index.ts'
-import type { SecondPerson } from './approvals.ts'
+import type { Asked } from './admin-questions.ts'
 import { BranchForcer } from './branch-forcer.ts'
-import { checkedBy } from './config.ts'
 import type { InDoubtHandler } from './in-doubt-handler.ts'
 import type { InDoubtBranch } from './in-doubt-view.ts'
+import type { OrderGiver } from './order-giver.ts'
 import { NothingToAcknowledgeError } from './settle-errors.ts'
 import { SettleLog, type SettleLogParts } from './settle-log.ts'
 import { standingOf } from './settle-rules.ts'
 import type { EndedBranch, ForceAnswer, SettleAnswer, SettlementsAnswer } from './settle-view.ts'
 import type { TransactionTimes } from './transaction-times.ts'
-
-const txid = checkedBy(z.string(), parseTxid)
-const branch = checkedBy(z.number(), parseBranchId)
-const waitMs = z.int().min(1).max(60_000).default(2_000)
-/** Without control characters, because the text is printed on other operators' terminals. */
-const words = (max: number) =>
-  z
-    .string()
-    .trim()
-    .min(1, 'expected some text')
-    .max(max)
-    .regex(/^\P{Cc}*$/u, 'control characters are not allowed')
-const who = { by: words(200), reason: words(500) }
-
-const showQuestion = z.strictObject({ txid, cluster: z.string().optional(), waitMs })
-const forceQuestion = z.strictObject({
-  txid,
-  branch,
-  action: z.enum(['commit', 'abort']),
-  /** Allows an order against the decision, or without one. */
-  mean: z.enum(['asDecided', 'againstDecision', 'withoutDecision']).default('asDecided'),
-  ...who,
-  waitMs,
-})
-const listQuestion = z.strictObject({ limit: z.int().min(1).max(1_000).default(50) })
-const acknowledgeQuestion = z.strictObject({ txid, ...who, waitMs })
 
 interface SettleHandlerParts extends SettleLogParts {
   readonly log: Pick<DecisionLog, 'readBarrier'>
@@ -59,39 +32,23 @@ export class SettleHandler {
     this.#forcer = new BranchForcer(this.#parts)
   }
 
-  /** @returns undefined for a method of another handler @throws z.ZodError for invalid parameters */
-  answer(
-    method: string,
-    question: unknown,
-    from: string,
-    secondPerson: SecondPerson = () => '',
-  ): Promise<SettleAnswer | ForceAnswer | SettlementsAnswer> | undefined {
-    switch (method) {
-      case 'settle':
-        return this.#show(showQuestion.parse(question))
-      case 'settle.force':
-        return this.#forcer.force(forceQuestion.parse(question), from, secondPerson)
-      case 'settle.acknowledge':
-        return this.#acknowledge(acknowledgeQuestion.parse(question), from)
-      case 'settle.list':
-        return this.#list(listQuestion.parse(question).limit)
-      default:
-        return undefined
-    }
+  /** See BranchForcer. */
+  force(force: Asked<'settle.force'>, { from, secondPerson }: Omit<OrderGiver, 'caller'>): Promise<ForceAnswer> {
+    return this.#forcer.force(force, from, secondPerson)
   }
 
   /** The latest settlements. */
-  async #list(limit: number): Promise<SettlementsAnswer> {
+  async list(limit: number): Promise<SettlementsAnswer> {
     const { settleLog, log } = this.#parts
     settleLog.assertLeading()
     await log.readBarrier()
     return { settlements: this.#parts.coordinator.settlements.slice(-limit) }
   }
 
-  async #show({ txid, cluster, waitMs }: z.output<typeof showQuestion>): Promise<SettleAnswer> {
+  async show({ txid, cluster, waitMs }: Asked<'settle'>): Promise<SettleAnswer> {
     const { coordinator, clusterId, node, inDoubt, settleLog, times } = this.#parts
     settleLog.assertLeading()
-    if (cluster !== undefined && cluster !== clusterId) throw new WrongClusterError(cluster, clusterId)
+    assertOwnCluster(cluster, clusterId)
     const { branches, unseen } = await inDoubt.branchesOf(txid, waitMs)
     const transaction = coordinator.transaction(txid) ?? null
     const known = settleLog.known(txid)
@@ -111,8 +68,7 @@ export class SettleHandler {
     }
   }
 
-  async #acknowledge(question: z.output<typeof acknowledgeQuestion>, from: string): Promise<SettlementsAnswer> {
-    const { txid, by, reason } = question
+  async acknowledge({ txid, by, reason }: Asked<'settle.acknowledge'>, from: string): Promise<SettlementsAnswer> {
     const { coordinator, log, clock, settleLog } = this.#parts
     settleLog.assertLeading()
     await log.readBarrier()
@@ -150,8 +106,12 @@ export class SettleHandler {
 /** The gid belongs to another cluster. */
 class WrongClusterError extends ConcordatError {
   readonly code = 'WRONG_CLUSTER'
+}
 
-  constructor(theirs: string, ours: ClusterId) {
-    super(`the branch belongs to cluster ${theirs}, but this is cluster ${ours}; ask the coordinators of ${theirs}`)
-  }
+/** @param theirs the cluster in a gid; undefined for a txid @throws WrongClusterError */
+export function assertOwnCluster(theirs: string | undefined, ours: ClusterId): void {
+  if (theirs === undefined || theirs === ours) return
+  throw new WrongClusterError(
+    `the branch belongs to cluster ${theirs}, but this is cluster ${ours}; ask the coordinators of ${theirs}`,
+  )
 }

@@ -8,13 +8,12 @@ export {
   askOwnMembers,
   askStatus,
   CoordinatorUnreachableError,
-  type LeaderQuestionName,
-  type LeaderQuestions,
 } from '../admin-client.ts'
 export type { ApprovableOrder } from '../approvals.ts'
 export { ConfigError } from '../config-error.ts'
 export type { InDoubtAnswer, InDoubtBranch, InDoubtResource } from '../in-doubt-view.ts'
 export type { LateDecisions } from '../late-decisions.ts'
+export type { LeaderQuestionName, LeaderQuestions } from '../leader-questions.ts'
 export { wordsFor } from '../order-words.ts'
 export type { DecisionRates } from '../recent-decisions.ts'
 export { assertMeant, type Meant } from '../settle-rules.ts'

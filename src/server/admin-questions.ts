@@ -1,0 +1,69 @@
+import * as z from 'zod'
+import { parseBranchId, parseNodeId, parseTxid } from '../base/index.ts'
+import { address, checkedBy } from './config.ts'
+
+const txid = checkedBy(z.string(), parseTxid)
+const branch = checkedBy(z.number(), parseBranchId)
+const node = checkedBy(z.number(), parseNodeId)
+/** That of a gid, so that a transaction of another cluster is refused. */
+const cluster = z.string().optional()
+const limit = z.int().min(1).max(1_000).default(50)
+/** How long to wait for each answer of a database or the log. */
+const waitMs = z.int().min(1).max(60_000).default(2_000)
+/** Any coordinator answers, with its own view. */
+const own = z.boolean().default(false)
+const reason = z.string().trim().min(1, 'expected a reason').max(500)
+/** Skips the safeguards; the reason is stored in the replicated log. */
+const force = z.strictObject({ reason }).optional()
+/** Without control characters, because the text is printed on other operators' terminals. */
+const words = (max: number) =>
+  z
+    .string()
+    .trim()
+    .min(1, 'expected some text')
+    .max(max)
+    .regex(/^\P{Cc}*$/u, 'control characters are not allowed')
+const who = { by: words(200), reason: words(500) }
+const state = z.string().pipe(z.enum(['open', 'preparing', 'committed', 'aborted', 'heuristic']))
+const backup = z.strictObject({ id: z.string() })
+const nothing = z.unknown()
+
+/** Every request that a coordinator answers, with its parameters. inbound-access.ts says which roles may send it. */
+export const QUESTIONS = {
+  status: nothing,
+  /** From an application, not an operator: it can't connect to the leader that this coordinator named. */
+  'leader.missed': z.object({ node }),
+  outcome: z.object({ txid: z.string(), cluster, settle: z.boolean().default(false) }),
+  list: z.object({ state: state.default('open'), limit }),
+  'in-doubt': z.strictObject({ own, limit, waitMs }),
+  'members.list': z.strictObject({ own }),
+  'members.add': z.strictObject({ node, address, force }),
+  'members.promote': z.strictObject({ node, replaces: node.optional(), force }),
+  'members.demote': z.strictObject({ node, force }),
+  'members.remove': z.strictObject({ node, force }),
+  transfer: z.strictObject({ node: node.optional() }),
+  guard: nothing,
+  'guard.lift': z.strictObject({ reason }),
+  'backup.begin': nothing,
+  'backup.next': backup,
+  'backup.end': backup,
+  settle: z.strictObject({ txid, cluster, waitMs }),
+  'settle.force': z.strictObject({
+    txid,
+    branch,
+    action: z.enum(['commit', 'abort']),
+    /** Allows an order against the decision, or without one. */
+    mean: z.enum(['asDecided', 'againstDecision', 'withoutDecision']).default('asDecided'),
+    ...who,
+    waitMs,
+  }),
+  'settle.acknowledge': z.strictObject({ txid, ...who, waitMs }),
+  'settle.list': z.strictObject({ limit }),
+  approvals: nothing,
+  approve: z.strictObject({ code: z.string() }),
+}
+
+export type AdminMethod = keyof typeof QUESTIONS
+
+/** A request's checked parameters, with their defaults. */
+export type Asked<M extends AdminMethod> = z.output<(typeof QUESTIONS)[M]>

@@ -1,0 +1,47 @@
+import type * as z from 'zod'
+import type { MembersView } from '../replica/index.ts'
+import type { Knowledge, TransactionView } from '../txn/index.ts'
+import type { AdminMethod, QUESTIONS } from './admin-questions.ts'
+import type { ApprovalsAnswer } from './approvals.ts'
+import type { GuardAnswer } from './guard-handler.ts'
+import type { InDoubtAnswer } from './in-doubt-view.ts'
+import type { TransferAnswer } from './members-handler.ts'
+import type { ForceAnswer, SettleAnswer, SettlementsAnswer } from './settle-view.ts'
+
+/** The answers to the requests that `askLeader` sends. */
+interface LeaderAnswers {
+  outcome: Knowledge
+  list: readonly TransactionView[]
+  'in-doubt': InDoubtAnswer
+  'members.list': MembersView
+  'members.add': MembersView
+  'members.promote': MembersView
+  'members.demote': MembersView
+  'members.remove': MembersView
+  transfer: TransferAnswer
+  guard: GuardAnswer
+  'guard.lift': GuardAnswer
+  settle: SettleAnswer
+  'settle.force': ForceAnswer
+  'settle.acknowledge': SettlementsAnswer
+  'settle.list': SettlementsAnswer
+  approvals: ApprovalsAnswer
+  approve: ForceAnswer | MembersView
+}
+
+export type LeaderQuestionName = keyof LeaderAnswers
+
+/** The requests that only the leader answers, each with the type of its answer. */
+export type LeaderQuestions = {
+  [M in LeaderQuestionName]: {
+    readonly question: z.input<(typeof QUESTIONS)[M]> & {
+      readonly method: M
+      /** With the key of a coordinator: no second person is there. */
+      readonly alone?: true | undefined
+    }
+    readonly answer: LeaderAnswers[M]
+  }
+}
+
+/** What a coordinator answers to a request. */
+export type AnswerTo<M extends AdminMethod> = M extends LeaderQuestionName ? LeaderAnswers[M] : object
