@@ -20,6 +20,7 @@ export {
 export { type CallTicket, formatCallTicket, parseCallTicket } from './call-ticket.ts'
 export { ChurnMap } from './churn-map.ts'
 export { awake, type Clock, sleep, systemClock, type Timer, waitAtMost, withinTime } from './clock.ts'
+export { type Deferred, deferred } from './deferred.ts'
 export { ConcordatError, toError, withCauses } from './errors.ts'
 export {
   type Failpoint,

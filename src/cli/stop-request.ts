@@ -1,4 +1,5 @@
 import type { Logger } from 'pino'
+import { deferred } from '../base/index.ts'
 import { exitCodeOf } from './exit-code.ts'
 import { printError } from './output.ts'
 
@@ -16,30 +17,23 @@ export class StopRequests {
   readonly first: Promise<string>
   /** Resolves when it should stop without waiting for others. */
   readonly urgent: Promise<void>
-  #request: (why: string) => void = () => {}
+  readonly #request: (why: string) => void
 
   constructor() {
-    let stopNow = (): void => {}
-    this.urgent = new Promise((resolve) => {
-      stopNow = resolve
-    })
-    this.first = new Promise((resolve) => {
-      let isFirst = true
-      this.#request = (why) => {
-        if (isFirst) resolve(why)
-        else stopNow()
-        isFirst = false
-      }
-      const supervisorExited = (): void => {
-        resolve('the supervisor exited')
-        stopNow()
-      }
-      for (const signal of SIGNALS) process.on(signal, this.#request)
-      // A supervisor that spawned this process with an IPC channel stops it by exiting.
-      process.once('disconnect', supervisorExited)
-      // The supervisor may have exited while the modules loaded. Without a channel `connected` is undefined.
-      if (process.connected === false) supervisorExited()
-    })
+    const [first, urgent] = [deferred<string>(), deferred()]
+    this.first = first.promise
+    this.urgent = urgent.promise
+    let requests = 0
+    this.#request = (why) => (requests++ === 0 ? first.resolve(why) : urgent.resolve())
+    const supervisorExited = (): void => {
+      first.resolve('the supervisor exited')
+      urgent.resolve()
+    }
+    for (const signal of SIGNALS) process.on(signal, this.#request)
+    // A supervisor that spawned this process with an IPC channel stops it by exiting.
+    process.once('disconnect', supervisorExited)
+    // The supervisor may have exited while the modules loaded. Without a channel `connected` is undefined.
+    if (process.connected === false) supervisorExited()
   }
 
   /** From now on a signal ends the process in the middle of its work. */

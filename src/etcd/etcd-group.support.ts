@@ -1,14 +1,13 @@
 import { randomFillSync } from 'node:crypto'
-import { type ClusterId, type NodeId, systemClock } from '../base/index.ts'
+import { type ClusterId, type Logger, type NodeId, systemClock } from '../base/index.ts'
 import { findEtcd, LocalEtcd } from '../localdb/index.ts'
-import type { ReplicaLogger } from '../replica/index.ts'
 import { EtcdLog } from './etcd-log.ts'
 import type { EtcdLogOptions } from './options.ts'
 
 /** Why tests with a real etcd can't run here; undefined when they can. */
 export const etcdObstacle = findEtcd() === undefined ? 'etcd is not installed (apt-get install etcd-server)' : undefined
 
-export const silentLogger: ReplicaLogger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
+export const silentLogger: Logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
 
 /** One etcd for all tests of a file. Each group of logs gets a prefix of its own. */
 export class SharedEtcd {

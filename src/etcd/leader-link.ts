@@ -1,11 +1,10 @@
-import type { Clock, ClusterId } from '../base/index.ts'
+import { type Clock, type ClusterId, parseAddress } from '../base/index.ts'
 import {
   ConnectFailedError,
+  helloOf,
   Link,
   type Network,
   type NodeIdentity,
-  PROTOCOL_MAJOR,
-  PROTOCOL_MINOR,
   type TlsOptions,
 } from '../transport/index.ts'
 import type { KnownLeader } from './values.ts'
@@ -44,24 +43,15 @@ export class LeaderLink {
     this.#link = undefined
     this.#leader = leader
     const { network, tls, clock, seed, clusterId, identity, onGone } = this.#parts
-    if (leader === undefined || network === undefined) return
-    const at = leader.address.lastIndexOf(':')
+    const endpoint = leader && parseAddress(leader.address)
+    if (leader === undefined || endpoint === undefined || network === undefined) return
     this.#link = new Link({
       network,
-      host: leader.address.slice(0, at).replace(/^\[(.*)\]$/, '$1'),
-      port: Number(leader.address.slice(at + 1)),
-      ...(tls !== undefined && { tls }),
+      ...endpoint,
+      tls,
       clock,
       seed,
-      hello: () => ({
-        kind: 'hello',
-        protocolMajor: PROTOCOL_MAJOR,
-        protocolMinor: PROTOCOL_MINOR,
-        role: 'peer',
-        clusterId,
-        node: identity(),
-        name: `node ${identity().nodeId}`,
-      }),
+      hello: () => helloOf({ role: 'peer', name: `node ${identity().nodeId}`, clusterId, node: identity() }),
       onUp: () => {},
       onDown: (error) => {
         if (isRefused(error)) onGone(leader)

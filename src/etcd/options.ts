@@ -1,5 +1,5 @@
-import type { Clock, ClusterId, NodeId } from '../base/index.ts'
-import type { Member, ReplicaLogger } from '../replica/index.ts'
+import type { Clock, ClusterId, Logger, NodeId } from '../base/index.ts'
+import type { Member } from '../replica/index.ts'
 import type { Network, TlsOptions } from '../transport/index.ts'
 import type { EtcdPlace } from './client.ts'
 
@@ -28,7 +28,7 @@ export interface EtcdLogOptions extends EtcdPlace {
   /** Runs a task at the end of the current turn of the event loop. */
   readonly later: (task: () => void) => void
   readonly randomFill: (bytes: Uint8Array) => void
-  readonly logger: ReplicaLogger
+  readonly logger: Logger
   /** Hears how long etcd took for each append. */
   readonly onWritten?: ((durationMs: number) => void) | undefined
   /** Called once, when this coordinator cannot continue. End the process. */

@@ -1,5 +1,5 @@
-import { type Clock, type ClusterId, sleep, toError } from '../base/index.ts'
-import { type Applier, type ReplicaLogger, Slices, SnapshotStream } from '../replica/index.ts'
+import { type Clock, type ClusterId, type Logger, sleep, toError } from '../base/index.ts'
+import { type Applier, Slices, SnapshotStream } from '../replica/index.ts'
 import type { EtcdClient } from './client.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
 import type { Keys } from './keys.ts'
@@ -33,7 +33,7 @@ interface SnapshotTakerParts {
   readonly keys: Keys
   readonly clock: Clock
   readonly later: (task: () => void) => void
-  readonly logger: ReplicaLogger
+  readonly logger: Logger
   readonly clusterId: ClusterId
   readonly applier: Applier
   readonly live: LiveLog

@@ -1,6 +1,6 @@
-import { type Clock, systemClock } from '../base/index.ts'
+import { type Clock, type Logger, systemClock } from '../base/index.ts'
 import { RemoteCoordinators, RunningReporter } from '../client/index.ts'
-import { InboundAccess, parseAddress, type ServerConfig, type ServerLogger, tlsOptionsOf } from '../server/index.ts'
+import { InboundAccess, parseAddress, type ServerConfig, tlsOptionsOf } from '../server/index.ts'
 import { tcpNetwork } from '../transport/index.ts'
 import { consoleRoutes } from './console/console-routes.ts'
 import { renderRefusal } from './console/render.tsx'
@@ -23,7 +23,7 @@ export class GatewayService {
   /** @throws ConfigError, TlsFailedError */
   constructor(
     config: ServerConfig,
-    logger: ServerLogger,
+    logger: Logger,
     answered?: HttpServerParts['answered'],
     clock: Clock = systemClock,
   ) {

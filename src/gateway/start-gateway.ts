@@ -1,4 +1,5 @@
-import { type DurationSeries, HttpThread, type ServerConfig, type ServerLogger } from '../server/index.ts'
+import type { Logger } from '../base/index.ts'
+import { type DurationSeries, HttpThread, type ServerConfig } from '../server/index.ts'
 
 /**
  * Starts the gateway's thread.
@@ -8,7 +9,7 @@ import { type DurationSeries, HttpThread, type ServerConfig, type ServerLogger }
  */
 export function startGateway(
   config: ServerConfig,
-  logger: ServerLogger,
+  logger: Logger,
   onMessage: (requests: DurationSeries) => void,
 ): Promise<HttpThread> {
   // The built program: this module may run from another folder.

@@ -22,8 +22,8 @@ export {
 export {
   KV_LISTENER_LIMITS,
   KvBranchRegistry,
-  KvListener,
   type KvListenerLimits,
   KvSession,
+  listenForKv,
   refusalOfVote,
 } from './server/index.ts'

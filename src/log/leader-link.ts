@@ -3,11 +3,10 @@ import {
   type Connection,
   ConnectionClosedError,
   type Endpoint,
+  helloOf,
   Link,
   type Message,
   type Network,
-  PROTOCOL_MAJOR,
-  PROTOCOL_MINOR,
   type TlsOptions,
 } from '../transport/index.ts'
 import { LOG_NODE_PREFIX } from './log-port.ts'
@@ -62,7 +61,7 @@ export class LeaderLink {
 
   /** @param leader undefined: none is known, or it is this node */
   follow(leader: NodeId | undefined): void {
-    const { clock, network, tls, seed, addressOf } = this.#options
+    const { nodeId, clusterId, clock, network, tls, seed, addressOf } = this.#options
     this.close()
     if (leader === undefined) return
     const endpoint = endpointOf(addressOf(leader))
@@ -74,18 +73,10 @@ export class LeaderLink {
       network,
       ...endpoint,
       nextEndpoint: () => endpointOf(addressOf(leader)) ?? endpoint,
-      ...(tls !== undefined && { tls }),
+      tls,
       clock,
       seed,
-      hello: () => ({
-        kind: 'hello',
-        protocolMajor: PROTOCOL_MAJOR,
-        protocolMinor: PROTOCOL_MINOR,
-        role: 'client',
-        clusterId: this.#options.clusterId,
-        node: undefined,
-        name: `${LOG_NODE_PREFIX}${this.#options.nodeId}`,
-      }),
+      hello: () => helloOf({ role: 'client', name: `${LOG_NODE_PREFIX}${nodeId}`, clusterId }),
       onUp: (connection) => this.#options.onUp(routeOver(connection)),
       onDown: () => this.#down(),
       onMessage: (message) => this.#receive(message),

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { resolve } from 'node:path'
-import { type NodeId, sleep, systemClock } from '../base/index.ts'
+import { deferred, type NodeId, sleep, systemClock } from '../base/index.ts'
 import { NodeNotMemberError, NodeRemovedError, Replica } from '../replica/index.ts'
 import { type Network, tcpNetwork } from '../transport/index.ts'
 import { nodeDisk } from '../wal/index.ts'
@@ -47,10 +47,7 @@ export class LogNode {
 
   /** Opens the directory and the port. */
   static async open(options: CheckedLogOptions): Promise<LogNode> {
-    let fail: (error: Error) => void = () => {}
-    const failed = new Promise<Error>((settle) => {
-      fail = settle
-    })
+    const { promise: failed, resolve: fail } = deferred<Error>()
     const network = tcpNetwork(options.tls)
     const { nodeId, clusterId, members, join, data, tls, electionTimeoutMs, snapshotEntries, logger } = options
     const replica = await Replica.open({

@@ -1,5 +1,5 @@
-import { type Clock, type ClusterId, CodecError, toError } from '../base/index.ts'
-import { ProposalTooLargeError, type Replica, type ReplicaLogger } from '../replica/index.ts'
+import { type Clock, type ClusterId, CodecError, type Logger, toError } from '../base/index.ts'
+import { ProposalTooLargeError, type Replica } from '../replica/index.ts'
 import {
   type Connection,
   type Endpoint,
@@ -8,11 +8,11 @@ import {
   listen,
   type Message,
   type Network,
-  PROTOCOL_MAJOR,
   type Rejected,
   RejectionCode,
   type TlsOptions,
   type Welcome,
+  welcomeOf,
 } from '../transport/index.ts'
 import { decodeEntry } from './proposals/index.ts'
 
@@ -26,7 +26,7 @@ export interface LogPortOptions {
   readonly endpoint: Endpoint
   readonly tls: TlsOptions | undefined
   readonly clock: Clock
-  readonly logger: ReplicaLogger
+  readonly logger: Logger
   /** The term that this node leads, once it may decide. */
   readonly leadingTerm: () => number | undefined
   /** Carries out a request of another node, for example a change of the members. @returns JSON */
@@ -51,7 +51,7 @@ export class LogPort {
     port.#listener = await listen({
       network,
       ...endpoint,
-      ...(tls !== undefined && { tls }),
+      tls,
       clusterId,
       accept: (hello, remote) => port.#greet(hello, remote.address),
       onConnection: (connection) => port.#take(connection),
@@ -74,14 +74,7 @@ export class LogPort {
     }
     const objection = hello.role === 'peer' ? replica.acceptPeer(hello, from) : undefined
     if (objection !== undefined) return objection
-    return {
-      kind: 'welcome',
-      protocolMajor: PROTOCOL_MAJOR,
-      protocolMinor: replica.protocolMinor,
-      clusterId,
-      node: replica.identity(),
-      leader: undefined,
-    }
+    return welcomeOf({ clusterId, node: replica.identity(), protocolMinor: replica.protocolMinor })
   }
 
   #take(connection: Connection): void {

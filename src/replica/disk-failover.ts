@@ -1,11 +1,10 @@
-import type { NodeId } from '../base/index.ts'
+import type { Logger, NodeId } from '../base/index.ts'
 import { DiskMonitor } from './disk-monitor.ts'
-import type { ReplicaLogger } from './options.ts'
 import type { RaftStorage } from './raft-storage.ts'
 
 export interface DiskFailoverOptions {
   readonly storage: Pick<RaftStorage, 'oldestWriteAgeMs' | 'bytesOnDisk'>
-  readonly logger: ReplicaLogger
+  readonly logger: Logger
   readonly tickMs: number
   /** After this time an unfinished write counts as stuck, in ticks. */
   readonly patienceTicks: number

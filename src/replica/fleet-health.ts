@@ -1,4 +1,4 @@
-import type { Clock, NodeId, Timer } from '../base/index.ts'
+import type { Clock, Logger, NodeId, Timer } from '../base/index.ts'
 import type { RaftStatus } from '../raft/index.ts'
 import {
   betterLeader,
@@ -14,7 +14,6 @@ import {
   NO_HISTORY,
   reviewLeader,
 } from './health/index.ts'
-import type { ReplicaLogger } from './options.ts'
 
 /** The interval at which members report their health to each other. */
 const REPORT_EVERY_MS = 1_000
@@ -24,7 +23,7 @@ const REPORT_VALID_MS = 5_000
 export interface FleetHealthOptions {
   readonly nodeId: NodeId
   readonly clock: Clock
-  readonly logger: ReplicaLogger
+  readonly logger: Logger
   /** This node's own facts, as of now. */
   readonly facts: () => HealthFacts
   readonly status: () => RaftStatus

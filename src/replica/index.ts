@@ -45,7 +45,7 @@ export {
   type RestoreOptions,
   restoreBackup,
 } from './offline/index.ts'
-export type { Member, Outside, RaftTap, ReplicaLogger, ReplicaOptions, ReplicaTuning } from './options.ts'
+export type { Member, Outside, RaftTap, ReplicaOptions, ReplicaTuning } from './options.ts'
 export { randomBytes, randomName } from './randomness.ts'
 export { ReadBarriers } from './read-barriers.ts'
 export { Replica } from './replica.ts'

@@ -1,4 +1,4 @@
-import type { Clock, NodeId, Timer } from '../base/index.ts'
+import { type Clock, type Deferred, deferred, type NodeId, type Timer, waitAtMost } from '../base/index.ts'
 import type { RaftEffect, RaftEvent, RaftStatus } from '../raft/index.ts'
 import { NotLeaderError } from './errors.ts'
 import type { FleetHealth } from './fleet-health.ts'
@@ -19,16 +19,11 @@ export interface LeadershipTransferOptions {
   readonly enqueue: (event: RaftEvent) => void
 }
 
-interface Waiter {
-  readonly resolve: (leader: NodeId) => void
-  readonly reject: (error: Error) => void
-}
-
 /** A transfer in progress, and the callers that wait for its end. */
 interface Pending {
   /** Undefined: the core chooses the most up-to-date voter. */
   readonly target: NodeId | undefined
-  readonly waiters: Waiter[]
+  readonly leader: Deferred<NodeId>
   /** Runs from the time when this node stops leading until it knows the new leader. */
   patience?: Timer
 }
@@ -61,30 +56,23 @@ export class LeadershipTransfer {
     if (pending !== undefined) {
       const isSame = to === undefined || to === (pending.target ?? transferTarget)
       if (!isSame) throw new TransferFailedError('busy')
-      return await joined(pending)
+      return await pending.leader.promise
     }
-    const begun: Pending = { target, waiters: [] }
+    const begun: Pending = { target, leader: deferred() }
     this.#pending = begun
     enqueue({ kind: 'transferLeadership', to: target })
-    return await joined(begun)
+    return await begun.leader.promise
   }
 
   /**
    * Transfers the leadership to any suitable voter. @returns true when this node no longer leads, within `timeoutMs`
    */
   async handOver(timeoutMs: number): Promise<boolean> {
-    const { clock } = this.#options
-    return await new Promise((resolve) => {
-      const timer = clock.after(timeoutMs, () => resolve(false))
-      const end = (handedOver: boolean) => {
-        clock.cancel(timer)
-        resolve(handedOver)
-      }
-      this.transfer().then(
-        () => end(true),
-        (error: unknown) => end(error instanceof NotLeaderError),
-      )
-    })
+    const handedOver = this.transfer().then(
+      () => true,
+      (error: unknown) => error instanceof NotLeaderError,
+    )
+    return (await waitAtMost(this.#options.clock, timeoutMs, handedOver)) ?? false
   }
 
   failed({ reason }: Extract<RaftEffect, { kind: 'transferFailed' }>): void {
@@ -97,7 +85,7 @@ export class LeadershipTransfer {
     const pending = this.#pending
     if (pending === undefined) return
     if (role === 'leader') this.#rejectAll(new TransferFailedError('timeout'))
-    else if (leader !== undefined) for (const { resolve } of this.#take()) resolve(leader)
+    else if (leader !== undefined) this.#take()?.resolve(leader)
     else this.#expectLeader(pending)
   }
 
@@ -144,17 +132,13 @@ export class LeadershipTransfer {
   }
 
   #rejectAll(error: Error): void {
-    for (const { reject } of this.#take()) reject(error)
+    this.#take()?.reject(error)
   }
 
-  #take(): readonly Waiter[] {
+  #take(): Deferred<NodeId> | undefined {
     const pending = this.#pending
     this.#pending = undefined
     if (pending?.patience !== undefined) this.#options.clock.cancel(pending.patience)
-    return pending?.waiters ?? []
+    return pending?.leader
   }
-}
-
-function joined({ waiters }: Pending): Promise<NodeId> {
-  return new Promise((resolve, reject) => waiters.push({ resolve, reject }))
 }

@@ -1,5 +1,5 @@
 import type { Clock, NodeId } from '../base/index.ts'
-import { dial, type Endpoint, type NodeIdentity, PROTOCOL_MAJOR } from '../transport/index.ts'
+import { dial, type Endpoint, helloOf, type NodeIdentity } from '../transport/index.ts'
 import { formatEndpoint, isSameEndpoint, type MemberList } from './member-list.ts'
 import type { MembersRequest } from './members-request.ts'
 import type { Member, ReplicaOptions } from './options.ts'
@@ -106,17 +106,9 @@ export class MovedMembers {
     const { replica, protocolMinor, storeIdOf } = this.#options
     const { network, tls, clock, clusterId } = replica
     if (network === undefined) return false
-    const hello = {
-      kind: 'hello',
-      protocolMajor: PROTOCOL_MAJOR,
-      protocolMinor,
-      role: 'client',
-      clusterId,
-      node: undefined,
-      name: `node-${replica.nodeId}`,
-    } as const
+    const hello = helloOf({ role: 'client', name: `node-${replica.nodeId}`, clusterId, protocolMinor })
     try {
-      const connection = await dial({ network, host, port, ...(tls !== undefined && { tls }), clock, hello })
+      const connection = await dial({ network, host, port, tls, clock, hello })
       connection.close('this connection only checked the address')
       const { node } = connection.remote as { readonly node?: NodeIdentity }
       return node?.nodeId === nodeId && node.storeId === storeIdOf(nodeId)

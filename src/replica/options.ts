@@ -1,4 +1,4 @@
-import type { Clock, ClusterId, NodeId } from '../base/index.ts'
+import type { Clock, ClusterId, Logger, NodeId } from '../base/index.ts'
 import type {
   Configuration,
   Raft,
@@ -55,14 +55,6 @@ export interface ReplicaTuning {
   readonly snapshotChunkBytes: number
 }
 
-/** The part of a logger (for example pino) that the replica uses. */
-export interface ReplicaLogger {
-  debug(details: object, message: string): void
-  info(details: object, message: string): void
-  warn(details: object, message: string): void
-  error(details: object, message: string): void
-}
-
 /** A node's connections to databases, services and applications. */
 export type Outside = Pick<HealthFacts, 'answers' | 'clients' | 'clientsMiss'>
 
@@ -87,7 +79,7 @@ export interface ReplicaOptions {
   /** The seed of election timeouts and back-off. The node id is mixed in, so all nodes may use the same value. */
   readonly seed: number
   readonly options?: Partial<ReplicaTuning> | undefined
-  readonly logger: ReplicaLogger
+  readonly logger: Logger
   /**
    * Called once, when the node cannot continue: its disk failed, its directory is not the one that the others know, or
    * an invariant broke. Nothing is acknowledged afterwards. End the process, or at least call `close()`.

@@ -4,10 +4,10 @@ import {
   type Endpoint,
   HandshakeRejectedError,
   type Hello,
+  helloOf,
   Link,
   type Message,
   type NodeIdentity,
-  PROTOCOL_MAJOR,
   type Welcome,
 } from '../transport/index.ts'
 import { NodeNotMemberError } from './errors.ts'
@@ -69,7 +69,7 @@ export class PeerLink {
       network: replica.network,
       ...this.endpoint,
       nextEndpoint: () => this.endpoint,
-      ...(replica.tls !== undefined && { tls: replica.tls }),
+      tls: replica.tls,
       clock: replica.clock,
       seed: replica.seed + replica.nodeId * 65_536 + nodeId,
       hello: () => this.#hello(),
@@ -126,15 +126,8 @@ export class PeerLink {
   #hello(): Hello {
     const { replica, protocolMinor, identities, identity } = this.#options
     this.#floor = identities.floorOf(this.nodeId)
-    return {
-      kind: 'hello',
-      protocolMajor: PROTOCOL_MAJOR,
-      protocolMinor,
-      role: 'peer',
-      clusterId: replica.clusterId,
-      node: identity(),
-      name: `node-${replica.nodeId}`,
-    }
+    const { clusterId, nodeId } = replica
+    return helloOf({ role: 'peer', name: `node-${nodeId}`, clusterId, node: identity(), protocolMinor })
   }
 
   #up(connection: Connection): void {

@@ -1,4 +1,4 @@
-import { assert, hit, InvariantError, type NodeId } from '../base/index.ts'
+import { assert, hit, InvariantError, type Logger, type NodeId } from '../base/index.ts'
 import { Raft, type RaftEffect } from '../raft/index.ts'
 import type { Connection, Hello, NodeIdentity, Rejected } from '../transport/index.ts'
 import { Applier } from './applier.ts'
@@ -23,7 +23,6 @@ import {
   completeTuning,
   electionTimeoutTicksOf,
   PAYLOAD_BYTES_MAX,
-  type ReplicaLogger,
   type ReplicaOptions,
   type ReplicaTuning,
   raftOptionsOf,
@@ -526,7 +525,7 @@ export class Replica implements DecisionLog {
   }
 }
 
-function warnOfDamage(logger: ReplicaLogger, damage: Error): void {
+function warnOfDamage(logger: Logger, damage: Error): void {
   const { code } = damage as { readonly code?: string }
   const what =
     'this node lost a part of what it promised: it has no vote until the other nodes have sent it what it lacks'

@@ -1,4 +1,4 @@
-import { type Clock, type NodeId, sleep } from '../base/index.ts'
+import { type Clock, type NodeId, waitAtMost } from '../base/index.ts'
 import { hasQuorum, type RaftStatus } from '../raft/index.ts'
 import type { FleetHealth } from './fleet-health.ts'
 import { reviewStop, type StopFacts, stampOf } from './health/index.ts'
@@ -64,7 +64,7 @@ export class SafeStop {
     this.#review()
     // Members that died send no report that would lead to a review.
     const timer = clock.every(REVIEW_MS, () => this.#review())
-    const reason = await Promise.race([decided, sleep(clock, timeoutMs).then((): StopReason => 'timeout')])
+    const reason = (await waitAtMost(clock, timeoutMs, decided)) ?? 'timeout'
     clock.cancel(timer)
     this.#review = () => {}
     this.#wish = 'leaves'

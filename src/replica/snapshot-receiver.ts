@@ -1,9 +1,8 @@
 import { crc32 } from 'node:zlib'
-import { toError } from '../base/index.ts'
+import { type Logger, toError } from '../base/index.ts'
 import type { InstallSnapshot, RaftEvent } from '../raft/index.ts'
 import { isOutOfSpace } from '../wal/index.ts'
 import { IncomingSnapshot } from './incoming-snapshot.ts'
-import type { ReplicaLogger } from './options.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 
 /**
@@ -14,7 +13,7 @@ const WAITING_BYTES_MAX = 8 * 1024 * 1024
 
 export interface SnapshotReceiverOptions {
   readonly store: SnapshotStore
-  readonly logger: ReplicaLogger
+  readonly logger: Logger
   /** Resolves when everything written to the log so far is durable. */
   readonly flushed: () => Promise<void>
   readonly enqueue: (event: RaftEvent) => void

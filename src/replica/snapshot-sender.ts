@@ -1,8 +1,7 @@
-import { type Clock, type NodeId, type Timer, toError } from '../base/index.ts'
+import { type Clock, type Logger, type NodeId, type Timer, toError } from '../base/index.ts'
 import type { InstallSnapshot, InstallSnapshotResponse, LogIndex, RaftEvent, Term } from '../raft/index.ts'
 import type { Disk } from '../wal/index.ts'
 import { SnapshotDamagedError } from './errors.ts'
-import type { ReplicaLogger } from './options.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 import { SnapshotTransfer } from './snapshot-transfer.ts'
 
@@ -13,7 +12,7 @@ export interface SnapshotSenderOptions {
   readonly store: SnapshotStore
   readonly disk: Disk
   readonly clock: Clock
-  readonly logger: ReplicaLogger
+  readonly logger: Logger
   readonly nodeId: NodeId
   readonly chunkBytes: number
   /** After this time without an answer, the sender asks the receiver how much it has. */

@@ -1,9 +1,9 @@
-import { type Clock, hit, type Timer, toError } from '../base/index.ts'
+import { type Clock, hit, type Logger, type Timer, toError } from '../base/index.ts'
 import type { LogIndex } from '../raft/index.ts'
 import { isOutOfSpace } from '../wal/index.ts'
 import type { Applier, FrozenAt } from './applier.ts'
 import type { FrozenState } from './decision-log.ts'
-import type { ReplicaLogger, ReplicaTuning } from './options.ts'
+import type { ReplicaTuning } from './options.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import type { SnapshotHeader } from './snapshot-format.ts'
 import type { StoredSnapshot } from './snapshot-store.ts'
@@ -18,7 +18,7 @@ export interface SnapshotTakerOptions {
   readonly applier: Applier
   readonly tuning: Pick<ReplicaTuning, 'snapshotBytes' | 'snapshotEntries'>
   readonly clock: Clock
-  readonly logger: ReplicaLogger
+  readonly logger: Logger
   /** For the header; its other fields come from the applier. */
   readonly clusterId: SnapshotHeader['clusterId']
   /** A new snapshot is durable. */

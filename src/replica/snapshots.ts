@@ -1,4 +1,4 @@
-import { type Clock, CodecError, hit, type NodeId, toError } from '../base/index.ts'
+import { type Clock, CodecError, hit, type Logger, type NodeId, toError } from '../base/index.ts'
 import type { InstallSnapshot, RaftEffect, RaftEvent, RaftStatus, SnapshotPosition, Term } from '../raft/index.ts'
 import { removeDurably, WalClosedError } from '../wal/index.ts'
 import type { Applier } from './applier.ts'
@@ -6,7 +6,7 @@ import { compactionPoint } from './compaction.ts'
 import type { DecisionLogHandler, SnapshotStatus } from './decision-log.ts'
 import { ReplicaLogMalformedError, SnapshotDamagedError, SnapshotVersionError } from './errors.ts'
 import { MemberList } from './member-list.ts'
-import type { ReplicaLogger, ReplicaTuning } from './options.ts'
+import type { ReplicaTuning } from './options.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import { receivedName } from './snapshot-names.ts'
 import { SnapshotReceiver } from './snapshot-receiver.ts'
@@ -26,7 +26,7 @@ export interface SnapshotsOptions {
   readonly applier: Applier
   readonly tuning: ReplicaTuning
   readonly clock: Clock
-  readonly logger: ReplicaLogger
+  readonly logger: Logger
   readonly enqueue: (event: RaftEvent) => void
   readonly send: (message: InstallSnapshot) => void
   readonly status: () => RaftStatus

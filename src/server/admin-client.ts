@@ -4,8 +4,7 @@ import {
   type Connection,
   dial,
   HandshakeRejectedError,
-  PROTOCOL_MAJOR,
-  PROTOCOL_MINOR,
+  helloOf,
   type ServerMessage,
   type TlsOptions,
   tcpNetwork,
@@ -42,7 +41,7 @@ export class AdminRefusedError extends ConcordatError {
 /** How to connect to a coordinator. */
 export interface AskOptions {
   readonly timeoutMs: number
-  readonly tls?: TlsOptions
+  readonly tls?: TlsOptions | undefined
   /** An access token; see `access` in the configuration. */
   readonly token?: string
   /** Only for a coordinator's gateway: the operator whose order it passes on. */
@@ -125,16 +124,7 @@ export async function connect(address: string, options: AskOptions, clock: Clock
       ...parseAddress(address),
       clock,
       limits: { connectTimeoutMs: options.timeoutMs, handshakeTimeoutMs: options.timeoutMs },
-      hello: {
-        kind: 'hello',
-        protocolMajor: PROTOCOL_MAJOR,
-        protocolMinor: PROTOCOL_MINOR,
-        role: 'client',
-        clusterId: undefined,
-        node: undefined,
-        name: 'concordat-cli',
-        ...(options.token !== undefined && { token: options.token }),
-      },
+      hello: helloOf({ role: 'client', name: 'concordat-cli', token: options.token }),
     })
   } catch (cause) {
     throw new CoordinatorUnreachableError(`${address} does not answer (${toError(cause).message})`, { cause })

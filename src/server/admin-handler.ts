@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { type ClusterId, type NodeId, parseTxid, toError } from '../base/index.ts'
+import { type ClusterId, type Logger, type NodeId, parseTxid, toError } from '../base/index.ts'
 import type { Coordinator, Reply } from '../coordinator/index.ts'
 import type { DecisionLog } from '../replica/index.ts'
 import type { Knowledge, TransactionView } from '../txn/index.ts'
@@ -17,14 +17,13 @@ import type { MembersHandler } from './members-handler.ts'
 import { type OrderGiver, receiveOrder } from './order-giver.ts'
 import { logOrder } from './order-log.ts'
 import type { OutsideView } from './outside.ts'
-import type { ServerLogger } from './server-logger.ts'
 import { assertOwnCluster, type SettleHandler } from './settle-handler.ts'
 import type { NodeStatus } from './status.ts'
 
 interface AdminHandlerParts {
   readonly access: InboundAccess
   readonly approvals: Approvals
-  readonly logger: ServerLogger
+  readonly logger: Logger
   readonly coordinator: Coordinator
   readonly log: DecisionLog
   readonly clusterId: ClusterId

@@ -1,8 +1,7 @@
-import { type ClusterId, joinedName, type Txid } from '../base/index.ts'
+import { type ClusterId, joinedName, type Logger, type Txid } from '../base/index.ts'
 import type { Coordinator, ParticipantClient, ParticipantMessage, Reply } from '../coordinator/index.ts'
 import type { PreparedBranches } from '../resources/index.ts'
 import type { BranchRecord } from '../txn/index.ts'
-import type { ServerLogger } from './server-logger.ts'
 import { CallLane } from './services/call-lane.ts'
 
 /** Calls to one database at the same time. The resolver needs sessions of the same pool. */
@@ -34,7 +33,7 @@ export interface DatabaseParticipantsParts {
   readonly databases: readonly { readonly name: string; readonly inDoubt: PreparedBranches }[]
   readonly clusterId: ClusterId
   readonly coordinator: () => Pick<Coordinator, 'isLeading' | 'vote' | 'ack' | 'whenAcknowledged'>
-  readonly logger: ServerLogger
+  readonly logger: Logger
 }
 
 interface Database {

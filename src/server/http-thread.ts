@@ -1,7 +1,6 @@
 import { Worker } from 'node:worker_threads'
-import { sleep, systemClock, type Timer } from '../base/index.ts'
+import { type Logger, systemClock, type Timer, waitAtMost } from '../base/index.ts'
 import { ConfigError } from './config-error.ts'
-import type { ServerLogger } from './server-logger.ts'
 
 /** A thread that fails must not take the coordinator's memory along. */
 const MEMORY_MB_MAX = 512
@@ -28,18 +27,18 @@ export interface HttpThreadPlan {
  */
 export class HttpThread {
   readonly #plan: HttpThreadPlan
-  readonly #logger: ServerLogger
+  readonly #logger: Logger
   #worker: Worker | undefined
   #restart: Timer | undefined
   #isClosed = false
 
-  private constructor(plan: HttpThreadPlan, logger: ServerLogger) {
+  private constructor(plan: HttpThreadPlan, logger: Logger) {
     this.#plan = plan
     this.#logger = logger
   }
 
   /** Resolves when it listens. @throws ConfigError when the address can't be used */
-  static async start(plan: HttpThreadPlan, logger: ServerLogger): Promise<HttpThread> {
+  static async start(plan: HttpThreadPlan, logger: Logger): Promise<HttpThread> {
     const thread = new HttpThread(plan, logger)
     const failure = await thread.#run()
     if (failure === undefined) return thread
@@ -57,7 +56,7 @@ export class HttpThread {
     // The process must not end before the thread, though nothing else may keep it alive by now.
     worker.ref()
     worker.postMessage('close')
-    await Promise.race([ended, sleep(systemClock, DRAIN_MS)])
+    await waitAtMost(systemClock, DRAIN_MS, ended)
     await worker.terminate()
   }
 

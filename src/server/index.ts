@@ -1,3 +1,4 @@
+export type { Logger as ServerLogger } from '../base/index.ts'
 export { askEtcd, type EtcdAnswer } from './ask-etcd.ts'
 export * from './asking/index.ts'
 export { type TakenBackup, takeBackup } from './backup-client.ts'
@@ -25,7 +26,7 @@ export {
 } from './offline.ts'
 export type { ServerSeams } from './seams.ts'
 export { CoordinatorServer } from './server.ts'
-export type { ServerLogger } from './server-logger.ts'
+
 export { askServices, type ServiceAnswer } from './services/ask-services.ts'
 export { HttpStatusError } from './services/http-call.ts'
 export type { HttpExchange, HttpPlace, HttpRequest, HttpResponse } from './services/http-exchange.ts'

@@ -1,18 +1,12 @@
+import type { Logger } from '../base/index.ts'
 import type { AdminAnswer } from './admin-answer.ts'
 import type { Caller } from './inbound-access.ts'
-import type { ServerLogger } from './server-logger.ts'
 
 /** Methods that change the fleet or copy its state. A backup is logged once, at its beginning. */
 const ORDERS = /^(members\.(?!list)|transfer$|backup\.begin$|guard\.lift$|settle\.(force|acknowledge)$|approve$)/
 
 /** Logs each order of an operator, with the caller and the result. */
-export function logOrder(
-  logger: ServerLogger,
-  caller: Caller,
-  method: string,
-  json: string,
-  answer: AdminAnswer,
-): void {
+export function logOrder(logger: Logger, caller: Caller, method: string, json: string, answer: AdminAnswer): void {
   if (!ORDERS.test(method)) return
   const { name, address } = caller
   const order = `${method} ${json}, requested by ${name ?? 'a caller without a name'} at ${address}`

@@ -1,4 +1,4 @@
-import type { BranchId, NodeId, Txid } from '../base/index.ts'
+import { type BranchId, type Deferred, deferred, type NodeId, type Txid } from '../base/index.ts'
 import type {
   Coordinator,
   DeadlockDetector,
@@ -38,29 +38,14 @@ export interface HeldBranches {
   readonly branches: readonly HeldBranch[]
 }
 
-/** A pending `askInDoubt` request; concurrent callers share its answer. */
-class Question {
-  readonly requestId: number
-  readonly answer: Promise<HeldBranches>
-  resolve: (held: HeldBranches) => void = () => {}
-  reject: (reason: Error) => void = () => {}
-
-  constructor(requestId: number) {
-    this.requestId = requestId
-    this.answer = new Promise((resolve, reject) => {
-      this.resolve = resolve
-      this.reject = reject
-    })
-  }
-}
-
 /** One connection of a participant's instance: sends PREPARE and decisions, receives votes, ACKs and INQUIREs. */
 export class ParticipantSession implements WaitSource {
   /** The participant's name, which all its instances share. */
   readonly name: string
   readonly #connection: Connection
   readonly #services: ParticipantServices
-  #question: Question | undefined
+  /** The answer to the pending `askInDoubt` request, whose id is `#questions`. */
+  #question: Deferred<HeldBranches> | undefined
   #questions = 0
 
   constructor(connection: Connection, services: ParticipantServices) {
@@ -85,11 +70,10 @@ export class ParticipantSession implements WaitSource {
    * can't be asked or disconnects
    */
   async inDoubt(): Promise<HeldBranches> {
-    if (this.#question !== undefined) return this.#question.answer
-    const question = new Question(++this.#questions)
-    if (!this.#connection.send({ kind: 'askInDoubt', requestId: question.requestId })) throw new Error(UNASKED)
-    this.#question = question
-    return question.answer
+    if (this.#question !== undefined) return this.#question.promise
+    if (!this.#connection.send({ kind: 'askInDoubt', requestId: ++this.#questions })) throw new Error(UNASKED)
+    this.#question = deferred()
+    return this.#question.promise
   }
 
   /** Sends the current leader to the participant. */
@@ -140,10 +124,9 @@ export class ParticipantSession implements WaitSource {
   }
 
   #answered({ requestId, count, branches }: Extract<Message, { kind: 'inDoubt' }>): void {
-    const question = this.#question
-    if (requestId !== question?.requestId) return
+    if (requestId !== this.#questions) return
+    this.#question?.resolve({ count, branches })
     this.#question = undefined
-    question.resolve({ count, branches })
   }
 
   /**

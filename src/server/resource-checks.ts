@@ -1,6 +1,5 @@
-import { type Clock, type Timer, toError } from '../base/index.ts'
+import { type Clock, type Logger, type Timer, toError } from '../base/index.ts'
 import type { Resource, SetupProblem } from '../resources/index.ts'
-import type { ServerLogger } from './server-logger.ts'
 
 /**
  * One small query for each database, so that changed settings are noticed soon. The members compare when each database
@@ -11,7 +10,7 @@ const CHECK_EVERY_MS = 3_000
 export interface ResourceChecksParts {
   readonly resources: readonly Resource<unknown>[]
   readonly clock: Clock
-  readonly logger: ServerLogger
+  readonly logger: Logger
 }
 
 /**

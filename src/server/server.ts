@@ -1,4 +1,4 @@
-import { isLoopback, type NodeId, resourceOfJoined, sleep } from '../base/index.ts'
+import { deferred, isLoopback, type Logger, type NodeId, resourceOfJoined, sleep } from '../base/index.ts'
 import { Coordinator, DeadlockDetector, Resolver } from '../coordinator/index.ts'
 import type { FleetLog, StopReason } from '../replica/index.ts'
 import type { Resource } from '../resources/index.ts'
@@ -8,13 +8,13 @@ import {
   type LeaderHint,
   type Listener,
   listen,
-  PROTOCOL_MAJOR,
   ProtocolError,
   type Rejected,
   RejectionCode,
   type RemoteParty,
   type TlsOptions,
   type Welcome,
+  welcomeOf,
 } from '../transport/index.ts'
 import { parseAddress } from './address.ts'
 import { AdminHandler } from './admin-handler.ts'
@@ -43,7 +43,6 @@ import { RecentDecisions } from './recent-decisions.ts'
 import { askReleases } from './releases.ts'
 import { ResourceChecks } from './resource-checks.ts'
 import { type ChosenSeams, chooseSeams, drawSeed, type ServerSeams } from './seams.ts'
-import type { ServerLogger } from './server-logger.ts'
 import { HttpServices, openHttpServices } from './services/http-services.ts'
 import { ConnectedOwners } from './session-owners.ts'
 import { SettleHandler } from './settle-handler.ts'
@@ -74,7 +73,7 @@ export class CoordinatorServer {
   /** Resolves with a fatal error. The process must then exit. */
   readonly failed: Promise<Error>
   readonly #config: ServerConfig
-  readonly #logger: ServerLogger
+  readonly #logger: Logger
   readonly #seams: ChosenSeams
   readonly #access: InboundAccess
   readonly #replica: FleetLog
@@ -98,7 +97,7 @@ export class CoordinatorServer {
 
   private constructor(
     config: ServerConfig,
-    logger: ServerLogger,
+    logger: Logger,
     seams: ChosenSeams,
     replica: FleetLog,
     resources: readonly Resource<unknown>[],
@@ -214,16 +213,13 @@ export class CoordinatorServer {
    */
   static async start(
     config: ServerConfig,
-    logger: ServerLogger,
+    logger: Logger,
     given: Partial<ServerSeams> = {},
   ): Promise<CoordinatorServer> {
     const tls = tlsOptionsOf(config, logger)
     const seams = chooseSeams(given, tls)
     const endpoint = listenEndpoint(config, seams.isExposed)
-    let fail: (error: Error) => void = () => {}
-    const failed = new Promise<Error>((resolve) => {
-      fail = resolve
-    })
+    const { promise: failed, resolve: fail } = deferred<Error>()
     const services = openHttpServices(config, seams)
     const resources = await seams.openResources(config.resources)
     const replica = await openLog(config, seams, {
@@ -319,7 +315,7 @@ export class CoordinatorServer {
     this.#listener = await listen({
       network: this.#seams.network,
       ...endpoint,
-      ...(tls === undefined ? {} : { tls }),
+      tls,
       clusterId: this.#config.cluster,
       accept: (hello, remote) => this.#greet(hello, remote),
       onConnection: (connection) => this.#take(connection),
@@ -349,14 +345,12 @@ export class CoordinatorServer {
       const objection = refuseParticipant(hello.name, remote, this.#config)
       if (objection !== undefined) return objection
     }
-    return {
-      kind: 'welcome',
-      protocolMajor: PROTOCOL_MAJOR,
-      protocolMinor: this.#replica.protocolMinor,
+    return welcomeOf({
       clusterId: this.#config.cluster,
       node: this.#replica.identity(),
       leader: this.#hint(this.#coordinator.status().leader),
-    }
+      protocolMinor: this.#replica.protocolMinor,
+    })
   }
 
   #take(connection: Connection): void {
@@ -420,8 +414,7 @@ export class CoordinatorServer {
     const addresses = members.flatMap(({ nodeId, address }) =>
       nodeId === this.#config.node || address === undefined ? [] : [address],
     )
-    const options = { timeoutMs: RELEASE_MS, clock: this.#seams.clock }
-    return askReleases(addresses, this.#tls === undefined ? options : { ...options, tls: this.#tls })
+    return askReleases(addresses, { timeoutMs: RELEASE_MS, clock: this.#seams.clock, tls: this.#tls })
   }
 
   #hint(leader: NodeId | undefined): LeaderHint | undefined {

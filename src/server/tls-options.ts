@@ -1,11 +1,10 @@
 import { X509Certificate } from 'node:crypto'
 import { accessSync, constants } from 'node:fs'
-import { toError } from '../base/index.ts'
+import { type Logger, toError } from '../base/index.ts'
 import { logReloads, TlsMaterial, type TlsOptions } from '../transport/index.ts'
 import type { ServerConfig } from './config.ts'
 import { ConfigError } from './config-error.ts'
 import { matches, namesIn } from './inbound-access.ts'
-import type { ServerLogger } from './server-logger.ts'
 
 /**
  * A coordinator's TLS options, as server and client. Changed files are reloaded.
@@ -13,7 +12,7 @@ import type { ServerLogger } from './server-logger.ts'
  */
 export function tlsOptionsOf(
   { tls, access }: Pick<ServerConfig, 'tls' | 'access'>,
-  logger: ServerLogger,
+  logger: Logger,
 ): TlsOptions | undefined {
   if (tls === undefined) return undefined
   for (const [key, file] of Object.entries(tls)) if (file !== undefined) checkTlsFile(key, file)

@@ -13,7 +13,7 @@ export interface DialOptions {
   readonly network: Network
   readonly host: string
   readonly port: number
-  readonly tls?: TlsOptions
+  readonly tls?: TlsOptions | undefined
   /**
    * The hello to send. A function is called once the stream is open, so that the hello's content is not outdated after
    * a slow connect.
@@ -52,13 +52,7 @@ async function connect(options: DialOptions, limits: ConnectionLimits): Promise<
   const onAbort = () => giveUp.abort(signal?.reason)
   signal?.addEventListener('abort', onAbort, { once: true })
   try {
-    return await network.connect({
-      host,
-      port,
-      ...(tls !== undefined && { tls }),
-      gathersWrites,
-      signal: giveUp.signal,
-    })
+    return await network.connect({ host, port, tls, gathersWrites, signal: giveUp.signal })
   } finally {
     clock.cancel(timer)
     signal?.removeEventListener('abort', onAbort)

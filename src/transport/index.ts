@@ -13,6 +13,7 @@ export {
   TlsFailedError,
 } from './errors.ts'
 export { FRAME_BODY_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX } from './frame.ts'
+export { helloOf, welcomeOf } from './greetings.ts'
 export {
   type ConnectionLimits,
   DEFAULT_CONNECTION_LIMITS,
@@ -34,6 +35,6 @@ export type {
   TlsOptions,
 } from './network.ts'
 export { minorOf } from './protocol-minor.ts'
-export type { TransportLogger } from './refusal-log.ts'
+
 export { tcpNetwork } from './tcp-network.ts'
 export { logReloads, TlsMaterial } from './tls-material.ts'

@@ -45,11 +45,6 @@ export class Link {
     this.#dial()
   }
 
-  /** The connection, while there is one. */
-  get connection(): Connection | undefined {
-    return this.#connection
-  }
-
   /** @returns false when it was NOT queued: there is no connection, or its queue is full */
   send(message: Message): boolean {
     return this.#connection?.send(message) ?? false

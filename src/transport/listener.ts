@@ -26,7 +26,7 @@ export interface ListenerOptions {
   readonly host: string
   /** 0 for any free port; see `Listener.port`. */
   readonly port: number
-  readonly tls?: TlsOptions
+  readonly tls?: TlsOptions | undefined
   /**
    * When given, a hello for another cluster is refused before `accept` is called, and so is that of a peer that names
    * no cluster.
@@ -61,7 +61,7 @@ export async function listen(options: ListenerOptions): Promise<Listener> {
   const networkOptions = {
     host,
     port,
-    ...(tls !== undefined && { tls }),
+    tls,
     streamsMax: limits.connectionsMax + limits.peersMax + limits.handshakingMax,
     tlsHandshakeTimeoutMs: limits.handshakeTimeoutMs,
     onRefused: (error: Error, remoteAddress: string) => listener.refused(error, remoteAddress),

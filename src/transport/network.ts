@@ -48,7 +48,7 @@ export interface NetworkListener {
 
 export interface ListenOptions extends Endpoint {
   /** Replaces the network's own TLS settings. */
-  readonly tls?: TlsOptions
+  readonly tls?: TlsOptions | undefined
   /** Limit of simultaneous streams, including those in a TLS handshake. */
   readonly streamsMax?: number
   /** How long a TLS handshake may take. */
@@ -61,7 +61,7 @@ export interface ConnectOptions extends Endpoint {
   /** Holds writes back until the end of the event loop's turn, so that the other side wakes once for all of them. */
   readonly gathersWrites?: boolean | undefined
   /** Replaces the network's own TLS settings. */
-  readonly tls?: TlsOptions
+  readonly tls?: TlsOptions | undefined
   /**
    * Cancels the attempt; the promise rejects with the signal's reason. A caller uses it to set a timeout by its own
    * clock.

@@ -1,4 +1,4 @@
-import type { Clock } from '../base/index.ts'
+import type { Clock, Logger } from '../base/index.ts'
 
 /** How long further refusals of the same kind from the same host are only counted. */
 const COUNTED_MS = 10 * 60_000
@@ -6,10 +6,7 @@ const COUNTED_MS = 10 * 60_000
 const KINDS_MAX = 256
 
 /** The logger for refused connections, for example pino. */
-export interface TransportLogger {
-  info(details: object, message: string): void
-  warn(details: object, message: string): void
-}
+export type TransportLogger = Pick<Logger, 'info' | 'warn'>
 
 interface RefusedConnection {
   readonly level: keyof TransportLogger

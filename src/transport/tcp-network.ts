@@ -17,8 +17,8 @@ const RENEW_MS = 10_000
  */
 export function tcpNetwork(tlsOptions?: TlsOptions): Network {
   return {
-    listen: async (options, onStream) => listenTcp({ ...(tlsOptions && { tls: tlsOptions }), ...options }, onStream),
-    connect: async (options) => connectTcp({ ...(tlsOptions && { tls: tlsOptions }), ...options }),
+    listen: async (options, onStream) => listenTcp({ ...options, tls: options.tls ?? tlsOptions }, onStream),
+    connect: async (options) => connectTcp({ ...options, tls: options.tls ?? tlsOptions }),
   }
 }
 

@@ -64,6 +64,12 @@ describe('TLS', () => {
     expect(near.remote).toEqual(welcome)
   })
 
+  test('a listener or dialer whose `tls` is undefined keeps the TLS of its network', async () => {
+    await world.listen({ network: tcpNetwork(node), tls: undefined })
+    await world.dial({ tls: { ca } })
+    await world.dial({ network: tcpNetwork({ ca }), tls: undefined })
+  })
+
   test('a dialer that does not trust the authority gives up with advice', async () => {
     await world.listen({ tls: node })
     const error = await failure({ ca: certificate('other-authority.pem') })

@@ -2,8 +2,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { toError } from '../../base/index.ts'
-import type { ServerLogger } from '../../server/index.ts'
+import { type Logger, toError } from '../../base/index.ts'
 import { type Endpoint, type RemoteParty, TlsMaterial, type TlsOptions } from '../../transport/index.ts'
 import type { Admission } from './admission.ts'
 import { type Answer, problem } from './answer.ts'
@@ -32,7 +31,7 @@ export interface HttpServerParts {
   /** A refusal as HTML. @param home the way from the refused path to the console's first page */
   readonly renderRefusal: (status: number, message: string, home: string) => string
   readonly tls: TlsOptions | undefined
-  readonly logger: ServerLogger
+  readonly logger: Logger
   /** @param route its pattern, because a path may contain a txid */
   readonly answered: ((route: string, status: number, durationMs: number) => void) | undefined
 }

@@ -1,8 +1,8 @@
 import { systemClock, toError } from '../../base/index.ts'
-import { type Connection, dial, type Endpoint, type TlsOptions, tcpNetwork } from '../../transport/index.ts'
+import { type Connection, dial, type Endpoint, helloOf, type TlsOptions, tcpNetwork } from '../../transport/index.ts'
 import type { KvInDoubtBranch } from '../engine/in-doubt.ts'
 import { type KvError, unavailable } from './errors.ts'
-import { kvHello, RemoteLine } from './remote-line.ts'
+import { RemoteLine } from './remote-line.ts'
 
 /** The status of a key-value store. */
 export interface KvStatus {
@@ -25,7 +25,7 @@ export interface KvStatus {
 /** Asks a participant for its status. @throws KvError (KV_UNAVAILABLE) */
 export async function askKvStatus(
   endpoint: Endpoint,
-  { timeoutMs, tls }: { readonly timeoutMs: number; readonly tls?: TlsOptions },
+  { timeoutMs, tls }: { readonly timeoutMs: number; readonly tls?: TlsOptions | undefined },
 ): Promise<KvStatus> {
   const connection = await connect(endpoint, timeoutMs, tls)
   const line = new RemoteLine('', connection)
@@ -53,7 +53,7 @@ async function connect({ host, port }: Endpoint, timeoutMs: number, tls: TlsOpti
       clock: systemClock,
       limits: { connectTimeoutMs: timeoutMs, handshakeTimeoutMs: timeoutMs },
       // An empty name matches any participant.
-      hello: kvHello('', undefined),
+      hello: helloOf({ role: 'kv', name: '' }),
     })
   } catch (thrown) {
     throw unreached({ host, port }, thrown)

@@ -1,9 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { parseClusterId, systemClock } from '../../base/index.ts'
 import { TXIDS, txidOf } from '../../base/txids.support.ts'
-import { memoryNetwork } from '../../transport/index.ts'
+import { type Listener, memoryNetwork } from '../../transport/index.ts'
 import { fresh, settle, type TestParticipant } from '../engine/participant.support.ts'
-import { KV_LISTENER_LIMITS, KvBranchRegistry, KvListener, KvSession } from '../server/index.ts'
+import { KV_LISTENER_LIMITS, KvBranchRegistry, KvSession } from '../server/index.ts'
+import { listenForKv } from '../server/kv-listener.ts'
 import { KeyValueStore } from './key-value-store.ts'
 import { type KvChannel, LineLostError } from './line.ts'
 import { LocalChannel } from './local-channel.ts'
@@ -15,7 +16,7 @@ const shared = { name: 'stock', clusterId, clock: systemClock }
 
 let at: TestParticipant
 let branches: KvBranchRegistry
-let listener: KvListener
+let listener: Listener
 let network: ReturnType<typeof memoryNetwork>
 
 beforeEach(async () => {
@@ -24,7 +25,7 @@ beforeEach(async () => {
   branches = new KvBranchRegistry({ ...shared, kv: at.kv, limits: KV_LISTENER_LIMITS, status: () => ({}) })
   const place = { network, host: 'kv', port: PORT, tls: undefined }
   const logger = { info() {}, warn() {} }
-  listener = await KvListener.open({ ...shared, ...place, branches, incarnation: 1, storeId: 's', logger })
+  listener = await listenForKv({ ...place, branches, incarnation: 1, logger })
 })
 afterEach(async () => {
   branches.close()

@@ -2,7 +2,8 @@ import { expect, onTestFinished, test } from 'vitest'
 import { makeTxid, parseBranchId, parseClusterId, systemClock, type Txid } from '../../base/index.ts'
 import { memoryNetwork } from '../../transport/index.ts'
 import { fresh, settle, type TestParticipant } from '../engine/participant.support.ts'
-import { KV_LISTENER_LIMITS, KvBranchRegistry, KvListener } from '../server/index.ts'
+import { KV_LISTENER_LIMITS, KvBranchRegistry } from '../server/index.ts'
+import { listenForKv } from '../server/kv-listener.ts'
 import type { KvAnswer, KvRequest } from '../wire/index.ts'
 import { KvError } from './errors.ts'
 import type { KeyValueBranch } from './key-value-branch.ts'
@@ -26,7 +27,7 @@ async function overTheNetwork(): Promise<Place> {
   const branches = new KvBranchRegistry({ ...shared, kv: at.kv, limits: KV_LISTENER_LIMITS, status: () => ({}) })
   const place = { network, host: 'kv', port: PORT, tls: undefined }
   const logger = { info() {}, warn() {} }
-  const listener = await KvListener.open({ ...shared, ...place, branches, incarnation: 1, storeId: 's', logger })
+  const listener = await listenForKv({ ...place, branches, incarnation: 1, logger })
   const channel = new RemoteChannel({ name: 'stock', ...place, clusterId })
   onTestFinished(async () => {
     await channel.close()

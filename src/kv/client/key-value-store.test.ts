@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { makeTxid, parseBranchId, parseClusterId, sleep, systemClock, type Txid } from '../../base/index.ts'
-import { type MemoryNetwork, memoryNetwork } from '../../transport/index.ts'
+import { type Listener, type MemoryNetwork, memoryNetwork } from '../../transport/index.ts'
 import { fresh, type TestParticipant } from '../engine/participant.support.ts'
-import { KV_LISTENER_LIMITS, KvBranchRegistry, KvListener } from '../server/index.ts'
+import { KV_LISTENER_LIMITS, KvBranchRegistry } from '../server/index.ts'
+import { listenForKv } from '../server/kv-listener.ts'
 import type { KvError } from './errors.ts'
 import type { KeyValueBranch } from './key-value-branch.ts'
 import { KeyValueStore } from './key-value-store.ts'
@@ -18,14 +19,14 @@ const silent = { info() {}, warn() {} }
 let at: TestParticipant
 let network: MemoryNetwork
 let branches: KvBranchRegistry
-let listener: KvListener
+let listener: Listener
 let store: KeyValueStore
 
 async function openPort(): Promise<void> {
   const shared = { name: 'stock', clusterId, clock: systemClock }
   branches = new KvBranchRegistry({ ...shared, kv: at.kv, limits: KV_LISTENER_LIMITS, status: () => ({}) })
   const place = { network, host: 'kv', port: PORT, tls: undefined }
-  listener = await KvListener.open({ ...shared, ...place, branches, incarnation: 1, storeId: 's', logger: silent })
+  listener = await listenForKv({ ...place, branches, incarnation: 1, logger: silent })
 }
 
 function storeOf(name: string, timeoutMs = 5_000, settleMs = 5_000): KeyValueStore {

@@ -7,6 +7,7 @@ import {
   systemClock,
   type Txid,
   toError,
+  waitAtMost,
 } from '../../base/index.ts'
 import { ambientTransaction } from '../../resources/index.ts'
 import type { KvValue } from '../constraints/index.ts'
@@ -15,7 +16,6 @@ import type { KvOutcome } from '../wire/index.ts'
 import { branchLost, KvError, outcomeUnknown } from './errors.ts'
 import { KeyValueBranch } from './key-value-branch.ts'
 import { LineLostError } from './line.ts'
-import { resultInTime } from './result-in-time.ts'
 import { type KeyValueStoreParts, SingleCalls } from './single-calls.ts'
 import { checked, resultOf, scanStatement } from './statements.ts'
 
@@ -135,7 +135,7 @@ export class KeyValueStore {
     const { txid } = branch
     let cause: Error = this.#single.late(waitMs)
     try {
-      const answer = await resultInTime(this.#clock, branch.commit(), waitMs)
+      const answer = await waitAtMost(this.#clock, Math.max(1, waitMs), branch.commit())
       if (answer?.kind === 'refused') return { kind: 'aborted', cause: new KvError(this.name, answer, { txid }) }
       if (answer !== undefined) return { kind: 'committed' }
     } catch (thrown) {
@@ -164,7 +164,7 @@ export class KeyValueStore {
   /** Why a branch voted abort, if the participant still knows. @internal */
   async explain(txid: Txid, timeoutMs: number): Promise<KvError | undefined> {
     const asked = this.#parts.channel.line(timeoutMs).then((line) => line.call({ kind: 'explain', txid }))
-    const answer = await resultInTime(this.#clock, asked, timeoutMs).catch(() => undefined)
+    const answer = await waitAtMost(this.#clock, Math.max(1, timeoutMs), asked).catch(() => undefined)
     return answer?.kind === 'refused' ? new KvError(this.name, answer, { txid }) : undefined
   }
 
@@ -187,7 +187,7 @@ export class KeyValueStore {
     const { timeoutMs } = this.#parts
     const dueMs = this.#clock.monotonicMs() + timeoutMs
     const inTime = async <T>(work: Promise<T>): Promise<T> => {
-      const result = await resultInTime(this.#clock, work, dueMs - this.#clock.monotonicMs())
+      const result = await this.#single.until(dueMs, work)
       if (result === undefined) throw this.#single.late(timeoutMs)
       return result
     }

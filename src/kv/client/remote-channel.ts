@@ -1,8 +1,8 @@
 import { type Clock, type ClusterId, systemClock, toError } from '../../base/index.ts'
-import { type Connection, Link, type Network, type TlsOptions, tcpNetwork } from '../../transport/index.ts'
+import { type Connection, helloOf, Link, type Network, type TlsOptions, tcpNetwork } from '../../transport/index.ts'
 import { closed, type KvError, unavailable } from './errors.ts'
 import type { KvChannel, KvLine } from './line.ts'
-import { kvHello, RemoteLine } from './remote-line.ts'
+import { RemoteLine } from './remote-line.ts'
 
 /** Reconnect interval while a caller waits. */
 const HURRY_MS = 200
@@ -87,10 +87,10 @@ export class RemoteChannel implements KvChannel {
       network,
       host,
       port,
-      ...(tls !== undefined && { tls }),
+      tls,
       clock: this.#clock,
       seed: Math.floor(random() * 2 ** 32),
-      hello: () => kvHello(name, clusterId),
+      hello: () => helloOf({ role: 'kv', name, clusterId }),
       onUp: (connection) => this.#up(connection),
       onDown: (error) => this.#down(error),
       onMessage: (message) => this.#line?.receive(message),

@@ -1,13 +1,5 @@
 import type { ClusterId } from '../../base/index.ts'
-import {
-  type Connection,
-  FrameTooLargeError,
-  type Hello,
-  type Message,
-  PROTOCOL_MAJOR,
-  PROTOCOL_MINOR,
-  type Welcome,
-} from '../../transport/index.ts'
+import { type Connection, FrameTooLargeError, type Message, type Welcome } from '../../transport/index.ts'
 import { decodeAnswer, encodeRequest, isWork, type KvAnswer, type KvRequest } from '../wire/index.ts'
 import { KvError } from './errors.ts'
 import { type KvLine, LineLostError } from './line.ts'
@@ -16,12 +8,6 @@ import { type KvLine, LineLostError } from './line.ts'
 const CALLS_MAX = 1_000
 /** With more queued bytes, new work is refused; the rest of the connection's queue is for commits and aborts. */
 const WORK_BYTES_MAX = 8 * 1024 * 1024
-
-/** The client's hello, with the name of the participant that it expects. */
-export function kvHello(name: string, clusterId: ClusterId | undefined): Hello {
-  const [protocolMajor, protocolMinor] = [PROTOCOL_MAJOR, PROTOCOL_MINOR]
-  return { kind: 'hello', protocolMajor, protocolMinor, role: 'kv', clusterId, node: undefined, name }
-}
 
 interface Pending {
   readonly isWork: boolean

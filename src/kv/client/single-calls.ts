@@ -1,9 +1,8 @@
 import { randomFillSync } from 'node:crypto'
-import { type Clock, makeTxid, parseTxid, sleep, systemClock, type Txid } from '../../base/index.ts'
+import { type Clock, makeTxid, parseTxid, sleep, systemClock, type Txid, waitAtMost } from '../../base/index.ts'
 import type { KvAnswer, KvOutcome, KvStatement } from '../wire/index.ts'
 import { branchLost, KvError, outcomeUnknown, unavailable } from './errors.ts'
 import { type KvChannel, LineLostError } from './line.ts'
-import { resultInTime } from './result-in-time.ts'
 import { checked } from './statements.ts'
 
 const SETTLE_MS = 5_000
@@ -47,7 +46,7 @@ export class SingleCalls {
     for (let leftMs = timeoutMs; leftMs > 0; leftMs = dueMs - this.#clock.monotonicMs()) {
       const line = await channel.line(leftMs)
       try {
-        const answer = await resultInTime(this.#clock, line.call(request), dueMs - this.#clock.monotonicMs())
+        const answer = await this.until(dueMs, line.call(request))
         if (answer === undefined) throw this.late(timeoutMs)
         if (answer.kind === 'refused') throw new KvError(name, answer)
         return answer
@@ -68,7 +67,7 @@ export class SingleCalls {
     const line = await channel.line(timeoutMs)
     let cause: unknown
     try {
-      const answer = await resultInTime(this.#clock, line.call(request), dueMs - this.#clock.monotonicMs())
+      const answer = await this.until(dueMs, line.call(request))
       if (answer?.kind === 'refused') throw new KvError(name, answer, { txid })
       if (answer !== undefined) return answer
       cause = this.late(timeoutMs)
@@ -86,7 +85,7 @@ export class SingleCalls {
     const dueMs = this.#clock.monotonicMs() + timeoutMs
     for (let leftMs = timeoutMs; leftMs > 0; leftMs = dueMs - this.#clock.monotonicMs()) {
       const asked = this.#parts.channel.line(leftMs).then((line) => line.call({ kind: 'settle', txid }))
-      const answer = await resultInTime(this.#clock, asked, leftMs).catch((error: { readonly code?: string }) => error)
+      const answer = await this.until(dueMs, asked).catch((error: { readonly code?: string }) => error)
       // The application closed the store, so stop asking.
       if (answer !== undefined && 'code' in answer && answer.code === 'KV_CLOSED') break
       if (answer !== undefined && 'kind' in answer && answer.kind === 'outcome' && answer.outcome !== 'unknown')
@@ -94,6 +93,11 @@ export class SingleCalls {
       await sleep(this.#clock, SETTLE_PAUSE_MS)
     }
     return 'unknown'
+  }
+
+  /** The result of `work`; undefined if there is none at `dueMs` (monotonic). */
+  until<T>(dueMs: number, work: Promise<T>): Promise<T | undefined> {
+    return waitAtMost(this.#clock, Math.max(1, dueMs - this.#clock.monotonicMs()), work)
   }
 
   late(timeoutMs: number): KvError {

@@ -1,5 +1,5 @@
 export { KvBranchRegistry } from './kv-branch-registry.ts'
-export { KvListener } from './kv-listener.ts'
+export { listenForKv } from './kv-listener.ts'
 export { KvSession } from './kv-session.ts'
 export { KV_LISTENER_LIMITS, type KvListenerLimits } from './options.ts'
 export { refusalOfVote } from './refusal.ts'

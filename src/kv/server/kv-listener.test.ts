@@ -5,6 +5,7 @@ import {
   type Connection,
   dial,
   type Hello,
+  type Listener,
   type Message,
   memoryNetwork,
   PROTOCOL_MAJOR,
@@ -14,7 +15,7 @@ import {
 import { fresh, type TestParticipant } from '../engine/participant.support.ts'
 import { decodeAnswer, encodeRequest, type KvAnswer, type KvRequest } from '../wire/index.ts'
 import { KvBranchRegistry } from './kv-branch-registry.ts'
-import { KvListener } from './kv-listener.ts'
+import { listenForKv } from './kv-listener.ts'
 import { KV_LISTENER_LIMITS } from './options.ts'
 
 const [A] = TXIDS as [Txid]
@@ -25,13 +26,13 @@ const silent = { info() {}, warn() {} }
 let at: TestParticipant
 let network: ReturnType<typeof memoryNetwork>
 let branches: KvBranchRegistry
-let listener: KvListener
+let listener: Listener
 
 async function open(): Promise<void> {
   const shared = { name: 'stock', clusterId, clock: systemClock }
   branches = new KvBranchRegistry({ ...shared, kv: at.kv, limits: KV_LISTENER_LIMITS, status: () => ({ well: true }) })
   const place = { network, host: 'kv', port: PORT, tls: undefined }
-  listener = await KvListener.open({ ...shared, ...place, branches, incarnation: 77, storeId: 's', logger: silent })
+  listener = await listenForKv({ ...place, branches, incarnation: 77, logger: silent })
 }
 
 beforeEach(async () => {
@@ -85,7 +86,7 @@ test('the welcome names cluster and run; answers carry their request’s number,
   await expect.poll(() => application.got.size).toBe(2)
   expect(application.got.get(7)).toEqual({ kind: 'text', text: '{"well":true}' })
   expect(application.got.get(3)).toEqual({ kind: 'done' })
-  expect(listener.connections).toBe(1)
+  expect(listener.connections.size).toBe(1)
 })
 
 test('a client that looks for a coordinator, another cluster or another participant is turned away with the reason', async () => {

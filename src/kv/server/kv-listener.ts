@@ -1,20 +1,16 @@
-import { type ClusterId, CodecError, parseNodeId } from '../../base/index.ts'
+import { type Clock, CodecError, parseNodeId } from '../../base/index.ts'
 import {
   type Connection,
   type ConnectionLimits,
   FrameTooLargeError,
   type Hello,
   type Listener,
+  type ListenerOptions,
   listen,
   type Message,
-  type Network,
-  PROTOCOL_MAJOR,
-  PROTOCOL_MINOR,
   type Rejected,
   RejectionCode,
-  type TlsOptions,
-  type TransportLogger,
-  type Welcome,
+  welcomeOf,
 } from '../../transport/index.ts'
 import { decodeRequest, encodeAnswer, type KvAnswer } from '../wire/index.ts'
 import { AnswerRoom } from './answer-room.ts'
@@ -28,81 +24,35 @@ export const KV_CONNECTION_LIMITS: Partial<ConnectionLimits> = { heartbeatMs: 2_
 /** The welcome message needs a node id, which has no meaning here. */
 const NODE_ID = parseNodeId(1)
 
-export interface KvListenerParts {
+export interface KvListenerParts extends Pick<ListenerOptions, 'network' | 'host' | 'port' | 'tls' | 'logger'> {
   readonly branches: KvBranchRegistry
-  readonly name: string
-  readonly clusterId: ClusterId
   /** A random number for this run of the process. */
   readonly incarnation: number
-  readonly storeId: string
-  readonly network: Network
-  readonly host: string
-  readonly port: number
-  readonly tls: TlsOptions | undefined
-  readonly clock: KvBranchRegistry['parts']['clock']
-  readonly logger: TransportLogger
 }
 
-/** Accepts connections of applications to a key-value store. */
-export class KvListener {
-  readonly #parts: KvListenerParts
-  #listener: Listener | undefined
+/** Accepts connections of applications to a key-value store. @throws ConnectFailedError if the port is not available, TlsFailedError */
+export function listenForKv({ branches, incarnation, ...port }: KvListenerParts): Promise<Listener> {
+  const { name, clusterId, clock } = branches.parts
+  const node = { nodeId: NODE_ID, storeId: name, durableIndex: 0, run: { incarnation, doubtful: false } }
+  return listen({
+    ...port,
+    clusterId,
+    clock,
+    limits: KV_CONNECTION_LIMITS,
+    accept: (hello) => objectionTo(hello, name) ?? welcomeOf({ clusterId, node }),
+    onConnection: (connection) => new KvConnection(connection, new KvSession(branches), clock),
+  })
+}
 
-  private constructor(parts: KvListenerParts) {
-    this.#parts = parts
+function objectionTo({ role, name }: Hello, ours: string): Rejected | undefined {
+  if (role !== 'kv') {
+    const message = `this is the key-value store ${ours}, not a coordinator; use the coordinators' addresses for a ${role}`
+    return { kind: 'rejected', code: RejectionCode.wrongService, message }
   }
-
-  /** @throws ConnectFailedError if the port is not available, TlsFailedError */
-  static async open(parts: KvListenerParts): Promise<KvListener> {
-    const opened = new KvListener(parts)
-    const { network, host, port, tls, clusterId, clock, logger } = parts
-    opened.#listener = await listen({
-      network,
-      host,
-      port,
-      ...(tls !== undefined && { tls }),
-      clusterId,
-      limits: KV_CONNECTION_LIMITS,
-      accept: (hello) => opened.#greet(hello),
-      onConnection: (connection) => new KvConnection(connection, new KvSession(parts.branches), clock),
-      clock,
-      logger,
-    })
-    return opened
-  }
-
-  get port(): number {
-    return this.#listener?.port ?? 0
-  }
-
-  get connections(): number {
-    return this.#listener?.connections.size ?? 0
-  }
-
-  async close(): Promise<void> {
-    await this.#listener?.close()
-  }
-
-  #greet({ role, name }: Hello): Welcome | Rejected {
-    const { name: ours, clusterId, incarnation, storeId } = this.#parts
-    if (role !== 'kv') {
-      const message = `this is the key-value store ${ours}, not a coordinator; use the coordinators' addresses for a ${role}`
-      return { kind: 'rejected', code: RejectionCode.wrongService, message }
-    }
-    // `concordat participant status` sends no name.
-    if (name !== '' && name !== ours) {
-      const message = `this is the key-value store ${ours}, not ${name.slice(0, 80)}; correct the name or address`
-      return { kind: 'rejected', code: RejectionCode.wrongParticipant, message }
-    }
-    return {
-      kind: 'welcome',
-      protocolMajor: PROTOCOL_MAJOR,
-      protocolMinor: PROTOCOL_MINOR,
-      clusterId,
-      node: { nodeId: NODE_ID, storeId, durableIndex: 0, run: { incarnation, doubtful: false } },
-      leader: undefined,
-    }
-  }
+  // `concordat participant status` sends no name.
+  if (name === '' || name === ours) return undefined
+  const message = `this is the key-value store ${ours}, not ${name.slice(0, 80)}; correct the name or address`
+  return { kind: 'rejected', code: RejectionCode.wrongParticipant, message }
 }
 
 /** One connection of an application. */
@@ -111,7 +61,7 @@ class KvConnection {
   readonly #session: KvSession
   readonly #room: AnswerRoom
 
-  constructor(connection: Connection, session: KvSession, clock: KvListenerParts['clock']) {
+  constructor(connection: Connection, session: KvSession, clock: Clock) {
     this.#connection = connection
     this.#session = session
     this.#room = new AnswerRoom(clock, () => connection.bytesQueued)

@@ -1,4 +1,4 @@
-import { type Clock, hit, sleep, type TraceContext, toError } from '../../base/index.ts'
+import { type Clock, hit, type TraceContext, toError, waitAtMost } from '../../base/index.ts'
 import { type Logger, type TracedStep, traceStep } from '../../client/index.ts'
 import type { Decision } from '../../txn/index.ts'
 import type { BranchKey } from './branch-key.ts'
@@ -82,7 +82,7 @@ export class ParticipantEndpoint {
   async settled(): Promise<void> {
     const { clock, options } = this.#parts
     const idle = Promise.all([this.#votes.idle(), this.#ends.idle()])
-    await Promise.race([idle, sleep(clock, options.closeMs)])
+    await waitAtMost(clock, options.closeMs, idle)
   }
 
   async #guard<T>({ gid }: BranchKey, work: Promise<T>): Promise<T | undefined> {

@@ -1,6 +1,7 @@
 import { isAbsolute, resolve } from 'node:path'
 import {
   awake,
+  deferred,
   parseClusterId,
   parseNodeId,
   sleep,
@@ -15,12 +16,13 @@ import {
   KeyValueStore,
   KV_LISTENER_LIMITS,
   KvBranchRegistry,
-  KvListener,
   KvParticipant,
   KvSession,
   type KvStatus,
   LocalChannel,
+  listenForKv,
 } from '../../kv/index.ts'
+import type { Listener } from '../../transport/index.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
 import { drawNumber, participantSeams } from '../seams.ts'
 import { KvHolder } from './kv-holder.ts'
@@ -68,7 +70,7 @@ export class KeyValueParticipant {
   readonly store: KeyValueStore
   readonly #parts: Parts
   readonly #forgetting: Timer
-  #listener: KvListener | undefined
+  #listener: Listener | undefined
   #isOpen = false
   #closing: Promise<void> | undefined
 
@@ -115,10 +117,7 @@ export class KeyValueParticipant {
     const endpoint = new ConnectedEndpoint({ ...options, logger }, seams)
     const clusterId = parseClusterId(options.clusterId)
     const directory = isAbsolute(options.data) ? options.data : resolve(options.data)
-    let fail: (error: Error) => void = () => {}
-    const failed = new Promise<Error>((resolveFailed) => {
-      fail = resolveFailed
-    })
+    const { promise: failed, resolve: fail } = deferred<Error>()
     await claimDirectory(disk, directory, name)
     const identity = { clusterId, nodeId: NODE_ID }
     // Must finish before the port opens, so that branches in doubt have their locks again.
@@ -165,7 +164,7 @@ export class KeyValueParticipant {
       name: options.name,
       cluster: options.clusterId,
       uptimeMs: Math.round(seams.clock.monotonicMs() - startedMs),
-      connections: this.#listener?.connections ?? 0,
+      connections: this.#listener?.connections.size ?? 0,
       open: branches.openCount,
       transactions: kv.transactions,
       log: { bytesOnDisk: kv.logBytesOnDisk, spaceLow: kv.spaceLow },
@@ -191,16 +190,12 @@ export class KeyValueParticipant {
     const { options, branches, kv, holder, endpoint, waits, seams } = this.#parts
     if (options.listen !== undefined) {
       const endpoint = listenEndpoint(options.listen, options.tls !== undefined)
-      this.#listener = await KvListener.open({
+      this.#listener = await listenForKv({
         branches,
-        name: options.name,
-        clusterId: parseClusterId(options.clusterId),
         incarnation: drawNumber(seams),
-        storeId: options.name,
         network: seams.network,
         ...endpoint,
         tls: options.tls?.ca === undefined ? options.tls : { ...options.tls, requestClientCertificate: true },
-        clock: seams.clock,
         logger,
       })
     }

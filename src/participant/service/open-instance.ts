@@ -1,5 +1,5 @@
 import { isAbsolute, resolve } from 'node:path'
-import { parseClusterId, withPoints } from '../../base/index.ts'
+import { deferred, parseClusterId, withPoints } from '../../base/index.ts'
 import { JOURNAL_POINTS } from '../seam-points.ts'
 import { drawId, drawNumber } from '../seams.ts'
 import { BranchManager } from './branch-manager.ts'
@@ -26,10 +26,7 @@ export async function openInstance<Sql>(
   const { clock, disk, later, journal: tuning } = seams
   const options = { ...BRANCH_MANAGER_DEFAULTS, concurrency }
   const shared = { name: instance.name, clusterId: parseClusterId(instance.clusterId), clock, logger }
-  let fail: (error: Error) => void = () => {}
-  const failed = new Promise<Error>((resolveFailed) => {
-    fail = resolveFailed
-  })
+  const { promise: failed, resolve: fail } = deferred<Error>()
   const openLocal = async (directory: string): Promise<LocalJournal> => {
     const place = {
       directory: isAbsolute(directory) ? directory : resolve(directory),

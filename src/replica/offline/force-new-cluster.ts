@@ -1,4 +1,4 @@
-import { assert, type Clock, systemClock } from '../../base/index.ts'
+import { assert, type Clock, deferred, systemClock } from '../../base/index.ts'
 import {
   type ConfigurationData,
   type Entry,
@@ -123,10 +123,7 @@ async function rewrite(
 ): Promise<void> {
   if (copy !== undefined) await setAside(options, report, findings)
   const { clusterId, nodeId, last } = report
-  let fail: (error: Error) => void = () => {}
-  const failed = new Promise<never>((_, reject) => {
-    fail = reject
-  })
+  const { promise: failed, reject: fail } = deferred<never>()
   failed.catch(() => undefined)
   const { disk, directory, clock = systemClock } = options
   const mayRebuild = report.doubtful || copy !== undefined

@@ -1,8 +1,7 @@
-import { type Gid, type Txid, toError } from '../../base/index.ts'
+import { type Gid, type Logger, type Txid, toError } from '../../base/index.ts'
 import type { Coordinator, ParticipantMessage } from '../../coordinator/index.ts'
 import type { Decision } from '../../txn/index.ts'
 import type { Instance, ParticipantRegistry } from '../participant-registry.ts'
-import type { ServerLogger } from '../server-logger.ts'
 import { CallLane } from './call-lane.ts'
 import type { HttpService } from './http-service.ts'
 
@@ -10,7 +9,7 @@ export interface HttpInstanceParts {
   readonly service: HttpService
   readonly coordinator: Pick<Coordinator, 'isLeading' | 'vote' | 'ack' | 'heuristic' | 'transaction'>
   readonly registry: Pick<ParticipantRegistry, 'voted' | 'acknowledged'>
-  readonly logger: ServerLogger
+  readonly logger: Logger
   /** Limit of concurrent PREPAREs, and of concurrent decisions. */
   readonly concurrency: number
 }

@@ -1,5 +1,5 @@
 import type { ServiceCredentials } from '../../api/index.ts'
-import { toError } from '../../base/index.ts'
+import { type Logger, toError } from '../../base/index.ts'
 import type { ResolverParts } from '../../coordinator/index.ts'
 import { TlsMaterial } from '../../transport/index.ts'
 import type { ServerConfig } from '../config.ts'
@@ -7,7 +7,6 @@ import { ConfigError } from '../config-error.ts'
 import { type Inspected, inspectedPlace } from '../inspected.ts'
 import type { ParticipantRegistry } from '../participant-registry.ts'
 import type { ChosenSeams } from '../seams.ts'
-import type { ServerLogger } from '../server-logger.ts'
 import { HttpInDoubt } from './http-in-doubt.ts'
 import { HttpInstance, type HttpInstanceParts } from './http-instance.ts'
 import { HttpService } from './http-service.ts'
@@ -52,7 +51,7 @@ export function openHttpServices(
 
 export interface HttpServicesParts extends Pick<HttpInstanceParts, 'coordinator'> {
   readonly registry: ParticipantRegistry
-  readonly logger: ServerLogger
+  readonly logger: Logger
 }
 
 /** Adds the services with URLs to the registry, next to the connected participants. */
