@@ -62,11 +62,7 @@ export class RaftStorage {
   /** How many times the log was truncated or compacted. A load in progress at that time may find nothing. */
   #cuts = 0
 
-  /** Rejects when the log fails, and never resolves. */
-  readonly #failure: Promise<never>
-
-  private constructor(parts: RecoveredStorage, failure: Promise<never>, segmentBytesMax = Number.POSITIVE_INFINITY) {
-    this.#failure = failure
+  private constructor(parts: RecoveredStorage, segmentBytesMax = Number.POSITIVE_INFINITY) {
     const { state } = parts
     this.#wal = parts.wal
     this.#recordBytesMax = Math.min(RECORD_BYTES_MAX, segmentBytesMax / 4)
@@ -92,18 +88,10 @@ export class RaftStorage {
    * @throws WalError… of the durable log, ReplicaLogMalformedError, SnapshotDamagedError, SnapshotVersionError
    */
   static async open(options: RaftStorageOptions): Promise<RaftStorage> {
-    let onFailure = options.onFailure
-    const failure = new Promise<never>((_, reject) => {
-      onFailure = (error) => {
-        reject(error)
-        options.onFailure(error)
-      }
-    })
-    failure.catch(() => undefined)
     hit('raft.start.before-read')
-    const recovered = await recoverStorage({ ...options, onFailure })
+    const recovered = await recoverStorage(options)
     hit('raft.start.log-read')
-    return new RaftStorage(recovered, failure, options.segmentBytesMax)
+    return new RaftStorage(recovered, options.segmentBytesMax)
   }
 
   get storeId(): string {
@@ -177,7 +165,7 @@ export class RaftStorage {
 
   /** Resolves when everything appended so far is on disk. @throws WalFailedError, WalClosedError */
   flushed(): Promise<void> {
-    return this.#orFailure(new Promise((resolve) => this.#wal.append([], resolve)))
+    return new Promise((resolve, reject) => this.#wal.append([], resolve, reject))
   }
 
   /**
@@ -271,20 +259,16 @@ export class RaftStorage {
     addRecord(batch, RecordType.doubt, encodeDoubt(this.#doubtful))
     if (this.#bootstrap !== undefined) addRecord(batch, RecordType.bootstrap, encodeBootstrap(this.#bootstrap))
     for (const peer of this.#peers.values()) addRecord(batch, RecordType.peer, encodePeer(peer))
-    const durable = new Promise<readonly Position[]>((resolve) => {
-      const positions = this.#appendBatch(batch, () => {
+    const [position] = await new Promise<readonly Position[]>((resolve, reject) => {
+      const onDurable = (): void => {
         // Writes complete in order, so all writes of a discarded log have already completed.
         this.#durableIndex = discard ? base.index : higher(this.#durableIndex, base.index)
         resolve(positions)
-      })
+      }
+      const positions = this.#appendBatch(batch, onDurable, reject)
     })
-    const [position] = await this.#orFailure(durable)
     if (!discard) hit('raft.compaction.durable')
     await this.#wal.removeBefore(keepFrom ?? position!)
-  }
-
-  #orFailure<T>(durable: Promise<T>): Promise<T> {
-    return Promise.race([durable, this.#failure])
   }
 
   #addEntries(batch: AppendBatch, entries: readonly Entry[]): void {
@@ -301,12 +285,17 @@ export class RaftStorage {
     }
   }
 
-  #appendBatch({ records, firstIndexes, bytes }: AppendBatch, onDurable: () => void): readonly Position[] {
+  #appendBatch(
+    { records, firstIndexes, bytes }: AppendBatch,
+    onDurable: () => void,
+    onFailed?: (error: Error) => void,
+  ): readonly Position[] {
     this.#pendingBytes += bytes
-    const positions = this.#wal.append(records, () => {
+    const written = (): void => {
       this.#pendingBytes -= bytes
       onDurable()
-    })
+    }
+    const positions = this.#wal.append(records, written, onFailed)
     assert(positions.length === firstIndexes.length, 'every record has a position')
     for (const [at, firstIndex] of firstIndexes.entries()) {
       if (firstIndex !== undefined) this.#entryIndex.put(firstIndex, positions[at]!)

@@ -113,9 +113,9 @@ function openWal(options: RaftStorageOptions, log: RecoveredLog): Promise<Wal> {
     disk,
     directory,
     identity: identityOf(options),
-    ...(segmentBytesMax === undefined ? {} : { segmentBytesMax }),
+    segmentBytesMax,
     clock,
-    ...(random === undefined ? {} : { random }),
+    random,
     // All records of a turn already arrive in one append.
     defer: queueMicrotask,
     onFailure: options.onFailure,
@@ -157,9 +157,7 @@ async function completeLog(
 /** Durably appends records, and adds them to `log`. */
 async function write(wal: Wal, log: RecoveredLog, records: readonly (WalRecord & { payload: Uint8Array })[]) {
   const positions = await new Promise<readonly Position[]>((resolve, reject) => {
-    const appended = wal.append(records, () => resolve(appended))
-    // `append` does not report a failure, but a read does.
-    wal.read(appended[0]!).catch(reject)
+    const appended = wal.append(records, () => resolve(appended), reject)
   })
   for (const [at, record] of records.entries()) log.add({ ...record, position: positions[at]! })
 }

@@ -78,11 +78,6 @@ export class FileDraft {
     })
   }
 
-  /** Reads written bytes back; resolves to their number. */
-  read(target: Uint8Array, offset: number): Promise<number> {
-    return this.#file.read(target, offset)
-  }
-
   /** Syncs the draft's content and its name, so that `resume` finds them after a crash. */
   sync(): Promise<void> {
     return this.#exclusively(async () => {

@@ -1,4 +1,4 @@
-import { Prng, parseClusterId, parseNodeId } from '../base/index.ts'
+import { deferred, Prng, parseClusterId, parseNodeId } from '../base/index.ts'
 import { VirtualClock } from '../base/testing/virtual-clock.ts'
 import type { WalFailedError } from './errors.ts'
 import type { Position } from './format.ts'
@@ -22,7 +22,6 @@ export class TextLog {
   readonly space: boolean[]
   /** The texts, in the order in which they became durable. */
   readonly durable: string[] = []
-  readonly #waiting = new Set<(error: Error) => void>()
 
   private constructor(wal: Wal, parts: Pick<TextLog, 'replayed' | 'clock' | 'failures' | 'space'>) {
     this.wal = wal
@@ -43,7 +42,7 @@ export class TextLog {
       failures: [] as WalFailedError[],
       space: [] as boolean[],
     }
-    let log: TextLog | undefined
+
     const wal = await Wal.open({
       disk,
       directory: DIRECTORY,
@@ -56,15 +55,11 @@ export class TextLog {
         parts.replayed.push(payload.toString())
         onPosition(position)
       },
-      onFailure: (error) => {
-        parts.failures.push(error)
-        log?.fail(error)
-      },
+      onFailure: (error) => parts.failures.push(error),
       onSpace: (low) => parts.space.push(low),
       ...overrides,
     })
-    log = new TextLog(wal, parts)
-    return log
+    return new TextLog(wal, parts)
   }
 
   /** Appends texts as one append; resolves when they are durable, rejects when the log fails. */
@@ -74,18 +69,14 @@ export class TextLog {
 
   /** As append, with the positions. */
   place(...texts: string[]): { positions: readonly Position[]; done: Promise<void> } {
-    let resolve = (): void => {}
-    const done = new Promise<void>((onDone, onError) => {
-      this.#waiting.add(onError)
-      resolve = () => {
-        this.#waiting.delete(onError)
-        this.durable.push(...texts)
-        onDone()
-      }
-    })
+    const { promise: done, resolve, reject } = deferred()
+    const onDurable = (): void => {
+      this.durable.push(...texts)
+      resolve()
+    }
     done.catch(() => undefined)
     const records = texts.map((text) => ({ type: 1, payload: Buffer.from(text) }))
-    return { positions: this.wal.append(records, () => resolve()), done }
+    return { positions: this.wal.append(records, onDurable, reject), done }
   }
 
   /** Appends texts one by one, each when the one before is durable; resolves with their positions. */
@@ -97,11 +88,6 @@ export class TextLog {
       await done
     }
     return all
-  }
-
-  fail(error: Error): void {
-    for (const reject of this.#waiting) reject(error)
-    this.#waiting.clear()
   }
 }
 

@@ -20,7 +20,7 @@ export interface WalOptions {
   readonly directory: string
   readonly identity: WalIdentity
   /** The size of a segment file in bytes: 8 KiB to 1 GiB, default 16 MiB. The log always occupies three segments. */
-  readonly segmentBytesMax?: number
+  readonly segmentBytesMax?: number | undefined
   /**
    * Called once, at the first failed write or sync. The log then acknowledges and retries nothing more. The process
    * must end, because its memory may be ahead of the disk.
@@ -40,9 +40,9 @@ export interface WalOptions {
    * setImmediate. The log has no other source of time, randomness or I/O than this, `clock`, `random` and `disk`, so
    * its owner controls everything that it does.
    */
-  readonly defer?: (task: () => void) => void
+  readonly defer?: ((task: () => void) => void) | undefined
   /** 16 random bytes for the id of a new store. Default: from the machine's secure generator. */
-  readonly random?: () => Uint8Array
+  readonly random?: (() => Uint8Array) | undefined
 }
 
 /** Figures for status pages, counted since `open`. */

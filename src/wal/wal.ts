@@ -80,6 +80,8 @@ export class Wal {
   #onIdle: (() => void) | undefined
   /** Reads and `close` calls that wait until the log is durable up to a position. */
   readonly #waiters = new Waiters()
+  /** The `onFailed` of each append that is not on disk yet. */
+  readonly #unsettled = new Set<(error: WalFailedError) => void>()
   #appends = 0
   #records = 0
   #writes = 0
@@ -214,11 +216,16 @@ export class Wal {
    * write is in progress.
    *
    * @param onDurable called when all of them are on disk; never after a failure
+   * @param onFailed called instead if the log fails first; a function of its own for each append
    * @returns each record's position, for `read` and `readRange`
    * @throws WalRecordTooLargeError when a record fits in no segment (then none was appended), WalClosedError,
    * WalFailedError
    */
-  append(records: readonly WalRecord[], onDurable: () => void): readonly Position[] {
+  append(
+    records: readonly WalRecord[],
+    onDurable: () => void,
+    onFailed?: (error: WalFailedError) => void,
+  ): readonly Position[] {
     this.#checkRunning()
     const sizes = records.map((record) => this.#checkedSize(record))
     const positions: Position[] = []
@@ -227,6 +234,10 @@ export class Wal {
       positions.push(this.#layout.add(record.type, record.payload, size) as Position)
     }
     // An append without records is durable when everything before it is, so it joins the open batch.
+    if (onFailed !== undefined) {
+      this.#unsettled.add(onFailed)
+      this.#layout.open.onDurable.push(() => this.#unsettled.delete(onFailed))
+    }
     this.#layout.open.onDurable.push(onDurable)
     this.#appends++
     this.#records += records.length
@@ -439,6 +450,8 @@ export class Wal {
     this.#failure = failure
     if (this.#state === 'running') this.#state = 'failed'
     this.#waiters.fail(failure)
+    for (const onFailed of this.#unsettled) onFailed(failure)
+    this.#unsettled.clear()
     this.#onFailure(failure)
   }
 

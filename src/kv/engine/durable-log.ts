@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts'
+import { assert, deferred } from '../../base/index.ts'
 import { type Position, Wal, WalClosedError, WalFailedError, type WalOptions } from '../../wal/index.ts'
 import { rangeSpan } from '../locks/index.ts'
 import { Data } from './data.ts'
@@ -21,7 +21,7 @@ export class DurableLog {
   readonly #uniquePrefixes: readonly string[]
   /** Called after every `append`, to start checkpoints. */
   onAppended: (() => void) | undefined
-  readonly #waiting = new Set<(error: Error) => void>()
+
   #wal: Wal | undefined
   #appendedBytes = 0
 
@@ -40,12 +40,8 @@ export class DurableLog {
     const log = new DurableLog(new Data(store), uniquePrefixes)
     const mark = store.mark === undefined ? undefined : decodeStoreMark(store.mark)
     const replay = new Replay({ state: log.state, uniquePrefixes, mark })
-    const onFailure = (error: WalFailedError): void => {
-      for (const reject of log.#waiting) reject(error)
-      log.#waiting.clear()
-      options.onFailure(error)
-    }
-    const wal = await Wal.open({ ...options, onFailure, onRecord: (record) => replay.record(record) })
+
+    const wal = await Wal.open({ ...options, onRecord: (record) => replay.record(record) })
     try {
       replay.end(wal)
       if (replay.empty && !isEmpty(store)) throw new KvStoreMismatchError('the log is empty, but there is data')
@@ -127,20 +123,13 @@ export class DurableLog {
     readonly durable: Promise<void>
   } {
     const encoded = records.map(encodeKvRecord)
-    let onDurable = (): void => {}
-    const durable = new Promise<void>((resolve, reject) => {
-      this.#waiting.add(reject)
-      onDurable = () => {
-        this.#waiting.delete(reject)
-        resolve()
-      }
-    })
+    const { promise: durable, resolve, reject } = deferred()
     // Some callers ignore this promise. onFailure reports the error in any case.
     durable.catch(() => undefined)
     // A record that contradicts the state throws here, before it is written.
     for (const record of records) this.state.apply(record)
     try {
-      const positions = this.#opened.append(encoded, () => onDurable())
+      const positions = this.#opened.append(encoded, resolve, reject)
       for (const { payload } of encoded) this.#appendedBytes += payload.length
       return { positions, durable }
     } catch (error) {

@@ -72,13 +72,11 @@ export class WalJournal {
   /** Ends that wait to share a write. */
   #lingering: Pending[] = []
   #linger: Timer | undefined
-  /** Rejects the callers whose entry is not on disk yet. */
-  readonly #waiting: Set<(error: Error) => void>
 
-  private constructor(wal: Wal, states: States, waiting: Set<(error: Error) => void>, options: WalJournalOptions) {
+  private constructor(wal: Wal, states: States, options: WalJournalOptions) {
     this.#wal = wal
     this.#states = states
-    this.#waiting = waiting
+
     this.#options = options
     this.found = [...states.all()]
   }
@@ -90,23 +88,14 @@ export class WalJournal {
    * WalFailedError
    */
   static async open(options: WalJournalOptions): Promise<WalJournal> {
-    const { directory, clusterId, disk, clock, endedMax, onFailure, defer, random } = options
-    const seams = { disk, clock, ...(defer && { defer }), ...(random && { random }) }
-    const states = new States(endedMax)
-    const waiting = new Set<(error: Error) => void>()
+    const states = new States(options.endedMax)
     const wal = await Wal.open({
-      ...seams,
-      directory,
-      identity: { clusterId, nodeId: NODE_ID },
+      ...options,
+      identity: { clusterId: options.clusterId, nodeId: NODE_ID },
       segmentBytesMax: options.segmentBytesMax ?? SEGMENT_BYTES,
       onRecord: (record) => states.set(decode(record)),
-      onFailure: (error) => {
-        for (const reject of waiting) reject(error)
-        waiting.clear()
-        onFailure(error)
-      },
     })
-    return new WalJournal(wal, states, waiting, options)
+    return new WalJournal(wal, states, options)
   }
 
   /** The disk is nearly full: refuse new branches, but finish open ones. */
@@ -138,16 +127,16 @@ export class WalJournal {
     this.#lingering = []
     if (pending.length === 0) return
     const records = pending.map(({ record }) => record)
-    try {
-      this.#wal.append(records, () => {
-        for (const { durable, fail } of pending) {
-          this.#waiting.delete(fail)
-          durable()
-        }
-      })
-      for (const { fail } of pending) this.#waiting.add(fail)
-    } catch (thrown) {
+    const written = (): void => {
+      for (const { durable } of pending) durable()
+    }
+    const failed = (thrown: unknown): void => {
       for (const { fail } of pending) fail(toError(thrown))
+    }
+    try {
+      this.#wal.append(records, written, failed)
+    } catch (thrown) {
+      failed(thrown)
     }
   }
 
