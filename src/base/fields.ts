@@ -1,4 +1,4 @@
-import { type ByteReader, type ByteWriter, CodecError } from './bytes.ts'
+import { ByteReader, ByteWriter, CodecError } from './bytes.ts'
 import {
   BRANCHES_MAX,
   type BranchId,
@@ -213,6 +213,36 @@ export function checked<T>(field: Field<T>, check: (value: T) => void): Field<T>
       return value
     },
   }
+}
+
+/** `field` behind one byte that names its format. */
+export function inFormat<T>(format: number, field: Field<T>): Field<T> {
+  return {
+    write: (writer, value) => {
+      writer.u8(format)
+      field.write(writer, value)
+    },
+    read: (reader) => {
+      const found = reader.u8()
+      if (found !== format) throw new CodecError(`it has format ${found}, but this release needs format ${format}`)
+      return field.read(reader)
+    },
+  }
+}
+
+/** The bytes of one value. */
+export function encodeField<T>(field: Field<T>, value: T): Buffer {
+  const writer = new ByteWriter()
+  field.write(writer, value)
+  return writer.finish()
+}
+
+/** The value that `bytes` consist of. @throws CodecError for malformed bytes, and for bytes that are left over */
+export function decodeField<T>(field: Pick<Field<T>, 'read'>, bytes: Uint8Array): T {
+  const reader = new ByteReader(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength))
+  const value = field.read(reader)
+  reader.finish()
+  return value
 }
 
 function checkedBranch(branch: number): BranchId {

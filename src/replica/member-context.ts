@@ -1,4 +1,16 @@
-import { ByteReader, ByteWriter, CodecError, type NodeId, parseNodeId } from '../base/index.ts'
+import {
+  CodecError,
+  decodeField,
+  encodeField,
+  type Field,
+  inFormat,
+  list,
+  type NodeId,
+  nodeIdField,
+  record,
+  text,
+  u16,
+} from '../base/index.ts'
 import type { Endpoint } from '../transport/index.ts'
 import { ReplicaLogMalformedError } from './errors.ts'
 
@@ -15,8 +27,6 @@ export interface MemberContext {
   readonly forcedBecause: string | undefined
 }
 
-const VERSION = 1
-
 // The context of a configuration (raft/configuration-codec.ts). Big-endian; texts have a length u16:
 //
 //   version u8 = 1
@@ -25,37 +35,31 @@ const VERSION = 1
 //
 // Nothing may follow. A node must stop at a version that it does not know, because it could not reach its peers.
 
+const known: Field<string | undefined> = {
+  write: (writer, value) => writer.text(value ?? ''),
+  read: (reader) => reader.text() || undefined,
+}
+const details = record<MemberDetails>((read) => ({ host: read(text), port: read(u16), storeId: read(known) }))
+const members = list(
+  u16,
+  record((read) => ({ nodeId: read(nodeIdField), details: read(details) })),
+)
+const layout = inFormat(
+  1,
+  record((read) => ({ members: read(members), forcedBecause: read(known) })),
+)
+
 export function encodeMemberContext({ details, forcedBecause }: MemberContext): Uint8Array {
-  const writer = new ByteWriter(64)
-  writer.u8(VERSION)
-  writer.u16(details.size)
-  for (const [nodeId, { host, port, storeId }] of details) {
-    writer.u16(nodeId)
-    writer.text(host)
-    writer.u16(port)
-    writer.text(storeId ?? '')
-  }
-  writer.text(forcedBecause ?? '')
-  return writer.finish()
+  return encodeField(layout, { members: [...details].map(([nodeId, details]) => ({ nodeId, details })), forcedBecause })
 }
 
 /** @throws ReplicaLogMalformedError for anything that `encodeMemberContext` does not write */
 export function decodeMemberContext(context: Uint8Array): MemberContext {
-  const reader = new ByteReader(Buffer.from(context.buffer, context.byteOffset, context.byteLength))
   try {
-    const version = reader.u8()
-    if (version !== VERSION)
-      throw new CodecError(`they have format version ${version}, and this release reads version ${VERSION}`)
-    const details = new Map<NodeId, MemberDetails>()
-    for (let left = reader.u16(); left > 0; left--) {
-      const nodeId = parseNodeId(reader.u16())
-      details.set(nodeId, { host: reader.text(), port: reader.u16(), storeId: reader.text() || undefined })
-    }
-    const forcedBecause = reader.text() || undefined
-    reader.finish()
-    return { details, forcedBecause }
+    const { members, forcedBecause } = decodeField(layout, context)
+    return { details: new Map(members.map(({ nodeId, details }) => [nodeId, details])), forcedBecause }
   } catch (cause) {
-    if (!(cause instanceof CodecError) && (cause as { readonly code?: string }).code !== 'MALFORMED_ID') throw cause
-    throw new ReplicaLogMalformedError(`the addresses of a configuration: ${(cause as Error).message}`, { cause })
+    if (!(cause instanceof CodecError)) throw cause
+    throw new ReplicaLogMalformedError(`the addresses of a configuration: ${cause.message}`, { cause })
   }
 }

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, CodecError, type NodeId } from '../base/index.ts'
+import { type ByteReader, ByteWriter, CodecError, decodeField, flag, type NodeId } from '../base/index.ts'
 import {
   type ConfigurationData,
   decodeConfiguration,
@@ -134,7 +134,7 @@ export function encodeBase({ position, discard }: BaseRecord): Buffer {
 export function decodeBase(payload: Uint8Array): BaseRecord {
   return readWhole('base', payload, (reader) => {
     const position = { index: reader.u53() as LogIndex, term: reader.u53() as Term }
-    return { position, discard: readFlag(reader) }
+    return { position, discard: flag.read(reader) }
   })
 }
 
@@ -145,7 +145,7 @@ export function encodeDoubt(doubtful: boolean): Buffer {
 
 /** @throws ReplicaLogMalformedError when the payload is not what `encodeDoubt` writes */
 export function decodeDoubt(payload: Uint8Array): boolean {
-  return readWhole('doubt', payload, readFlag)
+  return readWhole('doubt', payload, flag.read)
 }
 
 /** The configuration that the log begins with, before its first entry. */
@@ -175,19 +175,8 @@ export function decodePeer(payload: Uint8Array): PeerRecord {
   })
 }
 
-function readFlag(reader: ByteReader): boolean {
-  const flag = reader.u8()
-  if (flag > 1) throw new CodecError(`a flag must be 0 or 1, not ${flag}`)
-  return flag === 1
-}
-
 function readWhole<T>(name: string, payload: Uint8Array, read: (reader: ByteReader) => T): T {
-  const reader = new ByteReader(Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength))
-  return understood(name, () => {
-    const value = read(reader)
-    reader.finish()
-    return value
-  })
+  return understood(name, () => decodeField({ read }, payload))
 }
 
 function understood<T>(name: string, read: () => T): T {

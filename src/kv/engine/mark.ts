@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, CodecError } from '../../base/index.ts'
+import { CodecError, decodeField, encodeField, inFormat, record, text, u53 } from '../../base/index.ts'
 import { KvStoreFailedError } from './errors.ts'
 
 /** The store's mark: how much of the log the store contains. */
@@ -9,27 +9,20 @@ export interface StoreMark {
   readonly position: number
 }
 
-const FORMAT = 1
-
 /** `| format u8 = 1 | position u53 | store id of the log: length u16, text |` */
-export function encodeStoreMark({ storeId, position }: StoreMark): Buffer {
-  const writer = new ByteWriter(64)
-  writer.u8(FORMAT)
-  writer.u53(position)
-  writer.text(storeId)
-  return writer.finish()
+const mark = inFormat(
+  1,
+  record<StoreMark>((read) => ({ position: read(u53), storeId: read(text) })),
+)
+
+export function encodeStoreMark(given: StoreMark): Buffer {
+  return encodeField(mark, given)
 }
 
 /** @throws KvStoreFailedError if it is malformed */
 export function decodeStoreMark(bytes: Buffer): StoreMark {
-  const reader = new ByteReader(bytes)
   try {
-    const format = reader.u8()
-    if (format !== FORMAT) throw new CodecError(`it has format ${format}, but this release needs format ${FORMAT}`)
-    const position = reader.u53()
-    const storeId = reader.text()
-    reader.finish()
-    return { storeId, position }
+    return decodeField(mark, bytes)
   } catch (error) {
     if (!(error instanceof CodecError)) throw error
     throw new KvStoreFailedError(`its mark can't be read: ${error.message}`, { cause: error })

@@ -1,11 +1,12 @@
 import {
   type BranchId,
-  ByteReader,
-  ByteWriter,
   branchIdField,
   bytes,
   CodecError,
+  decodeField,
+  encodeField,
   type Field,
+  inFormat,
   list,
   optional,
   record,
@@ -16,8 +17,7 @@ import {
   u53,
   word,
 } from '../../base/index.ts'
-import type { HeldLock, Span } from '../locks/index.ts'
-import { keySpan, rangeSpan } from '../locks/index.ts'
+import { type HeldLock, keySpan, rangeSpan, type Span } from '../locks/index.ts'
 import { KvLogMalformedError } from './errors.ts'
 
 /**
@@ -152,7 +152,10 @@ const row = record<PreparedRow>((read) => ({
 }))
 
 const LAYOUTS: { readonly [Kind in KvRecord['kind']]: Field<KvRecord> } = {
-  head: withFormat(record((read) => ({ kind: 'head', uniquePrefixes: read(keys) }))),
+  head: inFormat(
+    FORMAT,
+    record((read) => ({ kind: 'head', uniquePrefixes: read(keys) })),
+  ),
   prepared: record((read) => ({ kind: 'prepared', row: read(row) })),
   inDoubt: record((read) => ({ kind: 'inDoubt', row: read(row) })),
   committed: record((read) => ({ kind: 'committed', txid: read(txidField) })),
@@ -162,20 +165,15 @@ const LAYOUTS: { readonly [Kind in KvRecord['kind']]: Field<KvRecord> } = {
 }
 
 export function encodeKvRecord(given: KvRecord): { readonly type: number; readonly payload: Buffer } {
-  const writer = new ByteWriter()
-  LAYOUTS[given.kind].write(writer, given)
-  return { type: RecordType[given.kind], payload: writer.finish() }
+  return { type: RecordType[given.kind], payload: encodeField(LAYOUTS[given.kind], given) }
 }
 
 /** @throws KvLogMalformedError if the record is malformed */
 export function decodeKvRecord(type: number, payload: Uint8Array): KvRecord {
-  const reader = new ByteReader(Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength))
   try {
     const kind = (Object.keys(RecordType) as KvRecord['kind'][]).find((each) => RecordType[each] === type)
     if (kind === undefined) throw new CodecError('the type is unknown')
-    const found = LAYOUTS[kind].read(reader)
-    reader.finish()
-    return found
+    return decodeField(LAYOUTS[kind], payload)
   } catch (error) {
     if (!(error instanceof CodecError)) throw error
     throw new KvLogMalformedError(`a record of type ${type}: ${error.message}`, { cause: error })
@@ -187,19 +185,4 @@ export function refusalReasonOf(number: number): KvRefusalReason {
   const found = Object.entries(RefusalNumber).find(([, value]) => value === number)
   if (found === undefined) throw new CodecError(`a refusal of the unknown kind ${number}`)
   return found[0] as KvRefusalReason
-}
-
-/** `field` behind the log's format. */
-function withFormat<T>(field: Field<T>): Field<T> {
-  return {
-    write: (writer, value) => {
-      writer.u8(FORMAT)
-      field.write(writer, value)
-    },
-    read: (reader) => {
-      const found = reader.u8()
-      if (found !== FORMAT) throw new CodecError(`the log has format ${found}, but this release needs format ${FORMAT}`)
-      return field.read(reader)
-    },
-  }
 }

@@ -1,7 +1,7 @@
 import {
-  ByteReader,
-  ByteWriter,
   CodecError,
+  decodeField,
+  encodeField,
   type Field,
   flag,
   list,
@@ -126,32 +126,19 @@ const answer = variants<KvAnswer>('answer', {
 
 /** @throws KvInvalidError for an invalid value, CodecError for a text that is too long */
 export function encodeRequest(given: KvRequest): Buffer {
-  return encode(request, given)
+  return encodeField(request, given)
 }
 
 /** @throws CodecError if the request is malformed */
 export function decodeRequest(payload: Uint8Array): KvRequest {
-  return decode(request, payload)
+  return decodeField(request, payload)
 }
 
 export function encodeAnswer(given: KvAnswer): Buffer {
-  return encode(answer, given)
+  return encodeField(answer, given)
 }
 
 /** @throws CodecError if the answer is malformed */
 export function decodeAnswer(payload: Uint8Array): KvAnswer {
-  return decode(answer, payload)
-}
-
-function encode<T>(field: Field<T>, given: T): Buffer {
-  const writer = new ByteWriter()
-  field.write(writer, given)
-  return writer.finish()
-}
-
-function decode<T>(field: Field<T>, payload: Uint8Array): T {
-  const reader = new ByteReader(Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength))
-  const found = field.read(reader)
-  reader.finish()
-  return found
+  return decodeField(answer, payload)
 }

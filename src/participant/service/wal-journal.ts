@@ -1,24 +1,26 @@
 import {
-  type BranchId,
-  ByteReader,
-  ByteWriter,
+  branchIdField,
   type Clock,
   type ClusterId,
   CodecError,
-  parseBranchId,
+  decodeField,
+  encodeField,
   parseNodeId,
   RecentMap,
+  record,
   type Timer,
   toError,
-  txidFromBytes,
-  txidToBytes,
+  txidField,
 } from '../../base/index.ts'
 import { type Disk, type Position, type StoredRecord, Wal, type WalOptions, type WalRecord } from '../../wal/index.ts'
 import { type BranchState, isOver, type JournalEntry } from './journal.ts'
 
 /** A record's type is its position in this list, from 1. Never reorder it: it is on disk (docs/internals/disk.md). */
 const STATES: readonly BranchState[] = ['joined', 'prepared', 'refused', 'readOnly', 'committed', 'aborted', 'unknown']
-const TXID_BYTES = 16
+const payloadField = record<Omit<JournalEntry, 'state'>>((read) => ({
+  txid: read(txidField),
+  branch: read(branchIdField),
+}))
 
 const SEGMENT_BYTES = 1024 * 1024
 /** Default of `rewriteRecords`. */
@@ -93,7 +95,7 @@ export class WalJournal {
       ...options,
       identity: { clusterId: options.clusterId, nodeId: NODE_ID },
       segmentBytesMax: options.segmentBytesMax ?? SEGMENT_BYTES,
-      onRecord: (record) => states.set(decode(record)),
+      onRecord: (stored) => states.set(decode(stored)),
     })
     return new WalJournal(wal, states, options)
   }
@@ -190,12 +192,8 @@ class States {
   }
 }
 
-function encode({ txid, branch, state }: JournalEntry): WalRecord {
-  const writer = new ByteWriter(TXID_BYTES + 1)
-  const at = writer.reserve(TXID_BYTES)
-  txidToBytes(txid, writer.target, at)
-  writer.u8(branch)
-  return { type: STATES.indexOf(state) + 1, payload: writer.finish() }
+function encode(entry: JournalEntry): WalRecord {
+  return { type: STATES.indexOf(entry.state) + 1, payload: encodeField(payloadField, entry) }
 }
 
 function decode({ type, payload }: StoredRecord): JournalEntry {
@@ -205,9 +203,5 @@ function decode({ type, payload }: StoredRecord): JournalEntry {
       `the journal contains a record of type ${type}, which this release can't read; use a newer release`,
     )
   }
-  const reader = new ByteReader(payload)
-  const txid = txidFromBytes(reader.buffer, reader.take(TXID_BYTES))
-  const branch: BranchId = parseBranchId(reader.u8())
-  reader.finish()
-  return { txid, branch, state }
+  return { ...decodeField(payloadField, payload), state }
 }
