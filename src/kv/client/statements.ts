@@ -11,12 +11,8 @@ import { type KvAnswer, type KvStatement, VALUE_BYTES_MAX } from '../wire/index.
  */
 export function checked(statement: KvStatement): KvStatement {
   if (statement.kind === 'scan') {
-    const { from, to, prefix, limit } = statement
-    dataSpan({
-      ...(from !== undefined && { from }),
-      ...(to !== undefined && { to }),
-      ...(prefix !== undefined && { prefix }),
-    })
+    const { limit } = statement
+    dataSpan(statement)
     if (limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= SCAN_LIMIT_MAX)) {
       throw new KvInvalidError(`limit is ${limit}; use a whole number from 1 to ${SCAN_LIMIT_MAX}`)
     }

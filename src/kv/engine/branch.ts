@@ -14,7 +14,7 @@ const SCAN_LIMIT_MAX = 10_000
 /** Selects the keys of a scan; all given bounds apply. */
 export interface ScanOptions extends Range {
   /** Limit of entries per page: 1 to 10,000, default 1,000. */
-  readonly limit?: number
+  readonly limit?: number | undefined
   /** Ends the page once its keys and values reach this size. Default: no limit. */
   readonly bytes?: number
 }

@@ -16,6 +16,6 @@ export {
 export type { KvInDoubtBranch } from './in-doubt.ts'
 export { KvParticipant } from './kv-participant.ts'
 export { LmdbStore } from './lmdb-store.ts'
-export type { KvOptions } from './options.ts'
+export { KV_ENGINE_LIMITS, type KvOptions } from './options.ts'
 export type { KvStore, StoreChange } from './store.ts'
 export type { KvAbortReason, KvSettled, KvVote } from './vote.ts'

@@ -45,9 +45,9 @@ export function userKey(stored: string): string {
 
 /** Keys from `from` on, before `to`, that begin with `prefix`. Each bound is optional. */
 export interface Range {
-  readonly from?: string
-  readonly to?: string
-  readonly prefix?: string
+  readonly from?: string | undefined
+  readonly to?: string | undefined
+  readonly prefix?: string | undefined
 }
 
 /** The span of stored keys; undefined if no key can be in it. @throws KvInvalidError */

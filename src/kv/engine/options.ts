@@ -24,7 +24,7 @@ export interface KvOptions {
   /** Start a checkpoint after this many committed bytes. Memory may hold four times as much. Default 8 MiB. */
   readonly checkpointBytes?: number
   /** Size of the log's files. Default 16 MiB. */
-  readonly segmentBytesMax?: number
+  readonly segmentBytesMax?: number | undefined
   /**
    * Called once, when log or data fail. The participant answers nothing any more: end the process. Branches that voted
    * commit are in doubt after the restart.
@@ -33,7 +33,7 @@ export interface KvOptions {
   /** Default: the machine's. */
   readonly disk?: Disk
   /** Default: LMDB, for which the package `lmdb` must be installed. It is closed with the participant. */
-  readonly store?: KvStore
+  readonly store?: KvStore | undefined
   /** Default: the machine's. */
   readonly clock?: Clock
   /** See WalOptions. */
@@ -42,22 +42,20 @@ export interface KvOptions {
   readonly random?: () => Uint8Array
 }
 
+export const KV_ENGINE_LIMITS = {
+  lockTimeoutMs: 10_000,
+  branchBytesMax: 4 * 1024 * 1024,
+  openBytesMax: 256 * 1024 * 1024,
+  checkpointBytes: 8 * 1024 * 1024,
+  segmentBytesMax: 16 * 1024 * 1024,
+}
+
 /** The options that are numbers, with their defaults. @throws KvInvalidError */
-export function limitsOf(options: KvOptions): {
-  readonly lockTimeoutMs: number
-  readonly branchBytesMax: number
-  readonly openBytesMax: number
-  readonly checkpointBytes: number
-  readonly segmentBytesMax: number
-} {
-  const limits = {
-    lockTimeoutMs: options.lockTimeoutMs ?? 10_000,
-    branchBytesMax: options.branchBytesMax ?? 4 * 1024 * 1024,
-    openBytesMax: options.openBytesMax ?? 256 * 1024 * 1024,
-    checkpointBytes: options.checkpointBytes ?? 8 * 1024 * 1024,
-    segmentBytesMax: options.segmentBytesMax ?? 16 * 1024 * 1024,
-  }
-  for (const [name, value] of Object.entries(limits)) {
+export function limitsOf(options: KvOptions): typeof KV_ENGINE_LIMITS {
+  const limits = { ...KV_ENGINE_LIMITS }
+  for (const name of Object.keys(limits) as (keyof typeof limits)[]) {
+    const value = options[name] ?? limits[name]
+    limits[name] = value
     if (!(Number.isInteger(value) && value > 0))
       throw new KvInvalidError(`${name} is ${value}; use a whole number above 0`)
   }

@@ -1,8 +1,7 @@
 import type { ClusterId, Txid } from '../../base/index.ts'
-import type { KvBranch } from '../engine/branch.ts'
+import type { KvBranch, ScanOptions } from '../engine/branch.ts'
 import { KvTransactionEndedError } from '../engine/errors.ts'
-import type { KvAnswer, KvRequest, KvStatement } from '../wire/index.ts'
-import { isWork, PAGE_BYTES } from '../wire/index.ts'
+import { isWork, type KvAnswer, type KvRequest, type KvStatement, PAGE_BYTES } from '../wire/index.ts'
 import type { Room } from './answer-room.ts'
 import type { KvBranchRegistry } from './kv-branch-registry.ts'
 import { busy, notHere, refusalOf, refusalOfVote } from './refusal.ts'
@@ -176,12 +175,6 @@ async function carryOut(branch: KvBranch, statement: KvStatement, room: Room | u
 }
 
 /** Limits a page, so that it fits in a frame. */
-function pageOf({ from, to, prefix, limit }: Extract<KvStatement, { kind: 'scan' }>) {
-  return {
-    ...(from !== undefined && { from }),
-    ...(to !== undefined && { to }),
-    ...(prefix !== undefined && { prefix }),
-    ...(limit !== undefined && { limit }),
-    bytes: PAGE_BYTES,
-  }
+function pageOf({ from, to, prefix, limit }: Extract<KvStatement, { kind: 'scan' }>): ScanOptions {
+  return { from, to, prefix, limit, bytes: PAGE_BYTES }
 }

@@ -8,7 +8,7 @@ import {
   parseClusterId,
 } from '../../base/index.ts'
 import { parseAddress } from '../../client/index.ts'
-import type { KeyValueParticipantOptions } from './options.ts'
+import { type KeyValueParticipantOptions, KV_DEFAULTS } from './options.ts'
 
 const address = z
   .string()
@@ -44,16 +44,16 @@ export const kvConfigSchema = z
     rules: z.array(z.strictObject({ kind: z.enum(['notBelowZero', 'unique']), prefix: z.string() })).default([]),
     limits: z
       .strictObject({
-        lockTimeoutMs: milliseconds.default(10_000),
-        branchBytesMax: count.max(8 * 1024 * 1024, 'at most 8 MiB').default(4 * 1024 * 1024),
-        openBytesMax: count.default(256 * 1024 * 1024),
-        checkpointBytes: count.default(8 * 1024 * 1024),
-        branchesMax: count.default(10_000),
-        callsMax: count.default(1_000),
-        callBytesMax: count.default(64 * 1024 * 1024),
+        lockTimeoutMs: milliseconds.default(KV_DEFAULTS.lockTimeoutMs),
+        branchBytesMax: count.max(8 * 1024 * 1024, 'at most 8 MiB').default(KV_DEFAULTS.branchBytesMax),
+        openBytesMax: count.default(KV_DEFAULTS.openBytesMax),
+        checkpointBytes: count.default(KV_DEFAULTS.checkpointBytes),
+        branchesMax: count.default(KV_DEFAULTS.branchesMax),
+        callsMax: count.default(KV_DEFAULTS.callsMax),
+        callBytesMax: count.default(KV_DEFAULTS.callBytesMax),
       })
       .prefault({}),
-    keepMs: milliseconds.default(3_600_000),
+    keepMs: milliseconds.default(KV_DEFAULTS.keepMs),
     traces: z.strictObject({ url: collector }).optional(),
     log: z.strictObject({ level: z.enum(['debug', 'info', 'warn', 'error', 'silent']).default('info') }).prefault({}),
   })

@@ -7,11 +7,8 @@ import {
   sleep,
   type Timer,
   TrustedTime,
-  type Txid,
   txidTimeMs,
 } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
-import { silentLogger } from '../../coordinator/index.ts'
 import {
   KeyValueStore,
   KV_LISTENER_LIMITS,
@@ -24,14 +21,13 @@ import {
 } from '../../kv/index.ts'
 import type { Listener } from '../../transport/index.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
-import { drawNumber, participantSeams } from '../seams.ts'
+import { drawId, drawNumber, participantSeams } from '../seams.ts'
 import { KvHolder } from './kv-holder.ts'
 import { claimDirectory } from './name-file.ts'
-import { checkKeyValueOptions, type KeyValueParticipantOptions, listenEndpoint } from './options.ts'
-import { engineSeams, type KeyValueSeams } from './seams.ts'
+import { type CheckedKeyValueOptions, checkKeyValueOptions, type KeyValueParticipantOptions } from './options.ts'
+import type { KeyValueSeams } from './seams.ts'
 import { WaitReporter } from './wait-reporter.ts'
 
-const KEEP_MS = 3_600_000
 /**
  * Limits of the interval between two removals of old outcomes, each of which writes a record. It is `keepMs` in
  * between.
@@ -48,7 +44,7 @@ const NODE_ID = parseNodeId(1)
 
 interface Parts {
   readonly seams: KeyValueSeams
-  readonly options: KeyValueParticipantOptions
+  readonly options: CheckedKeyValueOptions
   readonly kv: KvParticipant
   readonly time: TrustedTime
   readonly branches: KvBranchRegistry
@@ -88,7 +84,7 @@ export class KeyValueParticipant {
       clock,
       randomFill,
     })
-    const { keepMs = KEEP_MS } = options
+    const { keepMs } = options
     const { min, max } = FORGET_EVERY_MS
     this.#forgetting = clock.every(Math.min(Math.max(keepMs, min), max), () => {
       const beforeMs = Math.floor((time.nowMs() ?? 0) - keepMs)
@@ -110,41 +106,36 @@ export class KeyValueParticipant {
     given: Partial<KeyValueSeams> = {},
   ): Promise<KeyValueParticipant> {
     const seams = participantSeams(given)
-    const { clock, disk } = seams
-    checkKeyValueOptions(options)
-    const { name, logger = silentLogger, rules = [], limits = {} } = options
-    const { branchesMax, callsMax, callBytesMax, ...engineLimits } = limits
+    const { clock, disk, later: defer, segmentBytesMax } = seams
+    const checked = checkKeyValueOptions(options)
+    const { name, logger, rules, limits, keepMs } = checked
     const endpoint = new ConnectedEndpoint({ ...options, logger }, seams)
     const clusterId = parseClusterId(options.clusterId)
     const directory = isAbsolute(options.data) ? options.data : resolve(options.data)
-    const { promise: failed, resolve: fail } = deferred<Error>()
+    const { promise: failed, resolve: onFailure } = deferred<Error>()
     await claimDirectory(disk, directory, name)
+    const store = await seams.openStore?.(`${directory}/data`)
+    const machine = { clock, disk, defer, random: () => drawId(seams), store, segmentBytesMax }
     const identity = { clusterId, nodeId: NODE_ID }
     // Must finish before the port opens, so that branches in doubt have their locks again.
-    const engine = { ...engineLimits, ...(await engineSeams(seams, directory)) }
-    const kv = await KvParticipant.open({ directory, identity, rules, ...engine, onFailure: fail })
-    let status: () => object = () => ({})
-    const portLimits = { ...KV_LISTENER_LIMITS, ...defined({ branchesMax, callsMax, callBytesMax }) }
-    const { keepMs = KEEP_MS } = options
+    const kv = await KvParticipant.open({ ...limits, ...machine, directory, identity, rules, onFailure })
     const time = new TrustedTime(clock, kv.forgottenBeforeMs > 0 ? kv.forgottenBeforeMs + keepMs : undefined)
-    const heard = (txid: Txid): void => time.heard(txidTimeMs(txid))
     const branches = new KvBranchRegistry({
       kv,
       name,
       clusterId,
       clock,
-      limits: portLimits,
-      status: () => status(),
-      heard,
+      limits: { ...KV_LISTENER_LIMITS, ...limits },
+      status: () => participant.status(),
+      heard: (txid) => time.heard(txidTimeMs(txid)),
     })
     const holder = new KvHolder({ kv, branches, clock, logger })
     const waits = new WaitReporter({ kv, coordinators: endpoint.coordinators, clock })
     const startedMs = clock.monotonicMs()
-    const parts = { seams, options, kv, time, branches, holder, endpoint, waits, failed, startedMs }
-    const participant = new KeyValueParticipant(parts)
-    status = () => participant.status()
+    const parts = { seams, options: checked, kv, time, branches, holder, endpoint, waits, failed, startedMs }
+    const participant: KeyValueParticipant = new KeyValueParticipant(parts)
     try {
-      await participant.#open(logger)
+      await participant.#open()
       return participant
     } catch (error) {
       await participant.close()
@@ -186,16 +177,16 @@ export class KeyValueParticipant {
     return this.close()
   }
 
-  async #open(logger: Logger): Promise<void> {
+  async #open(): Promise<void> {
     const { options, branches, kv, holder, endpoint, waits, seams } = this.#parts
-    if (options.listen !== undefined) {
-      const endpoint = listenEndpoint(options.listen, options.tls !== undefined)
+    const { listen, tls, logger } = options
+    if (listen !== undefined) {
       this.#listener = await listenForKv({
         branches,
         incarnation: drawNumber(seams),
         network: seams.network,
-        ...endpoint,
-        tls: options.tls?.ca === undefined ? options.tls : { ...options.tls, requestClientCertificate: true },
+        ...listen,
+        tls: tls?.ca === undefined ? tls : { ...tls, requestClientCertificate: true },
         logger,
       })
     }
@@ -251,8 +242,4 @@ export function keyValueParticipant(
   seams: Partial<KeyValueSeams> = {},
 ): Promise<KeyValueParticipant> {
   return awake(seams.clock, () => KeyValueParticipant.start(options, seams))
-}
-
-function defined<T extends object>(values: T): { [K in keyof T]?: Exclude<T[K], undefined> } {
-  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as never
 }

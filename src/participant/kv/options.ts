@@ -1,6 +1,6 @@
-import { isLoopback, option } from '../../base/index.ts'
+import { type Address, isLoopback, option, silentLogger } from '../../base/index.ts'
 import { type ConcordatOptions, InvalidOptionsError, type Logger, parseAddress } from '../../client/index.ts'
-import type { KvOptions, Rule } from '../../kv/index.ts'
+import { KV_ENGINE_LIMITS, KV_LISTENER_LIMITS, type KvOptions, type Rule } from '../../kv/index.ts'
 
 /** Limits of one key-value store. */
 export interface KeyValueLimits
@@ -41,16 +41,21 @@ export interface KeyValueParticipantOptions {
   readonly logger?: Logger
 }
 
-const positive = option.optional(option.whole(1, Number.POSITIVE_INFINITY, 'a whole number above 0'))
+/** The defaults of the options, and of the configuration file. */
+export const KV_DEFAULTS = { ...KV_ENGINE_LIMITS, ...KV_LISTENER_LIMITS, keepMs: 3_600_000 }
+
+function positive(name: keyof typeof KV_DEFAULTS): option.Check<number> {
+  return option.withDefault(option.whole(1, Number.POSITIVE_INFINITY, 'a whole number above 0'), KV_DEFAULTS[name])
+}
 
 const limits = option.object({
-  lockTimeoutMs: positive,
-  branchBytesMax: positive,
-  openBytesMax: positive,
-  checkpointBytes: positive,
-  branchesMax: positive,
-  callsMax: positive,
-  callBytesMax: positive,
+  lockTimeoutMs: positive('lockTimeoutMs'),
+  branchBytesMax: positive('branchBytesMax'),
+  openBytesMax: positive('openBytesMax'),
+  checkpointBytes: positive('checkpointBytes'),
+  branchesMax: positive('branchesMax'),
+  callsMax: positive('callsMax'),
+  callBytesMax: positive('callBytesMax'),
 } satisfies option.ChecksOf<KeyValueLimits>)
 
 const storeOptions = option.object({
@@ -59,22 +64,27 @@ const storeOptions = option.object({
   clusterId: option.ownCluster,
   data: option.directory,
   listen: option.passedOn<string | undefined>(),
-  tls: option.passedOn(),
+  tls: option.passedOn<ConcordatOptions['tls']>(),
   token: option.passedOn(),
-  rules: option.passedOn(),
-  limits: option.optional(limits),
-  keepMs: positive,
-  logger: option.passedOn(),
+  rules: option.withDefault(option.passedOn<readonly Rule[]>(), []),
+  limits: option.withDefault(limits, limits({})),
+  keepMs: positive('keepMs'),
+  logger: option.withDefault(option.passedOn<Logger>(), silentLogger),
 } satisfies option.ChecksOf<KeyValueParticipantOptions>)
 
+/** The options with their defaults. */
+export type CheckedKeyValueOptions = Omit<ReturnType<typeof storeOptions>, 'listen'> & {
+  readonly listen: Address | undefined
+}
+
 /** @throws InvalidOptionsError that names the key and what was expected */
-export function checkKeyValueOptions(options: KeyValueParticipantOptions): void {
-  const { listen, tls } = storeOptions(options)
-  if (listen !== undefined) listenEndpoint(listen, tls !== undefined)
+export function checkKeyValueOptions(options: KeyValueParticipantOptions): CheckedKeyValueOptions {
+  const { listen, ...checked } = storeOptions(options)
+  return { ...checked, listen: listen === undefined ? undefined : listenEndpoint(listen, checked.tls !== undefined) }
 }
 
 /** Parses and checks `listen`. @throws InvalidOptionsError */
-export function listenEndpoint(listen: string, hasTls: boolean): { readonly host: string; readonly port: number } {
+function listenEndpoint(listen: string, hasTls: boolean): Address {
   // Port 0 means any free port.
   const isAnyPort = /:0$/.test(listen)
   const endpoint = parseAddress(isAnyPort ? listen.replace(/:0$/, ':1') : listen)
