@@ -153,6 +153,26 @@ export async function readPieces(
   }
 }
 
+/** Durably writes a small file. A crash leaves the old file or the whole new one. */
+export async function writeWhole(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
+  const draft = await FileDraft.begin(disk, path)
+  try {
+    await draft.append(bytes)
+    await draft.publish()
+  } catch (error) {
+    // The original error says more than a failure of the clean-up.
+    await draft.discard().catch(() => undefined)
+    throw error
+  }
+}
+
+/** Reads a small file. */
+export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
+  const pieces: Buffer[] = []
+  await readPieces(disk, path, (piece) => void pieces.push(piece))
+  return Buffer.concat(pieces)
+}
+
 /** Durably removes a file, so that it is still gone after a crash. A missing file is not an error. */
 export async function removeDurably(disk: Disk, path: string): Promise<void> {
   await removeIfThere(disk, path)

@@ -13,7 +13,7 @@ export {
   WalSetAsideError,
   WalVersionError,
 } from './errors.ts'
-export { FileDraft, listFiles, readPieces, removeDraft, removeDurably } from './file-draft.ts'
+export { FileDraft, listFiles, readPieces, readWhole, removeDraft, removeDurably, writeWhole } from './file-draft.ts'
 export type { Payload, Position } from './format.ts'
 export type { StoredRecord } from './log-reader.ts'
 export { type MakeLogOptions, makeLog } from './make-log.ts'

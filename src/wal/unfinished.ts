@@ -1,5 +1,5 @@
 import type { Disk } from './disk.ts'
-import { FileDraft, listFiles, readPieces, removeDurably } from './file-draft.ts'
+import { listFiles, readWhole, removeDurably, writeWhole } from './file-draft.ts'
 
 /**
  * While a directory contains a file of this name, its log does not open. The file contains a note of the process that
@@ -15,25 +15,16 @@ const NOTE_BYTES_MAX = 4096
  *
  * @param note the information that the next run needs
  */
-export async function markUnfinished(disk: Disk, directory: string, note: string): Promise<void> {
-  const draft = await FileDraft.begin(disk, `${directory}/${UNFINISHED}`)
-  try {
-    await draft.append(Buffer.from(note))
-    await draft.publish()
-  } catch (error) {
-    // The original error says more than a failure of the clean-up.
-    await draft.discard().catch(() => undefined)
-    throw error
-  }
+export function markUnfinished(disk: Disk, directory: string, note: string): Promise<void> {
+  return writeWhole(disk, `${directory}/${UNFINISHED}`, Buffer.from(note))
 }
 
 /** The note of a replacement that has not ended; undefined when there is none. */
 export async function unfinishedNote(disk: Disk, directory: string): Promise<string | undefined> {
   const { files } = await listFiles(disk, directory)
   if (!files.includes(UNFINISHED)) return undefined
-  const pieces: Buffer[] = []
-  await readPieces(disk, `${directory}/${UNFINISHED}`, (piece) => void pieces.push(piece))
-  return Buffer.concat(pieces).subarray(0, NOTE_BYTES_MAX).toString()
+  const note = await readWhole(disk, `${directory}/${UNFINISHED}`)
+  return note.subarray(0, NOTE_BYTES_MAX).toString()
 }
 
 /** Durably records that the log is complete again, so that it opens. */

@@ -1,4 +1,4 @@
-import { type Disk, writeAll } from '../../wal/index.ts'
+import { type Disk, readWhole, writeWhole } from '../../wal/index.ts'
 import { OrderedMap, type Span } from '../locks/index.ts'
 import type { KvStore, StoreChange } from './store.ts'
 
@@ -25,10 +25,7 @@ export class DiskStore implements KvStore {
     const names = await disk.list(directory)
     for (const name of names) if (name !== 'data') await disk.remove(`${directory}/${name}`)
     if (!names.includes('data')) return store
-    const file = await disk.openFile(`${directory}/data`)
-    const bytes = Buffer.alloc(await file.size())
-    await file.read(bytes, 0)
-    await file.close()
+    const bytes = await readWhole(disk, `${directory}/data`)
     const { mark, entries } = JSON.parse(bytes.toString('latin1')) as { mark?: string; entries: [string, string][] }
     store.mark = mark === undefined ? undefined : Buffer.from(mark, 'latin1')
     for (const [key, value] of entries) store.#data.set(key, Buffer.from(value, 'latin1'))
@@ -64,13 +61,7 @@ export class DiskStore implements KvStore {
   async #save(data: OrderedMap<Buffer>, mark: Buffer | undefined): Promise<void> {
     const entries = [...data.entries()].map(([key, value]) => [key, value.toString('latin1')])
     const bytes = Buffer.from(JSON.stringify({ mark: mark?.toString('latin1'), entries }), 'latin1')
-    const path = `${this.#directory}/data`
-    const file = await this.#disk.openFile(`${path}.draft`, { create: true })
-    await writeAll(file, bytes, 0)
-    await file.sync()
-    await file.close()
-    await this.#disk.rename(`${path}.draft`, path)
-    await this.#disk.syncDirectory(this.#directory)
+    await writeWhole(this.#disk, `${this.#directory}/data`, bytes)
   }
 
   async close(): Promise<void> {}
