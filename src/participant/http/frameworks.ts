@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { BODY_BYTES_MAX } from '../../api/index.ts'
-import { signedTargetOf } from './service-request.ts'
+import { headerOf, signedTargetOf } from './service-request.ts'
 import type { ServiceRequestHandler } from './service-request-handler.ts'
 import { ANSWER_HEADERS, problem, type ServiceResponse } from './service-response.ts'
 
@@ -76,7 +76,7 @@ export function fastifyPlugin(handler: ServiceRequestHandler): (instance: Fastif
     const answerRoute = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
       const { method, url, headers } = request
       const body = Buffer.isBuffer(request.body) ? request.body : Buffer.alloc(0)
-      const answer = await handler.answer({ method, url, body, header: (name) => single(headers[name]) })
+      const answer = await handler.answer({ method, url, body, header: (name) => headerOf(headers, name) })
       return reply
         .code(answer.status)
         .headers({ ...ANSWER_HEADERS })
@@ -122,7 +122,7 @@ async function answerIncoming(handler: ServiceRequestHandler, request: IncomingM
   }
   const body = Buffer.isBuffer(rawBody) ? rawBody : await readAll(request, headers['content-length'])
   if (body === undefined) return problem(400, 'SERVICE_BAD_REQUEST', TOO_LONG)
-  return handler.answer({ method, url, body, header: (name) => single(headers[name]) })
+  return handler.answer({ method, url, body, header: (name) => headerOf(headers, name) })
 }
 
 /**
@@ -142,8 +142,4 @@ async function readAll(
     all.push(chunk)
   }
   return Buffer.concat(all)
-}
-
-function single(value: string | string[] | undefined): string | undefined {
-  return Array.isArray(value) ? value.join(', ') : value
 }

@@ -1,3 +1,4 @@
+import type { IncomingHttpHeaders } from 'node:http'
 import { SERVICE_PATHS, type ServiceOperation } from '../../api/index.ts'
 
 /** A request, independent of the framework. */
@@ -21,4 +22,10 @@ export function operationOf(method: string, target: string): ServiceOperation | 
   const [path] = target.split('?')
   const found = (Object.keys(SERVICE_PATHS) as ServiceOperation[]).find((key) => SERVICE_PATHS[key] === path)
   return found !== undefined && method === (found === 'inDoubt' ? 'GET' : 'POST') ? found : undefined
+}
+
+/** A header of Node's. A repeated one becomes one text with a comma, which is then refused as malformed. */
+export function headerOf(headers: IncomingHttpHeaders, name: string): string | undefined {
+  const value = headers[name]
+  return Array.isArray(value) ? value.join(', ') : value
 }

@@ -1,9 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { BRANCH_HEADER, REPORT_HEADER } from '../../base/index.ts'
 import type { JoinedTransaction } from '../../client/index.ts'
-import { ANSWER_HEADERS } from '../http/service-response.ts'
-import type { Gate, RefusedCall } from './gate.ts'
-import type { TransactionsOfCalls } from './transactions-of-calls.ts'
+import { headerOf } from '../http/service-request.ts'
+import type { Admitted, Gate } from './gate.ts'
 
 /** A handler for `http.createServer`. */
 export type NodeHandler = (request: IncomingMessage, response: ServerResponse) => unknown
@@ -55,43 +54,26 @@ export type FastifyJoining = (instance: FastifyInstance) => Promise<void>
 /** From this status on, the call has failed and its work is rolled back. */
 const FAILED_STATUS = 400
 
-/** For Express. */
-export function expressMiddleware(gate: Gate, calls: TransactionsOfCalls): ExpressMiddleware {
-  return (request, response, next) => {
-    joinNode(gate, calls, request, response, next)
-  }
-}
-
-/** For `node:http`. */
-export function nodeJoining(gate: Gate, calls: TransactionsOfCalls, handler: NodeHandler): NodeHandler {
-  return (request, response) => joinNode(gate, calls, request, response, () => handler(request, response))
-}
-
 /** For Fastify. */
-export function fastifyJoining(gate: Gate, calls: TransactionsOfCalls): FastifyJoining {
-  const byRequest = new WeakMap<IncomingMessage, JoinedTransaction>()
+export function fastifyJoining(gate: Gate): FastifyJoining {
   const plugin: FastifyJoining = async (instance) => {
     instance.addHook('onRequest', async ({ raw }, reply) => {
-      const admitted = gate.admit(single(raw.headers[BRANCH_HEADER]))
+      const admitted = gate.admit(raw, headerOf(raw.headers, BRANCH_HEADER))
       if (admitted.kind === 'refused') {
-        for (const [name, value] of Object.entries(headersOf(admitted))) reply.header(name, value)
-        return reply.code(admitted.status).send(bodyOf(admitted))
+        for (const [name, value] of Object.entries(admitted.headers)) reply.header(name, value)
+        return reply.code(admitted.status).send(admitted.body)
       }
-      if (admitted.kind === 'plain') return undefined
-      const { joined } = admitted
-      calls.set(raw, joined.tx)
-      byRequest.set(raw, joined)
-      reply.raw.once('close', () => joined.hungUp())
+      if (admitted.kind === 'joined') reply.raw.once('close', () => admitted.joined.hungUp())
       return undefined
     })
     // Reading the body loses the context of the hooks before it.
     instance.addHook('preValidation', ({ raw }, _reply, done) => {
-      const joined = byRequest.get(raw)
+      const joined = gate.joinedBy(raw)
       if (joined === undefined) done()
       else joined.call(done)
     })
     instance.addHook('onSend', async ({ raw }, reply, payload) => {
-      const joined = byRequest.get(raw)
+      const joined = gate.joinedBy(raw)
       if (joined !== undefined) reply.header(REPORT_HEADER, joined.seal(reply.statusCode < FAILED_STATUS))
       return payload
     })
@@ -101,18 +83,15 @@ export function fastifyJoining(gate: Gate, calls: TransactionsOfCalls): FastifyJ
 }
 
 /** For Hono. */
-export function honoMiddleware(gate: Gate, calls: TransactionsOfCalls): HonoMiddleware {
+export function honoMiddleware(gate: Gate): HonoMiddleware {
   return async (context, next) => {
-    const request = context.req.raw
-    const admitted = gate.admit(request.headers.get(BRANCH_HEADER) ?? undefined)
-    if (admitted.kind === 'refused') return answerOf(admitted)
+    const admitted = admitFetch(gate, context.req.raw)
+    if (admitted.kind === 'refused') return new Response(admitted.body, admitted)
     if (admitted.kind === 'plain') {
       await next()
       return undefined
     }
     const { joined } = admitted
-    calls.set(request, joined.tx)
-    request.signal.addEventListener('abort', () => joined.hungUp(), { once: true })
     try {
       await joined.call(next)
     } catch (error) {
@@ -126,14 +105,12 @@ export function honoMiddleware(gate: Gate, calls: TransactionsOfCalls): HonoMidd
 }
 
 /** For every other framework with `Request` and `Response`. */
-export function fetchJoining(gate: Gate, calls: TransactionsOfCalls, handler: FetchHandler): FetchHandler {
+export function fetchJoining(gate: Gate, handler: FetchHandler): FetchHandler {
   return async (request) => {
-    const admitted = gate.admit(request.headers.get(BRANCH_HEADER) ?? undefined)
-    if (admitted.kind === 'refused') return answerOf(admitted)
+    const admitted = admitFetch(gate, request)
+    if (admitted.kind === 'refused') return new Response(admitted.body, admitted)
     if (admitted.kind === 'plain') return handler(request)
     const { joined } = admitted
-    calls.set(request, joined.tx)
-    request.signal.addEventListener('abort', () => joined.hungUp(), { once: true })
     try {
       const response = await joined.call(() => handler(request))
       return withReport(response, joined.seal(response.status < FAILED_STATUS))
@@ -143,21 +120,21 @@ export function fetchJoining(gate: Gate, calls: TransactionsOfCalls, handler: Fe
   }
 }
 
-/** Refuses the call, or continues it inside its transaction. */
-function joinNode(
-  gate: Gate,
-  calls: TransactionsOfCalls,
-  request: IncomingMessage,
-  response: ServerResponse,
-  goOn: () => unknown,
-): unknown {
-  const admitted = gate.admit(single(request.headers[BRANCH_HEADER]))
+function admitFetch(gate: Gate, request: Request): Admitted {
+  const admitted = gate.admit(request, request.headers.get(BRANCH_HEADER) ?? undefined)
+  if (admitted.kind === 'joined')
+    request.signal.addEventListener('abort', () => admitted.joined.hungUp(), { once: true })
+  return admitted
+}
+
+/** For `node:http` and Express. Refuses the call, or continues it inside its transaction. */
+export function joinNode(gate: Gate, request: IncomingMessage, response: ServerResponse, goOn: () => unknown): unknown {
+  const admitted = gate.admit(request, headerOf(request.headers, BRANCH_HEADER))
   if (admitted.kind === 'refused') {
-    return response.writeHead(admitted.status, headersOf(admitted)).end(bodyOf(admitted))
+    return response.writeHead(admitted.status, admitted.headers).end(admitted.body)
   }
   if (admitted.kind === 'plain') return goOn()
   const { joined } = admitted
-  calls.set(request, joined.tx)
   reportIn(response, joined)
   return joined.call(goOn)
 }
@@ -172,27 +149,10 @@ function reportIn(response: ServerResponse, joined: JoinedTransaction): void {
   response.once('close', () => joined.hungUp())
 }
 
-function headersOf({ report }: RefusedCall): Record<string, string> {
-  return { ...ANSWER_HEADERS, ...(report !== undefined && { [REPORT_HEADER]: report }) }
-}
-
-function bodyOf({ code, message }: RefusedCall): string {
-  return JSON.stringify({ code, message })
-}
-
-function answerOf(refused: RefusedCall): Response {
-  return new Response(bodyOf(refused), { status: refused.status, headers: headersOf(refused) })
-}
-
 /** Copies the response, because the headers of a `fetch` response are immutable. */
 function withReport(response: Response, report: string): Response {
   const headers = new Headers(response.headers)
   headers.set(REPORT_HEADER, report)
   const { status, statusText } = response
   return new Response(response.body, { status, statusText, headers })
-}
-
-/** A repeated header becomes one text with a comma, which is then refused as malformed. */
-function single(value: string | string[] | undefined): string | undefined {
-  return Array.isArray(value) ? value.join(', ') : value
 }

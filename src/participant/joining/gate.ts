@@ -1,16 +1,24 @@
-import { BRANCH_HEADER, type CallTicket, type ClusterId, formatCallReport, parseCallTicket } from '../../base/index.ts'
+import {
+  BRANCH_HEADER,
+  type CallTicket,
+  type ClusterId,
+  formatCallReport,
+  parseCallTicket,
+  REPORT_HEADER,
+} from '../../base/index.ts'
 import type { JoinedTransaction, LockWaitReporter, Logger } from '../../client/index.ts'
+import { ANSWER_HEADERS } from '../http/service-response.ts'
 import type { JoinedCalls } from './joined-calls.ts'
 
-/** A refused call, whose handler does not run. */
+/** The answer to a refused call, whose handler does not run. */
 export interface RefusedCall {
   readonly kind: 'refused'
   readonly status: number
-  readonly code: 'JOIN_BAD_HEADER' | 'JOIN_WRONG_CLUSTER' | 'JOIN_REPEATED' | 'JOIN_OVER' | 'JOIN_BUSY'
-  readonly message: string
-  /** Undefined if the caller must not conclude that nothing was done. */
-  readonly report: string | undefined
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: string
 }
+
+type JoinRefusal = 'JOIN_BAD_HEADER' | 'JOIN_WRONG_CLUSTER' | 'JOIN_REPEATED' | 'JOIN_OVER' | 'JOIN_BUSY'
 
 /** The gate's decision on a call. `plain`: it is not part of a transaction. */
 export type Admitted =
@@ -35,20 +43,27 @@ export interface GateParts {
  */
 export class Gate {
   readonly #parts: GateParts
+  readonly #byRequest = new WeakMap<object, JoinedTransaction>()
 
   constructor(parts: GateParts) {
     this.#parts = parts
   }
 
-  /** @param header the value of `concordat-tx`, if present */
-  admit(header: string | undefined): Admitted {
+  /** The call that `request` has joined. Accepts Node's request and a framework's wrapper around it. */
+  joinedBy(request: object): JoinedTransaction | undefined {
+    // A WeakMap answers undefined for keys that are no objects.
+    return this.#byRequest.get(request) ?? this.#byRequest.get((request as { raw: object }).raw)
+  }
+
+  /** @param header the value of `concordat-tx` in `request`, if present */
+  admit(request: object, header: string | undefined): Admitted {
     if (header === undefined) return { kind: 'plain' }
     const ticket = ticketOf(header)
     if (ticket === undefined) {
       const message = `the header ${BRANCH_HEADER} is malformed, so the call was refused; pass it on exactly as tx.fetch or tx.headers() created it`
       return this.#refuse(400, 'JOIN_BAD_HEADER', message, undefined)
     }
-    return this.#objection(ticket) ?? this.#join(ticket)
+    return this.#objection(ticket) ?? this.#join(request, ticket)
   }
 
   #objection(ticket: CallTicket): RefusedCall | undefined {
@@ -79,11 +94,12 @@ export class Gate {
     return undefined
   }
 
-  #join(ticket: CallTicket): Admitted {
+  #join(request: object, ticket: CallTicket): Admitted {
     const timeoutMs = Math.min(ticket.timeoutMs, this.#parts.timeoutMaxMs)
     const joined = this.#parts.calls.join({ ...ticket, timeoutMs })
     if (joined !== undefined) {
       this.#parts.waits.start()
+      this.#byRequest.set(request, joined)
       return { kind: 'joined', joined }
     }
     // Without a report, because the first call may still be running or have sent its report.
@@ -91,9 +107,11 @@ export class Gate {
     return this.#refuse(409, 'JOIN_REPEATED', message, undefined)
   }
 
-  #refuse(status: number, code: RefusedCall['code'], message: string, report: string | undefined): RefusedCall {
+  /** @param report undefined if the caller must not conclude that nothing was done */
+  #refuse(status: number, code: JoinRefusal, message: string, report: string | undefined): RefusedCall {
     this.#parts.logger.warn({ code }, message)
-    return { kind: 'refused', status, code, message, report }
+    const headers = { ...ANSWER_HEADERS, ...(report !== undefined && { [REPORT_HEADER]: report }) }
+    return { kind: 'refused', status, headers, body: JSON.stringify({ code, message }) }
   }
 }
 

@@ -1,4 +1,4 @@
-import { awake, type Clock, joinedName, parseClusterId, withPoints } from '../../base/index.ts'
+import { awake, type Clock, joinedName, parseClusterId, sleep, withPoints } from '../../base/index.ts'
 import { type JoinedResource, JoinedWork, LockWaitReporter, type Transaction } from '../../client/index.ts'
 import { silentLogger } from '../../coordinator/index.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
@@ -7,22 +7,20 @@ import { JOINED_ACK_POINTS } from '../seam-points.ts'
 import { drawFraction, drawId, type ParticipantSeams, participantSeams } from '../seams.ts'
 import {
   type ExpressMiddleware,
-  expressMiddleware,
   type FastifyJoining,
   type FetchHandler,
   fastifyJoining,
   fetchJoining,
   type HonoMiddleware,
   honoMiddleware,
+  joinNode,
   type NodeHandler,
-  nodeJoining,
 } from './frameworks.ts'
 import { Gate } from './gate.ts'
 import { JoinedCalls } from './joined-calls.ts'
 import { JoinedHolder } from './joined-holder.ts'
 import { checkJoiningOptions, type JoiningOptions } from './options.ts'
 import { SelfWaits } from './self-waits.ts'
-import { TransactionsOfCalls } from './transactions-of-calls.ts'
 
 /** Random bytes in the process's participant names. */
 const INSTANCE_BYTES = 6
@@ -39,7 +37,7 @@ export class Joining {
   readonly #gate: Gate
   readonly #selfWaits: SelfWaits
   readonly #waits: LockWaitReporter
-  readonly #byCall = new TransactionsOfCalls()
+
   readonly #closeTimeoutMs: number
   readonly #clock: Clock
   #closing: Promise<void> | undefined
@@ -91,32 +89,32 @@ export class Joining {
    * `c.req.raw`)
    */
   transaction(request: object): Transaction | undefined {
-    return this.#byCall.get(request)
+    return this.#gate.joinedBy(request)?.tx
   }
 
   /** For Express (and Connect): `app.use(joining.express())`, before the routes. */
   express(): ExpressMiddleware {
-    return expressMiddleware(this.#gate, this.#byCall)
+    return (request, response, next) => void joinNode(this.#gate, request, response, next)
   }
 
   /** For Fastify: `app.register(joining.fastify())`, before the routes. */
   fastify(): FastifyJoining {
-    return fastifyJoining(this.#gate, this.#byCall)
+    return fastifyJoining(this.#gate)
   }
 
   /** For Hono: `app.use(joining.hono())`, before the routes. */
   hono(): HonoMiddleware {
-    return honoMiddleware(this.#gate, this.#byCall)
+    return honoMiddleware(this.#gate)
   }
 
   /** For `node:http`: `createServer(joining.node((request, response) => …))`. */
   node(handler: NodeHandler): NodeHandler {
-    return nodeJoining(this.#gate, this.#byCall, handler)
+    return (request, response) => joinNode(this.#gate, request, response, () => handler(request, response))
   }
 
   /** For every other framework with `Request` and `Response`. */
   fetch(handler: FetchHandler): FetchHandler {
-    return fetchJoining(this.#gate, this.#byCall, handler)
+    return fetchJoining(this.#gate, handler)
   }
 
   /** The number of joined calls that have not ended. */
@@ -141,9 +139,7 @@ export class Joining {
     const { background } = this.#work
     const dueMs = this.#clock.monotonicMs() + this.#closeTimeoutMs
     // The endpoints' inquiries remove ended calls.
-    while (this.#calls.size > 0 && this.#clock.monotonicMs() < dueMs) {
-      await new Promise<void>((resolve) => this.#clock.after(CLOSE_LOOK_MS, resolve))
-    }
+    while (this.#calls.size > 0 && this.#clock.monotonicMs() < dueMs) await sleep(this.#clock, CLOSE_LOOK_MS)
     this.#selfWaits.stop()
     this.#waits.stop()
     for (const joined of this.#calls.values()) joined.leave()
