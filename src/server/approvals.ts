@@ -1,4 +1,4 @@
-import { type Clock, ConcordatError } from '../base/index.ts'
+import { type Clock, ConcordatError, RecentMap } from '../base/index.ts'
 import { type OrderWords, wordsOfOrder } from './order-words.ts'
 
 /** How long an order waits for a second person. */
@@ -62,7 +62,7 @@ interface ApprovalsParts {
 /** The orders that wait for a second person, in the leader's memory: a new leader knows none of them. */
 export class Approvals {
   readonly #parts: ApprovalsParts
-  readonly #waiting = new Map<string, WaitingOrder>()
+  readonly #waiting = new RecentMap<string, WaitingOrder>(WAITING_MAX)
 
   constructor(parts: ApprovalsParts) {
     this.#parts = parts
@@ -82,11 +82,8 @@ export class Approvals {
       (each) => each.method === method && each.by === by && JSON.stringify(each.parameters) === text,
     )
     const code = known?.code ?? this.#newCode()
-    if (known === undefined) {
-      const [oldest] = this.#waiting.keys()
-      if (this.#waiting.size >= WAITING_MAX && oldest !== undefined) this.#waiting.delete(oldest)
+    if (known === undefined)
       this.#waiting.set(code, { code, method, parameters, by, from, dueMs: clock.monotonicMs() + WAIT_MS })
-    }
     throw new ApprovalNeededError(
       `this needs a second person, so nothing was changed yet. Ask another operator to run, within 15 minutes: concordat settle --approve ${code}`,
     )

@@ -4,8 +4,8 @@ import type * as z from 'zod'
 import { decodeText, toError } from '../base/index.ts'
 import { configSchema, type ServerConfig } from './config.ts'
 import { ConfigError } from './config-error.ts'
-import { ConfigSource, type Override } from './config-source.ts'
-import { convertTypes, fillIn } from './config-values.ts'
+import { type ConfigIssue, ConfigSource, type Override } from './config-source.ts'
+import { convertTypes, fillIn, mapTexts } from './config-values.ts'
 import { NO_DATA } from './log-config.ts'
 import { typedPath } from './typed-path.ts'
 
@@ -21,25 +21,11 @@ export function loadConfig(
   overrides: readonly Override[] = [],
   environment: Readonly<Record<string, string | undefined>> = process.env,
 ): ServerConfig {
-  const config = loadConfigAs(configSchema, file, overrides, environment)
-  const participants = config.participants.map((each) =>
-    each.ca === undefined ? each : { ...each, ca: typedPath(each.ca, baseOf(file)) },
-  )
-  const { tls } = config.log
-  const log =
-    tls === undefined
-      ? config.log
-      : {
-          ...config.log,
-          tls: Object.fromEntries(
-            Object.entries(tls).map(([key, path]) => [key, path === undefined ? path : typedPath(path, baseOf(file))]),
-          ),
-        }
-  return { ...config, participants, log }
+  return loadConfigAs(configSchema, file, overrides, environment)
 }
 
 /** Like loadConfig(), with another schema. @throws ConfigError */
-export function loadConfigAs<Config extends ConfigWithPaths>(
+export function loadConfigAs<Config>(
   schema: z.ZodType<Config>,
   file: string | undefined,
   overrides: readonly Override[] = [],
@@ -51,18 +37,12 @@ export function loadConfigAs<Config extends ConfigWithPaths>(
   let result = schema.safeParse(input)
   while (!result.success && convertTypes(input, result.error.issues, source)) result = schema.safeParse(input)
   if (!result.success) throw source.error(result.error.issues)
-  checkPaths(result.data, source)
-  return withAbsolutePaths(result.data, baseOf(file))
+  return withAbsolutePaths(result.data, file === undefined ? process.cwd() : dirname(resolve(file)), source)
 }
 
 /** The top-level keys, which show what kind of process the file is for. @throws ConfigError if it can't be read */
 export function configKeys(file: string): readonly string[] {
   return Object.keys(new ConfigSource(file, readText(file)).value() as object)
-}
-
-/** The directory from which relative paths are resolved. */
-function baseOf(file: string | undefined): string {
-  return file === undefined ? process.cwd() : dirname(resolve(file))
 }
 
 function readText(file: string): string {
@@ -76,38 +56,19 @@ function readText(file: string): string {
 }
 
 /** The keys that are paths. */
-interface ConfigWithPaths {
-  readonly data: string
-  readonly tls?: { readonly key: string; readonly cert: string; readonly ca?: string | undefined } | undefined
-}
+const PATH_KEY = /^(data|(log\.)?tls\.\w+|participants\.\d+\.ca)$/
 
-/** Refuses `$HOME/…`, which only a shell expands: here it would become a directory named `$HOME`. */
-function checkPaths({ data, tls = { key: '', cert: '' } }: ConfigWithPaths, source: ConfigSource): void {
-  const paths = Object.entries({ data, ...tls }).map(([key, text]) => ({
-    path: key === 'data' ? [key] : ['tls', key],
-    name: /^\$(\w+)/.exec(text ?? '')?.[1],
-  }))
-  const issues = paths.flatMap(({ path, name }) =>
-    name === undefined
-      ? []
-      : [{ path, message: `$${name} is not replaced; to use the environment variable, write \${${name}}` }],
-  )
+/** Refuses `$HOME/…`, which only a shell expands: here it would become a directory named `$HOME`. @throws ConfigError */
+function withAbsolutePaths<Config>(config: Config, base: string, source: ConfigSource): Config {
+  const issues: ConfigIssue[] = []
+  const absolute = mapTexts(config, (text, path) => {
+    const key = path.join('.')
+    if (!PATH_KEY.test(key) || (key === 'data' && text === NO_DATA)) return text
+    const name = /^\$(\w+)/.exec(text)?.[1]
+    if (name !== undefined)
+      issues.push({ path, message: `$${name} is not replaced; to use the environment variable, write \${${name}}` })
+    return typedPath(text, base)
+  })
   if (issues.length > 0) throw source.error(issues)
-}
-
-function withAbsolutePaths<Config extends ConfigWithPaths>(config: Config, base: string): Config {
-  const { tls } = config
-  return {
-    ...config,
-    data: config.data === NO_DATA ? NO_DATA : typedPath(config.data, base),
-    ...(tls === undefined
-      ? {}
-      : {
-          tls: {
-            key: typedPath(tls.key, base),
-            cert: typedPath(tls.cert, base),
-            ...(tls.ca === undefined ? {} : { ca: typedPath(tls.ca, base) }),
-          },
-        }),
-  }
+  return absolute
 }

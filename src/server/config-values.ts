@@ -1,4 +1,4 @@
-import type { ConfigIssue, ConfigSource } from './config-source.ts'
+import type { ConfigIssue, ConfigSource, Path } from './config-source.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 
@@ -8,23 +8,21 @@ const VARIABLE = /\$\{(\w+)(?::-([^}]*))?\}|\$\{[^}]*\}/g
 /** Replaces `${NAME}` in every text. @throws ConfigError with every text where that fails */
 export function fillIn(value: unknown, environment: Environment, source: ConfigSource): unknown {
   const issues: ConfigIssue[] = []
-  const filled = fillValue(value, [], environment, issues)
+  const filled = mapTexts(value, (text, path) =>
+    fillText(text, environment, (message) => issues.push({ path, message })),
+  )
   if (issues.length > 0) throw source.error(issues)
   return filled
 }
 
-function fillValue(
-  value: unknown,
-  path: readonly PropertyKey[],
-  environment: Environment,
-  issues: ConfigIssue[],
-): unknown {
-  if (typeof value === 'string') return fillText(value, environment, (message) => issues.push({ path, message }))
-  if (Array.isArray(value)) return value.map((item, index) => fillValue(item, [...path, index], environment, issues))
+/** A copy of `value` in which `change` has replaced every text. */
+export function mapTexts<T>(value: T, change: (text: string, path: Path) => string, path: Path = []): T {
+  if (typeof value === 'string') return change(value, path) as T
+  if (Array.isArray(value)) return value.map((item, index) => mapTexts(item, change, [...path, index])) as T
   if (typeof value !== 'object' || value === null) return value
   return Object.fromEntries(
-    Object.entries(value).map(([key, item]) => [key, fillValue(item, [...path, key], environment, issues)]),
-  )
+    Object.entries(value).map(([key, item]) => [key, mapTexts(item, change, [...path, key])]),
+  ) as T
 }
 
 function fillText(text: string, environment: Environment, mistake: (message: string) => void): string {

@@ -1,4 +1,4 @@
-import type { BranchId, Clock, Txid } from '../base/index.ts'
+import { type BranchId, type Clock, RecentMap, type Txid } from '../base/index.ts'
 import type { CoordinatorObserver } from '../coordinator/index.ts'
 import type { BranchRecord, Outcome, Vote } from '../txn/index.ts'
 
@@ -45,8 +45,8 @@ export interface TransactionTimesView {
  */
 export class TransactionTimes implements CoordinatorObserver {
   readonly #clock: Clock
-  readonly #open = new Map<Txid, Times>()
-  readonly #ended = new Map<Txid, Times>()
+  readonly #open = new RecentMap<Txid, Times>(OPEN_MAX)
+  readonly #ended = new RecentMap<Txid, Times>(KEPT_MAX)
   #sinceMs: number | undefined
 
   constructor(clock: Clock) {
@@ -70,7 +70,6 @@ export class TransactionTimes implements CoordinatorObserver {
       const endedMs = vote === 'readOnly' ? 0 : undefined
       return { branch, participant, votedMs: vote === undefined ? undefined : 0, endedMs }
     })
-    if (this.#open.size >= OPEN_MAX) dropOldest(this.#open)
     const requestedMs = this.#clock.monotonicMs()
     this.#open.set(txid, { branches: times, requestedMs, decidedMs: undefined, outcome: undefined })
   }
@@ -120,12 +119,6 @@ export class TransactionTimes implements CoordinatorObserver {
     if (times === undefined) return
     this.#open.delete(txid)
     if (!isAborted && this.#clock.monotonicMs() - requestedMs < SLOW_MS) return
-    if (this.#ended.size >= KEPT_MAX) dropOldest(this.#ended)
     this.#ended.set(txid, times)
   }
-}
-
-function dropOldest(times: Map<Txid, Times>): void {
-  const [oldest] = times.keys()
-  if (oldest !== undefined) times.delete(oldest)
 }
