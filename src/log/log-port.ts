@@ -19,6 +19,9 @@ import { decodeEntry } from './proposals/index.ts'
 /** The name in the hello of a node that has commands for the leader. */
 export const LOG_NODE_PREFIX = 'log-node-'
 
+/** The name in the hello of a leader that checks a member's new address (replica/moved-members.ts). */
+const ADDRESS_CHECK = /^node-\d+$/
+
 export interface LogPortOptions {
   readonly replica: Replica
   readonly clusterId: ClusterId
@@ -67,7 +70,7 @@ export class LogPort {
 
   #greet(hello: Hello, from: string): Welcome | Rejected {
     const { replica, clusterId } = this.#options
-    const isNode = hello.role === 'client' && hello.name.startsWith(LOG_NODE_PREFIX)
+    const isNode = hello.role === 'client' && (hello.name.startsWith(LOG_NODE_PREFIX) || ADDRESS_CHECK.test(hello.name))
     if (hello.role !== 'peer' && !isNode) {
       const message = `this is a node of the replicated log ${clusterId}, not a coordinator or a store; correct the address`
       return { kind: 'rejected', code: RejectionCode.wrongService, message }

@@ -113,6 +113,15 @@ test('after a restart of all nodes the state is there, from snapshot and log', a
   expect(again.map(({ restores }) => restores)).toEqual([1, 1, 1])
 })
 
+test('nodes that come back at other addresses find their leader there, and all take commands', async () => {
+  const [first] = await open(3)
+  await first!.log.propose({ push: 'before' })
+  for (const node of [1, 2, 3]) await stop(node)
+  const moved = await open(3, { timeoutMs: 30_000 })
+  for (const { log } of moved) await log.propose({ push: 'after' })
+  expect(moved[2]!.list).toEqual(['before', 'after', 'after', 'after'])
+})
+
 test('a new node gets the state and votes; a removed one stops', async () => {
   const nodes = await open(3, { snapshotEntries: 10 })
   for (let at = 0; at < 30; at++) await nodes[0]!.log.propose({ push: `${at}` })
