@@ -58,11 +58,11 @@ export async function runDoctor(config: ServerConfig, { timeoutMs }: DoctorOptio
 
 /** Checks a key-value store: its machine, its port and its connection to the coordinators. It changes nothing. */
 export async function diagnoseKeyValue(config: KvConfig, { timeoutMs }: DoctorOptions): Promise<DoctorReport> {
-  const { data, limits, coordinators, cluster, name } = config
+  const { data, limits, coordinators, cluster, name, token } = config
   // The participant delays votes once its log is four checkpoints ahead of the data, so the log grows no further.
   const growthBytes = 4 * limits.checkpointBytes + AHEAD_BYTES
   const disk = await checkDisk({ data, growthBytes, judge: judgeKeyValueWrites })
-  const options = askOptions(config, timeoutMs)
+  const options = { ...askOptions(config, timeoutMs), ...(token !== undefined && { token }) }
   const [port, answers] = await Promise.all([
     checkKeyValuePort(config, options),
     askCoordinators(coordinators, options),

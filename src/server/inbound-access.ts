@@ -46,7 +46,7 @@ const RIGHTS: ReadonlyMap<string, readonly CallerRole[]> = new Map(
     waiting: ['application'],
     running: ['application'],
     'leader.missed': ['application'],
-    // `concordat doctor` uses the participant's certificate.
+    // `concordat doctor` uses the participant's certificate and token.
     status: [...READERS, 'participant'],
     outcome: [...READERS, 'application'],
     'outcome with settle': ['operator', 'application'],

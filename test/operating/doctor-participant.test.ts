@@ -1,8 +1,10 @@
+import { createHash } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import type { DoctorReport } from '../../src/doctor/index.ts'
+import { freePorts } from '../../src/localfleet/index.ts'
 import { KvProcess } from '../participants/key-value.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat, root } from '../support/program.support.ts'
@@ -47,3 +49,23 @@ test.runIf(isLongRun)(
     expect(worse(gone.found)).toEqual(['error noAnswer (participant stock)', 'error noInstance (participant stock)'])
   },
 )
+
+test('the doctor asks the coordinators with the token of the key-value store', async () => {
+  const roles = ['participant', 'viewer', 'operator'] as const
+  const tokens = roles.map((role) => ({ name: role, role, sha256: createHash('sha256').update(role).digest('hex') }))
+  const fixture = (name: string): string => join(root, 'src/transport/fixtures', name)
+  const own = { key: fixture('client-key.pem'), cert: fixture('client.pem'), ca: fixture('authority.pem') }
+  const tls = { ...own, key: fixture('node-key.pem'), cert: fixture('node.pem') }
+  const fleet = await Fleet.prepare({ config: { tls, access: { coordinator: 'node-*', tokens } } })
+  fleet.startAll()
+  const file = join(fleet.directory, 'stock.yaml')
+  const config = { cluster: fleet.cluster, name: 'stock', data: fleet.directory, coordinators: fleet.addresses }
+  const [port] = await freePorts(1)
+  writeFileSync(file, JSON.stringify({ ...config, listen: `127.0.0.1:${port}`, tls: own, token: 'participant' }))
+  const silent = async () =>
+    (await examine(file)).found.findings.filter(
+      ({ what, subject }) => what === 'noAnswer' && subject.startsWith('coordinator'),
+    )
+  await until('the coordinators listen', async () => !JSON.stringify(await silent()).includes('ECONNREFUSED'))
+  expect(await silent()).toEqual([])
+})
