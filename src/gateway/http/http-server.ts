@@ -40,7 +40,11 @@ export interface HttpServerParts {
 export class HttpServer {
   readonly #parts: HttpServerParts
   readonly #server: Server
-  readonly #closing = new AbortController()
+  /**
+   * The signals of the requests under way. Not `AbortSignal.any` with one signal of the server: in Node.js 20 that one
+   * keeps a reference for each request for ever.
+   */
+  readonly #underWay = new Set<AbortController>()
   #reload: NodeJS.Timeout | undefined
 
   constructor(parts: HttpServerParts) {
@@ -63,7 +67,7 @@ export class HttpServer {
   /** Takes no more requests, and resolves when those under way are answered. */
   async close(): Promise<void> {
     clearInterval(this.#reload)
-    this.#closing.abort()
+    for (const each of this.#underWay) each.abort()
     const closed = new Promise((resolve) => this.#server.close(resolve))
     this.#server.closeIdleConnections()
     await closed
@@ -131,18 +135,24 @@ export class HttpServer {
     if (refusal !== undefined) return refusal
     const read = method === 'POST' ? await readJson(request) : { body: {} }
     if ('refusal' in read) return read.refusal
-    const gone = new AbortController()
-    response.once('close', () => gone.abort())
     const { route, parameters } = found
     const { body } = read
-    return await route.handle({
-      caller,
-      parameters,
-      query: new URLSearchParams(query),
-      headers,
-      body,
-      signal: AbortSignal.any([gone.signal, this.#closing.signal]),
-    })
+    const over = new AbortController()
+    response.once('close', () => over.abort())
+    if (!this.#server.listening) over.abort()
+    this.#underWay.add(over)
+    try {
+      return await route.handle({
+        caller,
+        parameters,
+        query: new URLSearchParams(query),
+        headers,
+        body,
+        signal: over.signal,
+      })
+    } finally {
+      this.#underWay.delete(over)
+    }
   }
 }
 

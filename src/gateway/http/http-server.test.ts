@@ -1,0 +1,66 @@
+import { once } from 'node:events'
+import { get } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { setTimeout as pause } from 'node:timers/promises'
+import v8 from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { expect, onTestFinished, test } from 'vitest'
+import { deferred, silentLogger, systemClock } from '../../base/index.ts'
+import { isLongRun } from '../../base/testing/extent.ts'
+import { InboundAccess } from '../../server/index.ts'
+import { Admission } from './admission.ts'
+import { json } from './answer.ts'
+import { HttpServer } from './http-server.ts'
+import type { Route } from './route.ts'
+import { SignIns } from './sign-ins.ts'
+
+async function serve(handle: Route['handle']): Promise<{ server: HttpServer; ask: () => Promise<string> }> {
+  const server = new HttpServer({
+    admission: new Admission(new InboundAccess({}), new SignIns(systemClock, 'cookie'), []),
+    routes: [{ method: 'GET', path: '/', action: undefined, handle }],
+    renderRefusal: () => '',
+    tls: undefined,
+    logger: silentLogger,
+    answered: undefined,
+  })
+  const port = await server.listen({ host: '127.0.0.1', port: 0 })
+  onTestFinished(() => server.close())
+  return { server, ask: async () => text((await once(get({ host: '127.0.0.1', port }), 'response'))[0]) }
+}
+
+/** The heap's size without garbage. Weak references let go of their targets only in a later turn. */
+async function heapBytes(): Promise<number> {
+  v8.setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc') as () => void
+  for (let round = 0; round < 3; round++) {
+    await pause(10)
+    collect()
+  }
+  return process.memoryUsage().heapUsed
+}
+
+test.runIf(isLongRun)('answered requests leave nothing in memory', async () => {
+  const { ask } = await serve(() => json(200, {}))
+  const REQUESTS = 5_000
+  const grownBytes: number[] = []
+  // The heap also grows while code is compiled, so the calmest round counts.
+  for (let round = 0; round < 4; round++) {
+    const before = await heapBytes()
+    for (let i = 0; i < REQUESTS; i++) await ask()
+    grownBytes.push((await heapBytes()) - before)
+  }
+  expect(Math.min(...grownBytes) / REQUESTS).toBeLessThan(15)
+})
+
+test('a request that only waits is answered when the server closes', async () => {
+  const waiting = deferred()
+  const { server, ask } = await serve(async ({ signal }) => {
+    waiting.resolve()
+    await once(signal, 'abort')
+    return json(200, { closed: true })
+  })
+  const answer = ask()
+  await waiting.promise
+  await server.close()
+  expect(JSON.parse(await answer)).toEqual({ closed: true })
+})
