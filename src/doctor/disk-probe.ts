@@ -1,15 +1,5 @@
-import { close, constants, fsync, open, unlink, write } from 'node:fs'
+import { constants, type FileHandle, open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
-
-const openAsync = promisify<string, number, number, number>(open)
-const writeAsync = promisify<number, Uint8Array, number, number, number, { bytesWritten: number }>(
-  (fd, bytes, offset, length, position, done) =>
-    write(fd, bytes, offset, length, position, (error, bytesWritten) => done(error, { bytesWritten })),
-)
-const fsyncAsync = promisify(fsync)
-const closeAsync = promisify(close)
-const unlinkAsync = promisify(unlink)
 
 /** Linux O_TMPFILE: a file without a name, which vanishes with its descriptor, even after SIGKILL or a power cut. */
 const TMPFILE = process.platform === 'linux' ? 0o20000000 | constants.O_DIRECTORY : undefined
@@ -34,42 +24,42 @@ export interface WriteTimes {
  * @throws the file system's Error, with its `code`
  */
 export async function timeDurableWrites(directory: string): Promise<WriteTimes> {
-  const fd = await openNameless(directory)
+  const file = await openNameless(directory)
   try {
-    await writeAsync(fd, Buffer.alloc(WRITE_BYTES * WRITES), 0, WRITE_BYTES * WRITES, 0)
-    await fsyncAsync(fd)
-    return summarize(await timeWrites(fd))
+    await file.write(Buffer.alloc(WRITE_BYTES * WRITES), 0, WRITE_BYTES * WRITES, 0)
+    await file.sync()
+    return summarize(await timeWrites(file))
   } finally {
-    await closeAsync(fd)
+    await file.close()
   }
 }
 
-async function timeWrites(fd: number): Promise<number[]> {
+async function timeWrites(file: FileHandle): Promise<number[]> {
   const times: number[] = []
   const bytes = Buffer.alloc(WRITE_BYTES, 1)
   const beganMs = performance.now()
   for (let index = 0; index < WRITES && performance.now() - beganMs < PROBE_MS_MAX; index++) {
     const fromMs = performance.now()
-    await writeAsync(fd, bytes, 0, WRITE_BYTES, index * WRITE_BYTES)
+    await file.write(bytes, 0, WRITE_BYTES, index * WRITE_BYTES)
     times.push(performance.now() - fromMs)
   }
   return times
 }
 
-async function openNameless(directory: string): Promise<number> {
+async function openNameless(directory: string): Promise<FileHandle> {
   const flags = constants.O_RDWR | constants.O_DSYNC
   if (TMPFILE !== undefined) {
     try {
-      return await openAsync(directory, flags | TMPFILE, 0o600)
+      return await open(directory, flags | TMPFILE, 0o600)
     } catch (error) {
       // This file system does not support O_TMPFILE.
       if (!['EOPNOTSUPP', 'EISDIR', 'EINVAL'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
     }
   }
   const path = join(directory, `.concordat-doctor-${process.pid}`)
-  const fd = await openAsync(path, flags | constants.O_CREAT | constants.O_EXCL, 0o600)
-  await unlinkAsync(path)
-  return fd
+  const file = await open(path, flags | constants.O_CREAT | constants.O_EXCL, 0o600)
+  await unlink(path)
+  return file
 }
 
 function summarize(times: readonly number[]): WriteTimes {

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { toError } from '../base/index.ts'
+import { parseAddress, toError } from '../base/index.ts'
 import { askKvStatus, type KvStatus } from '../kv/index.ts'
 import type { KvConfig } from '../participant/index.ts'
 import type { AskOptions } from '../server/index.ts'
@@ -107,8 +107,8 @@ function ownEndpoint({ listen, tls }: KvConfig): {
   readonly port: number
   readonly named: { readonly serverName?: string }
 } {
-  const at = listen.lastIndexOf(':')
-  const [host, port] = [listen.slice(0, at).replace(/^\[|\]$/g, ''), Number(listen.slice(at + 1))]
+  // The schema has checked it.
+  const { host, port } = parseAddress(listen)!
   if (host !== '0.0.0.0' && host !== '::') return { host, port, named: {} }
   const own = tls === undefined ? undefined : nameIn(tls.cert)
   if (own === undefined) return { host: '127.0.0.1', port, named: {} }

@@ -105,11 +105,11 @@ export class SnapshotStore {
   ): Promise<StoredSnapshot> {
     const name = takenName(header.position)
     // If a newer snapshot is installed meanwhile, `prune` must not remove this one before it has its name.
-    this.#retain(name)
+    this.retain({ name })
     try {
       return await this.#write(name, header, state, ready)
     } finally {
-      this.#release(name)
+      this.release({ name })
     }
   }
 
@@ -126,7 +126,7 @@ export class SnapshotStore {
       hit('raft.snapshot.written')
       await draft.publish()
       hit('raft.snapshot.named')
-      return this.#adopt({ name, header, ...written })
+      return this.adopt({ name, header, ...written })
     } catch (error) {
       // The original error says more than a failure of the clean-up.
       await draft.discard().catch(() => undefined)
@@ -150,9 +150,11 @@ export class SnapshotStore {
     return await this.check(name, position, onContent)
   }
 
-  /** Makes an installed snapshot the newest one. */
-  adopt(snapshot: StoredSnapshot): void {
-    this.#adopt(snapshot)
+  /** Makes a snapshot the newest one, unless a newer one came meanwhile. */
+  adopt(snapshot: StoredSnapshot): StoredSnapshot {
+    const index = this.#newest?.header.position.index ?? 0
+    if (snapshot.header.position.index >= index) this.#newest = snapshot
+    return snapshot
   }
 
   /** Reads a whole snapshot in slices and passes its checked content to `onContent`. @throws SnapshotDamagedError */
@@ -186,15 +188,6 @@ export class SnapshotStore {
     return { name, header, fileBytes, snapshotId: parser.snapshotId! }
   }
 
-  /** Protects the file from `prune`. */
-  retain(snapshot: StoredSnapshot): void {
-    this.#retain(snapshot.name)
-  }
-
-  release(snapshot: StoredSnapshot): void {
-    this.#release(snapshot.name)
-  }
-
   /** Durably removes snapshots that are older than the newest one, including unfinished ones. */
   async prune(): Promise<void> {
     const { disk, directory } = this.#options
@@ -207,11 +200,12 @@ export class SnapshotStore {
     }
   }
 
-  #retain(name: string): void {
+  /** Protects the file from `prune`. */
+  retain({ name }: Pick<StoredSnapshot, 'name'>): void {
     this.#retained.set(name, (this.#retained.get(name) ?? 0) + 1)
   }
 
-  #release(name: string): void {
+  release({ name }: Pick<StoredSnapshot, 'name'>): void {
     const count = this.#retained.get(name)
     assert(count !== undefined, 'only a retained snapshot is released')
     if (count === 1) this.#retained.delete(name)
@@ -223,12 +217,6 @@ export class SnapshotStore {
     const newest = this.#newest
     if (parsed === undefined || newest === undefined || name === newest.name) return false
     return parsed.position.index <= newest.header.position.index
-  }
-
-  #adopt(snapshot: StoredSnapshot): StoredSnapshot {
-    const index = this.#newest?.header.position.index ?? 0
-    if (snapshot.header.position.index >= index) this.#newest = snapshot
-    return snapshot
   }
 
   async #findNewest(files: readonly string[]): Promise<void> {

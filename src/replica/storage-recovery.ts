@@ -189,14 +189,7 @@ async function setAside(
     ...(bootstrap === undefined ? [] : [{ type: RecordType.bootstrap, payload: encodeBootstrap(bootstrap) }]),
   ]
   const { movedTo } = await setAsideDamagedLog(
-    {
-      disk,
-      directory,
-      identity: identityOf(options),
-      ...(segmentBytesMax === undefined ? {} : { segmentBytesMax }),
-      ...(random === undefined ? {} : { random }),
-      firstRecords: records,
-    },
+    { disk, directory, identity: identityOf(options), segmentBytesMax, random, firstRecords: records },
     damage,
   )
   return movedTo

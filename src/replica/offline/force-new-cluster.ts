@@ -181,9 +181,9 @@ async function setAside(
     { type: RecordType.base, payload: encodeBase({ position, discard: true }) },
     ...(bootstrap === undefined ? [] : [{ type: RecordType.bootstrap, payload: encodeBootstrap(bootstrap) }]),
   ]
-  const size = segmentBytesMax === undefined ? {} : { segmentBytesMax }
+
   const damage = new WalDamagedError(`${directory}/${UNFINISHED}`, 0, 'its log is being replaced')
-  await setAsideDamagedLog({ disk, directory, identity: { clusterId, nodeId }, firstRecords, ...size }, damage)
+  await setAsideDamagedLog({ disk, directory, identity: { clusterId, nodeId }, firstRecords, segmentBytesMax }, damage)
 }
 
 /**
