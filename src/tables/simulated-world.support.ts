@@ -5,7 +5,6 @@ import type { Resource } from '../resources/index.ts'
 import { SimDatabase, type SimSession, simResource } from '../sim/databases/index.ts'
 import { SimFleet } from '../sim/fleet/fleet.ts'
 import type { Process } from '../sim/kernel/process.ts'
-import type { SimProcess } from '../sim/kernel/types.ts'
 import { type Note, SimWorld } from '../sim/kernel/world.ts'
 
 /** The first one has Concordat's tables. */
@@ -34,7 +33,7 @@ export interface WorldOptions {
 }
 
 export interface SimApplication {
-  readonly process: SimProcess
+  readonly process: Process
   readonly concordat: Concordat
   readonly resources: readonly [Resource<SimSession>, Resource<SimSession>]
   readonly random: () => number
@@ -130,7 +129,7 @@ export abstract class ApplicationWorld {
     this.world.after(downMs, () => this.restart(process.name))
   }
 
-  async #runApplication(process: SimProcess): Promise<void> {
+  async #runApplication(process: Process): Promise<void> {
     const { clock, randomFill } = process
     const random = (): number => process.random.uint32() / 2 ** 32
     const addresses = this.fleet.addresses.map((address) => {
@@ -147,12 +146,12 @@ export abstract class ApplicationWorld {
   }
 }
 
-function resourceOf(process: SimProcess, name: string) {
+function resourceOf(process: Process, name: string) {
   return simResource(process, { name, engine: 'postgres', sessions: SESSIONS, witness: false })
 }
 
 /** Repeats what a database refused while it was away. */
-export async function insist<T>(process: SimProcess, work: () => Promise<T>): Promise<T> {
+export async function insist<T>(process: Process, work: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
       return await work()

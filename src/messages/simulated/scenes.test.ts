@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest'
 import { armFailpoints, sleep } from '../../base/index.ts'
 import { isLongRun } from '../../base/testing/extent.ts'
-import type { SimProcess } from '../../sim/kernel/types.ts'
+import type { Process } from '../../sim/kernel/process.ts'
 import { ShopWorld } from './world.support.ts'
 
-const dies = (played: ShopWorld, process: SimProcess): void => played.kill(process, 20_000)
-const diesWithDatabase = (played: ShopWorld, process: SimProcess): void => {
+const dies = (played: ShopWorld, process: Process): void => played.kill(process, 20_000)
+const diesWithDatabase = (played: ShopWorld, process: Process): void => {
   played.kill(played.world.process('hotels')!, 10_000)
   dies(played, process)
 }
-const isSlow = (_: ShopWorld, { clock }: SimProcess): Promise<void> => sleep(clock, 3_000)
+const isSlow = (_: ShopWorld, { clock }: Process): Promise<void> => sleep(clock, 3_000)
 
 describe('in the simulator each sale has one message, in its order, and one bill', () => {
   test.each([
@@ -23,7 +23,7 @@ describe('in the simulator each sale has one message, in its order, and one bill
     for (let seed = 1; seed <= (isLongRun ? 50 : 1); seed++) {
       const played = new ShopWorld(seed)
       let hasHappened = false
-      const pass = (point: string, process: SimProcess | undefined): Promise<void> | void => {
+      const pass = (point: string, process: Process | undefined): Promise<void> | void => {
         if (hasHappened || point !== at || process === undefined) return
         hasHappened = true
         return act(played, process)

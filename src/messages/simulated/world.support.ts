@@ -1,6 +1,6 @@
 import { silentLogger, sleep } from '../../base/index.ts'
 import { currentTransaction } from '../../client/index.ts'
-import type { SimProcess } from '../../sim/kernel/types.ts'
+import type { Process } from '../../sim/kernel/process.ts'
 import { ApplicationWorld, insist, type SimApplication } from '../../tables/simulated-world.support.ts'
 import { Inbox } from '../inbox.ts'
 import type { WaitingMessage } from '../message.ts'
@@ -13,7 +13,7 @@ export type ShopPoint = 'published' | 'billing' | 'billed'
 
 /** Two simulated applications. Each sale works in two databases and sends a message, whose consumer writes a bill. */
 export class ShopWorld extends ApplicationWorld {
-  onPoint: (point: ShopPoint, process: SimProcess) => Promise<void> | void = () => {}
+  onPoint: (point: ShopPoint, process: Process) => Promise<void> | void = () => {}
   /** How many deliveries the inbox dropped. */
   dropped = 0
   /** All that the broker took. It delivers a message again each second until a consumer acknowledges it. */
@@ -58,7 +58,7 @@ export class ShopWorld extends ApplicationWorld {
     }
   }
 
-  async #consume(process: SimProcess, bill: (message: WaitingMessage) => Promise<boolean>): Promise<void> {
+  async #consume(process: Process, bill: (message: WaitingMessage) => Promise<boolean>): Promise<void> {
     for (;;) {
       await sleep(process.clock, 100)
       const message = this.#queue.find(({ dueMs }) => dueMs <= this.world.nowMs)

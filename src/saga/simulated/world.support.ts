@@ -2,7 +2,6 @@ import { sleep } from '../../base/index.ts'
 import type { Transaction } from '../../client/index.ts'
 import type { SimSession } from '../../sim/databases/index.ts'
 import type { Process } from '../../sim/kernel/process.ts'
-import type { SimProcess } from '../../sim/kernel/types.ts'
 import {
   ApplicationWorld,
   insist,
@@ -30,7 +29,7 @@ export class SagaWorld extends ApplicationWorld {
   /** What `begin` answered to the applications. */
   readonly begun: boolean[] = []
   /** Called at each point of a saga that an application passes. */
-  onPoint: (point: SagaPoint, process: SimProcess) => Promise<void> | void = () => {}
+  onPoint: (point: SagaPoint, process: Process) => Promise<void> | void = () => {}
   /** The saga's code, which a test can replace in the runs that follow. */
   plan: Plan
   readonly #options: SagaWorldOptions
@@ -38,7 +37,7 @@ export class SagaWorld extends ApplicationWorld {
   /** The bank remembers a key after its refund, because the call of a process that stood still may come later (S5). */
   readonly #refunded = new Set<string>()
   readonly #generated: GeneratedSagas
-  readonly #definitions: { readonly process: SimProcess; readonly definition: SagaDefinition<unknown, unknown> }[] = []
+  readonly #definitions: { readonly process: Process; readonly definition: SagaDefinition<unknown, unknown> }[] = []
 
   constructor(options: SagaWorldOptions) {
     super(options)
@@ -72,7 +71,7 @@ export class SagaWorld extends ApplicationWorld {
   operate(act: (saga: SagaDefinition<unknown, unknown>) => Promise<unknown>): void {
     const saga = this.#definitions.find(({ process }) => process.alive)
     if (saga === undefined) return
-    this.world.dispatch(saga.process as Process, () => {
+    this.world.dispatch(saga.process, () => {
       act(saga.definition).catch(() => {})
     })
   }
@@ -93,15 +92,15 @@ export class SagaWorld extends ApplicationWorld {
     await this.#begin(process, saga)
   }
 
-  async #begin(process: SimProcess, saga: SagaDefinition<unknown, unknown>): Promise<void> {
+  async #begin(process: Process, saga: SagaDefinition<unknown, unknown>): Promise<void> {
     this.begun.push(await insist(process, () => saga.begin('1', {})))
     for (const [event, data] of Object.entries(this.#options.events ?? {})) {
       await insist(process, () => saga.tell('1', event, data))
     }
   }
 
-  readonly #resources = new WeakMap<SimProcess, SimApplication['resources']>()
-  readonly #processes = new WeakMap<object, SimProcess>()
+  readonly #resources = new WeakMap<Process, SimApplication['resources']>()
+  readonly #processes = new WeakMap<object, Process>()
 
   #effects(): Effects {
     const outside = async (saga: object, work: () => void): Promise<void> => {

@@ -2,7 +2,7 @@ import { armFailpoints, type FailpointName } from '../../base/index.ts'
 import { isExcused } from '../checks/fatal-errors.ts'
 import { FaultContext } from '../faults/context.ts'
 import { SimFleet } from '../fleet/fleet.ts'
-import type { DiskedWorld, FleetView, Workload, WorkloadSize } from '../kernel/workload.ts'
+import type { FleetView, Workload, WorkloadSize } from '../kernel/workload.ts'
 import { type Failure, type Note, SimWorld } from '../kernel/world.ts'
 import type { Oracle } from '../oracle/index.ts'
 import { BankWorkload, MixedWorkload, RawWorkload } from '../workload/index.ts'
@@ -44,7 +44,7 @@ const LOOK_MS = 50
 const WORKLOADS: Record<
   CrashScenario['workload'],
   new (
-    world: DiskedWorld,
+    world: SimWorld,
     fleet: FleetView,
     size: WorkloadSize,
   ) => Workload & { readonly oracle: Oracle }

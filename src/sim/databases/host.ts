@@ -1,7 +1,7 @@
 import type { Clock, Prng } from '../../base/index.ts'
 import type { Channels } from '../kernel/types.ts'
 
-/** The part of a `SimProcess` that a simulated server or driver uses. */
+/** The part of a `Process` that a simulated server or driver uses. */
 export interface HostProcess {
   readonly clock: Clock
   readonly channels: Channels

@@ -2,8 +2,9 @@ import { type ClusterId, makeTxid, sleep, type Txid } from '../../base/index.ts'
 import { RemoteCoordinators } from '../../client/index.ts'
 import { type Reply, silentLogger } from '../../coordinator/index.ts'
 import type { BranchRecord } from '../../txn/index.ts'
-import type { SimProcess, World } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 import type { FleetView, Victim } from '../kernel/workload.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import { participantOf } from './decisions-resource.ts'
 import { BRANCHES, type DecisionRecord } from './record.ts'
 
@@ -20,7 +21,7 @@ const PREPARED: readonly BranchRecord[] = BRANCHES.map((branch) => ({
 
 /** What the applications share. */
 export interface DecisionsWork {
-  readonly world: World
+  readonly world: SimWorld
   readonly fleet: FleetView
   readonly loading: boolean
   /** The average pause between two transactions of one application. */
@@ -40,7 +41,7 @@ export class DecisionsApplication implements Victim {
   readonly host: string
   readonly records: DecisionRecord[] = []
   readonly #workload: DecisionsWork
-  #process: SimProcess | undefined
+  #process: Process | undefined
 
   constructor(workload: DecisionsWork, number: number) {
     this.#workload = workload
@@ -54,7 +55,7 @@ export class DecisionsApplication implements Victim {
     this.#process = this.#workload.world.spawn({ name, host, main: (process) => this.#main(process) })
   }
 
-  async #main(process: SimProcess): Promise<void> {
+  async #main(process: Process): Promise<void> {
     const { fleet, transactionsPerApplication, pauseMs } = this.#workload
     const port = this.#connect(process)
     for (const record of this.records) if (!record.settled) void this.#settle(process, port, record)
@@ -75,7 +76,7 @@ export class DecisionsApplication implements Victim {
     }
   }
 
-  #connect(process: SimProcess): RemoteCoordinators {
+  #connect(process: Process): RemoteCoordinators {
     const addresses = this.#workload.fleet.addresses.map((address) => {
       const colon = address.lastIndexOf(':')
       return { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) }
@@ -93,7 +94,7 @@ export class DecisionsApplication implements Victim {
   }
 
   async #decide(
-    process: SimProcess,
+    process: Process,
     port: RemoteCoordinators,
     record: DecisionRecord,
     clusterId: ClusterId,
@@ -106,7 +107,7 @@ export class DecisionsApplication implements Victim {
     else if (process.alive) await this.#settle(process, port, record)
   }
 
-  async #settle(process: SimProcess, port: RemoteCoordinators, record: DecisionRecord): Promise<void> {
+  async #settle(process: Process, port: RemoteCoordinators, record: DecisionRecord): Promise<void> {
     const { clusterId } = this.#workload.fleet
     const { txid } = record
     for (;;) {

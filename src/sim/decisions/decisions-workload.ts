@@ -1,7 +1,8 @@
 import type { Txid } from '../../base/index.ts'
 import type { Reply } from '../../coordinator/index.ts'
-import type { SimProcess, World } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 import type { FleetView, Victim, Workload, WorkloadSize } from '../kernel/workload.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import { DecisionsApplication, type DecisionsWork } from './decisions-application.ts'
 import { decisionsResource } from './decisions-resource.ts'
 import type { DecisionRecord } from './record.ts'
@@ -12,7 +13,7 @@ import type { DecisionRecord } from './record.ts'
  */
 export class DecisionsWorkload implements Workload, DecisionsWork {
   readonly victims: readonly Victim[]
-  readonly #world: World
+  readonly #world: SimWorld
   readonly #fleet: FleetView
   readonly #size: WorkloadSize
   readonly #records = new Map<Txid, DecisionRecord>()
@@ -20,7 +21,7 @@ export class DecisionsWorkload implements Workload, DecisionsWork {
   readonly #tally = { committed: 0, aborted: 0, unknown: 0 }
   #loading = true
 
-  constructor(world: World, fleet: FleetView, size: WorkloadSize) {
+  constructor(world: SimWorld, fleet: FleetView, size: WorkloadSize) {
     this.#world = world
     this.#fleet = fleet
     this.#size = size
@@ -28,7 +29,7 @@ export class DecisionsWorkload implements Workload, DecisionsWork {
     this.victims = this.#applications
   }
 
-  get world(): World {
+  get world(): SimWorld {
     return this.#world
   }
 
@@ -40,7 +41,7 @@ export class DecisionsWorkload implements Workload, DecisionsWork {
     return this.#loading
   }
 
-  readonly resources = (_process: SimProcess) => [
+  readonly resources = (_process: Process) => [
     decisionsResource(0, () => this.#records),
     decisionsResource(1, () => this.#records),
   ]

@@ -42,8 +42,7 @@ export class SimDisk {
   /** The next durable write goes to the wrong place: its offset changes by this many bytes. */
   misdirectBy: number | undefined
   onMisdirected: ((path: string, from: number, to: number) => void) | undefined
-  /** The number of operations, and of those that failed because of an error or a full disk. */
-  operations = 0
+  /** The number of operations that failed because of an error or a full disk. */
   errorsGiven = 0
   readonly #world: DiskWorld
   readonly #prng: Prng
@@ -100,7 +99,6 @@ export class SimDisk {
   /** The fate of an operation that begins now. `never`: the process has just died. */
   fate(process: Process, kind: DiskOperationKind, path: string): 'done' | 'never' | 'EIO' {
     if (!process.alive) return 'never'
-    this.operations++
     process.trap?.('disk')
     const fate = process.alive ? (this.trap?.({ kind, path }) ?? 'done') : 'never'
     if (!process.alive || fate === 'never') return 'never'

@@ -6,7 +6,6 @@ import { codeOf, isRefusedForGood } from '../checks/fatal-errors.ts'
 import { LedgerChecks } from '../checks/ledger-checks.ts'
 import { RaftChecks } from '../checks/raft-checks.ts'
 import type { Process } from '../kernel/process.ts'
-import type { SimProcess } from '../kernel/types.ts'
 import type { CoordinatorView, FleetView, Workload } from '../kernel/workload.ts'
 import type { SimWorld } from '../kernel/world.ts'
 import { type SimFleetSettings, SimNode } from './node.ts'
@@ -57,8 +56,8 @@ export class SimFleet implements FleetView {
       ...options,
       clusterId: this.clusterId,
       members,
-      resources: (process: SimProcess) => this.#workload.resources(process),
-      participants: (process: SimProcess) => this.#workload.participantClient?.(process),
+      resources: (process: Process) => this.#workload.resources(process),
+      participants: (process: Process) => this.#workload.participantClient?.(process),
       services: () => this.#workload.services ?? [],
       httpExchange: (process, place) => this.#workload.httpExchange?.(process, place),
     }

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest'
 import type { Resource } from '../../resources/index.ts'
-import type { SimProcess } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 import { SimWorld } from '../kernel/world.ts'
 import { SimFleet } from './fleet.ts'
 import type { SimNode } from './node.ts'
@@ -14,7 +14,7 @@ let fleet: SimFleet
 let cutOff: Set<string>
 
 /** An empty database. */
-function databaseOf({ host }: SimProcess): Resource<unknown> {
+function databaseOf({ host }: Process): Resource<unknown> {
   const answer = async (): Promise<readonly []> => {
     if (cutOff.has(host)) throw new Error('connect ETIMEDOUT')
     return []

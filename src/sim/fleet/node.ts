@@ -7,7 +7,7 @@ import { isRefusedForGood } from '../checks/fatal-errors.ts'
 import type { RaftChecks } from '../checks/raft-checks.ts'
 import { SimDisk } from '../disk/sim-disk.ts'
 import type { Process } from '../kernel/process.ts'
-import type { Death, SimProcess } from '../kernel/types.ts'
+import type { Death } from '../kernel/types.ts'
 import type { SimWorld } from '../kernel/world.ts'
 import { nodeLogger } from './node-logger.ts'
 
@@ -20,12 +20,12 @@ export interface SimFleetSettings {
   readonly resolver: ServerConfig['resolver']
   /** The minor version of the protocol that all nodes use at first. */
   readonly protocolMinor: number
-  readonly resources: (process: SimProcess) => readonly Resource<unknown>[]
-  readonly participants: (process: SimProcess) => ParticipantClient | undefined
+  readonly resources: (process: Process) => readonly Resource<unknown>[]
+  readonly participants: (process: Process) => ParticipantClient | undefined
   /** The services that are called at URLs. */
   readonly services: () => ServerConfig['participants']
   /** How coordinators call them; undefined when there are none. */
-  readonly httpExchange: (process: SimProcess, place: HttpPlace) => HttpExchange | undefined
+  readonly httpExchange: (process: Process, place: HttpPlace) => HttpExchange | undefined
 }
 
 /** How long a supervisor waits before it restarts a coordinator that ended by itself. */
@@ -112,7 +112,7 @@ export class SimNode {
     this.#process = this.#world.spawn({
       name: this.name,
       host: this.host,
-      main: (process) => this.#main(process as Process),
+      main: (process) => this.#main(process),
       onDeath: (death) => this.#died(death),
       clock: { rate: 1 + (this.#prng.below(2_001) - 1_000) / 10_000_000 },
     })

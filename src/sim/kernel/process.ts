@@ -2,7 +2,7 @@ import { type Clock, type Prng, type Timer, toError } from '../../base/index.ts'
 import type { Network } from '../../transport/index.ts'
 import type { QueuedEvent } from './event-queue.ts'
 import type { HostClock } from './host-clock.ts'
-import type { Channels, Death, SimProcess, SpawnOptions } from './types.ts'
+import type { Channels, Death } from './types.ts'
 
 /** The part of the world that a process uses. */
 export interface ProcessWorld {
@@ -22,15 +22,37 @@ export interface ProcessNets {
   readonly channels: Channels
 }
 
-/** One run of a simulated process. See SimProcess. */
-export class Process implements SimProcess {
+export interface SpawnOptions {
+  /** Unique among running processes, for example `node-1`, `flights`, `app-2`. */
+  readonly name: string
+  /** The machine's address. Several processes may share one. */
+  readonly host: string
+  /** An exception or rejection from `main` crashes the process and fails the run. */
+  readonly main: (process: Process) => void | Promise<void>
+  /** Called when the process has died, possibly in the middle of its work. Runs outside of every process. */
+  readonly onDeath?: (death: Death) => void
+  /** A `rate` of 1.0001 makes the clock fast. `wallOffsetMs` is the initial error of the wall clock. */
+  readonly clock?: { readonly rate?: number; readonly wallOffsetMs?: number }
+}
+
+/**
+ * One run of a process. All its seams end with it: timers do not fire, sockets send nothing, and disk operations never
+ * settle. Code of a dead process may run until its next await, but it does not change the world.
+ */
+export class Process {
   readonly name: string
   readonly host: string
+  /** The number of the run under this name, from 1. */
   readonly incarnation: number
+  /** Replaces Math.random and crypto. */
   readonly random: Prng
+  /** The machine's clock. */
   readonly clock: Clock
+  /** Byte streams, for the production transport. */
   readonly network: Network
+  /** Connections for simulated protocols without bytes, such as those between databases and their clients. */
   readonly channels: Channels
+  /** Replaces setImmediate: runs a task at the end of this turn. */
   readonly later: (task: () => void) => void
   /** How long one turn of its event loop lasts. Messages that arrive meanwhile belong to the same turn. */
   readonly turnMs: number
@@ -82,6 +104,7 @@ export class Process implements SimProcess {
     return this.#paused
   }
 
+  /** Replaces randomFillSync: fills a buffer with seeded random bytes. */
   readonly randomFill = (bytes: Uint8Array): void => {
     for (let i = 0; i < bytes.length; i++) bytes[i] = this.random.below(256)
   }
@@ -96,6 +119,7 @@ export class Process implements SimProcess {
     }
   }
 
+  /** The process ends by itself. Its open sockets are closed normally. */
   exit(): void {
     this.#die('exit')
   }
@@ -104,6 +128,7 @@ export class Process implements SimProcess {
     this.#die(death)
   }
 
+  /** SIGSTOP: nothing runs until `resume`, and events wait. */
   pause(): void {
     if (!this.#alive || this.#paused) return
     this.#paused = true
@@ -120,6 +145,7 @@ export class Process implements SimProcess {
     for (const task of this.backlog.arrived.splice(0)) this.#world.scheduleLater(this, task)
   }
 
+  /** Moves the machine's wall clock forward or back. The monotonic clock never jumps. */
   jumpWall(byMs: number): void {
     this.hostClock.jumpWall(byMs)
     this.#world.note(this.name, `its wall clock jumps by ${byMs} ms`)

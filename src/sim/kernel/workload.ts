@@ -3,9 +3,9 @@ import type { ParticipantClient } from '../../coordinator/index.ts'
 import type { Resource } from '../../resources/index.ts'
 import type { HttpExchange, HttpPlace, ServerConfig } from '../../server/index.ts'
 import type { TransactionView } from '../../txn/index.ts'
-import type { DiskWorld, SimDisk } from '../disk/sim-disk.ts'
+import type { SimDisk } from '../disk/sim-disk.ts'
 import type { Process } from './process.ts'
-import type { SimProcess, World } from './types.ts'
+import type { SimWorld } from './world.ts'
 
 /** The coordinators, as applications and databases see them. */
 export interface FleetView {
@@ -51,12 +51,12 @@ export interface WorkloadSize {
 /** The databases and applications, and the oracle that checks every answer. */
 export interface Workload {
   /** The resources for a coordinator's resolver. Their pools belong to `process`. */
-  readonly resources: (process: SimProcess) => readonly Resource<unknown>[]
+  readonly resources: (process: Process) => readonly Resource<unknown>[]
   /** How a coordinator in `process` reaches participants in other processes, if there are any. */
-  readonly participantClient?: (process: SimProcess) => ParticipantClient
+  readonly participantClient?: (process: Process) => ParticipantClient
   /** The services that coordinators call at URLs, as in their configuration, and how they call them. */
   readonly services?: ServerConfig['participants']
-  readonly httpExchange?: (process: SimProcess, place: HttpPlace) => HttpExchange
+  readonly httpExchange?: (process: Process, place: HttpPlace) => HttpExchange
   /** The processes that faults may crash, restart, pause and cut off, besides the coordinators. */
   readonly victims: readonly Victim[]
   /** Starts the databases and applications. Called once, before the coordinators start. */
@@ -86,9 +86,4 @@ export interface Victim {
   readonly disk?: SimDisk
 }
 
-/** A world whose machines have disks. */
-export interface DiskedWorld extends World, DiskWorld {
-  dispatch(process: Process, task: () => void): void
-}
-
-export type MakeWorkload = (world: DiskedWorld, fleet: FleetView, size: WorkloadSize) => Workload
+export type MakeWorkload = (world: SimWorld, fleet: FleetView, size: WorkloadSize) => Workload

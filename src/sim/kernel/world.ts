@@ -4,8 +4,8 @@ import { EventQueue, type QueuedEvent } from './event-queue.ts'
 import { seedOf, TraceHash } from './hash.ts'
 import { HostClock } from './host-clock.ts'
 import { drive, type Stepper } from './loop.ts'
-import { Process, type ProcessWorld } from './process.ts'
-import type { Cancel, Death, SpawnOptions, World } from './types.ts'
+import { Process, type ProcessWorld, type SpawnOptions } from './process.ts'
+import type { Death } from './types.ts'
 
 /** The first failed check or uncaught error of a run. */
 export interface Failure {
@@ -26,16 +26,21 @@ export interface SimWorldOptions {
   readonly seed: number
   /** Receives every line of the trace. Without it, the run has no trace. */
   readonly onNote?: ((note: Note) => void) | undefined
-  /** The limit of macrotasks. A run that reaches it fails, because it probably loops. */
-  readonly stepsMax?: number
 }
 
+/** The limit of macrotasks. A run that reaches it fails, because it probably loops. */
 const STEPS_MAX = 50_000_000
 /** Comes before all random ties, so such events keep their order. */
 const IN_ORDER = -1
 
-/** The simulated world: time, processes and the network between them. See World. */
-export class SimWorld implements World, ProcessWorld, Stepper {
+/**
+ * The simulated world: time, processes and the network. One seed determines everything: simulated code must not use the
+ * machine's clock, randomness or timers, which throw during a run (see guard.ts).
+ *
+ * The world runs one macrotask at a time: a timer, a message or a finished disk operation. All its microtasks run
+ * before the next macrotask, as in Node. Every macrotask belongs to one process, or to the world itself.
+ */
+export class SimWorld implements ProcessWorld, Stepper {
   readonly seed: number
   readonly hash = new TraceHash()
   readonly marks = new Map<string, number>()
@@ -44,6 +49,7 @@ export class SimWorld implements World, ProcessWorld, Stepper {
   onStep: ((owner: Process | undefined) => void) | undefined
   failure: Failure | undefined
   steps = 0
+  /** The true time in ms since the run began. Processes have their own clocks, which may differ. */
   nowMs = 0
   readonly #options: SimWorldOptions
   readonly #queue = new EventQueue<Process | undefined>()
@@ -73,11 +79,7 @@ export class SimWorld implements World, ProcessWorld, Stepper {
     return this.#current
   }
 
-  /** Whether the run has a trace. */
-  get traced(): boolean {
-    return this.#options.onNote !== undefined
-  }
-
+  /** A random generator that depends only on the seed and the name, so its use does not change other generators. */
   random(name: string): Prng {
     let stream = this.#streams.get(name)
     if (stream === undefined) {
@@ -87,13 +89,12 @@ export class SimWorld implements World, ProcessWorld, Stepper {
     return stream
   }
 
-  after(delayMs: number, task: () => void): Cancel {
-    const event = this.#queue.add(this.nowMs + delayMs, this.#ties.uint32(), undefined, task)
-    return () => {
-      event.task = undefined
-    }
+  /** Calls `task` once after `delayMs` of true time. It belongs to no process, so no crash cancels it. */
+  after(delayMs: number, task: () => void): void {
+    this.schedule(undefined, delayMs, task)
   }
 
+  /** Starts a process. `main` runs as its first macrotask. A name can be used again after the process has died. */
   spawn(options: SpawnOptions): Process {
     const { name, host } = options
     if (this.#processes.has(name)) throw new Error(`a process called ${name} is running already`)
@@ -124,7 +125,7 @@ export class SimWorld implements World, ProcessWorld, Stepper {
   async run(untilMs: number): Promise<void> {
     this.#untilMs = untilMs
     this.#stopped = false
-    await drive(this, this.traced)
+    await drive(this, this.#options.onNote !== undefined)
   }
 
   /** Ends the current `run` after this macrotask. */
@@ -132,15 +133,18 @@ export class SimWorld implements World, ProcessWorld, Stepper {
     this.#stopped = true
   }
 
+  /** Adds a line to the trace. Pass a function if the text is expensive: it is called only when the run is traced. */
   note(actor: string, what: string | (() => string)): void {
     const { onNote } = this.#options
     if (onNote !== undefined) onNote({ atMs: this.nowMs, actor, what: typeof what === 'string' ? what : what() })
   }
 
+  /** Call this when a rare branch is reached. */
   mark(name: string): void {
     this.marks.set(name, (this.marks.get(name) ?? 0) + 1)
   }
 
+  /** Ends the run as failed. `check` is a short stable name such as `P1` or `electionSafety`. */
   fail(check: string, what: string, error?: Error): void {
     if (this.failure !== undefined) return
     this.failure = { check, what, atMs: this.nowMs, error }
@@ -194,7 +198,7 @@ export class SimWorld implements World, ProcessWorld, Stepper {
     }
     this.nowMs = event.at
     this.#execute(event)
-    if (++this.steps > (this.#options.stepsMax ?? STEPS_MAX)) this.fail('runaway', `more than ${this.steps} steps`)
+    if (++this.steps > STEPS_MAX) this.fail('runaway', `more than ${this.steps} steps`)
     return true
   }
 

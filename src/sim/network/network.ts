@@ -8,7 +8,7 @@ import {
   type NetworkListener,
 } from '../../transport/index.ts'
 import type { Process, ProcessNets } from '../kernel/process.ts'
-import type { Channel, Channels, Death, NetworkFaults } from '../kernel/types.ts'
+import type { Channel, Channels, Death } from '../kernel/types.ts'
 import { SimChannel } from './channel.ts'
 import { CALM, type NetworkConditions } from './conditions.ts'
 import { FrameShuffler } from './frame-shuffler.ts'
@@ -39,8 +39,11 @@ const KEEPALIVE_MS = 10_000
 /** How long the driver of a simulated database waits for a connection. */
 const CHANNEL_CONNECT_MS = 10_000
 
-/** The network between all hosts, and its faults. */
-export class SimNetwork implements NetworkFaults {
+/**
+ * The network between all hosts, and its faults. Each direction is separate, so blocking one direction makes a one-way
+ * partition.
+ */
+export class SimNetwork {
   conditions: NetworkConditions = CALM
   /** The hosts of the coordinators. Raft frames between them may be shuffled. */
   readonly fleetHosts = new Set<string>()
@@ -63,6 +66,7 @@ export class SimNetwork implements NetworkFaults {
 
   // ------------------------------------------------------------------- faults
 
+  /** Blocks one direction without an error until it is unblocked. Sent data waits, as TCP retransmits it. */
   block(from: string, to: string): void {
     this.#route(from, to).blocks++
   }
@@ -73,6 +77,7 @@ export class SimNetwork implements NetworkFaults {
     if (route.blocks > 0 && --route.blocks === 0) route.refresh()
   }
 
+  /** Breaks every connection between two hosts, with an error at each end that can still be reached. */
   reset(a: string, b: string): void {
     for (const end of this.#endsBetween(a, b)) end.breakDown()
   }
@@ -86,6 +91,7 @@ export class SimNetwork implements NetworkFaults {
     }
   }
 
+  /** Unblocks all directions and resets all latencies. */
   heal(): void {
     this.conditions = CALM
     for (const routes of this.#routes.values()) {

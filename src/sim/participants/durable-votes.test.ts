@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { makeTxid, parseTxid, txidToBytes } from '../../base/index.ts'
 import { Inode } from '../../wal/index.ts'
 import type { SimDisk } from '../disk/sim-disk.ts'
-import type { World } from '../kernel/types.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import { DurableVotes } from './durable-votes.ts'
 
 const TXID = parseTxid(makeTxid(1_000, new Uint8Array(10)))
@@ -19,7 +19,7 @@ function recordOf(type: number): Buffer {
 /** The failed checks when a vote to commit is sent while the log contains `inode`. */
 function checksFailedWith(inode: Inode): readonly string[] {
   const failed: string[] = []
-  const world = { fail: (check: string) => failed.push(check) } as unknown as World
+  const world = { fail: (check: string) => failed.push(check) } as unknown as SimWorld
   const disk = { files: () => [['/log/1', inode]] } as unknown as SimDisk
   new DurableVotes(world, disk, '/log', [VOTE], () => {}).sent('seats', TXID, 0)
   return failed

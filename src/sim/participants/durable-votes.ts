@@ -1,6 +1,6 @@
 import { type Txid, txidToBytes } from '../../base/index.ts'
 import type { SimDisk } from '../disk/sim-disk.ts'
-import type { World } from '../kernel/types.ts'
+import type { SimWorld } from '../kernel/world.ts'
 
 /** The distance from a record's type to its payload (wal/format.ts). Every vote's payload begins with a txid. */
 const TYPE_BEFORE = 5
@@ -11,7 +11,7 @@ const TXID_BYTES = 16
  * checks the durable bytes of the participant's log. Bytes in the page cache do not count.
  */
 export class DurableVotes {
-  readonly #world: World
+  readonly #world: SimWorld
   readonly #disk: SimDisk
   readonly #directory: string
   readonly #types: readonly number[]
@@ -23,7 +23,7 @@ export class DurableVotes {
    * @param types the types of records that contain a vote to commit
    * @param onVote called after the first vote for each branch
    */
-  constructor(world: World, disk: SimDisk, directory: string, types: readonly number[], onVote: () => void) {
+  constructor(world: SimWorld, disk: SimDisk, directory: string, types: readonly number[], onVote: () => void) {
     this.#world = world
     this.#disk = disk
     this.#directory = directory

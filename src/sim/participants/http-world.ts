@@ -1,5 +1,5 @@
 import type { HttpExchange, HttpPlace, HttpRequest, HttpResponse } from '../../server/index.ts'
-import type { SimProcess } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 
 /** The coordinators' credentials. Not a signature, because it contains the time, and clocks here jump by an hour. */
 export const SERVICE_CREDENTIALS = { token: 'a-token-of-the-simulated-world' } as const
@@ -28,12 +28,12 @@ interface ReceivedRequest {
 
 /** HTTP between simulated machines: one connection for each call, and proxies in between that may fail. */
 export class SimHttpExchange implements HttpExchange {
-  readonly #process: SimProcess
+  readonly #process: Process
   readonly #place: HttpPlace
   readonly #chaos: () => HttpChaos
   readonly #mark: (name: string) => void
 
-  constructor(process: SimProcess, place: HttpPlace, chaos: () => HttpChaos, mark: (name: string) => void) {
+  constructor(process: Process, place: HttpPlace, chaos: () => HttpChaos, mark: (name: string) => void) {
     this.#process = process
     this.#place = place
     this.#chaos = chaos
@@ -80,7 +80,7 @@ export class SimHttpExchange implements HttpExchange {
 
 /** Accepts HTTP calls for a service. */
 export function serveHttp(
-  process: SimProcess,
+  process: Process,
   url: string,
   answer: (question: ReceivedRequest) => Promise<{ readonly status: number; readonly body: object }>,
 ): void {

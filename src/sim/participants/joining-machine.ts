@@ -2,8 +2,8 @@ import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
 import type { Transaction } from '../../client/index.ts'
 import { joining } from '../../participant/joining/index.ts'
 import type { Resource } from '../../resources/index.ts'
-import type { SimProcess } from '../kernel/types.ts'
-import type { DiskedWorld } from '../kernel/workload.ts'
+import type { Process } from '../kernel/process.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import { ParticipantMachine, type RunningProgram } from './machine.ts'
 import { tappedNetwork } from './tapped-network.ts'
 
@@ -16,7 +16,7 @@ export interface JoiningMachineOptions<Work> {
   /** Called after the instance has voted to commit a branch. */
   readonly onVote: (machine: ParticipantMachine, txid: Txid, branch: BranchId) => void
   /** The service's own code: its database, and the work of a call. Resolves to the balance that it read. */
-  readonly program: (process: SimProcess) => {
+  readonly program: (process: Process) => {
     readonly resource: Resource<unknown>
     readonly handler: (tx: Transaction, work: Work) => Promise<number>
   }
@@ -39,7 +39,7 @@ export interface JoiningAnswer {
 export class JoiningMachine<Work> extends ParticipantMachine {
   readonly workAddress: string
 
-  constructor(world: DiskedWorld, options: JoiningMachineOptions<Work>) {
+  constructor(world: SimWorld, options: JoiningMachineOptions<Work>) {
     super(world, options.name, options.host, (process) => open(world, options, process, voted))
     const voted = (txid: Txid, branch: BranchId): void => options.onVote(this, txid, branch)
     this.workAddress = `joins:${options.name}`
@@ -47,9 +47,9 @@ export class JoiningMachine<Work> extends ParticipantMachine {
 }
 
 async function open<Work>(
-  world: DiskedWorld,
+  world: SimWorld,
   { name, clusterId, coordinators, program }: JoiningMachineOptions<Work>,
-  process: SimProcess,
+  process: Process,
   voted: (txid: Txid, branch: BranchId) => void,
 ): Promise<RunningProgram> {
   const { clock, randomFill, later } = process

@@ -2,8 +2,8 @@ import type { ClusterId } from '../../base/index.ts'
 import { DiskStore, type Rule } from '../../kv/index.ts'
 import { keyValueParticipant } from '../../participant/index.ts'
 import type { Disk } from '../../wal/index.ts'
-import type { SimProcess } from '../kernel/types.ts'
-import type { DiskedWorld } from '../kernel/workload.ts'
+import type { Process } from '../kernel/process.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import { DurableVotes } from './durable-votes.ts'
 import { ParticipantMachine, type RunningProgram } from './machine.ts'
 import { tappedNetwork } from './tapped-network.ts'
@@ -35,7 +35,7 @@ const VOTES = [2, 3, 4]
 export class KvMachine extends ParticipantMachine {
   readonly address: string
 
-  constructor(world: DiskedWorld, options: KvMachineOptions) {
+  constructor(world: SimWorld, options: KvMachineOptions) {
     const { name, host } = options
     super(world, name, host, (process, disk) => open(world, votes, options, process, disk))
     this.address = `${host}:${PORT}`
@@ -44,10 +44,10 @@ export class KvMachine extends ParticipantMachine {
 }
 
 async function open(
-  world: DiskedWorld,
+  world: SimWorld,
   votes: DurableVotes,
   options: KvMachineOptions,
-  process: SimProcess,
+  process: Process,
   disk: Disk,
 ): Promise<RunningProgram> {
   const { name, host, clusterId, lockTimeoutMs, checkpointBytes, segmentBytesMax, keepMs, rules = [] } = options

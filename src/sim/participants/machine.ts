@@ -3,8 +3,9 @@ import type { Disk } from '../../wal/index.ts'
 import { codeOf } from '../checks/fatal-errors.ts'
 import { SimDisk } from '../disk/sim-disk.ts'
 import type { Process } from '../kernel/process.ts'
-import type { Death, SimProcess } from '../kernel/types.ts'
-import type { DiskedWorld, Victim } from '../kernel/workload.ts'
+import type { Death } from '../kernel/types.ts'
+import type { Victim } from '../kernel/workload.ts'
+import type { SimWorld } from '../kernel/world.ts'
 
 /** A participant's running program. */
 export interface RunningProgram {
@@ -17,7 +18,7 @@ export interface RunningProgram {
 }
 
 /** Starts the program on a machine. Resolves when it is ready. */
-export type Program = (process: SimProcess, disk: Disk) => Promise<RunningProgram>
+export type Program = (process: Process, disk: Disk) => Promise<RunningProgram>
 
 /** How long a supervisor waits before it restarts a program that ended by itself. */
 const SUPERVISOR_MS = 300
@@ -30,12 +31,12 @@ export class ParticipantMachine implements Victim {
   readonly name: string
   readonly host: string
   readonly disk: SimDisk
-  readonly #world: DiskedWorld
+  readonly #world: SimWorld
   readonly #program: Program
   #running: RunningProgram | undefined
   #errorsBefore = 0
 
-  constructor(world: DiskedWorld, name: string, host: string, program: Program) {
+  constructor(world: SimWorld, name: string, host: string, program: Program) {
     this.#world = world
     this.name = name
     this.host = host
@@ -64,7 +65,7 @@ export class ParticipantMachine implements Victim {
     this.#world.mark('participant: stops in good order')
     const exit = (): void => process.exit()
     if (this.#running === undefined) exit()
-    else this.#world.dispatch(process as Process, () => void this.#running?.close().then(exit, exit))
+    else this.#world.dispatch(process, () => void this.#running?.close().then(exit, exit))
   }
 
   unsettled(): readonly string[] {
@@ -72,9 +73,9 @@ export class ParticipantMachine implements Victim {
     return this.#running.unsettled().map((what) => `${this.name} ${what}`)
   }
 
-  async #main(process: SimProcess): Promise<void> {
+  async #main(process: Process): Promise<void> {
     try {
-      const running = await this.#program(process, this.disk.attach(process as Process))
+      const running = await this.#program(process, this.disk.attach(process))
       if (!process.alive) return
       this.#running = running
       this.#world.note(this.name, 'is open')
@@ -85,7 +86,7 @@ export class ParticipantMachine implements Victim {
   }
 
   /** Like the real command: logs the reason, and ends the process. Only a disk error excuses this. */
-  #fatal(process: SimProcess, error: Error): void {
+  #fatal(process: Process, error: Error): void {
     if (!process.alive) return
     const code = codeOf(error)
     this.#world.mark(`participant: fatal ${code}`)

@@ -2,8 +2,8 @@ import { type ClusterId, makeGid, parseBranchTicket, sleep, type Txid } from '..
 import { httpParticipant } from '../../participant/http/index.ts'
 import { type InstanceSeams, participant } from '../../participant/index.ts'
 import type { Disk } from '../../wal/index.ts'
-import type { SimProcess } from '../kernel/types.ts'
-import type { DiskedWorld } from '../kernel/workload.ts'
+import type { Process } from '../kernel/process.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import { DurableVotes } from './durable-votes.ts'
 import { SERVICE_CREDENTIALS, serveHttp } from './http-world.ts'
 import { ParticipantMachine, type RunningProgram } from './machine.ts'
@@ -62,7 +62,7 @@ export class ServiceMachine extends ParticipantMachine {
   /** The address for calls of applications. */
   readonly workAddress: string
 
-  constructor(world: DiskedWorld, options: ServiceMachineOptions) {
+  constructor(world: SimWorld, options: ServiceMachineOptions) {
     const name = `${options.name}-${options.instance}`
     super(world, name, options.host, (process, disk) => open(world, votes, options, process, disk))
     this.workAddress = `work:${name}`
@@ -71,10 +71,10 @@ export class ServiceMachine extends ParticipantMachine {
 }
 
 async function open(
-  world: DiskedWorld,
+  world: SimWorld,
   votes: DurableVotes,
   options: ServiceMachineOptions,
-  process: SimProcess,
+  process: Process,
   disk: Disk,
 ): Promise<RunningProgram> {
   const { name, clusterId, url, coordinators, instance, database } = options
@@ -136,7 +136,7 @@ async function open(
  * The handlers, as a service's author would write them. Each takes some time before and after its change of the
  * database.
  */
-function handlersOf({ database, failures }: ServiceMachineOptions, { clock, random }: SimProcess) {
+function handlersOf({ database, failures }: ServiceMachineOptions, { clock, random }: Process) {
   const slowly = async <T>(action: () => T): Promise<T> => {
     await sleep(clock, random.below(4))
     if (random.chance(failures)) throw new Error('the database did not answer')
@@ -151,7 +151,7 @@ function handlersOf({ database, failures }: ServiceMachineOptions, { clock, rand
   }
 }
 
-function takeCalls(process: SimProcess, address: string, work: (call: ServiceCall) => Promise<ServiceReply>): void {
+function takeCalls(process: Process, address: string, work: (call: ServiceCall) => Promise<ServiceReply>): void {
   process.channels.listen(address, (channel) => {
     channel.onMessage = (value) => {
       const reply = (said: ServiceReply): void => channel.send(said)

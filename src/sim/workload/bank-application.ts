@@ -7,7 +7,7 @@ import {
   TransactionAbortedError,
 } from '../../client/index.ts'
 import { silentLogger } from '../../coordinator/index.ts'
-import type { SimProcess } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 import type { Victim } from '../kernel/workload.ts'
 import type { Bank } from './bank.ts'
 import { isOpen, type NotebookEntry, type OperationResult } from './notebook.ts'
@@ -25,7 +25,7 @@ const LONE_QUESTIONS_MAX = 5
 
 /** One run of an application's process, with its production client. */
 interface ApplicationRun {
-  readonly process: SimProcess
+  readonly process: Process
   readonly random: Prng
   readonly concordat: Concordat
   readonly clients: ReadonlyMap<Place, PlaceClient>
@@ -74,7 +74,7 @@ export class BankApplication implements Victim {
     return [`${this.name} has ${open.length} open operations: ${operation.id} is ${progress} by ${current?.txid}`]
   }
 
-  async #main(process: SimProcess): Promise<void> {
+  async #main(process: Process): Promise<void> {
     const run = this.#open(process)
     for (const entry of this.#notebook) if (isOpen(entry)) void this.#resume(run, entry)
     const { pauseMs, isCalm } = this.#workload
@@ -100,7 +100,7 @@ export class BankApplication implements Victim {
     })
   }
 
-  #open(process: SimProcess): ApplicationRun {
+  #open(process: Process): ApplicationRun {
     const { world, fleet, oracle, places } = this.#workload
     const random = () => process.random.uint32() / 2 ** 32
     const remote = new RemoteCoordinators({

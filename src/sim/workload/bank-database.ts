@@ -1,8 +1,9 @@
 import { type ClusterId, type Prng, parseGid } from '../../base/index.ts'
 import type { Resource } from '../../resources/index.ts'
 import { type DatabaseObserver, type Engine, SimDatabase, type SimSession, simResource } from '../databases/index.ts'
-import type { SimProcess, World } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 import type { Victim } from '../kernel/workload.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import type { FoundState, Oracle } from '../oracle/index.ts'
 import { DatabaseClient } from './database-client.ts'
 import type { ExaminedPlace, PlaceClient } from './place.ts'
@@ -35,10 +36,10 @@ export class BankDatabase implements Victim, ExaminedPlace {
   readonly name: string
   readonly host: string
   readonly server: SimDatabase
-  readonly #world: World
+  readonly #world: SimWorld
   readonly #options: BankDatabaseOptions
 
-  constructor(world: World, oracle: Oracle, cluster: ClusterId, options: BankDatabaseOptions) {
+  constructor(world: SimWorld, oracle: Oracle, cluster: ClusterId, options: BankDatabaseOptions) {
     this.#world = world
     this.#options = options
     this.name = options.name
@@ -87,12 +88,12 @@ export class BankDatabase implements Victim, ExaminedPlace {
   }
 
   /** A resource for the database, with its own pool in `process`. */
-  resource(process: SimProcess, sessions: number): Resource<SimSession> {
+  resource(process: Process, sessions: number): Resource<SimSession> {
     const { name, engine, witness } = this.#options
     return simResource(process, { name, engine, sessions, witness: witness && engine === 'mariadb' })
   }
 
-  open(process: SimProcess): PlaceClient {
+  open(process: Process): PlaceClient {
     return new DatabaseClient(this.resource(process, SESSIONS))
   }
 

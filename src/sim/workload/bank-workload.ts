@@ -2,8 +2,9 @@ import type { Prng } from '../../base/index.ts'
 import type { Resource } from '../../resources/index.ts'
 import type { TransactionView } from '../../txn/index.ts'
 import { noFaults } from '../databases/index.ts'
-import type { SimProcess, World } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 import type { FleetView, Victim, Workload, WorkloadSize } from '../kernel/workload.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import { type FoundState, Oracle } from '../oracle/index.ts'
 import type { Bank } from './bank.ts'
 import { BankApplication } from './bank-application.ts'
@@ -42,7 +43,7 @@ export interface BankSetup {
 
 /** Applications that move money between databases, and the oracle that checks them. See Workload. */
 export class BankWorkload implements Workload, Bank {
-  readonly world: World
+  readonly world: SimWorld
   readonly fleet: FleetView
   readonly oracle: Oracle
   readonly databases: readonly BankDatabase[]
@@ -59,7 +60,7 @@ export class BankWorkload implements Workload, Bank {
   /** Since when there has always been a leader, after the last fault. */
   #ledSinceMs: number | undefined
 
-  constructor(world: World, fleet: FleetView, size: WorkloadSize, setup?: BankSetup) {
+  constructor(world: SimWorld, fleet: FleetView, size: WorkloadSize, setup?: BankSetup) {
     this.world = world
     this.fleet = fleet
     this.#size = size
@@ -102,7 +103,7 @@ export class BankWorkload implements Workload, Bank {
       : drawOperation(random, id, this.places, this.#size.lone)
   }
 
-  readonly resources = (process: SimProcess): readonly Resource<unknown>[] =>
+  readonly resources = (process: Process): readonly Resource<unknown>[] =>
     this.databases.map((database) => database.resource(process, RESOLVER_SESSIONS))
 
   readonly tally = (): Readonly<Record<string, number>> => this.#tally

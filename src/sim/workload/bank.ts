@@ -1,13 +1,13 @@
 import type { Prng } from '../../base/index.ts'
-import type { World } from '../kernel/types.ts'
 import type { FleetView } from '../kernel/workload.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import type { Oracle } from '../oracle/index.ts'
 import type { BankOperation } from './operation.ts'
 import type { Place } from './place.ts'
 
 /** The part of the bank that its applications use. */
 export interface Bank {
-  readonly world: World
+  readonly world: SimWorld
   readonly fleet: FleetView
   readonly oracle: Oracle
   readonly places: readonly Place[]

@@ -1,6 +1,7 @@
 import type { Prng } from '../../base/index.ts'
 import type { Transaction } from '../../client/index.ts'
-import type { Channels, SimProcess } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
+import type { Channels } from '../kernel/types.ts'
 import type { OperationAttempt } from '../oracle/index.ts'
 import type {
   JoiningAnswer,
@@ -33,7 +34,7 @@ export class JoinedPlace implements Place {
     this.machines = machines
   }
 
-  open({ channels, random }: SimProcess): PlaceClient {
+  open({ channels, random }: Process): PlaceClient {
     return new JoiningClient(this, channels, random)
   }
 }

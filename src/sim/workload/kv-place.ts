@@ -1,6 +1,6 @@
 import type { Transaction } from '../../client/index.ts'
 import { type KeyValueStore, kv } from '../../kv/index.ts'
-import type { SimProcess } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 import type { FoundState, OperationAttempt } from '../oracle/index.ts'
 import type { KvMachine } from '../participants/kv-machine.ts'
 import type { Leg, Place, PlaceClient } from './place.ts'
@@ -23,12 +23,12 @@ export class KvPlace implements Place {
     this.openingBalance = openingBalance
   }
 
-  open(process: SimProcess): PlaceClient {
+  open(process: Process): PlaceClient {
     return new KvClient(this, this.store(process))
   }
 
   /** The production client, in a process. */
-  store({ clock, network, random, randomFill }: SimProcess): KeyValueStore {
+  store({ clock, network, random, randomFill }: Process): KeyValueStore {
     return kv(
       { name: this.name, address: this.machine.address, timeoutMs: 5_000 },
       { clock, network, random: () => random.uint32() / 2 ** 32, randomFill },

@@ -1,7 +1,8 @@
 import type { Resource } from '../../resources/index.ts'
 import type { HttpPlace, ServerConfig } from '../../server/index.ts'
-import type { SimProcess } from '../kernel/types.ts'
-import type { DiskedWorld, FleetView, Victim, Workload, WorkloadSize } from '../kernel/workload.ts'
+import type { Process } from '../kernel/process.ts'
+import type { FleetView, Victim, Workload, WorkloadSize } from '../kernel/workload.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import { type FoundState, Oracle } from '../oracle/index.ts'
 import { HTTP_CALM, SERVICE_CREDENTIALS, SimHttpExchange } from '../participants/http-world.ts'
 import { JoiningMachine } from '../participants/joining-machine.ts'
@@ -34,7 +35,7 @@ export class MixedWorkload implements Workload {
   readonly oracle: Oracle
   readonly victims: readonly Victim[]
   readonly services: ServerConfig['participants']
-  readonly #world: DiskedWorld
+  readonly #world: SimWorld
   readonly #fleet: FleetView
   readonly #plan: MixedPlan
   readonly #bank: BankWorkload
@@ -45,7 +46,7 @@ export class MixedWorkload implements Workload {
   /** The data in the stores, read at the end. */
   #read: readonly FoundState[] | 'reading' | undefined
 
-  constructor(world: DiskedWorld, fleet: FleetView, size: WorkloadSize) {
+  constructor(world: SimWorld, fleet: FleetView, size: WorkloadSize) {
     this.#world = world
     this.#fleet = fleet
     this.oracle = new Oracle(world)
@@ -82,9 +83,9 @@ export class MixedWorkload implements Workload {
     }))
   }
 
-  readonly resources = (process: SimProcess): readonly Resource<unknown>[] => this.#bank.resources(process)
+  readonly resources = (process: Process): readonly Resource<unknown>[] => this.#bank.resources(process)
 
-  readonly httpExchange = (process: SimProcess, place: HttpPlace): SimHttpExchange => {
+  readonly httpExchange = (process: Process, place: HttpPlace): SimHttpExchange => {
     const chaos = () => (this.#bank.isLoading ? this.#plan.chaos : HTTP_CALM)
     return new SimHttpExchange(process, place, chaos, (name) => this.#world.mark(name))
   }
@@ -124,7 +125,7 @@ export class MixedWorkload implements Workload {
 
   #startReading(): void {
     this.#read = 'reading'
-    const main = async (process: SimProcess): Promise<void> => {
+    const main = async (process: Process): Promise<void> => {
       const found: FoundState[] = []
       for (const place of this.#stores) {
         const store = place.store(process)

@@ -1,17 +1,18 @@
 import type { Gid } from '../../base/index.ts'
 import type { ParticipantClient, ParticipantMessage } from '../../coordinator/index.ts'
-import type { Channel, SimProcess } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
+import type { Channel } from '../kernel/types.ts'
 
 /**
  * A coordinator's access to the scripted participants, with one channel for each. A message that can't be sent is lost.
  */
 export class ParticipantChannels implements ParticipantClient {
-  readonly #process: SimProcess
+  readonly #process: Process
   readonly #addresses: ReadonlyMap<string, string>
   readonly #channels = new Map<string, Channel | 'connecting'>()
 
   /** @param addresses the participants' addresses, by name */
-  constructor(process: SimProcess, addresses: ReadonlyMap<string, string>) {
+  constructor(process: Process, addresses: ReadonlyMap<string, string>) {
     this.#process = process
     this.#addresses = addresses
   }

@@ -1,5 +1,5 @@
 import type { Transaction } from '../../client/index.ts'
-import type { SimProcess } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 import type { FoundState, OperationAttempt } from '../oracle/index.ts'
 
 /** A database, store or service that holds accounts. */
@@ -8,7 +8,7 @@ export interface Place {
   /** The number of accounts. They are numbered from 0. */
   readonly accounts: number
   /** Opens the place for an application in `process`. */
-  open(process: SimProcess): PlaceClient
+  open(process: Process): PlaceClient
 }
 
 /** An account that an operation changes, or (amount 0) reads. */

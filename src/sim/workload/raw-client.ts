@@ -1,7 +1,7 @@
 import { type BranchId, makeGid, makeTxid, sleep, type Txid } from '../../base/index.ts'
 import type { ServerMessage } from '../../transport/index.ts'
 import type { BranchRecord } from '../../txn/index.ts'
-import type { SimProcess } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 import type { Victim } from '../kernel/workload.ts'
 import { branchPlaceOf } from './bank-database.ts'
 import { proofOf } from './participant-channels.ts'
@@ -40,7 +40,7 @@ interface OpenRequest {
 
 /** One run of a client's process. */
 interface ClientRun {
-  readonly process: SimProcess
+  readonly process: Process
   readonly lines: RawLines
   readonly asked: Map<number, OpenRequest>
   lastRequestId: number
@@ -77,7 +77,7 @@ export class RawClient implements Victim {
     return this.#unsettled
   }
 
-  async #main(process: SimProcess): Promise<void> {
+  async #main(process: Process): Promise<void> {
     const { fleet } = this.#workload
     const lines = new RawLines(process, {
       addresses: fleet.addresses,
@@ -96,7 +96,7 @@ export class RawClient implements Victim {
     }
   }
 
-  #want({ random, clock, randomFill }: SimProcess): PlannedTransaction {
+  #want({ random, clock, randomFill }: Process): PlannedTransaction {
     const bytes = new Uint8Array(10)
     randomFill(bytes)
     const txid = makeTxid(clock.wallMs(), bytes)

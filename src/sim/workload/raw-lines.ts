@@ -9,7 +9,7 @@ import {
   type ServerMessage,
   type Welcome,
 } from '../../transport/index.ts'
-import type { SimProcess } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 
 /** The options of RawLines. */
 export interface RawLinesOptions {
@@ -26,14 +26,14 @@ export interface RawLinesOptions {
  * coordinator to ask.
  */
 export class RawLines {
-  readonly #process: SimProcess
+  readonly #process: Process
   readonly #options: RawLinesOptions
   readonly #links: Link[] = []
   readonly #addresses = new Set<string>()
   readonly #byNode = new Map<NodeId, Link>()
   #leader: NodeId | undefined
 
-  constructor(process: SimProcess, options: RawLinesOptions) {
+  constructor(process: Process, options: RawLinesOptions) {
     this.#process = process
     this.#options = options
     for (const address of options.addresses) this.#add(address)

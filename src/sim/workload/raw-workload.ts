@@ -1,6 +1,7 @@
 import type { ParticipantClient } from '../../coordinator/index.ts'
-import type { SimProcess, World } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 import type { FleetView, Victim, Workload, WorkloadSize } from '../kernel/workload.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import { Oracle } from '../oracle/index.ts'
 import { ParticipantChannels } from './participant-channels.ts'
 import { RawClient, type RawWork } from './raw-client.ts'
@@ -12,7 +13,7 @@ const RATE = 2
 
 /** Clients that use the protocol directly at a high rate, and scripted participants. See Workload. */
 export class RawWorkload implements Workload, RawWork {
-  readonly world: World
+  readonly world: SimWorld
   readonly fleet: FleetView
   readonly oracle: Oracle
   readonly participants: readonly ScriptedParticipant[]
@@ -22,7 +23,7 @@ export class RawWorkload implements Workload, RawWork {
   readonly #tally: Record<string, number> = {}
   #loading = true
 
-  constructor(world: World, fleet: FleetView, size: WorkloadSize) {
+  constructor(world: SimWorld, fleet: FleetView, size: WorkloadSize) {
     this.world = world
     this.fleet = fleet
     this.#size = size
@@ -48,7 +49,7 @@ export class RawWorkload implements Workload, RawWork {
 
   readonly resources = (): readonly [] => []
 
-  readonly participantClient = (process: SimProcess): ParticipantClient =>
+  readonly participantClient = (process: Process): ParticipantClient =>
     new ParticipantChannels(process, new Map(this.participants.map(({ name, address }) => [name, address])))
 
   readonly tally = (): Readonly<Record<string, number>> => this.#tally

@@ -1,15 +1,16 @@
 import { type BranchId, type Prng, sleep, type Txid } from '../../base/index.ts'
 import type { ParticipantMessage } from '../../coordinator/index.ts'
 import type { ClientMessage } from '../../transport/index.ts'
-import type { SimProcess, World } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
 import type { FleetView, Victim } from '../kernel/workload.ts'
+import type { SimWorld } from '../kernel/world.ts'
 import type { GivenVote, Oracle } from '../oracle/index.ts'
 import { branchPlaceOf } from './bank-database.ts'
 import { RawLines } from './raw-lines.ts'
 
 /** Where a participant works. */
 export interface RawPlace {
-  readonly world: World
+  readonly world: SimWorld
   readonly fleet: FleetView
   readonly oracle: Oracle
 }
@@ -39,7 +40,7 @@ export class ScriptedParticipant implements Victim {
   readonly #workload: RawPlace
   readonly #held = new Map<string, StoredBranch>()
   readonly #inDoubt = new Set<StoredBranch>()
-  #run: { readonly process: SimProcess; readonly lines: RawLines } | undefined
+  #run: { readonly process: Process; readonly lines: RawLines } | undefined
 
   constructor(workload: RawPlace, number: number) {
     this.#workload = workload
@@ -69,7 +70,7 @@ export class ScriptedParticipant implements Victim {
     return run?.process.alive === true ? this.#vote(run.process.random, txid, branch) : undefined
   }
 
-  #main(process: SimProcess): void {
+  #main(process: Process): void {
     const { fleet } = this.#workload
     const lines = new RawLines(process, {
       addresses: fleet.addresses,
@@ -93,7 +94,7 @@ export class ScriptedParticipant implements Victim {
     process.clock.every(LOOK_MS, () => this.#inquire(process, lines))
   }
 
-  async #receive(process: SimProcess, lines: RawLines, message: ParticipantMessage): Promise<void> {
+  async #receive(process: Process, lines: RawLines, message: ParticipantMessage): Promise<void> {
     const { random, clock } = process
     const { txid, branch } = message
     if (message.kind === 'decision') {
@@ -160,7 +161,7 @@ export class ScriptedParticipant implements Victim {
     for (const held of this.#inDoubt) if (held.txid === txid) this.#end(txid, held.branch, how)
   }
 
-  #inquire(process: SimProcess, lines: RawLines): void {
+  #inquire(process: Process, lines: RawLines): void {
     const { world, fleet } = this.#workload
     for (const held of this.#inDoubt) {
       const { txid } = held

@@ -1,6 +1,7 @@
 import type { Prng } from '../../base/index.ts'
 import { type ServiceBranch, service, type Transaction } from '../../client/index.ts'
-import type { Channels, SimProcess } from '../kernel/types.ts'
+import type { Process } from '../kernel/process.ts'
+import type { Channels } from '../kernel/types.ts'
 import type { OperationAttempt } from '../oracle/index.ts'
 import type { ServiceDatabase } from '../participants/service-database.ts'
 import type { ServiceCall, ServiceMachine, ServiceReply } from '../participants/service-machine.ts'
@@ -20,7 +21,7 @@ export class ServicePlace implements ExaminedPlace {
     this.machines = machines
   }
 
-  open({ channels, random }: SimProcess): PlaceClient {
+  open({ channels, random }: Process): PlaceClient {
     return new ServiceClient(this, channels, random)
   }
 
