@@ -1,4 +1,5 @@
-import { FAILPOINTS, type RequiredOutcome } from '../../src/base/index.ts'
+import type { RequiredOutcome } from '../../src/base/index.ts'
+import { requiredOf } from '../../src/sim/crash-points/ways.ts'
 import type { Deed, News, Told } from './messages.ts'
 import type { Taken } from './orders.ts'
 import type { Row } from './rows.ts'
@@ -55,15 +56,6 @@ export class ExpectedOutcomes {
     }
     return faults
   }
-}
-
-/** Of the transaction that was at the point. */
-export function requiredOf({ point, way }: Row): RequiredOutcome {
-  const { outcome, elsewhere = outcome } = FAILPOINTS[point] as {
-    outcome: RequiredOutcome
-    elsewhere?: RequiredOutcome
-  }
-  return way === 'connection' || way === 'server' ? elsewhere : outcome
 }
 
 function wrongEnd(required: RequiredOutcome, before: Decided | undefined, end: Decided): string {

@@ -1,11 +1,7 @@
 import { armFailpoints, type FailpointName } from '../../base/index.ts'
-import { isExcused } from '../checks/fatal-errors.ts'
-import { FaultContext } from '../faults/context.ts'
-import { SimFleet } from '../fleet/fleet.ts'
-import type { FleetView, Workload, WorkloadSize } from '../kernel/workload.ts'
-import { type Failure, type Note, SimWorld } from '../kernel/world.ts'
-import type { Oracle } from '../oracle/index.ts'
-import { BankWorkload, MixedWorkload, RawWorkload } from '../workload/index.ts'
+import type { WorkloadSize } from '../kernel/workload.ts'
+import type { Failure, Note } from '../kernel/world.ts'
+import { SimRun } from '../run/sim-run.ts'
 import { CrashInjector } from './crash-injector.ts'
 import { RowCheck } from './row-check.ts'
 import type { CrashScenario } from './scenarios.ts'
@@ -41,37 +37,24 @@ const AFTERMATH_MS = 200
 const REST_MS: Record<CrashScenario['workload'], number> = { bank: 30_000, raw: 30_000, mixed: 60_000 }
 const LOOK_MS = 50
 
-const WORKLOADS: Record<
-  CrashScenario['workload'],
-  new (
-    world: SimWorld,
-    fleet: FleetView,
-    size: WorkloadSize,
-  ) => Workload & { readonly oracle: Oracle }
-> = { bank: BankWorkload, raw: RawWorkload, mixed: MixedWorkload }
-
 const SIZE: WorkloadSize = { applications: 2, transactions: 60, durationMs: 3_000, calm: true }
 
 /** Crashes a process at the point, and then checks that everything settles with the required outcome. */
 export async function runCrashPoint({ point, way, scenario, seed, onNote }: CrashRun): Promise<CrashReport> {
-  const world = new SimWorld({ seed, onNote })
-  const fleet = new SimFleet(world, {
+  const options = {
     nodes: 3,
     tuning: { heartbeatMs: 50, electionTimeoutMs: 300, segmentBytesMax: 32 * 1024, ...scenario.tuning },
     protocolMinor: 1,
     coordination: { batchBytesMax: 8 * 1024, completedBatchMax: 10, completedDelayMs: 50, ...scenario.coordination },
     resolver: { scanMs: 200, graceMs: 200 },
-  })
-  const size = { ...SIZE, ...scenario.size }
-  const workload = new WORKLOADS[scenario.workload](world, fleet, size)
-  const context = new FaultContext(world, fleet, workload.victims)
+  }
+  const run = new SimRun(
+    { seed, fleet: options, workload: { kind: scenario.workload, ...SIZE, ...scenario.size } },
+    onNote,
+  )
+  const { world, fleet, workload, context } = run
   const row = new RowCheck({ point, way, world, fleet, oracle: workload.oracle })
   const injector = new CrashInjector({ point, way, scenario, context, row, othersAreDone: () => row.othersAreDone() })
-  fleet.excuses = (node, error) => isExcused(node, error, context.atlas)
-  world.onStep = (owner) => {
-    if (owner !== undefined) fleet.checkStep(owner)
-    workload.checkStep()
-  }
   const { beginMs = 0 } = scenario
   if (beginMs === 0) workload.start()
   else world.after(beginMs, () => workload.start())
@@ -86,7 +69,7 @@ export async function runCrashPoint({ point, way, scenario, seed, onNote }: Cras
       context.healed = true
       workload.stopLoad()
     })
-    rest({ world, fleet, workload, injector, row }, world.nowMs + REST_MS[scenario.workload])
+    rest(run, injector, row, world.nowMs + REST_MS[scenario.workload])
   }
   world.after(REACHED_MS, () => {
     const isReached = way === 'again' ? injector.diedAgain : injector.died
@@ -109,17 +92,10 @@ export async function runCrashPoint({ point, way, scenario, seed, onNote }: Cras
   }
 }
 
-interface CrashScene {
-  readonly world: SimWorld
-  readonly fleet: SimFleet
-  readonly workload: Workload
-  readonly injector: CrashInjector
-  readonly row: RowCheck
-}
-
-function rest({ world, fleet, workload, injector, row }: CrashScene, boundMs: number): void {
+function rest(run: SimRun, injector: CrashInjector, row: RowCheck, boundMs: number): void {
+  const { world, workload } = run
   const look = (): void => {
-    const reasons = injector.isOver ? [...fleet.unsettled(), ...workload.unsettled()] : ['not every process is back']
+    const reasons = injector.isOver ? run.unsettled() : ['not every process is back']
     if (reasons.length === 0) {
       workload.checkEnd()
       row.check()

@@ -1,9 +1,9 @@
-import { FAILPOINTS, type FailpointHit, type FailpointName, type RequiredOutcome } from '../../base/index.ts'
+import type { FailpointHit, FailpointName } from '../../base/index.ts'
 import type { SimFleet } from '../fleet/fleet.ts'
 import type { Process } from '../kernel/process.ts'
 import type { SimWorld } from '../kernel/world.ts'
 import type { Oracle } from '../oracle/index.ts'
-import type { Way } from './ways.ts'
+import { requiredOf, type Way } from './ways.ts'
 
 export interface RowCheckParts {
   readonly point: FailpointName
@@ -31,7 +31,7 @@ export class RowCheck {
     this.#hit = hit
     this.#victim = process.name
     this.#before = this.#decision()
-    if (this.#required === 'decided' && this.#before === undefined) {
+    if (requiredOf(this.#parts) === 'decided' && this.#before === undefined) {
       this.#fail(`nothing is decided about ${hit.txid}`)
     }
   }
@@ -63,7 +63,7 @@ export class RowCheck {
     const end = decided ?? branches
     if (this.#before !== undefined && end !== this.#before)
       return this.#fail(`${txid} was ${this.#before} and is ${end}`)
-    switch (this.#required) {
+    switch (requiredOf(this.#parts)) {
       case 'commit':
         return end === 'committed' ? undefined : this.#fail(`${txid} had to commit and is ${end}`)
       case 'abort':
@@ -73,15 +73,6 @@ export class RowCheck {
       case 'unharmed':
         return undefined
     }
-  }
-
-  get #required(): RequiredOutcome {
-    const { point, way } = this.#parts
-    const { outcome, elsewhere = outcome } = FAILPOINTS[point] as {
-      outcome: RequiredOutcome
-      elsewhere?: RequiredOutcome
-    }
-    return way === 'connection' || way === 'server' ? elsewhere : outcome
   }
 
   /** The decision that any coordinator knows. */

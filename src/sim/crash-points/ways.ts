@@ -1,4 +1,4 @@
-import type { Failpoint } from '../../base/index.ts'
+import { FAILPOINTS, type Failpoint, type FailpointName, type RequiredOutcome } from '../../base/index.ts'
 
 /** What happens after the crash. */
 export const WAYS = {
@@ -19,4 +19,10 @@ export const FOUR_WAYS = ['restart', 'takeover', 'power', 'again'] as const sati
 export function waysOf({ component, alone }: Failpoint): readonly Way[] {
   const ways: readonly Way[] = alone === undefined ? FOUR_WAYS : FOUR_WAYS.filter((way) => way !== 'takeover')
   return component === 'database' ? [...ways, 'connection', 'server'] : ways
+}
+
+/** The required outcome of the transaction that was at the point. */
+export function requiredOf({ point, way }: { readonly point: FailpointName; readonly way: Way }): RequiredOutcome {
+  const { outcome, elsewhere = outcome }: Failpoint = FAILPOINTS[point]
+  return way === 'connection' || way === 'server' ? elsewhere : outcome
 }

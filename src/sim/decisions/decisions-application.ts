@@ -1,10 +1,10 @@
-import { type ClusterId, makeTxid, sleep, type Txid } from '../../base/index.ts'
-import { RemoteCoordinators } from '../../client/index.ts'
-import { type Reply, silentLogger } from '../../coordinator/index.ts'
+import { type ClusterId, sleep, type Txid } from '../../base/index.ts'
+import type { RemoteCoordinators } from '../../client/index.ts'
+import type { Reply } from '../../coordinator/index.ts'
 import type { BranchRecord } from '../../txn/index.ts'
 import type { Process } from '../kernel/process.ts'
-import type { FleetView, Victim } from '../kernel/workload.ts'
-import type { SimWorld } from '../kernel/world.ts'
+import { Application } from '../workload/application.ts'
+import type { Workload } from '../workload/workload.ts'
 import { participantOf } from './decisions-resource.ts'
 import { BRANCHES, type DecisionRecord } from './record.ts'
 
@@ -19,78 +19,33 @@ const PREPARED: readonly BranchRecord[] = BRANCHES.map((branch) => ({
   evidence: undefined,
 }))
 
-/** What the applications share. */
-export interface DecisionsWork {
-  readonly world: SimWorld
-  readonly fleet: FleetView
-  readonly loading: boolean
-  /** The average pause between two transactions of one application. */
-  readonly pauseMs: number
-  readonly transactionsPerApplication: number
-  add(record: DecisionRecord): void
-  /** Checks an answer. @returns whether it says how the transaction ended */
-  take(record: DecisionRecord, reply: Reply): boolean
-}
-
 /**
  * An application that may die and restart. After a restart it first asks for the outcomes of its earlier transactions.
  */
-export class DecisionsApplication implements Victim {
-  readonly kind = 'application'
-  readonly name: string
-  readonly host: string
+export class DecisionsApplication extends Application {
   readonly records: DecisionRecord[] = []
-  readonly #workload: DecisionsWork
-  #process: Process | undefined
+  /** The records of all applications, which stand for the databases. */
+  readonly #all: Map<Txid, DecisionRecord>
 
-  constructor(workload: DecisionsWork, number: number) {
-    this.#workload = workload
-    this.name = `app-${number}`
-    this.host = `127.0.3.${number}`
+  constructor(workload: Workload, all: Map<Txid, DecisionRecord>, number: number) {
+    super(workload, `app-${number}`, `127.0.3.${number}`)
+    this.#all = all
   }
 
-  restart(): void {
-    if (this.#process?.alive === true) return
-    const { name, host } = this
-    this.#process = this.#workload.world.spawn({ name, host, main: (process) => this.#main(process) })
-  }
-
-  async #main(process: Process): Promise<void> {
-    const { fleet, transactionsPerApplication, pauseMs } = this.#workload
-    const port = this.#connect(process)
+  protected async main(process: Process): Promise<void> {
+    const { durationMs, applications, transactions } = this.workload.size
+    const pauseMs = (durationMs * applications) / Math.max(1, transactions)
+    const port = this.connect(process, undefined)
     for (const record of this.records) if (!record.settled) void this.#settle(process, port, record)
-    while (this.#workload.loading && this.records.length < transactionsPerApplication) {
+    while (this.workload.isLoading && this.records.length < Math.ceil(transactions / applications)) {
       await sleep(process.clock, process.random.below(2 * pauseMs + 1))
-      const random = new Uint8Array(10)
-      process.randomFill(random)
-      const record: DecisionRecord = {
-        txid: makeTxid(process.clock.wallMs(), random),
-        told: undefined,
-        settled: false,
-        ended: [undefined, undefined],
-      }
+      const txid = this.newTxid(process)
+      const record: DecisionRecord = { txid, told: undefined, settled: false, ended: [undefined, undefined] }
       if (!process.alive) return
       this.records.push(record)
-      this.#workload.add(record)
-      void this.#decide(process, port, record, fleet.clusterId)
+      this.#all.set(txid, record)
+      void this.#decide(process, port, record, this.workload.fleet.clusterId)
     }
-  }
-
-  #connect(process: Process): RemoteCoordinators {
-    const addresses = this.#workload.fleet.addresses.map((address) => {
-      const colon = address.lastIndexOf(':')
-      return { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) }
-    })
-    return new RemoteCoordinators({
-      addresses,
-      tls: undefined,
-      name: this.name,
-      clusterId: undefined,
-      network: process.network,
-      clock: process.clock,
-      random: () => process.random.uint32() / 2 ** 32,
-      logger: silentLogger,
-    })
   }
 
   async #decide(
@@ -103,20 +58,35 @@ export class DecisionsApplication implements Victim {
     const reply = process.random.chance(0.85)
       ? await port.commit({ clusterId, txid, timeoutMs: PATIENCE_MS, branches: PREPARED })
       : await port.abort({ clusterId, txid, participant: undefined, branches: PREPARED }, PATIENCE_MS)
-    if (process.alive && this.#workload.take(record, reply)) this.#acknowledge(port, record, txid)
+    if (process.alive && this.#take(record, reply)) this.#acknowledge(port, record, txid)
     else if (process.alive) await this.#settle(process, port, record)
   }
 
   async #settle(process: Process, port: RemoteCoordinators, record: DecisionRecord): Promise<void> {
-    const { clusterId } = this.#workload.fleet
+    const { clusterId } = this.workload.fleet
     const { txid } = record
     for (;;) {
       const reply = await port.inquire({ clusterId, txid, settle: true }, PATIENCE_MS)
       if (!process.alive) return
-      if (this.#workload.take(record, reply)) break
+      if (this.#take(record, reply)) break
       await sleep(process.clock, 50)
     }
     this.#acknowledge(port, record, txid)
+  }
+
+  /** Processes an answer to a living application. Returns whether it is final. */
+  #take(record: DecisionRecord, reply: Reply): boolean {
+    if (reply.kind === 'refused') {
+      this.workload.count('unknown')
+      return false
+    }
+    const { kind } = reply.outcome
+    if (kind !== 'committed' && kind !== 'aborted') return kind === 'forgotten'
+    if (record.told === undefined) this.workload.count(kind)
+    else if (record.told !== kind)
+      this.workload.world.fail('P2', `${record.txid} was ${record.told} and is now ${kind}`)
+    record.told = kind
+    return true
   }
 
   #acknowledge(port: RemoteCoordinators, record: DecisionRecord, txid: Txid): void {
@@ -125,7 +95,7 @@ export class DecisionsApplication implements Victim {
       // A forgotten transaction was aborted, or another process ended and acknowledged it.
       const told = record.told ?? how ?? 'aborted'
       if (how !== undefined && how !== told)
-        this.#workload.world.fail('P1', `${txid} was ${told}, and a branch is ${how}`)
+        this.workload.world.fail('P1', `${txid} was ${told}, and a branch is ${how}`)
       record.ended[branch] = told
     }
     port.ack(txid, BRANCHES)

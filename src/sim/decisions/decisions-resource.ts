@@ -6,13 +6,10 @@ import { BRANCHES, type DecisionRecord } from './record.ts'
  * The resolver's view of the pretended databases: a branch is prepared until its application or the resolver ends it.
  * It answers at once and never fails, because other workloads test realistic databases.
  */
-export function decisionsResource(
-  branchNumber: 0 | 1,
-  records: () => ReadonlyMap<string, DecisionRecord>,
-): Resource<never> {
+export function decisionsResource(branchNumber: 0 | 1, records: ReadonlyMap<string, DecisionRecord>): Resource<never> {
   const branch = BRANCHES[branchNumber]!
   const end = async ({ txid }: BranchIdentity, how: 'committed' | 'aborted'): Promise<SettleResult> => {
-    const record = records().get(txid)
+    const record = records.get(txid)
     if (record === undefined || record.ended[branchNumber] !== undefined) return { kind: 'unknownGid' }
     record.ended[branchNumber] = how
     return { kind: 'done' }
@@ -23,10 +20,10 @@ export function decisionsResource(
     begin: () => Promise.reject(new Error('nothing is begun here')),
     check: async () => [],
     inDoubt: {
-      list: async (cluster) => [...prepared(cluster!, branchNumber, records())],
+      list: async (cluster) => [...prepared(cluster!, branchNumber, records)],
       commit: (identity) => end(identity, 'committed'),
       abort: (identity) => end(identity, 'aborted'),
-      evidence: async ({ txid }): Promise<Evidence> => records().get(txid)?.ended[branch] ?? 'none',
+      evidence: async ({ txid }): Promise<Evidence> => records.get(txid)?.ended[branch] ?? 'none',
       forgetEvidence: async () => {},
       close: async () => {},
     },

@@ -1,32 +1,19 @@
 import { type ClusterId, type NodeId, parseClusterId, parseNodeId, parseTxid } from '../../base/index.ts'
-import type { CoordinatorOptions } from '../../coordinator/index.ts'
-import type { ReplicaTuning } from '../../replica/index.ts'
-import type { CoordinatorServer, ServerConfig } from '../../server/index.ts'
+import type { CoordinatorServer } from '../../server/index.ts'
 import { codeOf, isRefusedForGood } from '../checks/fatal-errors.ts'
 import { LedgerChecks } from '../checks/ledger-checks.ts'
 import { RaftChecks } from '../checks/raft-checks.ts'
 import type { Process } from '../kernel/process.ts'
-import type { CoordinatorView, FleetView, Workload } from '../kernel/workload.ts'
+import type { CoordinatorView, FleetView, Surroundings } from '../kernel/workload.ts'
 import type { SimWorld } from '../kernel/world.ts'
-import { type SimFleetSettings, SimNode } from './node.ts'
+import { type SimFleetOptions, type SimFleetSettings, SimNode } from './node.ts'
 import { ReadProbes } from './read-probes.ts'
 
-/** The options of a simulated fleet. */
-export interface SimFleetOptions {
-  readonly nodes: number
-  readonly tuning: Partial<ReplicaTuning>
-  readonly coordination: Partial<CoordinatorOptions>
-  readonly resolver: ServerConfig['resolver']
-  /** The minor version of the protocol that all nodes use at first. */
-  readonly protocolMinor: number
-}
+export type { SimFleetOptions }
 
 const PORT = 7400
 /** A node that had no contact with the leader for this long after all faults is refused by the others. */
 const SHUNNED_MS = 20_000
-
-/** The part of a workload that coordinators use. */
-type FleetWork = Pick<Workload, 'resources' | 'participantClient' | 'services' | 'httpExchange'>
 
 /** All coordinators: complete servers, each on its own machine. */
 export class SimFleet implements FleetView {
@@ -42,7 +29,7 @@ export class SimFleet implements FleetView {
   readonly #settings: SimFleetSettings
   readonly #shunnedSinceMs = new Map<SimNode, number>()
   readonly #nodeOf = new Map<string, SimNode>()
-  #workload: FleetWork = { resources: () => [] }
+  #surroundings: Surroundings = { resources: () => [] }
 
   constructor(world: SimWorld, options: SimFleetOptions) {
     this.#world = world
@@ -52,15 +39,7 @@ export class SimFleet implements FleetView {
       world,
       members.map(({ id }) => id),
     )
-    this.#settings = {
-      ...options,
-      clusterId: this.clusterId,
-      members,
-      resources: (process: Process) => this.#workload.resources(process),
-      participants: (process: Process) => this.#workload.participantClient?.(process),
-      services: () => this.#workload.services ?? [],
-      httpExchange: (process, place) => this.#workload.httpExchange?.(process, place),
-    }
+    this.#settings = { ...options, clusterId: this.clusterId, members, surroundings: () => this.#surroundings }
     this.nodes = members.map((member) => this.#make(member, false))
   }
 
@@ -87,11 +66,8 @@ export class SimFleet implements FleetView {
     return this.nodes.filter(({ isGone }) => !isGone).map(({ address }) => address)
   }
 
-  /**
-   * @param workload defines the resources of each coordinator's resolver, and the participants that it asks for votes
-   */
-  start(workload: FleetWork): void {
-    this.#workload = workload
+  start(surroundings: Surroundings): void {
+    this.#surroundings = surroundings
     for (const node of this.nodes) node.start()
     new ReadProbes(this.#world, this).start()
   }

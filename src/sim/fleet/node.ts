@@ -1,31 +1,31 @@
 import { type ClusterId, type NodeId, type Prng, toError } from '../../base/index.ts'
-import type { CoordinatorOptions, ParticipantClient } from '../../coordinator/index.ts'
+import type { CoordinatorOptions } from '../../coordinator/index.ts'
 import type { ReplicaTuning } from '../../replica/index.ts'
-import type { Resource } from '../../resources/index.ts'
-import { CoordinatorServer, type HttpExchange, type HttpPlace, type ServerConfig } from '../../server/index.ts'
+import { CoordinatorServer, type HttpPlace, type ServerConfig } from '../../server/index.ts'
 import { isRefusedForGood } from '../checks/fatal-errors.ts'
 import type { RaftChecks } from '../checks/raft-checks.ts'
 import { SimDisk } from '../disk/sim-disk.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Death } from '../kernel/types.ts'
+import type { Surroundings } from '../kernel/workload.ts'
 import type { SimWorld } from '../kernel/world.ts'
 import { nodeLogger } from './node-logger.ts'
 
-/** The settings that all coordinators of a fleet share. */
-export interface SimFleetSettings {
-  readonly clusterId: ClusterId
-  readonly members: readonly { readonly id: NodeId; readonly address: string }[]
+/** The options of a simulated fleet. */
+export interface SimFleetOptions {
+  readonly nodes: number
   readonly tuning: Partial<ReplicaTuning>
   readonly coordination: Partial<CoordinatorOptions>
   readonly resolver: ServerConfig['resolver']
   /** The minor version of the protocol that all nodes use at first. */
   readonly protocolMinor: number
-  readonly resources: (process: Process) => readonly Resource<unknown>[]
-  readonly participants: (process: Process) => ParticipantClient | undefined
-  /** The services that are called at URLs. */
-  readonly services: () => ServerConfig['participants']
-  /** How coordinators call them; undefined when there are none. */
-  readonly httpExchange: (process: Process, place: HttpPlace) => HttpExchange | undefined
+}
+
+/** The settings that all coordinators of a fleet share. */
+export interface SimFleetSettings extends SimFleetOptions {
+  readonly clusterId: ClusterId
+  readonly members: readonly { readonly id: NodeId; readonly address: string }[]
+  readonly surroundings: () => Surroundings
 }
 
 /** How long a supervisor waits before it restarts a coordinator that ended by itself. */
@@ -139,7 +139,8 @@ export class SimNode {
   }
 
   async #main(process: Process): Promise<void> {
-    const { clusterId, members, tuning, coordination, resources, participants, httpExchange } = this.#settings
+    const { clusterId, members, tuning, coordination } = this.#settings
+    const surroundings = this.#settings.surroundings()
     const nodeChecks = this.#checks.tap(this.nodeId, () => process.alive)
     try {
       const server = await CoordinatorServer.start(this.#config(), nodeLogger(this.#world, process), {
@@ -148,9 +149,9 @@ export class SimNode {
         network: process.network,
         randomFill: process.randomFill,
         later: process.later,
-        resources: resources(process),
-        participants: participants(process),
-        httpExchange: (place) => httpExchange(process, place) ?? nowhere(place),
+        resources: surroundings.resources(process),
+        participants: surroundings.participantClient?.(process),
+        httpExchange: (place) => surroundings.httpExchange?.(process, place) ?? nowhere(place),
         residentBytes: () => 0,
         tuning,
         coordination,
@@ -182,7 +183,7 @@ export class SimNode {
   }
 
   #config(): ServerConfig {
-    const { clusterId, members, resolver, services } = this.#settings
+    const { clusterId, members, resolver, surroundings } = this.#settings
     return {
       cluster: clusterId,
       node: this.nodeId,
@@ -191,7 +192,7 @@ export class SimNode {
       members: [...members],
       join: this.#joins,
       resources: [],
-      participants: services(),
+      participants: surroundings().services ?? [],
       raft: { heartbeatMs: 50, electionTimeoutMs: 300 },
       // A run's tuning overrides these values.
       snapshots: { bytes: 67_108_864, entries: 250_000, tailBytes: 16_777_216, tailEntries: 50_000 },

@@ -5,7 +5,6 @@ import type { HttpExchange, HttpPlace, ServerConfig } from '../../server/index.t
 import type { TransactionView } from '../../txn/index.ts'
 import type { SimDisk } from '../disk/sim-disk.ts'
 import type { Process } from './process.ts'
-import type { SimWorld } from './world.ts'
 
 /** The coordinators, as applications and databases see them. */
 export interface FleetView {
@@ -48,29 +47,15 @@ export interface WorkloadSize {
   readonly lone?: number
 }
 
-/** The databases and applications, and the oracle that checks every answer. */
-export interface Workload {
+/** What coordinators reach outside of the fleet. */
+export interface Surroundings {
   /** The resources for a coordinator's resolver. Their pools belong to `process`. */
-  readonly resources: (process: Process) => readonly Resource<unknown>[]
+  resources(process: Process): readonly Resource<unknown>[]
   /** How a coordinator in `process` reaches participants in other processes, if there are any. */
-  readonly participantClient?: (process: Process) => ParticipantClient
+  participantClient?(process: Process): ParticipantClient
   /** The services that coordinators call at URLs, as in their configuration, and how they call them. */
   readonly services?: ServerConfig['participants']
-  readonly httpExchange?: (process: Process, place: HttpPlace) => HttpExchange
-  /** The processes that faults may crash, restart, pause and cut off, besides the coordinators. */
-  readonly victims: readonly Victim[]
-  /** Starts the databases and applications. Called once, before the coordinators start. */
-  start(): void
-  /** Begins no more transactions. Running ones continue. Called when the faults are over. */
-  stopLoad(): void
-  /** Why the workload has not settled: open calls, prepared branches or held locks. Empty when it has. */
-  unsettled(): readonly string[]
-  /** A cheap check after each batch of steps. Reports through `world.fail`. */
-  checkStep(): void
-  /** Checks P1–P8 and all answers to clients, when everything has settled. Reports through `world.fail`. */
-  checkEnd(): void
-  /** The number of transactions by outcome, for the report. */
-  readonly tally: () => Readonly<Record<string, number>>
+  httpExchange?(process: Process, place: HttpPlace): HttpExchange
 }
 
 /** A database, application or participant that faults can hit. */
@@ -85,5 +70,3 @@ export interface Victim {
   /** The machine's disk, if faults may damage it. */
   readonly disk?: SimDisk
 }
-
-export type MakeWorkload = (world: SimWorld, fleet: FleetView, size: WorkloadSize) => Workload

@@ -86,11 +86,6 @@ export class BranchChecks {
     }
   }
 
-  /** The database has lost a prepared branch in a crash. */
-  lost(txid: string, where: string): void {
-    this.#checker.fail('P4', `${where} of ${txid} was prepared and is lost`)
-  }
-
   /**
    * An administrator is about to end a prepared branch by hand. From now on the transaction's atomicity is not checked.
    */

@@ -1,12 +1,7 @@
-import { isExcused } from '../checks/fatal-errors.ts'
-import { DecisionsWorkload } from '../decisions/decisions-workload.ts'
-import { FaultContext } from '../faults/context.ts'
 import { Injector } from '../faults/injector.ts'
 import type { Plan } from '../faults/plan.ts'
-import { SimFleet } from '../fleet/fleet.ts'
-import type { MakeWorkload, Workload } from '../kernel/workload.ts'
-import { type Failure, type Note, SimWorld } from '../kernel/world.ts'
-import { BankWorkload, MixedWorkload, RawWorkload } from '../workload/index.ts'
+import type { Failure, Note } from '../kernel/world.ts'
+import { SimRun } from './sim-run.ts'
 
 /** The result of a run. */
 export interface RunReport {
@@ -23,14 +18,6 @@ export interface RunReport {
 
 export interface RunOptions {
   readonly onNote?: ((note: Note) => void) | undefined
-  readonly makeWorkload?: MakeWorkload | undefined
-}
-
-const WORKLOADS: Record<Plan['workload']['kind'], MakeWorkload> = {
-  decisions: (...parts) => new DecisionsWorkload(...parts),
-  mixed: (...parts) => new MixedWorkload(...parts),
-  bank: (...parts) => new BankWorkload(...parts),
-  raw: (...parts) => new RawWorkload(...parts),
 }
 
 /** How often to check whether everything has settled. */
@@ -41,17 +28,9 @@ const LOOK_MS = 250
  * everything must settle: all transactions decided, all locks free, and all ledgers equal.
  */
 export async function simulate(plan: Plan, options: RunOptions = {}): Promise<RunReport> {
-  const world = new SimWorld({ seed: plan.seed, onNote: options.onNote })
-  const fleet = new SimFleet(world, plan.fleet)
-  const makeWorkload = options.makeWorkload ?? WORKLOADS[plan.workload.kind]
-  const workload = makeWorkload(world, fleet, plan.workload)
-  const context = new FaultContext(world, fleet, workload.victims)
-  const injector = new Injector(context, plan.faults)
-  fleet.excuses = (node, error) => isExcused(node, error, context.atlas)
-  world.onStep = (owner) => {
-    if (owner !== undefined) fleet.checkStep(owner)
-    workload.checkStep()
-  }
+  const run = new SimRun(plan, options.onNote)
+  const { world, fleet, workload } = run
+  const injector = new Injector(run.context, plan.faults)
   workload.start()
   fleet.start(workload)
   injector.start()
@@ -59,7 +38,7 @@ export async function simulate(plan: Plan, options: RunOptions = {}): Promise<Ru
     world.note('WORLD', 'all faults end; everything must come to rest')
     injector.heal()
     workload.stopLoad()
-    rest(world, fleet, workload, world.nowMs + plan.livenessMs)
+    rest(run, world.nowMs + plan.livenessMs)
   })
   await world.run(Number.POSITIVE_INFINITY)
   return {
@@ -69,19 +48,20 @@ export async function simulate(plan: Plan, options: RunOptions = {}): Promise<Ru
     simulatedMs: world.nowMs,
     steps: world.steps,
     marks: world.marks,
-    tally: workload.tally(),
+    tally: workload.tally,
     fatals: fleet.fatals,
   }
 }
 
 /** Checks repeatedly whether everything has settled. Then it does the last checks and ends the run. */
-function rest(world: SimWorld, fleet: SimFleet, workload: Workload, boundMs: number): void {
+function rest(run: SimRun, boundMs: number): void {
+  const { world, workload } = run
   world.after(LOOK_MS, () => {
-    const reasons = [...fleet.unsettled(), ...workload.unsettled()]
+    const reasons = run.unsettled()
     if (reasons.length === 0) {
       workload.checkEnd()
       world.stop()
-    } else if (world.nowMs < boundMs) rest(world, fleet, workload, boundMs)
+    } else if (world.nowMs < boundMs) rest(run, boundMs)
     else world.fail('liveness', `so long after all faults ended: ${reasons.join('; ')}`)
   })
 }

@@ -1,20 +1,13 @@
 import { InvariantError, type Prng, sleep } from '../../base/index.ts'
-import {
-  Concordat,
-  OutcomeUnknownError,
-  RemoteCoordinators,
-  type Transaction,
-  TransactionAbortedError,
-} from '../../client/index.ts'
-import { silentLogger } from '../../coordinator/index.ts'
+import { Concordat, OutcomeUnknownError, type Transaction, TransactionAbortedError } from '../../client/index.ts'
 import type { Process } from '../kernel/process.ts'
-import type { Victim } from '../kernel/workload.ts'
-import type { Bank } from './bank.ts'
+import { Application } from './application.ts'
 import { isOpen, type NotebookEntry, type OperationResult } from './notebook.ts'
 import { ObservedCoordinators } from './observed-coordinators.ts'
-import { drawMisbehaviour, type Misbehaviour } from './operation.ts'
+import { type BankOperation, drawMisbehaviour, type Misbehaviour } from './operation.ts'
 import type { Place, PlaceClient } from './place.ts'
 import { carryOut, type TransferContext, TransferRefusedError } from './transfer.ts'
+import type { Workload } from './workload.ts'
 
 /** The limit of concurrent operations in one application. With more, most would only wait for locks. */
 const OPEN_MAX = 10
@@ -22,6 +15,14 @@ const OPEN_MAX = 10
 const ATTEMPTS_MAX = 3
 /** How often to ask for the outcome of a transaction with one database. After that it stays unknown. */
 const LONE_QUESTIONS_MAX = 5
+
+/** The accounts that the applications share. */
+export interface Bank {
+  readonly places: readonly Place[]
+  nextOperation(random: Prng): BankOperation
+  /** An audit has committed and saw `sum`. */
+  audited(txid: string, sum: number): void
+}
 
 /** One run of an application's process, with its production client. */
 interface ApplicationRun {
@@ -38,26 +39,13 @@ interface ApplicationRun {
  * repeats aborted operations. It may die at any await. Its notebook survives, and its next run first asks about the
  * operations in it.
  */
-export class BankApplication implements Victim {
-  readonly kind = 'application'
-  readonly name: string
-  readonly host: string
-  readonly #workload: Bank
+export class BankApplication extends Application {
+  readonly #bank: Bank
   readonly #notebook: NotebookEntry[] = []
-  readonly #quota: number
 
-  constructor(workload: Bank, number: number, quota: number) {
-    this.#workload = workload
-    this.#quota = quota
-    this.name = `app-${number}`
-    this.host = `127.0.3.${number}`
-  }
-
-  restart(): void {
-    const { name, host } = this
-    const { world } = this.#workload
-    if (world.process(name) !== undefined) return
-    world.spawn({ name, host, main: (process) => this.#main(process) })
+  constructor(workload: Workload, bank: Bank, number: number) {
+    super(workload, `app-${number}`, `127.0.3.${number}`)
+    this.#bank = bank
   }
 
   get #openCount(): number {
@@ -74,13 +62,15 @@ export class BankApplication implements Victim {
     return [`${this.name} has ${open.length} open operations: ${operation.id} is ${progress} by ${current?.txid}`]
   }
 
-  async #main(process: Process): Promise<void> {
+  protected async main(process: Process): Promise<void> {
     const run = this.#open(process)
     for (const entry of this.#notebook) if (isOpen(entry)) void this.#resume(run, entry)
-    const { pauseMs, isCalm } = this.#workload
-    while (this.#workload.isLoading && this.#notebook.length < this.#quota) {
+    const { isCalm, size } = this.workload
+    const pauseMs = Math.round((size.durationMs * size.applications) / Math.max(1, size.transactions))
+    const quota = Math.ceil(size.transactions / size.applications)
+    while (this.workload.isLoading && this.#notebook.length < quota) {
       await sleep(process.clock, run.random.below(2 * pauseMs + 1))
-      if (!process.alive || !this.#workload.isLoading) return
+      if (!process.alive || !this.workload.isLoading) return
       if (!isCalm && run.random.chance(0.003)) return this.#leave(run)
       if (this.#openCount >= OPEN_MAX) continue
       if (!isCalm && run.random.chance(0.01)) this.#dieSoon(run)
@@ -90,10 +80,10 @@ export class BankApplication implements Victim {
 
   /** Kills the process during its work, most likely between PREPARE and the end of phase two. */
   #dieSoon({ process, random }: ApplicationRun): void {
-    const { world } = this.#workload
+    const { world } = this.workload
     const death = random.pick(['killed', 'power'] as const)
     world.after(random.below(40), () => {
-      if (!process.alive || !this.#workload.isLoading) return
+      if (!process.alive || !this.workload.isLoading) return
       world.mark(`application: dies at work, ${death}`)
       process.kill(death)
       world.after(random.pick([10, 300, 3_000]), () => this.restart())
@@ -101,18 +91,9 @@ export class BankApplication implements Victim {
   }
 
   #open(process: Process): ApplicationRun {
-    const { world, fleet, oracle, places } = this.#workload
+    const { world, fleet, oracle } = this.workload
     const random = () => process.random.uint32() / 2 ** 32
-    const remote = new RemoteCoordinators({
-      addresses: fleet.addresses.map(parseAddress),
-      tls: undefined,
-      name: this.name,
-      clusterId: process.random.chance(0.5) ? fleet.clusterId : undefined,
-      network: process.network,
-      clock: process.clock,
-      random,
-      logger: silentLogger,
-    })
+    const remote = this.connect(process, process.random.chance(0.5) ? fleet.clusterId : undefined)
     const port = new ObservedCoordinators(remote, oracle, this.name, () => world.nowMs)
     const options = { decisionTimeoutMs: process.random.pick([300, 1_000, 5_000]), closeTimeoutMs: 2_000 }
     const { clock, randomFill } = process
@@ -120,14 +101,14 @@ export class BankApplication implements Victim {
       process,
       random: process.random,
       concordat: Concordat.over(port, options, { clock, random, randomFill }),
-      clients: new Map(places.map((place) => [place, place.open(process)])),
+      clients: new Map(this.#bank.places.map((place) => [place, place.open(process)])),
       isLeaving: false,
     }
   }
 
   /** A planned restart: the application closes its client normally, and starts again. */
   async #leave(run: ApplicationRun): Promise<void> {
-    const { world } = this.#workload
+    const { world } = this.workload
     const { concordat, process, clients } = run
     run.isLeaving = true
     world.mark('application: closes its client while it works')
@@ -139,7 +120,7 @@ export class BankApplication implements Victim {
   }
 
   async #begin(run: ApplicationRun): Promise<void> {
-    const operation = this.#workload.nextOperation(run.random)
+    const operation = this.#bank.nextOperation(run.random)
     const isLone = new Set(operation.legs.map(({ place }) => place)).size === 1
     const entry: NotebookEntry = { operation, progress: 'waiting', attempts: 0, current: undefined, isLone }
     this.#notebook.push(entry)
@@ -153,7 +134,7 @@ export class BankApplication implements Victim {
     if (entry.progress !== 'waiting') {
       // Only the process that ran a transaction with one database can ask for its outcome.
       if (entry.isLone) return this.#end(entry, 'lost')
-      this.#workload.world.mark('application: asks about what an earlier run began')
+      this.workload.world.mark('application: asks about what an earlier run began')
       entry.progress = 'asking'
       await this.#learn(run, entry)
     }
@@ -162,7 +143,7 @@ export class BankApplication implements Victim {
 
   async #tryAll(run: ApplicationRun, entry: NotebookEntry): Promise<void> {
     while (run.process.alive && !run.isLeaving && entry.progress === 'waiting') {
-      if (entry.attempts >= ATTEMPTS_MAX || !this.#workload.isLoading) return this.#end(entry, 'gaveUp')
+      if (entry.attempts >= ATTEMPTS_MAX || !this.workload.isLoading) return this.#end(entry, 'gaveUp')
       entry.attempts += 1
       entry.progress = 'running'
       const isKnown = await this.#tryOnce(run, entry)
@@ -172,7 +153,7 @@ export class BankApplication implements Victim {
 
   /** Returns false when the outcome is unknown. */
   async #tryOnce({ process, random, concordat, clients }: ApplicationRun, entry: NotebookEntry): Promise<boolean> {
-    const { world, oracle } = this.#workload
+    const { world, oracle } = this.workload
     entry.current = undefined
     const askedMs = world.nowMs
     const misbehaviour: Misbehaviour = entry.operation.isAudit ? 'none' : drawMisbehaviour(random)
@@ -192,7 +173,7 @@ export class BankApplication implements Victim {
     try {
       const sum = await concordat.transaction({ timeoutMs, ...(signal !== undefined && { signal }) }, work)
       if (!process.alive) return true
-      if (entry.operation.isAudit) this.#workload.audited(entry.current!.txid, sum)
+      if (entry.operation.isAudit) this.#bank.audited(entry.current!.txid, sum)
       oracle.answers.heard(entry.current!.txid, { by: this.name, heard: 'committed', askedMs })
       this.#end(entry, 'committed')
       return true
@@ -202,18 +183,18 @@ export class BankApplication implements Victim {
   }
 
   #failed(entry: NotebookEntry, thrown: unknown, askedMs: number): boolean {
-    const { oracle, world } = this.#workload
+    const { oracle, world } = this.workload
     if (isMistake(thrown)) world.fail('client', `${this.name}: ${thrown.stack ?? thrown.message}`)
     const txid = entry.current?.txid
     if (thrown instanceof OutcomeUnknownError) {
-      this.#workload.count('unknown')
+      this.workload.count('unknown')
       oracle.answers.heard(thrown.txid, { by: this.name, heard: 'unknown', askedMs })
       entry.progress = 'asking'
       return false
     }
     // Every other error means that the transaction was rolled back.
     if (txid !== undefined) oracle.answers.heard(txid, { by: this.name, heard: 'aborted', askedMs })
-    this.#workload.count('aborted')
+    this.workload.count('aborted')
     if (thrown instanceof TransactionAbortedError) world.mark(`application: aborted, ${thrown.reason}`)
     else world.mark(`application: threw ${(thrown as { code?: unknown }).code ?? (thrown as Error).name}`)
     if (thrown instanceof TransferRefusedError) this.#end(entry, 'refused')
@@ -223,7 +204,7 @@ export class BankApplication implements Victim {
 
   /** Asks for the outcome of the present attempt until it is known. */
   async #learn({ process, concordat }: ApplicationRun, entry: NotebookEntry): Promise<void> {
-    const { oracle, world } = this.#workload
+    const { oracle, world } = this.workload
     const { txid } = entry.current!
     for (let count = 1; ; count++) {
       const askedMs = world.nowMs
@@ -246,7 +227,7 @@ export class BankApplication implements Victim {
 
   #end(entry: NotebookEntry, result: OperationResult): void {
     entry.progress = result
-    this.#workload.count(result)
+    this.workload.count(result)
   }
 }
 
@@ -258,9 +239,4 @@ function isMistake(thrown: unknown): thrown is Error {
     thrown instanceof ReferenceError ||
     thrown instanceof RangeError
   )
-}
-
-function parseAddress(address: string): { host: string; port: number } {
-  const colon = address.lastIndexOf(':')
-  return { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) }
 }

@@ -6,7 +6,7 @@ import type { Victim } from '../kernel/workload.ts'
 import type { SimWorld } from '../kernel/world.ts'
 import type { FoundState, Oracle } from '../oracle/index.ts'
 import { DatabaseClient } from './database-client.ts'
-import type { ExaminedPlace, PlaceClient } from './place.ts'
+import type { Place, PlaceClient } from './place.ts'
 
 /** The options of one of the bank's databases. */
 export interface BankDatabaseOptions {
@@ -31,7 +31,7 @@ const DEADLOCK_MS = 100
 const MARIADB_LOCK_MS = 50_000
 
 /** One simulated database with accounts, for applications and resolvers. */
-export class BankDatabase implements Victim, ExaminedPlace {
+export class BankDatabase implements Victim, Place {
   readonly kind = 'database'
   readonly name: string
   readonly host: string

@@ -1,5 +1,7 @@
 import type { Prng } from '../../base/index.ts'
+import type { Rule } from '../../kv/index.ts'
 import { noFaults, type ServerFaults } from '../databases/index.ts'
+import { HTTP_CALM, type HttpChaos } from '../participants/http-world.ts'
 import type { BankDatabaseOptions } from './bank-database.ts'
 
 /** The random choices for the bank. */
@@ -8,7 +10,54 @@ export interface BankPlan {
   readonly databases: readonly BankDatabaseOptions[]
   /** How often an administrator ends a prepared branch by hand. */
   readonly meddlings: number
+  /** P6: the limit for a branch in doubt, counted from the last fault and while there is a leader, in ms. */
+  readonly doubtMaxMs: number
+  /** The number of accounts in each store and service. */
+  readonly accounts: number
+  readonly stores: readonly StorePlan[]
+  readonly services: readonly ServicePlan[]
+  /** The chance that an operation is an audit. */
+  readonly audits: number
+  readonly chaos: HttpChaos
+  /** The chance that a participant dies at its vote to commit, or soon after. */
+  readonly deathsAtVotes: number
+  /** How long coordinators wait for an answer over HTTP, in ms. */
+  readonly httpTimeoutMs: number
 }
+
+export interface StorePlan {
+  readonly name: string
+  readonly lockTimeoutMs: number
+  readonly checkpointBytes: number
+  readonly segmentBytesMax: number
+  /** How long the store remembers outcomes. Default: the participant's own. */
+  readonly keepMs?: number
+  /** The store's constraints. An account's key contains the sum of its transfers, without the opening balance. */
+  readonly rules?: readonly Rule[]
+}
+
+export interface ServicePlan {
+  readonly name: string
+  readonly instances: number
+  readonly isHttp: boolean
+  readonly lockWaitMs: number
+  readonly rewriteRecords: number
+  /** The chance that a call of a handler fails. */
+  readonly failures: number
+}
+
+/** A bank without stores and services. */
+const DATABASES_ALONE = {
+  // It is long, because a lost session is noticed late.
+  doubtMaxMs: 30_000,
+  accounts: 0,
+  stores: [],
+  services: [],
+  audits: 0,
+  chaos: HTTP_CALM,
+  deathsAtVotes: 0,
+  httpTimeoutMs: 0,
+} as const
 
 const NAMES = ['flights', 'hotels', 'payments']
 
@@ -31,7 +80,7 @@ export function drawBank(random: Prng): BankPlan {
     const host = `127.0.2.${index + 1}`
     return { name, host, engine: engines[index]!, accounts, openingBalance, preparedMax, lockTimeoutMs, witness }
   })
-  return { openingBalance, databases, meddlings: random.chance(0.15) ? random.between(1, 20) : 0 }
+  return { ...DATABASES_ALONE, openingBalance, databases, meddlings: random.chance(0.15) ? random.between(1, 20) : 0 }
 }
 
 /** An earlier version drew a database's driver here. Drawing a number keeps the later choices of each seed. */
@@ -48,7 +97,7 @@ export function calmBank(): BankPlan {
     host: `127.0.2.${index + 1}`,
     engine,
   }))
-  return { openingBalance: shared.openingBalance, databases, meddlings: 0 }
+  return { ...DATABASES_ALONE, openingBalance: shared.openingBalance, databases, meddlings: 0 }
 }
 
 /** Draws the faults of one server, for as long as there are faults. Most runs have only some kinds. */

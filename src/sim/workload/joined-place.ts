@@ -12,6 +12,7 @@ import type {
 import type { BankDatabase } from './bank-database.ts'
 import { DatabaseClient } from './database-client.ts'
 import type { Leg, Place, PlaceClient } from './place.ts'
+import { callService } from './place.ts'
 
 /** The content of a call: legs of one operation, which share a branch. */
 export interface JoinedLegs {
@@ -81,24 +82,13 @@ class JoiningClient implements PlaceClient {
     const legs = isLocked ? Array.from({ length: place.accounts }, (_, account) => ({ ...leg, account })) : [leg]
     const headers = await tx.headers({ branches: 1 })
     if (amount !== 0) attempt.effects.push({ database, account, amount })
-    const answer = await this.#call(this.#random.pick(machines).workAddress, { headers, work: { operation, legs } })
+    const { workAddress } = this.#random.pick(machines)
+    const call = { headers, work: { operation, legs } }
+    const answer = await callService<JoiningCall<JoinedLegs>, JoiningAnswer>(this.#channels, workAddress, call)
     tx.joined(answer.headers)
     if (answer.balance === undefined) throw new Error(answer.message)
     return answer.balance
   }
 
   async close(): Promise<void> {}
-
-  /** @throws Error when there is no answer */
-  async #call(address: string, call: JoiningCall<JoinedLegs>): Promise<JoiningAnswer> {
-    const channel = await this.#channels.connect(address)
-    return new Promise((resolve, reject) => {
-      channel.onMessage = (value) => {
-        channel.close()
-        resolve(value as JoiningAnswer)
-      }
-      channel.onClose = (error) => reject(error ?? new Error('the service closed the connection'))
-      channel.send(call)
-    })
-  }
 }

@@ -1,47 +1,17 @@
 import type { Prng } from '../../base/index.ts'
-import type { Rule } from '../../kv/index.ts'
 import type { Engine } from '../databases/index.ts'
-import { HTTP_CALM, type HttpChaos } from '../participants/http-world.ts'
-import { type BankPlan, skipDraw } from './bank-plan.ts'
+import { HTTP_CALM } from '../participants/http-world.ts'
+import { type BankPlan, type ServicePlan, type StorePlan, skipDraw } from './bank-plan.ts'
 
-/** The random choices for a bank with all kinds of participants. */
-export interface MixedPlan {
-  readonly bank: BankPlan
-  readonly accounts: number
-  readonly stores: readonly StorePlan[]
-  readonly services: readonly ServicePlan[]
-  /** The chance that an operation is an audit. */
-  readonly audits: number
-  readonly chaos: HttpChaos
-  /** The chance that a participant dies at its vote to commit, or soon after. */
-  readonly deathsAtVotes: number
-  /** How long coordinators wait for an answer over HTTP, in ms. */
-  readonly httpTimeoutMs: number
-}
-
-export interface StorePlan {
-  readonly name: string
-  readonly lockTimeoutMs: number
-  readonly checkpointBytes: number
-  readonly segmentBytesMax: number
-  /** How long the store remembers outcomes. Default: the participant's own. */
-  readonly keepMs?: number
-  /** The store's constraints. An account's key contains the sum of its transfers, without the opening balance. */
-  readonly rules?: readonly Rule[]
-}
-
-export interface ServicePlan {
-  readonly name: string
-  readonly instances: number
-  readonly isHttp: boolean
-  readonly lockWaitMs: number
-  readonly rewriteRecords: number
-  /** The chance that a call of a handler fails. */
-  readonly failures: number
-}
+/**
+ * A service that is called at its URL may vote early and die between its handler and its journal. After its restart it
+ * does not know how much time the branch had left, so it keeps the branch for 40 s, in case a coordinator asks for the
+ * vote.
+ */
+const IN_DOUBT_MS_MAX = 60_000
 
 /** Draws at least one store, and usually also a database and a service of each kind. */
-export function drawMixed(random: Prng): MixedPlan {
+export function drawMixed(random: Prng): BankPlan {
   const accounts = random.pick([3, 8, 20])
   const openingBalance = 100
   const database = (name: string, number: number, engine: Engine) => {
@@ -69,7 +39,10 @@ export function drawMixed(random: Prng): MixedPlan {
   const services = [service('cards', false), service('points', true)]
   const sometimes = (chances: readonly number[]): number => (random.chance(0.4) ? random.pick(chances) : 0)
   return {
-    bank: { openingBalance, databases: databases.filter(() => random.chance(0.85)), meddlings: 0 },
+    openingBalance,
+    databases: databases.filter(() => random.chance(0.85)),
+    meddlings: 0,
+    doubtMaxMs: IN_DOUBT_MS_MAX,
     accounts,
     stores: random.chance(0.4) ? stores : stores.slice(0, 1),
     services: services.filter(() => random.chance(0.8)),
@@ -89,7 +62,7 @@ export function drawMixed(random: Prng): MixedPlan {
  * One place of each kind, services with two instances, and no process that exits by itself. Votes to abort are
  * frequent, because services fail, and half of the store's accounts may only give back what they have received.
  */
-export function calmMixed(): MixedPlan {
+export function calmMixed(): BankPlan {
   const [accounts, openingBalance, lockWaitMs] = [10, 100, 300]
   const flights = {
     name: 'flights',
@@ -106,7 +79,10 @@ export function calmMixed(): MixedPlan {
   const seats = { name: 'seats', ...limits, keepMs: 2_000, rules }
   const service = { instances: 2, lockWaitMs, rewriteRecords: 60, failures: 0.1 }
   return {
-    bank: { openingBalance, databases: [flights], meddlings: 0 },
+    openingBalance,
+    databases: [flights],
+    meddlings: 0,
+    doubtMaxMs: IN_DOUBT_MS_MAX,
     accounts,
     stores: [seats],
     services: [

@@ -1,6 +1,7 @@
 import type { Transaction } from '../../client/index.ts'
 import type { Process } from '../kernel/process.ts'
-import type { FoundState, OperationAttempt } from '../oracle/index.ts'
+import type { Channels } from '../kernel/types.ts'
+import type { OperationAttempt } from '../oracle/index.ts'
 
 /** A database, store or service that holds accounts. */
 export interface Place {
@@ -39,10 +40,15 @@ export interface FailingStatements {
   unawaited(tx: Transaction, leg: Leg): Promise<void>
 }
 
-/** A place whose content can be read in one step, for checks. */
-export interface ExaminedPlace extends Place {
-  /** The committed data. */
-  found(): FoundState
-  /** The locks. */
-  locked(): readonly string[]
+/** Makes one call on its own connection. @throws Error when there is no answer */
+export async function callService<Call, Answer>(channels: Channels, address: string, call: Call): Promise<Answer> {
+  const channel = await channels.connect(address)
+  return new Promise((resolve, reject) => {
+    channel.onMessage = (value) => {
+      channel.close()
+      resolve(value as Answer)
+    }
+    channel.onClose = (error) => reject(error ?? new Error('the service closed the connection'))
+    channel.send(call)
+  })
 }

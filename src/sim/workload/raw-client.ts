@@ -1,23 +1,16 @@
-import { type BranchId, makeGid, makeTxid, sleep, type Txid } from '../../base/index.ts'
+import { type BranchId, makeGid, sleep, type Txid } from '../../base/index.ts'
 import type { ServerMessage } from '../../transport/index.ts'
 import type { BranchRecord } from '../../txn/index.ts'
 import type { Process } from '../kernel/process.ts'
-import type { Victim } from '../kernel/workload.ts'
+import { Application } from './application.ts'
 import { branchPlaceOf } from './bank-database.ts'
 import { proofOf } from './participant-channels.ts'
 import { RawLines } from './raw-lines.ts'
-import type { RawPlace, ScriptedParticipant } from './scripted-participant.ts'
+import type { ScriptedParticipant } from './scripted-participant.ts'
+import type { Workload } from './workload.ts'
 
-/** What the clients share. */
-export interface RawWork extends RawPlace {
-  readonly participants: readonly ScriptedParticipant[]
-  readonly isLoading: boolean
-  /** Whether clients do not wait long for votes. */
-  readonly isCalm: boolean
-  /** The average pause between two transactions of one client. */
-  readonly pauseMs: number
-  count(what: string): void
-}
+/** Transactions per transaction of the other workloads, because one here costs half as much. */
+const RATE = 2
 
 /** A transaction for which a client wants a decision. It survives the client's process. */
 interface PlannedTransaction {
@@ -51,34 +44,22 @@ interface ClientRun {
  * abort at the same time, contradicting branches, late repeats, and inquiries in between. The protocol allows all of
  * this, so the answers must still agree.
  */
-export class RawClient implements Victim {
-  readonly kind = 'application'
-  readonly name: string
-  readonly host: string
-  readonly #workload: RawWork
+export class RawClient extends Application {
+  readonly #participants: readonly ScriptedParticipant[]
   readonly #wanted = new Map<Txid, PlannedTransaction>()
   #unsettled = 0
-  readonly #quota: number
 
-  constructor(workload: RawWork, number: number, quota: number) {
-    this.#workload = workload
-    this.#quota = quota
-    this.name = `raw-${number}`
-    this.host = `127.0.3.${number}`
-  }
-
-  restart(): void {
-    const { name, host } = this
-    const { world } = this.#workload
-    if (world.process(name) === undefined) world.spawn({ name, host, main: (process) => this.#main(process) })
+  constructor(workload: Workload, participants: readonly ScriptedParticipant[], number: number) {
+    super(workload, `raw-${number}`, `127.0.3.${number}`)
+    this.#participants = participants
   }
 
   get unsettledCount(): number {
     return this.#unsettled
   }
 
-  async #main(process: Process): Promise<void> {
-    const { fleet } = this.#workload
+  protected async main(process: Process): Promise<void> {
+    const { fleet } = this.workload
     const lines = new RawLines(process, {
       addresses: fleet.addresses,
       clusterId: fleet.clusterId,
@@ -88,28 +69,29 @@ export class RawClient implements Victim {
     })
     const run: ClientRun = { process, lines, asked: new Map(), lastRequestId: 0 }
     for (const wanted of this.#wanted.values()) if (!wanted.isSettled) void this.#insist(run, wanted)
-    const { pauseMs } = this.#workload
-    while (this.#workload.isLoading && this.#wanted.size < this.#quota) {
+    const { durationMs, applications, transactions } = this.workload.size
+    const pauseMs = Math.max(1, Math.round((durationMs * applications) / Math.max(1, RATE * transactions)))
+    const quota = Math.ceil((RATE * transactions) / applications)
+    while (this.workload.isLoading && this.#wanted.size < quota) {
       await sleep(process.clock, process.random.below(2 * pauseMs + 1))
-      if (!process.alive || !this.#workload.isLoading) return
+      if (!process.alive || !this.workload.isLoading) return
       void this.#play(run, this.#want(process))
     }
   }
 
-  #want({ random, clock, randomFill }: Process): PlannedTransaction {
-    const bytes = new Uint8Array(10)
-    randomFill(bytes)
-    const txid = makeTxid(clock.wallMs(), bytes)
-    const participants = Array.from({ length: random.between(1, 3) }, () => random.pick(this.#workload.participants))
+  #want(process: Process): PlannedTransaction {
+    const { random } = process
+    const txid = this.newTxid(process)
+    const participants = Array.from({ length: random.between(1, 3) }, () => random.pick(this.#participants))
     const branches = participants.map((participant, index) =>
       this.#record(txid, participant, index as BranchId, random.chance(0.5)),
     )
-    const other = this.#record(txid, random.pick(this.#workload.participants), 7 as BranchId, false)
+    const other = this.#record(txid, random.pick(this.#participants), 7 as BranchId, false)
     const wanted: PlannedTransaction = {
       txid,
       branches,
       conflicting: [...branches.slice(1), other],
-      timeoutMs: random.pick(this.#workload.isCalm ? [50, 200, 500] : [50, 500, 3_000]),
+      timeoutMs: random.pick(this.workload.isCalm ? [50, 200, 500] : [50, 500, 3_000]),
       isSettled: false,
     }
     this.#wanted.set(txid, wanted)
@@ -120,7 +102,7 @@ export class RawClient implements Victim {
   /** @param isAsked whether the client collects the vote itself */
   #record(txid: Txid, participant: ScriptedParticipant, branch: BranchId, isAsked: boolean): BranchRecord {
     const vote = isAsked && participant.solicit(txid, branch) === 'commit' ? 'commit' : undefined
-    const evidence = vote && proofOf(makeGid(this.#workload.fleet.clusterId, txid, branch))
+    const evidence = vote && proofOf(makeGid(this.workload.fleet.clusterId, txid, branch))
     return { branch, kind: 'service', participant: participant.name, vote, evidence }
   }
 
@@ -152,7 +134,7 @@ export class RawClient implements Victim {
   async #insist(run: ClientRun, wanted: PlannedTransaction): Promise<void> {
     const { process } = run
     while (process.alive && !wanted.isSettled) {
-      if (this.#workload.isLoading && process.random.chance(0.5)) this.#commit(run, wanted, wanted.branches, 'leader')
+      if (this.workload.isLoading && process.random.chance(0.5)) this.#commit(run, wanted, wanted.branches, 'leader')
       else this.#inquire(run, wanted, true)
       await sleep(process.clock, process.random.between(200, 800))
     }
@@ -164,7 +146,7 @@ export class RawClient implements Victim {
     branches: readonly BranchRecord[],
     to: number | 'leader',
   ): void {
-    const { fleet, oracle } = this.#workload
+    const { fleet, oracle } = this.workload
     const names = branches.map(({ participant, branch }) => branchPlaceOf(participant, branch))
     const requestId = this.#ask(run, txid, names)
     const { clusterId } = fleet
@@ -172,7 +154,7 @@ export class RawClient implements Victim {
       run.asked.delete(requestId)
       return
     }
-    this.#workload.world.note(this.name, () => `asks ${to} to commit ${txid} with ${names.join(', ')}`)
+    this.workload.world.note(this.name, () => `asks ${to} to commit ${txid} with ${names.join(', ')}`)
     oracle.answers.wantsCommit(txid)
     oracle.branches.askedToCommit(txid)
     oracle.votes.requested(txid, names)
@@ -180,14 +162,14 @@ export class RawClient implements Victim {
   }
 
   #abort(run: ClientRun, { txid, branches }: PlannedTransaction): void {
-    const { clusterId } = this.#workload.fleet
-    this.#workload.world.note(this.name, () => `asks to abort ${txid}`)
+    const { clusterId } = this.workload.fleet
+    this.workload.world.note(this.name, () => `asks to abort ${txid}`)
     const requestId = this.#ask(run, txid, undefined)
     run.lines.send(this.#anyone(run), { kind: 'abort', requestId, clusterId, txid, participant: undefined, branches })
   }
 
   #inquire(run: ClientRun, { txid }: PlannedTransaction, settle: boolean): void {
-    const { clusterId } = this.#workload.fleet
+    const { clusterId } = this.workload.fleet
     const requestId = this.#ask(run, txid, undefined)
     run.lines.send(this.#anyone(run), { kind: 'inquire', requestId, clusterId, txid, settle })
   }
@@ -200,7 +182,7 @@ export class RawClient implements Victim {
 
   #ask(run: ClientRun, txid: Txid, committing: readonly string[] | undefined): number {
     run.lastRequestId += 1
-    run.asked.set(run.lastRequestId, { txid, committing, askedMs: this.#workload.world.nowMs })
+    run.asked.set(run.lastRequestId, { txid, committing, askedMs: this.workload.world.nowMs })
     return run.lastRequestId
   }
 
@@ -213,12 +195,12 @@ export class RawClient implements Victim {
     const asked = run.asked.get(message.requestId)
     if (asked === undefined) return
     run.asked.delete(message.requestId)
-    const { oracle } = this.#workload
+    const { oracle } = this.workload
     const { txid, committing, askedMs } = asked
-    const { world } = this.#workload
+    const { world } = this.workload
     if (message.kind === 'refused') {
       world.note(this.name, () => `is refused ${txid}: ${message.code}`)
-      this.#workload.count(message.code)
+      this.workload.count(message.code)
       if (committing !== undefined && message.code !== 'OUTCOME_PENDING') oracle.votes.refused(txid)
       return
     }
@@ -234,6 +216,6 @@ export class RawClient implements Victim {
     if (wanted === undefined || wanted.isSettled) return
     wanted.isSettled = true
     this.#unsettled -= 1
-    this.#workload.count(how)
+    this.workload.count(how)
   }
 }

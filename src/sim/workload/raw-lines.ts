@@ -1,4 +1,4 @@
-import type { ClusterId, NodeId } from '../../base/index.ts'
+import { type ClusterId, type NodeId, parseAddress } from '../../base/index.ts'
 import {
   type Connection,
   type LeaderHint,
@@ -60,11 +60,9 @@ export class RawLines {
     if (this.#addresses.has(address)) return
     this.#addresses.add(address)
     const { clusterId, name, role } = this.#options
-    const colon = address.lastIndexOf(':')
     const link: Link = new Link({
       network: this.#process.network,
-      host: address.slice(0, colon),
-      port: Number(address.slice(colon + 1)),
+      ...parseAddress(address)!,
       clock: this.#process.clock,
       seed: this.#process.random.uint32(),
       hello: () => ({

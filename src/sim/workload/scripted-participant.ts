@@ -2,18 +2,11 @@ import { type BranchId, type Prng, sleep, type Txid } from '../../base/index.ts'
 import type { ParticipantMessage } from '../../coordinator/index.ts'
 import type { ClientMessage } from '../../transport/index.ts'
 import type { Process } from '../kernel/process.ts'
-import type { FleetView, Victim } from '../kernel/workload.ts'
-import type { SimWorld } from '../kernel/world.ts'
-import type { GivenVote, Oracle } from '../oracle/index.ts'
+import type { GivenVote } from '../oracle/index.ts'
+import { Application } from './application.ts'
 import { branchPlaceOf } from './bank-database.ts'
 import { RawLines } from './raw-lines.ts'
-
-/** Where a participant works. */
-export interface RawPlace {
-  readonly world: SimWorld
-  readonly fleet: FleetView
-  readonly oracle: Oracle
-}
+import type { Workload } from './workload.ts'
 
 /** A branch on its participant's disk. */
 interface StoredBranch {
@@ -33,25 +26,13 @@ const LOOK_MS = 500
  * A service that does only what the protocol requires: it may be slow or silent, vote twice, or die. Its promises are
  * on its disk, and it inquires when no decision arrives.
  */
-export class ScriptedParticipant implements Victim {
-  readonly kind = 'application'
-  readonly name: string
-  readonly host: string
-  readonly #workload: RawPlace
+export class ScriptedParticipant extends Application {
   readonly #held = new Map<string, StoredBranch>()
   readonly #inDoubt = new Set<StoredBranch>()
   #run: { readonly process: Process; readonly lines: RawLines } | undefined
 
-  constructor(workload: RawPlace, number: number) {
-    this.#workload = workload
-    this.name = `service-${number}`
-    this.host = `127.0.4.${number}`
-  }
-
-  restart(): void {
-    const { name, host } = this
-    const { world } = this.#workload
-    if (world.process(name) === undefined) world.spawn({ name, host, main: (process) => this.#main(process) })
+  constructor(workload: Workload, number: number) {
+    super(workload, `service-${number}`, `127.0.4.${number}`)
   }
 
   /** The address for coordinators. */
@@ -70,8 +51,8 @@ export class ScriptedParticipant implements Victim {
     return run?.process.alive === true ? this.#vote(run.process.random, txid, branch) : undefined
   }
 
-  #main(process: Process): void {
-    const { fleet } = this.#workload
+  protected main(process: Process): void {
+    const { fleet } = this.workload
     const lines = new RawLines(process, {
       addresses: fleet.addresses,
       clusterId: fleet.clusterId,
@@ -80,7 +61,7 @@ export class ScriptedParticipant implements Victim {
       onMessage: (message) => {
         if (message.kind !== 'outcome') return
         const { kind } = message.outcome
-        this.#workload.world.note(this.name, () => `asked about ${message.txid} and hears ${kind}`)
+        this.workload.world.note(this.name, () => `asked about ${message.txid} and hears ${kind}`)
         if (kind === 'committed' || kind === 'aborted') this.#learn(message.txid, kind)
         // The branch is still prepared here. A committed transaction is not forgotten before its branches acknowledge,
         // so this one was aborted.
@@ -98,7 +79,7 @@ export class ScriptedParticipant implements Victim {
     const { random, clock } = process
     const { txid, branch } = message
     if (message.kind === 'decision') {
-      this.#workload.world.note(this.name, () => `is told to ${message.decision} branch ${branch} of ${txid}`)
+      this.workload.world.note(this.name, () => `is told to ${message.decision} branch ${branch} of ${txid}`)
       this.#end(txid, branch, message.decision === 'commit' ? 'committed' : 'aborted')
       if (random.chance(0.1)) await sleep(clock, random.below(300))
       this.#tell(random, lines, { kind: 'ack', txid, branches: [branch] })
@@ -121,18 +102,18 @@ export class ScriptedParticipant implements Victim {
 
   /** Returns the vote, which never changes. It is stored before it is sent. */
   #vote(random: Prng, txid: Txid, branch: BranchId): GivenVote {
-    const { oracle } = this.#workload
+    const { oracle } = this.workload
     const key = keyOf(txid, branch)
     const held = this.#held.get(key)
     if (held !== undefined)
       return held.state === 'readOnly' ? 'readOnly' : held.state === 'aborted' ? 'abort' : 'commit'
     const vote: GivenVote = random.chance(0.06) ? 'abort' : random.chance(0.08) ? 'readOnly' : 'commit'
     const state = vote === 'commit' ? 'prepared' : vote === 'abort' ? 'aborted' : 'readOnly'
-    const made: StoredBranch = { txid, branch, state, askMs: this.#workload.world.nowMs + INQUIRE_AFTER_MS }
+    const made: StoredBranch = { txid, branch, state, askMs: this.workload.world.nowMs + INQUIRE_AFTER_MS }
     this.#held.set(key, made)
     if (state === 'prepared') this.#inDoubt.add(made)
     const where = branchPlaceOf(this.name, branch)
-    this.#workload.world.note(this.name, () => `votes ${vote} for branch ${branch} of ${txid}`)
+    this.workload.world.note(this.name, () => `votes ${vote} for branch ${branch} of ${txid}`)
     oracle.votes.voted(txid, where, vote)
     if (vote === 'commit') oracle.branches.prepared(txid, where)
     return vote
@@ -140,7 +121,7 @@ export class ScriptedParticipant implements Victim {
 
   /** Carries out GLOBAL-COMMIT or GLOBAL-ABORT. Repeats are harmless. */
   #end(txid: Txid, branch: BranchId, how: 'committed' | 'aborted'): void {
-    const { oracle, world } = this.#workload
+    const { oracle, world } = this.workload
     const key = keyOf(txid, branch)
     const held = this.#held.get(key)
     if (held?.state === 'readOnly' || held?.state === how) return
@@ -162,7 +143,7 @@ export class ScriptedParticipant implements Victim {
   }
 
   #inquire(process: Process, lines: RawLines): void {
-    const { world, fleet } = this.#workload
+    const { world, fleet } = this.workload
     for (const held of this.#inDoubt) {
       const { txid } = held
       if (world.nowMs < held.askMs) continue

@@ -5,10 +5,11 @@ import type { Channels } from '../kernel/types.ts'
 import type { OperationAttempt } from '../oracle/index.ts'
 import type { ServiceDatabase } from '../participants/service-database.ts'
 import type { ServiceCall, ServiceMachine, ServiceReply } from '../participants/service-machine.ts'
-import type { ExaminedPlace, Leg, PlaceClient } from './place.ts'
+import type { Leg, Place, PlaceClient } from './place.ts'
+import { callService } from './place.ts'
 
 /** Accounts in a service. Applications call one of its instances. */
-export class ServicePlace implements ExaminedPlace {
+export class ServicePlace implements Place {
   readonly name: string
   readonly accounts: number
   readonly database: ServiceDatabase
@@ -24,13 +25,7 @@ export class ServicePlace implements ExaminedPlace {
   open({ channels, random }: Process): PlaceClient {
     return new ServiceClient(this, channels, random)
   }
-
-  found = () => this.database.found()
-
-  locked = () => this.database.locked()
 }
-
-type SuccessfulReply = Exclude<ServiceReply, { readonly error: string }>
 
 /**
  * The chance that an application announces a single call. Some transfers call the service again anyway, and fail.
@@ -72,9 +67,10 @@ class ServiceClient implements PlaceClient {
     const { branch, address, isCalledOnce } = await joining
     if (amount !== 0) attempt.effects.push({ database: this.#place.name, account, amount })
     const call = { ticket: branch.ticket(), work: { operation, account, amount, isLocked }, isLast: isCalledOnce }
-    const { balance, headers } = await this.#call(address, call)
-    branch.answered(headers)
-    return balance - amount
+    const reply = await callService<ServiceCall, ServiceReply>(this.#channels, address, call)
+    if ('error' in reply) throw new Error(reply.error)
+    branch.answered(reply.headers)
+    return reply.balance - amount
   }
 
   async close(): Promise<void> {}
@@ -82,20 +78,5 @@ class ServiceClient implements PlaceClient {
   async #join(tx: Transaction, isCalledOnce: boolean): Promise<Joined> {
     const address = this.#random.pick(this.#place.machines).workAddress
     return { branch: await tx.enlist(service(this.#place.name)), address, isCalledOnce }
-  }
-
-  /** Makes one call on its own connection. @throws Error when there is no answer, or a refusal */
-  async #call(address: string, call: ServiceCall): Promise<SuccessfulReply> {
-    const channel = await this.#channels.connect(address)
-    return new Promise((resolve, reject) => {
-      channel.onMessage = (value) => {
-        channel.close()
-        const reply = value as ServiceReply
-        if ('error' in reply) reject(new Error(reply.error))
-        else resolve(reply)
-      }
-      channel.onClose = (error) => reject(error ?? new Error('the service closed the connection'))
-      channel.send(call)
-    })
   }
 }

@@ -1,0 +1,50 @@
+import { type ClusterId, makeTxid, parseAddress, type Txid } from '../../base/index.ts'
+import { RemoteCoordinators } from '../../client/index.ts'
+import { silentLogger } from '../../coordinator/index.ts'
+import type { Process } from '../kernel/process.ts'
+import type { Victim } from '../kernel/workload.ts'
+import type { Workload } from './workload.ts'
+
+/** A program of a workload. The object survives the deaths of its process, so its fields stand for the program's disk. */
+export abstract class Application implements Victim {
+  readonly kind = 'application'
+  readonly name: string
+  readonly host: string
+  protected readonly workload: Workload
+
+  constructor(workload: Workload, name: string, host: string) {
+    this.workload = workload
+    this.name = name
+    this.host = host
+  }
+
+  /** One run of the process. */
+  protected abstract main(process: Process): void | Promise<void>
+
+  restart(): void {
+    const { name, host } = this
+    const { world } = this.workload
+    if (world.process(name) === undefined) world.spawn({ name, host, main: (process) => this.main(process) })
+  }
+
+  /** The production client's connections to the coordinators. */
+  protected connect(process: Process, clusterId: ClusterId | undefined): RemoteCoordinators {
+    return new RemoteCoordinators({
+      addresses: this.workload.fleet.addresses.map((address) => parseAddress(address)!),
+      tls: undefined,
+      name: this.name,
+      clusterId,
+      network: process.network,
+      clock: process.clock,
+      random: () => process.random.uint32() / 2 ** 32,
+      // A copy, because the client prints warnings when it has the silent logger itself.
+      logger: { ...silentLogger },
+    })
+  }
+
+  protected newTxid({ clock, randomFill }: Process): Txid {
+    const bytes = new Uint8Array(10)
+    randomFill(bytes)
+    return makeTxid(clock.wallMs(), bytes)
+  }
+}
