@@ -1,38 +1,19 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { createServer } from 'node:net'
-import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
+import { freePorts } from '../../src/localfleet/index.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 
 const source = (path: string): string => JSON.stringify(new URL(`../../src/${path}/index.ts`, import.meta.url).href)
 
 /** Runs `code` as an application that ends when Node finds nothing more to do. */
-async function run(code: string): Promise<{ readonly lines: readonly string[]; readonly exitCode: number }> {
-  const args = ['--import', 'ts-blank-space/register', '--input-type=module', '-e', code]
-  const child = spawn(process.execPath, args, {
-    cwd: fileURLToPath(new URL('../..', import.meta.url)),
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  let output = ''
-  child.stdout.on('data', (chunk) => {
-    output += chunk
-  })
-  const [exitCode] = await once(child, 'close')
-  return { lines: output.trim().split('\n'), exitCode }
-}
-
-/** Where nothing listens. */
-async function closedPort(): Promise<number> {
-  const probe = createServer().listen(0, '127.0.0.1')
-  await once(probe, 'listening')
-  const { port } = probe.address() as { port: number }
-  probe.close()
-  return port
+async function run(code: string): Promise<{ readonly lines: readonly string[]; readonly exitCode: unknown }> {
+  const application = TestProcess.node(['--import', 'ts-blank-space/register', '--input-type=module', '-e', code])
+  const exitCode = await application.ended
+  return { lines: application.stdout.trim().split('\n'), exitCode }
 }
 
 test.runIf(isLongRun)('a process does not end while a call is under way, and ends by itself when none is', async () => {
-  const coordinators = JSON.stringify(`127.0.0.1:${await closedPort()}`)
+  const coordinators = JSON.stringify(`127.0.0.1:${(await freePorts(1))[0]}`)
   const { lines, exitCode } = await run(`
     import { Concordat, service } from ${source('client')}
     import { joining } from ${source('participant/joining')}

@@ -1,17 +1,14 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, expect, onTestFailed, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { askLeader } from '../../src/server/index.ts'
 import { Banks } from '../support/banks.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { javascriptOf } from '../support/javascript.support.ts'
-import { root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 import type { CrashOrders, CrashPoint } from './crashing-application.ts'
 
@@ -25,24 +22,7 @@ const APPLICATION = fileURLToPath(new URL('./crashing-application.ts', import.me
 
 /** Runs the application until it kills itself, and answers the transaction's id. */
 async function crash(orders: CrashOrders): Promise<string> {
-  const child = spawn(process.execPath, [javascriptOf(APPLICATION), JSON.stringify(orders)], {
-    cwd: root,
-    stdio: ['ignore', 'pipe', 'pipe'],
-  })
-  onTestFinished(() => void child.kill('SIGKILL'))
-  let output = ''
-  let told = ''
-  child.stdout.on('data', (chunk) => {
-    told += chunk
-  })
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.setEncoding('utf8').on('data', (chunk: string) => {
-      output += chunk
-    })
-  }
-  onTestFailed(() => console.error(`the application said:\n${output}`))
-  const [, signal] = (await once(child, 'close')) as [number | null, string | null]
-  expect(signal, output).toBe('SIGKILL')
+  const told = await TestProcess.ordered(APPLICATION, orders).outputAt('SIGKILL')
   return told.split('\n')[0] ?? ''
 }
 

@@ -1,9 +1,8 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { createInterface } from 'node:readline'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { Banks } from '../support/banks.support.ts'
-import { plainEnvironment } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { gatewayFleet } from './gateway.support.ts'
 import { go, type Language, python } from './languages.support.ts'
@@ -66,22 +65,11 @@ test.skipIf(commands.length === 0)(
 )
 
 /** Runs one program to its end, and notes the outcome of each of its transfers. */
-async function transfers(command: readonly string[], env: object, ends: End[]): Promise<void> {
-  const [program = '', ...args] = [...command, String(TRANSFERS)]
-  const child = spawn(program, args, { env: { ...plainEnvironment(), ...env }, stdio: ['ignore', 'pipe', 'pipe'] })
-  let errors = ''
-  child.stderr.on('data', (chunk) => {
-    errors += chunk
+async function transfers(command: readonly string[], env: NodeJS.ProcessEnv, ends: End[]): Promise<void> {
+  const program = new TestProcess([...command, String(TRANSFERS)], { env })
+  createInterface(program.child.stdout).on('line', (line) => {
+    const [txid = '', outcome = ''] = line.split(' ')
+    ends.push({ txid, outcome })
   })
-  let rest = ''
-  child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
-    const lines = (rest + chunk).split('\n')
-    rest = lines.pop() ?? ''
-    for (const line of lines) {
-      const [txid = '', outcome = ''] = line.split(' ')
-      ends.push({ txid, outcome })
-    }
-  })
-  const [code] = await once(child, 'close')
-  expect(code, errors).toBe(0)
+  await program.outputAt(0)
 }

@@ -1,15 +1,15 @@
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
+import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { onTestFailed, onTestFinished } from 'vitest'
+import { onTestFinished } from 'vitest'
 import { credentialHeaders, type OpenBranchesAnswer } from '../../src/api/index.ts'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import { freePorts } from '../../src/localfleet/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { javascriptOf } from '../support/javascript.support.ts'
 import { root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 import type { SavingsOrders } from './savings-service.ts'
 
@@ -36,7 +36,7 @@ export class ServiceProcess {
   readonly port: number
   readonly #command: readonly string[]
   readonly #env: Readonly<Record<string, string>>
-  #child: ChildProcess | undefined
+  #process: TestProcess | undefined
 
   constructor(name: string, port: number, command: readonly string[], env: Readonly<Record<string, string>> = {}) {
     this.name = name
@@ -50,35 +50,18 @@ export class ServiceProcess {
   }
 
   async start(): Promise<void> {
-    const [program = '', ...args] = this.#command
-    const child = spawn(program, args, {
-      cwd: root,
-      env: { ...process.env, ...this.#env },
-      stdio: ['ignore', 'pipe', 'pipe'],
-    })
-    this.#child = child
-    onTestFinished(() => void child.kill('SIGKILL'))
-    let output = ''
-    onTestFailed(() => console.error(`${this.name} said:\n${output}`))
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding('utf8').on('data', (chunk: string) => {
-        output += chunk
-      })
-    }
-    await until(`${this.name} listens`, () => output.includes(String(this.port)))
+    const started = new TestProcess(this.#command, { env: this.#env })
+    this.#process = started
+    await until(`${this.name} listens`, () => `${started.stdout}${started.stderr}`.includes(String(this.port)))
   }
 
   /** SIGKILL; resolves when the process is gone. */
   async kill(): Promise<void> {
-    const child = this.#child
-    if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
-    const gone = once(child, 'exit')
-    child.kill('SIGKILL')
-    await gone
+    await this.#process?.kill()
   }
 
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#child?.kill(signal)
+    this.#process?.child.kill(signal)
   }
 
   /** One call of an application, as part of its transaction. Answers what the service answered. */

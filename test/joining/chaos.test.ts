@@ -1,5 +1,3 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import pg from 'pg'
 import { expect, onTestFailed, onTestFinished, test } from 'vitest'
@@ -8,6 +6,7 @@ import { isLongRun } from '../../src/base/testing/extent.ts'
 import { LocalServers } from '../../src/localdb/index.ts'
 import { freePorts } from '../../src/localfleet/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 
 const RUN_MS = 30_000
@@ -21,7 +20,7 @@ const ACCOUNTS = 16
 class Victim {
   readonly #program: string
   readonly #orders: object
-  #child: ChildProcess | undefined
+  #process: TestProcess | undefined
 
   constructor(program: string, orders: object) {
     this.#program = fileURLToPath(new URL(program, import.meta.url))
@@ -29,24 +28,12 @@ class Victim {
   }
 
   async start(): Promise<void> {
-    const child = spawn(process.execPath, [this.#program, JSON.stringify(this.#orders)], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
-    this.#child = child
-    onTestFinished(() => void child.kill('SIGKILL'))
-    let isReady = false
-    child.stdout.on('data', () => {
-      isReady = true
-    })
-    await until('the process is ready', () => isReady)
+    this.#process = TestProcess.node([this.#program, JSON.stringify(this.#orders)])
+    await this.#process.firstLine()
   }
 
   async kill(): Promise<void> {
-    const child = this.#child
-    if (child === undefined || child.signalCode !== null) return
-    const gone = once(child, 'exit')
-    child.kill('SIGKILL')
-    await gone
+    await this.#process?.kill()
   }
 }
 

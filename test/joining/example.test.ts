@@ -1,34 +1,22 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { LocalServers } from '../../src/localdb/index.ts'
 import { root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { fleetOver } from './joining.support.ts'
 
 const EXAMPLES = join(root, 'examples/joining')
 
-function run(file: string, env: Readonly<Record<string, string>>, ...args: readonly string[]): ChildProcess {
-  const child = spawn(process.execPath, [join(EXAMPLES, file), ...args], {
-    env: { ...process.env, ...env },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  onTestFinished(() => void child.kill('SIGKILL'))
-  return child
+function run(file: string, env: NodeJS.ProcessEnv, ...args: readonly string[]): TestProcess {
+  return TestProcess.node([join(EXAMPLES, file), ...args], { env })
 }
 
 /** A service's URL, once it listens. */
 async function started(file: string, env: Readonly<Record<string, string>>): Promise<string> {
-  const child = run(file, { ...env, PORT: '0' })
-  let output = ''
-  child.stdout?.setEncoding('utf8').on('data', (chunk: string) => {
-    output += chunk
-  })
-  await until(`${file} listens`, () => /listens on \d+/.test(output))
-  return `http://127.0.0.1:${/\d+/.exec(output)?.[0]}`
+  return `http://127.0.0.1:${await run(file, { ...env, PORT: '0' }).says(/listens on (\d+)/)}`
 }
 
 test.runIf(isLongRun)('the shop’s money, the order and the stock change together, or not at all', async () => {
@@ -55,12 +43,8 @@ test.runIf(isLongRun)('the shop’s money, the order and the stock change togeth
   const ORDERS = await started('orders.mjs', { ...env, DATABASE: orders, STOCK })
   const shop = async (count: number): Promise<string> => {
     const child = run('shop.mjs', { ...env, DATABASE: money, ORDERS }, 'ada', 'lamp', String(count))
-    let output = ''
-    child.stdout?.setEncoding('utf8').on('data', (chunk: string) => {
-      output += chunk
-    })
-    await once(child, 'close')
-    return output
+    await child.ended
+    return child.stdout
   }
   const places = (): Promise<unknown[]> =>
     Promise.all([

@@ -1,5 +1,3 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
@@ -8,6 +6,7 @@ import { Concordat, type Transaction } from '../../src/client/index.ts'
 import type { KeyValueStore } from '../../src/kv/index.ts'
 import { KvProcess } from '../participants/key-value.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { Places, serve } from './joining.support.ts'
 
@@ -18,7 +17,7 @@ let participant: KvProcess
 let accounts: KeyValueStore
 let concordat: Concordat
 /** A process of its own, with rows in PostgreSQL and balances in the participant. */
-let service: { readonly url: string; kill(): Promise<void> }
+let service: { readonly url: string; kill(): Promise<unknown> }
 
 beforeAll(async () => {
   places = await Places.start()
@@ -39,15 +38,8 @@ beforeEach(async () => {
 async function startService({ addresses: coordinators, cluster }: Fleet): Promise<typeof service> {
   const { name, address } = participant
   const orders = { coordinators, cluster, url: places.stockUrl, accounts: { name, address } }
-  const child = spawn(process.execPath, [SERVICE, JSON.stringify(orders)], { stdio: ['ignore', 'pipe', 'inherit'] })
-  onTestFinished(() => void child.kill('SIGKILL'))
-  const [port] = await once(child.stdout.setEncoding('utf8'), 'data')
-  const kill = async (): Promise<void> => {
-    const gone = once(child, 'exit')
-    child.kill('SIGKILL')
-    await gone
-  }
-  return { url: `http://127.0.0.1:${Number(port)}/`, kill }
+  const started = TestProcess.node([SERVICE, JSON.stringify(orders)])
+  return { url: `http://127.0.0.1:${await started.firstLine()}/`, kill: () => started.kill() }
 }
 
 interface Call {

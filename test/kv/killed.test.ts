@@ -1,5 +1,3 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,6 +5,7 @@ import { createInterface } from 'node:readline'
 import { expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { javascriptOf } from '../support/javascript.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { ACCOUNTS, openIn } from './killed.support.ts'
 
 const SCRIPT = join(import.meta.dirname, 'killed.support.ts')
@@ -15,18 +14,14 @@ const LIVES = [150, 1, 400]
 
 /** Lets a participant work in a process of its own until it has told of `count` transfers, and kills it amid the next. */
 async function workAndDie(directory: string, count: number): Promise<string[]> {
-  const child = spawn(process.execPath, [javascriptOf(SCRIPT)], {
-    env: { ...process.env, KV_DIRECTORY: directory },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
+  const worker = TestProcess.node([javascriptOf(SCRIPT)], { env: { KV_DIRECTORY: directory } })
   const told: string[] = []
-  const lines = createInterface({ input: child.stdout })
+  const lines = createInterface({ input: worker.child.stdout })
   lines.on('line', (line) => {
     told.push(line)
-    if (told.length === count) child.kill('SIGKILL')
+    if (told.length === count) void worker.kill()
   })
-  const [, signal] = await once(child, 'close')
-  expect(signal).toBe('SIGKILL')
+  expect(await worker.ended).toBe('SIGKILL')
   return told
 }
 

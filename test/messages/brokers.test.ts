@@ -1,6 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -10,8 +8,8 @@ import { Concordat } from '../../src/client/index.ts'
 import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
 import { inbox, type Publish, type WaitingMessage } from '../../src/messages/index.ts'
 import { postgres } from '../../src/resources/index.ts'
-import { plainEnvironment, program, root } from '../support/program.support.ts'
-import { until } from '../support/waiting.support.ts'
+import { program, root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { type Broker, brokerNames, brokerOf, clients, isFound, load, type Received } from './brokers/broker.support.ts'
 import { LARGE } from './brokers/nats.support.ts'
 
@@ -39,7 +37,6 @@ describe.each(brokerNames)('messages through %s', (name) => {
     let broker: Broker
     let database: LocalServer
     let pool: pg.Pool
-    const running = new Set<ChildProcess>()
 
     beforeAll(async () => {
       // The application imports the built package.
@@ -54,29 +51,18 @@ describe.each(brokerNames)('messages through %s', (name) => {
       await broker.open()
     })
     afterAll(async () => {
-      for (const child of running) child.kill('SIGKILL')
       await pool?.end()
       await Promise.all([servers.close(), broker?.stop()])
       rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
     })
 
     /** Starts an application that makes sales and publishes them. */
-    function sell(dies?: 'while it publishes' | 'after it has published'): { child: ChildProcess; said(): string } {
+    function sell(dies?: 'while it publishes' | 'after it has published'): TestProcess {
       const orders = {
         ...{ broker: name, url: broker.url, database: database.url(), data: join(folder, 'log'), clients, dies },
         ...{ customers: CUSTOMERS, sales: SALES },
       }
-      const child = spawn(process.execPath, [join(root, 'test/messages/brokers/shop.mjs'), JSON.stringify(orders)], {
-        env: plainEnvironment(),
-        stdio: ['ignore', 'pipe', 'inherit'],
-      })
-      running.add(child)
-      let output = ''
-      child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
-        output += chunk
-      })
-      child.once('close', () => running.delete(child))
-      return { child, said: () => output }
+      return TestProcess.node([join(root, 'test/messages/brokers/shop.mjs'), JSON.stringify(orders)])
     }
 
     async function sales(): Promise<readonly string[]> {
@@ -88,18 +74,15 @@ describe.each(brokerNames)('messages through %s', (name) => {
 
     test('P7: nothing is lost, and each customer’s sales arrive in order, while the application is killed', async () => {
       const early = sell('while it publishes')
-      await once(early.child, 'close')
-      expect(early.child.signalCode).toBe('SIGKILL')
+      expect(await early.ended).toBe('SIGKILL')
       const late = sell('after it has published')
-      await once(late.child, 'close')
-      expect(late.child.signalCode).toBe('SIGKILL')
+      expect(await late.ended).toBe('SIGKILL')
       const random = sell()
-      await until('it publishes', () => random.said().includes('published'))
-      random.child.kill('SIGKILL')
-      await once(random.child, 'close')
+      await random.says(/published/)
+      await random.kill()
       const last = sell()
-      await once(last.child, 'close')
-      expect(last.said()).toMatch(/done\n$/)
+      await last.ended
+      expect(last.stdout).toMatch(/done\n$/)
 
       received = await broker.consume()
       await expectWhole(received)
@@ -135,11 +118,11 @@ describe.each(brokerNames)('messages through %s', (name) => {
 
     test('P7: nothing is lost, and the order stays, when the broker is killed and starts again on its data', async () => {
       const shop = sell()
-      await until('it publishes', () => shop.said().includes('published'))
+      await shop.says(/published/)
       await broker.kill()
       await broker.start()
-      await once(shop.child, 'close')
-      expect(shop.said()).toMatch(/done\n$/)
+      await shop.ended
+      expect(shop.stdout).toMatch(/done\n$/)
       await expectWhole([...received, ...(await broker.consume())])
     })
 

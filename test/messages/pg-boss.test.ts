@@ -1,5 +1,3 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,7 +7,8 @@ import { Concordat } from '../../src/client/index.ts'
 import { LocalServers } from '../../src/localdb/index.ts'
 import { postgres } from '../../src/resources/index.ts'
 import { Refused, sagas } from '../../src/saga/index.ts'
-import { plainEnvironment, program, root } from '../support/program.support.ts'
+import { program, root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { clients, load } from './brokers/broker.support.ts'
 
@@ -28,7 +27,7 @@ const { joining } = (await import('../../examples/messages/pg-boss.mjs' as strin
 describe.runIf(clients !== undefined)('a job of pg-boss exists exactly if its transaction has committed', () => {
   const servers = new LocalServers()
   const folder = mkdtempSync(join(tmpdir(), 'cdt-boss-'))
-  const [pools, running] = [[] as pg.Pool[], new Set<ChildProcess>()]
+  const pools: pg.Pool[] = []
   let urls: readonly [string, string]
   beforeAll(async () => {
     // The application imports the built package.
@@ -45,7 +44,6 @@ describe.runIf(clients !== undefined)('a job of pg-boss exists exactly if its tr
     }
   })
   afterAll(async () => {
-    for (const child of running) child.kill('SIGKILL')
     await Promise.all(pools.map((pool) => pool.end()))
     await servers.close()
     rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
@@ -55,27 +53,18 @@ describe.runIf(clients !== undefined)('a job of pg-boss exists exactly if its tr
     (await pool!.query({ text, rowMode: 'array' })).rows.flat()
 
   test('in two databases, while the application is killed', async () => {
-    const sell = (): { child: ChildProcess; said(): string } => {
+    const sell = (): TestProcess => {
       const orders = { database: urls[0], other: urls[1], data: join(folder, 'log'), clients, sales: 40 }
-      const args = [join(root, 'test/messages/brokers/boss-shop.mjs'), JSON.stringify(orders)]
-      const child = spawn(process.execPath, args, { env: plainEnvironment(), stdio: ['ignore', 'pipe', 'inherit'] })
-      running.add(child)
-      child.once('close', () => running.delete(child))
-      let output = ''
-      child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
-        output += chunk
-      })
-      return { child, said: () => output }
+      return TestProcess.node([join(root, 'test/messages/brokers/boss-shop.mjs'), JSON.stringify(orders)])
     }
     for (const rounds of [1, 3, 6]) {
-      const { child, said } = sell()
-      await until('it sells', () => said().split('sold').length > rounds)
-      child.kill('SIGKILL')
-      await once(child, 'close')
+      const shop = sell()
+      await until('it sells', () => shop.stdout.split('sold').length > rounds)
+      await shop.kill()
     }
     const last = sell()
-    await once(last.child, 'close')
-    expect(last.said()).toMatch(/done\n$/)
+    await last.ended
+    expect(last.stdout).toMatch(/done\n$/)
 
     const [shop, stock] = pools
     const sold = await numbers(shop, 'select id from sales order by id')

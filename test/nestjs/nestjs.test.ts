@@ -1,13 +1,11 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { LocalServers } from '../../src/localdb/index.ts'
 import { root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 
 test('a NestJS application books in two databases or in none, and closes when it is stopped', async () => {
   const servers = new LocalServers()
@@ -28,19 +26,10 @@ test('a NestJS application books in two databases or in none, and closes when it
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   const example = join(root, 'examples/nestjs')
   const [FLIGHTS_URL, HOTELS_URL] = databases.map((each) => each.url())
-  const application = spawn(
-    process.execPath,
-    [
-      join(root, 'node_modules/tsx/dist/cli.mjs'),
-      '--tsconfig',
-      join(example, 'tsconfig.json'),
-      join(example, 'main.ts'),
-    ],
-    { cwd: folder, env: { ...process.env, FLIGHTS_URL, HOTELS_URL, PORT: '0' }, stdio: ['ignore', 'pipe', 'inherit'] },
-  )
-  onTestFinished(() => void application.kill('SIGKILL'))
-  const [line] = (await once(createInterface(application.stdout), 'line')) as [string]
-  const url = line.replace('listening at ', '')
+  const tsx = [join(root, 'node_modules/tsx/dist/cli.mjs'), '--tsconfig', join(example, 'tsconfig.json')]
+  const env = { FLIGHTS_URL, HOTELS_URL, PORT: '0' }
+  const application = TestProcess.node([...tsx, join(example, 'main.ts')], { cwd: folder, env })
+  const url = await application.says(/^listening at (.*)\n/)
 
   const book = async (guest: string, seat: number, room: number): Promise<number> => {
     const body = JSON.stringify({ guest, seat, room })
@@ -60,6 +49,5 @@ test('a NestJS application books in two databases or in none, and closes when it
   expect((await hotels.query('select guest from rooms')).rows).toEqual([{ guest: 'Ann' }])
   // A transaction of its own stays when the one around it is rolled back.
   expect((await flights.query('select * from journal')).rows).toEqual([{ what: 'Ann asks' }, { what: 'Bob asks' }])
-  application.kill('SIGTERM')
-  await once(application, 'exit')
+  await application.kill('SIGTERM')
 })

@@ -1,14 +1,11 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { onTestFailed, onTestFinished } from 'vitest'
+import { onTestFinished } from 'vitest'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import type { OpenBranchView } from '../../src/participant/index.ts'
 import type { Fleet } from '../support/fleet.support.ts'
-import { javascriptOf } from '../support/javascript.support.ts'
-import { root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import type { ApplicationOrders } from './booking-application.ts'
 import type { ServiceOrders } from './booking-service.ts'
 
@@ -44,8 +41,7 @@ export class BookingService {
       store: this.store,
       ...given,
     }
-    const { child, line } = run(SERVICE, orders)
-    return new Instance(this.name, child, `http://127.0.0.1:${await line}`)
+    return Instance.start(this.name, SERVICE, orders)
   }
 
   /** Branches whose work became real. */
@@ -69,12 +65,18 @@ export class BookingService {
 export class Instance {
   readonly name: string
   readonly url: string
-  readonly #child: ChildProcess
+  readonly process: TestProcess
 
-  constructor(name: string, child: ChildProcess, url: string) {
+  private constructor(name: string, process: TestProcess, url: string) {
     this.name = name
-    this.#child = child
+    this.process = process
     this.url = url
+  }
+
+  /** Starts a program that says its port first. */
+  static async start(name: string, program: string, orders: object): Promise<Instance> {
+    const process = TestProcess.ordered(program, orders)
+    return new Instance(name, process, `http://127.0.0.1:${await process.firstLine()}`)
   }
 
   /** The work of one call, inside the transaction. */
@@ -88,34 +90,13 @@ export class Instance {
   async open(): Promise<readonly OpenBranchView[]> {
     return (await (await fetch(`${this.url}/open`)).json()) as OpenBranchView[]
   }
-
-  /** Whether the process runs: it may have killed itself. */
-  get lives(): boolean {
-    return this.#child.exitCode === null && this.#child.signalCode === null
-  }
-
-  /** Resolves when the process is gone. */
-  async gone(): Promise<void> {
-    if (this.lives) await once(this.#child, 'exit')
-  }
-
-  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
-    this.#child.kill(signal)
-    await this.gone()
-  }
-
-  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#child.kill(signal)
-  }
 }
 
 /** Runs an application until it kills itself, and answers its transaction's id. */
 export async function crashApplication(fleet: Fleet, orders: Omit<ApplicationOrders, 'coordinators'>): Promise<string> {
-  const { child, line } = run(APPLICATION, { coordinators: fleet.addresses, ...orders })
-  const txid = await line
-  if (child.signalCode === null) await once(child, 'exit')
-  if (child.signalCode !== 'SIGKILL') throw new Error('the application survived its crash point')
-  return txid
+  const crashing = TestProcess.ordered(APPLICATION, { coordinators: fleet.addresses, ...orders })
+  await crashing.outputAt('SIGKILL')
+  return crashing.firstLine()
 }
 
 /** An application in the test's own process. */
@@ -123,26 +104,4 @@ export function application(fleet: Fleet): Concordat {
   const concordat = new Concordat({ coordinators: fleet.addresses, closeTimeoutMs: 1_000 })
   onTestFinished(() => concordat.close())
   return concordat
-}
-
-/** Runs a program of this folder, and answers the first line that it says. */
-export function run(program: string, orders: object): { readonly child: ChildProcess; readonly line: Promise<string> } {
-  const child = spawn(process.execPath, [javascriptOf(program), JSON.stringify(orders)], {
-    cwd: root,
-    stdio: ['ignore', 'pipe', 'pipe'],
-  })
-  onTestFinished(() => void child.kill('SIGKILL'))
-  let output = ''
-  onTestFailed(() => console.error(`${program} said:\n${output}`))
-  const line = new Promise<string>((resolve, reject) => {
-    for (const stream of [child.stdout, child.stderr]) {
-      stream?.setEncoding('utf8').on('data', (chunk: string) => {
-        output += chunk
-        if (stream === child.stdout && output.includes('\n')) resolve(output.split('\n')[0] ?? '')
-      })
-    }
-    child.on('exit', () => reject(new Error(`${program} ended early:\n${output}`)))
-  })
-  line.catch(() => {})
-  return { child, line }
 }

@@ -61,7 +61,7 @@ test.runIf(isLongRun)(
         const which = prng.below(2)
         const number = prng.below(2)
         const pair = instances[which]!
-        await pair[number]!.kill()
+        await pair[number]!.process.kill()
         await pause(prng.below(500))
         pair[number] = await start(services[which]!, number + 1)
       }

@@ -1,5 +1,3 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
@@ -8,6 +6,7 @@ import { isLongRun } from '../../src/base/testing/extent.ts'
 import { LocalServers } from '../../src/localdb/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 const EXAMPLES = join(root, 'examples/services')
@@ -17,28 +16,14 @@ test.each(['payments-postgres.mjs', 'booking.mjs'])('docs/services.md shows %s a
   expect(page).toContain(readFileSync(join(EXAMPLES, file), 'utf8'))
 })
 
-function run(file: string, env: Readonly<Record<string, string>>, ...args: readonly string[]): ChildProcess {
-  const child = spawn(process.execPath, [join(EXAMPLES, file), ...args], {
-    env: { ...process.env, ...env },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  onTestFinished(() => void child.kill('SIGKILL'))
-  return child
+function run(file: string, env: NodeJS.ProcessEnv, ...args: readonly string[]): TestProcess {
+  return TestProcess.node([join(EXAMPLES, file), ...args], { env })
 }
 
-/** What it said when it ended, or when `enough` was said. */
-async function outputOf(child: ChildProcess, enough = /(?!)/): Promise<string> {
-  let output = ''
-  child.stdout?.setEncoding('utf8').on('data', (chunk: string) => {
-    output += chunk
-  })
-  let isClosed = false
-  child.on('close', () => {
-    isClosed = true
-  })
-  await until('the example has said it', () => isClosed || enough.test(output))
-  if (isClosed) expect(child.exitCode, output).toBe(0)
-  return output
+/** Starts an instance of a service, and waits until it listens. */
+async function serve(file: string, env: NodeJS.ProcessEnv): Promise<{ process: TestProcess; url: string }> {
+  const process = run(file, { ...env, PORT: '0' })
+  return { process, url: `http://127.0.0.1:${await process.says(/listens on (\d+)/)}` }
 }
 
 test.runIf(isLongRun)(
@@ -53,14 +38,12 @@ test.runIf(isLongRun)(
     pool.on('error', () => {})
     onTestFinished(() => pool.end())
 
-    const startService = async (number: number): Promise<{ child: ChildProcess; url: string }> => {
+    const startService = (number: number) => {
       const JOURNAL = join(fleet.directory, `journal-${number}`)
-      const child = run('payments.mjs', { COORDINATORS, CLUSTER: fleet.cluster, DATABASE, JOURNAL, PORT: '0' })
-      const output = await outputOf(child, /listens on \d+/)
-      return { child, url: `http://127.0.0.1:${/\d+/.exec(output)?.[0]}` }
+      return serve('payments.mjs', { COORDINATORS, CLUSTER: fleet.cluster, DATABASE, JOURNAL })
     }
     const book = async (url: string, who: string, amount: number): Promise<string> =>
-      outputOf(run('booking.mjs', { COORDINATORS, DATABASE, PAYMENTS: url }, who, String(amount)))
+      run('booking.mjs', { COORDINATORS, DATABASE, PAYMENTS: url }, who, String(amount)).outputAt(0)
     const balance = async (): Promise<number> =>
       (await pool.query("select balance from accounts where id = 'ada'")).rows[0]?.balance as number
     const states = async (): Promise<string[]> =>
@@ -82,15 +65,12 @@ test.runIf(isLongRun)(
     await until('nothing is set aside', async () => !(await states()).includes('aside'))
     expect([await balance(), await seats()]).toEqual([60, 0])
 
-    one.child.kill('SIGKILL')
-    await once(one.child, 'exit')
+    await one.process.kill()
     expect(await book(two.url, 'ada', 5)).toBe('booked\n')
     await until('it is booked', async () => (await states()).join() === 'booked,booked')
     expect([await balance(), await seats()]).toEqual([55, 1])
 
-    two.child.kill('SIGTERM')
-    await once(two.child, 'exit')
-    expect(two.child.exitCode).toBe(0)
+    expect(await two.process.kill('SIGTERM')).toBe(0)
   },
 )
 
@@ -105,12 +85,9 @@ test.runIf(isLongRun)(
     const pool = new pg.Pool({ connectionString: DATABASE })
     pool.on('error', () => {})
     onTestFinished(() => pool.end())
-    const start = async (): Promise<{ child: ChildProcess; url: string }> => {
-      const child = run('payments-postgres.mjs', { COORDINATORS, CLUSTER: fleet.cluster, DATABASE, PORT: '0' })
-      return { child, url: `http://127.0.0.1:${/\d+/.exec(await outputOf(child, /listens on \d+/))?.[0]}` }
-    }
+    const start = () => serve('payments-postgres.mjs', { COORDINATORS, CLUSTER: fleet.cluster, DATABASE })
     const book = (url: string, who: string, amount: number): Promise<string> =>
-      outputOf(run('booking.mjs', { COORDINATORS, DATABASE, PAYMENTS: url }, who, String(amount)))
+      run('booking.mjs', { COORDINATORS, DATABASE, PAYMENTS: url }, who, String(amount)).outputAt(0)
     const balance = async (): Promise<number> =>
       (await pool.query("select balance from accounts where id = 'ada'")).rows[0]?.balance as number
     const journal = async (): Promise<string> =>
@@ -125,14 +102,12 @@ test.runIf(isLongRun)(
     await pool.query('delete from seats')
     expect(await book(one.url, 'ada', 1_000)).toMatch(/^not booked/)
     await until('it is dropped', async () => (await journal()) === 'committed,aborted')
-    one.child.kill('SIGKILL')
+    await one.process.kill()
     const two = await start()
     expect(await book(two.url, 'ada', 5)).toBe('booked\n')
     await until('it is booked', async () => (await journal()) === 'committed,aborted,committed')
     expect(await balance()).toBe(55)
     expect((await pool.query('select state from payments')).rows).toEqual([{ state: 'booked' }, { state: 'booked' }])
-    two.child.kill('SIGTERM')
-    await once(two.child, 'exit')
-    expect(two.child.exitCode).toBe(0)
+    expect(await two.process.kill('SIGTERM')).toBe(0)
   },
 )

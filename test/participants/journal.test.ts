@@ -7,7 +7,7 @@ import { service } from '../../src/client/index.ts'
 import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
-import { application, Instance, run } from './booking.support.ts'
+import { application, Instance } from './booking.support.ts'
 import { PurseStore } from './purse.support.ts'
 import type { PurseOrders } from './purse-service.ts'
 
@@ -31,8 +31,7 @@ class Purse {
   }
 
   async start(die?: PurseOrders['die']): Promise<Instance> {
-    const { child, line } = run(PROGRAM, { ...this.#orders, die })
-    return new Instance(this.name, child, `http://127.0.0.1:${await line}`)
+    return Instance.start(this.name, PROGRAM, { ...this.#orders, die })
   }
 }
 
@@ -101,7 +100,7 @@ test.runIf(isLongRun)(
         const which = prng.below(2)
         const pair = instances[which]!
         const place = prng.below(2)
-        await pair[place]!.kill()
+        await pair[place]!.process.kill()
         // Every second one kills itself at the worst moment of its first branch.
         pair[place] = await purses[which]!.start(round % 2 === 0 ? undefined : MOMENTS[prng.below(2)])
       }
@@ -110,7 +109,7 @@ test.runIf(isLongRun)(
     // Both instances of a service may have killed themselves: then no instance is left that could end its branches.
     const ended = await Promise.all(
       instances.map(async (pair, which) => {
-        const dead = pair.filter(({ lives }) => !lives)
+        const dead = pair.filter(({ process }) => !process.isRunning)
         for (const _ of dead) await purses[which]!.start()
         return dead.length
       }),

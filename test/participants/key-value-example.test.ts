@@ -1,5 +1,3 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -7,7 +5,8 @@ import { isLongRun } from '../../src/base/testing/extent.ts'
 import { LocalServers } from '../../src/localdb/index.ts'
 import { freePorts } from '../../src/localfleet/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { concordat, plainEnvironment, program, root } from '../support/program.support.ts'
+import { concordat, program, root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 const EXAMPLES = join(root, 'examples/key-value')
@@ -16,15 +15,6 @@ test.each(['accounts.yaml', 'payment.mjs'])('docs/key-value.md shows %s as it is
   const page = readFileSync(join(root, 'docs/key-value.md'), 'utf8')
   expect(page).toContain(readFileSync(join(EXAMPLES, file), 'utf8'))
 })
-
-function run(args: readonly string[], env: Readonly<Record<string, string>>): ChildProcess {
-  const child = spawn(process.execPath, args, {
-    env: { ...plainEnvironment(), ...env },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  onTestFinished(() => void child.kill('SIGKILL'))
-  return child
-}
 
 test.runIf(isLongRun)(
   'the example books a seat and takes the money together, or neither, also when the participant is killed',
@@ -42,23 +32,18 @@ test.runIf(isLongRun)(
     // A port that is free here; all the rest is as the page shows it.
     writeFileSync(config, readFileSync(config, 'utf8').replace('127.0.0.1:7500', ACCOUNTS))
     const [COORDINATOR_1 = '', COORDINATOR_2 = '', COORDINATOR_3 = ''] = fleet.addresses
-    const startParticipant = async (): Promise<ChildProcess> => {
+    const startParticipant = async (): Promise<TestProcess> => {
       const env = { COORDINATOR_1, COORDINATOR_2, COORDINATOR_3 }
-      const child = run([program(), 'participant', 'kv', '--config', config, '--log-level', 'error'], env)
+      const child = TestProcess.node([program(), 'participant', 'kv', '--config', config, '--log-level', 'error'], {
+        env,
+      })
       const answers = async () => (await concordat(['participant', 'status', '--address', ACCOUNTS])).code === 0
       await until('the participant answers', answers)
       return child
     }
     const book = async (who: string, amount: number): Promise<string> => {
       const env = { COORDINATORS: fleet.addresses.join(','), DATABASE: database.url(), ACCOUNTS }
-      const child = run([join(EXAMPLES, 'payment.mjs'), who, String(amount)], env)
-      let output = ''
-      child.stdout?.setEncoding('utf8').on('data', (chunk: string) => {
-        output += chunk
-      })
-      await once(child, 'close')
-      expect(child.exitCode, output).toBe(0)
-      return output
+      return TestProcess.node([join(EXAMPLES, 'payment.mjs'), who, String(amount)], { env }).outputAt(0)
     }
 
     const first = await startParticipant()
@@ -66,12 +51,9 @@ test.runIf(isLongRun)(
     // The seat is taken, so the database refuses, and the money stays.
     expect(await book('ada', 10)).toMatch(/^not booked: duplicate key/)
     expect(await book('bob', 101)).toMatch(/^not booked: .*balance\/bob would hold -1/)
-    first.kill('SIGKILL')
-    await once(first, 'close')
+    await first.kill()
     const second = await startParticipant()
     expect(await book('bob', 100)).toBe('booked; 0 left\n')
-    second.kill('SIGTERM')
-    await once(second, 'close')
-    expect(second.exitCode).toBe(0)
+    expect(await second.kill('SIGTERM')).toBe(0)
   },
 )

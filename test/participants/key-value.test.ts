@@ -1,7 +1,4 @@
-import { type ChildProcessByStdio, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { join } from 'node:path'
-import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
@@ -9,8 +6,8 @@ import { Concordat, service, type TransactionAbortedError } from '../../src/clie
 import { type KeyValueStore, kv } from '../../src/kv/index.ts'
 import { keyValueParticipant } from '../../src/participant/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { javascriptOf } from '../support/javascript.support.ts'
-import { concordat as command, root } from '../support/program.support.ts'
+import { concordat as command } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { application } from './booking.support.ts'
 import { Brake, KvProcess } from './key-value.support.ts'
@@ -52,27 +49,12 @@ function braked(brake: Brake): Promise<void> {
   })
 }
 
-function startApplication(
-  orders: Omit<KvApplicationOrders, 'coordinators'>,
-): ChildProcessByStdio<null, Readable, null> {
-  const given = JSON.stringify({ coordinators: fleet.addresses, ...orders })
-  const child = spawn(process.execPath, [javascriptOf(APPLICATION), given], {
-    cwd: root,
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  onTestFinished(() => void child.kill('SIGKILL'))
-  return child
+function startApplication(orders: Omit<KvApplicationOrders, 'coordinators'>): TestProcess {
+  return TestProcess.ordered(APPLICATION, { coordinators: fleet.addresses, ...orders })
 }
 
 async function crashApplication(orders: Omit<KvApplicationOrders, 'coordinators'>): Promise<string> {
-  const child = startApplication(orders)
-  let output = ''
-  child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
-    output += chunk
-  })
-  await once(child, 'close')
-  expect(child.signalCode, output).toBe('SIGKILL')
-  return output.trim()
+  return (await startApplication(orders).outputAt('SIGKILL')).trim()
 }
 
 test('P1: two participants commit together or not at all, and reads outside see whole transactions only', async () => {
@@ -241,7 +223,7 @@ test.runIf(isLongRun)(
     const begunMs = performance.now()
     expect(await stockStore.get('stock/pears')).toBe(1)
     expect(performance.now() - begunMs).toBeLessThan(9_500)
-    frozen.kill('SIGKILL')
+    await frozen.kill()
 
     const lost = await failure(
       concordat.transaction(async (tx) => {

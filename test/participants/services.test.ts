@@ -91,7 +91,7 @@ test.runIf(isLongRun)(
       await hotel.book(tx, 'room')
     })
     await bookedOnce()
-    await doomed.gone()
+    await doomed.process.ended
     expect(payments.calls).toEqual(['doomed prepare', 'other commit'])
     const again = await payments.start('doomed')
     await until('it has asked', async () => (await again.open()).length === 0)
@@ -107,7 +107,7 @@ test('P1: work that a service has lost after its vote is shown to operators, and
     await doomed.book(tx, 'seat')
     await hotel.book(tx, 'room')
   })
-  await doomed.gone()
+  await doomed.process.ended
   for (const gid of payments.aside) rmSync(join(payments.store, 'aside', gid))
   await work
   await until('it is booked', () => hotels.booked.length === 1)
@@ -155,11 +155,11 @@ test.runIf(isLongRun)(
       await hotel.book(tx, 'room')
     })
     await until('it has voted', async () => (await stopped.open()).some(({ state }) => state === 'inDoubt'))
-    stopped.signal('SIGSTOP')
+    stopped.process.child.kill('SIGSTOP')
     await work
     await bookedOnce()
     expect(payments.calls).toEqual(['stopped prepare', 'other commit'])
-    stopped.signal('SIGCONT')
+    stopped.process.child.kill('SIGCONT')
     await until('it has heard', async () => (await stopped.open()).length === 0)
     expect(payments.booked).toHaveLength(1)
   },
@@ -233,7 +233,7 @@ test.runIf(isLongRun)(
       await hotel.book(tx, 'room')
     })
     await until('it has voted', async () => (await payment.open()).some(({ state }) => state === 'inDoubt'))
-    await payment.kill('SIGTERM')
+    await payment.process.kill('SIGTERM')
     await work
     expect(payments.booked).toEqual([])
     await payments.start('one')

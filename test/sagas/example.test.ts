@@ -1,5 +1,3 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,8 +5,8 @@ import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { LocalServers } from '../../src/localdb/index.ts'
-import { plainEnvironment, program, root } from '../support/program.support.ts'
-import { until } from '../support/waiting.support.ts'
+import { program, root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 
 test('S6, P7: the example is killed while it pays, and its next start books the trip once; a declined card frees the seat', async () => {
   // It imports the built package.
@@ -21,32 +19,23 @@ test('S6, P7: the example is killed while it pays, and its next start books the 
   })
   // As PostgreSQL is installed.
   const DATABASE = (await servers.startPostgres({ settings: { max_prepared_transactions: '0' } })).url()
-  const book = (guest: string, seat: number): { readonly child: ChildProcess; readonly said: () => string } => {
-    const child = spawn(process.execPath, [join(root, 'examples/sagas/book-trip.mjs'), guest, String(seat)], {
-      env: { ...plainEnvironment(), DATABASE, DATA: data },
-      stdio: ['ignore', 'pipe', 'inherit'],
+  const book = (guest: string, seat: number): TestProcess =>
+    TestProcess.node([join(root, 'examples/sagas/book-trip.mjs'), guest, String(seat)], {
+      env: { DATABASE, DATA: data },
     })
-    onTestFinished(() => void child.kill('SIGKILL'))
-    let output = ''
-    child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
-      output += chunk
-    })
-    return { child, said: () => output }
-  }
   const first = book('Ann', 7)
-  await until('it pays', () => first.said().includes('paying'))
-  first.child.kill('SIGKILL')
-  await once(first.child, 'close')
+  await first.says(/paying/)
+  await first.kill()
 
   const second = book('Ann', 7)
-  await once(second.child, 'close')
-  expect(second.said()).toBe('paying with the key book-trip/Ann-7/pay\nbooked, with a receipt\n')
+  await second.ended
+  expect(second.stdout).toBe('paying with the key book-trip/Ann-7/pay\nbooked, with a receipt\n')
   const declined = book('Bob', 8)
-  await once(declined.child, 'close')
-  expect(declined.said()).toContain('freeing seat 8\nnot booked: the card was declined')
+  await declined.ended
+  expect(declined.stdout).toContain('freeing seat 8\nnot booked: the card was declined')
   const late = book('Bob', 7)
-  await once(late.child, 'close')
-  expect(late.said()).toContain('not booked: duplicate key')
+  await late.ended
+  expect(late.stdout).toContain('not booked: duplicate key')
 
   const pool = new pg.Pool({ connectionString: DATABASE, max: 1 })
   onTestFinished(() => pool.end())
@@ -63,17 +52,9 @@ test.runIf(isLongRun)('an expense waits without a process until somebody approve
   })
   const DATABASE = (await servers.startPostgres()).url()
   const run = async (...args: string[]): Promise<string> => {
-    const env = { ...plainEnvironment(), DATABASE, DATA }
-    const child = spawn(process.execPath, [join(root, 'examples/sagas/expense.mjs'), ...args], {
-      env,
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
-    let output = ''
-    child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
-      output += chunk
-    })
-    await once(child, 'close')
-    return output
+    const expense = TestProcess.node([join(root, 'examples/sagas/expense.mjs'), ...args], { env: { DATABASE, DATA } })
+    await expense.ended
+    return expense.stdout
   }
   expect(await run('approve', 'lunch', 'Ann')).toBe('lunch does not wait for an answer, or has one\n')
   expect(await run('ask', 'lunch')).toBe('lunch waits for an approval\n')

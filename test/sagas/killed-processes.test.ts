@@ -1,5 +1,3 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,7 +5,8 @@ import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
-import { plainEnvironment, program, root } from '../support/program.support.ts'
+import { program, root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 const servers = new LocalServers()
@@ -18,13 +17,6 @@ beforeAll(async () => {
   ;[flights, hotels] = await Promise.all([servers.startPostgres(), servers.startPostgres()])
 })
 afterAll(() => servers.close())
-
-interface Application {
-  readonly child: ChildProcess
-  said(): string
-  /** Resolves with the signal that killed it. */
-  readonly ended: Promise<unknown>
-}
 
 /** Databases for one test, and processes that use them. */
 async function prepare(name: string) {
@@ -43,22 +35,10 @@ async function prepare(name: string) {
     pool.on('error', () => {})
     pools.set(server, pool)
   }
-  const start = (env: Readonly<Record<string, string>> = {}): Application => {
-    const child = spawn(
-      process.execPath,
-      [join(root, `test/sagas/${'CONSUMES' in env ? 'message' : 'trip'}-application.mjs`)],
-      {
-        env: { ...plainEnvironment(), FLIGHTS: flights!.url(name), DATA: join(data, 'log'), ...env },
-        stdio: ['pipe', 'pipe', 'inherit'],
-      },
-    )
-    onTestFinished(() => void child.kill('SIGKILL'))
-    let output = ''
-    child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
-      output += chunk
+  const start = (env: NodeJS.ProcessEnv = {}): TestProcess =>
+    TestProcess.node([join(root, `test/sagas/${'CONSUMES' in env ? 'message' : 'trip'}-application.mjs`)], {
+      env: { FLIGHTS: flights!.url(name), DATA: join(data, 'log'), ...env },
     })
-    return { child, said: () => output, ended: once(child, 'close').then(([, signal]) => signal) }
-  }
   const booked = async (server: LocalServer): Promise<number> =>
     Number((await pools.get(server)!.query('select count(*) from booked')).rows[0].count)
   /** Branches that voted and do not know the decision. */
@@ -78,7 +58,7 @@ test.runIf(isLongRun).each([
   expect(await booked(flights!)).toBe(times === 1 ? 1 : 0)
   const next = start()
   await next.ended
-  expect(next.said()).toBe(times === 1 ? 'booked\n' : 'works in flights\nbooked\n')
+  expect(next.stdout).toBe(times === 1 ? 'booked\n' : 'works in flights\nbooked\n')
   expect(await booked(flights!)).toBe(1)
 })
 
@@ -98,7 +78,7 @@ test.each(
   expect(await prepared()).toBeGreaterThan(0)
   const next = start({ HOTELS: hotelsUrl })
   await next.ended
-  expect(next.said()).toBe(isDecided ? 'booked\n' : 'works in hotels\nbooked\n')
+  expect(next.stdout).toBe(isDecided ? 'booked\n' : 'works in hotels\nbooked\n')
   expect(await Promise.all([booked(flights!), booked(hotels!)])).toEqual([1, 1])
 })
 
@@ -111,28 +91,28 @@ test('on SIGTERM a process commits the step under way, and leaves the next one t
   const waits = "select 1 from pg_locks where relation = 'booked'::regclass and not granted"
   await until('it is in its step', async () => (await pool.query(waits)).rowCount === 1)
   leaving.child.kill('SIGTERM')
-  await until('it closes', () => leaving.said().includes('closing'))
+  await leaving.says(/closing/)
   await holder.query('commit')
   holder.release()
   await leaving.ended
   expect((await pool.query('select id from concordat_saga_runner')).rows).toEqual([])
   const next = start({ HOTELS: hotelsUrl })
   await next.ended
-  expect([leaving.said(), next.said()]).toEqual(['closing\nworks in flights\n', 'works in hotels\nbooked\n'])
+  expect([leaving.stdout, next.stdout]).toEqual(['closing\nworks in flights\n', 'works in hotels\nbooked\n'])
   expect([await booked(flights!), await booked(hotels!)]).toEqual([1, 1])
 })
 
 test('S5: a process that stood still in a step commits nothing when another one has taken its saga', async () => {
   const { start, booked, data } = await prepare('s5')
   const frozen = start({ PAUSE_MS: '1000' })
-  await until('it is in its step', () => frozen.said().includes('works'))
+  await frozen.says(/works/)
   frozen.child.kill('SIGSTOP')
   const next = start({ DATA: join(data, 'another') })
   await next.ended
-  expect(next.said()).toBe('works in flights\nbooked\n')
+  expect(next.stdout).toBe('works in flights\nbooked\n')
   frozen.child.kill('SIGCONT')
   await frozen.ended
-  expect(frozen.said()).toBe('works in flights\nbooked\n')
+  expect(frozen.stdout).toBe('works in flights\nbooked\n')
   expect(await booked(flights!)).toBe(1)
 })
 
@@ -141,13 +121,13 @@ test.runIf(isLongRun)(
   async () => {
     const { start, booked } = await prepare('s10')
     const first = start({ PAUSE_MS: '60000' })
-    await until('it is in its step', () => first.said().includes('works'))
-    await Promise.all([flights!.kill(), first.child.kill('SIGKILL'), first.ended])
+    await first.says(/works/)
+    await Promise.all([flights!.kill(), first.kill()])
     await flights!.restart()
     expect(await booked(flights!)).toBe(0)
     const next = start()
     await next.ended
-    expect(next.said()).toBe('works in flights\nbooked\n')
+    expect(next.stdout).toBe('works in flights\nbooked\n')
     expect(await booked(flights!)).toBe(1)
   },
 )
@@ -159,7 +139,7 @@ test('a runner takes the saga of a killed process before the silence alone would
   // The silence never grows beyond a second.
   const renew = 'update concordat_saga_runner set seen_ms = extract(epoch from now()) * 1000 - 1000 where id = $1'
   const next = start()
-  await until('it is booked', () => pool.query(renew, [rows[0].runner]).then(() => next.said().includes('booked')))
+  await until('it is booked', () => pool.query(renew, [rows[0].runner]).then(() => next.stdout.includes('booked')))
   expect(await booked(flights!)).toBe(1)
 })
 
@@ -168,7 +148,7 @@ test.runIf(isLongRun)('S15: two processes that begin the same saga book once, an
   await pool.query('create table booked (what text)')
   const both = [start({ PAUSE_MS: '500' }), start({ PAUSE_MS: '500', DATA: join(data, 'another') })]
   await Promise.all(both.map(({ ended }) => ended))
-  for (const each of both) expect(each.said()).toMatch(/booked\n$/)
+  for (const each of both) expect(each.stdout).toMatch(/booked\n$/)
   expect(await booked(flights!)).toBe(1)
 })
 
@@ -187,7 +167,7 @@ test.each(
     expect(await first.ended).toBe('SIGKILL')
     const next = start(order)
     await next.ended
-    expect(next.said()).toBe(`dropped\npublished ${/sends (.*)/.exec(first.said())?.[1]}\n`)
+    expect(next.stdout).toBe(`dropped\npublished ${/sends (.*)/.exec(first.stdout)?.[1]}\n`)
     expect(await Promise.all([booked(flights!), booked(hotels!), prepared()])).toEqual([1, 1, 0])
   },
 )
@@ -195,14 +175,14 @@ test.each(
 test.runIf(isLongRun)('S19: a second consumer of a message waits for the first one, and then drops it', async () => {
   const { start, booked, pool, data } = await prepare('s19')
   const first = start({ CONSUMES: 'order', WAITS: 'yes' })
-  await until('it works', () => first.said().includes('sends'))
+  await first.says(/sends/)
   const second = start({ CONSUMES: 'order', DATA: join(data, 'another') })
   await until(
     'the second waits',
     async () => (await pool.query('select from pg_locks where not granted')).rowCount === 1,
   )
-  first.child.stdin?.end()
+  first.child.stdin.end()
   await Promise.all([first.ended, second.ended])
-  expect(second.said()).toMatch(/^dropped/)
+  expect(second.stdout).toMatch(/^dropped/)
   expect(await booked(flights!)).toBe(1)
 })
