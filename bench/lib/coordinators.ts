@@ -40,7 +40,7 @@ export class Coordinators {
     const coordinators = new Coordinators(
       new Processes({
         directory,
-        members: ports.map((port, index) => ({ id: index + 1, address: `127.0.0.1:${port}` })),
+        addresses: ports.map((port) => `127.0.0.1:${port}`),
         config: { cluster: CLUSTER, ...config },
         program: [...profileFlags(profile), join(root, 'bin/cli/main.js')],
         onUnexpectedEnd: (line) => console.error(`bench: ${line}`),
@@ -94,7 +94,7 @@ export class Coordinators {
 
   /** Waits until every node is connected and has all that the leader has. */
   async whole(): Promise<void> {
-    await waitFor('all have caught up', async () => (await this.#processes.isWhole()) || undefined)
+    await this.#processes.whole()
   }
 }
 

@@ -176,8 +176,6 @@ function describe(error: unknown): string {
 // this process ends.
 let application: Application | undefined
 process.on('disconnect', () => process.exit(1))
-// Ctrl-C reaches the whole process group, but the main process decides when applications stop.
-process.on('SIGINT', () => {})
 process.on('message', (orders: ApplicationOrders | { kind: 'stop' } | { kind: 'horizon'; horizon: number }) => {
   if (orders.kind === 'stop') application?.stop()
   else if (orders.kind === 'horizon') application?.moveTo(orders.horizon)

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Prng } from '../base/index.ts'
+import { LocalEtcd } from '../localdb/index.ts'
 import type { Coordinators } from '../localfleet/index.ts'
 import type { NodeStatus } from '../server/index.ts'
 import { Applications } from './applications.ts'
@@ -10,7 +11,6 @@ import { type Audit, audit } from './audit.ts'
 import { Caretaker } from './caretaker.ts'
 import { type Companies, choosePlaces, openCompanies } from './companies.ts'
 import { DemoDatabases } from './demo-databases.ts'
-import { DemoEtcd } from './demo-etcd.ts'
 import { makeFleet } from './fleet.ts'
 import { InDoubtMonitor } from './in-doubt-monitor.ts'
 import { Killer } from './killer.ts'
@@ -38,7 +38,7 @@ export class DemoProcesses {
   readonly #caretaker: Caretaker
   readonly #tally = new Tally()
   #databases: DemoDatabases | undefined
-  #etcd: DemoEtcd | undefined
+  #etcd: LocalEtcd | undefined
   #participants: Participants | undefined
   #companies: Companies | undefined
   #fleet: Coordinators | undefined
@@ -66,13 +66,14 @@ export class DemoProcesses {
     stop.throwIfRequested()
     if (this.#options.log === 'etcd') {
       say('starting three members of etcd')
-      this.#etcd = await DemoEtcd.start()
+      this.#etcd = await LocalEtcd.start({ members: 3 })
     }
     const places = await choosePlaces(this.#databases.places)
     const secret = randomBytes(16).toString('hex')
     const onUnexpectedEnd = (line: string): void => this.#fail(line)
     say('starting three coordinators')
-    this.#fleet = makeFleet(this.#directory, places, secret, onUnexpectedEnd, this.#etcd?.config)
+    const log = this.#etcd && { kind: 'etcd', endpoints: this.#etcd.endpoints }
+    this.#fleet = makeFleet(this.#directory, places, secret, onUnexpectedEnd, log)
     this.#fleet.start()
     this.#console = describeConsoles(places.consoles)
     say(`open their console in a browser: ${this.#console}`)

@@ -17,11 +17,14 @@ export function makeFleet(
   onUnexpectedEnd: (line: string) => void,
   log: object | undefined,
 ): Coordinators {
-  const members = places.coordinators.map((address, index) => ({ id: index + 1, address }))
-  const config = { ...configOf(places, ticketsSecret), members, ...(log === undefined ? {} : { log }) }
-  const fleet = new Coordinators({ directory, members: [], config, program: [PROGRAM], onUnexpectedEnd })
-  for (const [index, member] of members.entries()) fleet.add(member, { http: { listen: places.consoles[index] } })
-  return fleet
+  return new Coordinators({
+    directory,
+    addresses: places.coordinators,
+    config: { ...configOf(places, ticketsSecret), ...(log === undefined ? {} : { log }) },
+    configAt: (index) => ({ http: { listen: places.consoles[index] } }),
+    program: [PROGRAM],
+    onUnexpectedEnd,
+  })
 }
 
 function configOf({ flights, hotels, tickets }: Places, ticketsSecret: string): object {

@@ -1,5 +1,5 @@
 import { parseGid } from '../base/index.ts'
-import { askKvStatus } from '../kv/index.ts'
+import { storeStatus } from '../localfleet/index.ts'
 import type { Companies, HotelsPool } from './companies.ts'
 import { Instances } from './instances.ts'
 
@@ -89,8 +89,7 @@ async function fromMariadb(pool: Extract<HotelsPool, { kind: 'mysql' }>['pool'])
 }
 
 async function fromKeyValue(address: string): Promise<readonly string[]> {
-  const [host = '', port] = address.split(':')
-  const { inDoubt } = await askKvStatus({ host, port: Number(port) }, { timeoutMs: ASK_MS })
+  const { inDoubt } = await storeStatus(address)
   return inDoubt.map(({ txid }) => `payments ${txid}`)
 }
 

@@ -1,9 +1,8 @@
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { stringify } from 'yaml'
 import { ConcordatError } from '../base/index.ts'
-import { type ProcessPlan, ServerProcess } from '../localfleet/index.ts'
+import { type ProcessPlan, ServerProcess, type StorePlan, storeProcess } from '../localfleet/index.ts'
 import { CLUSTER, type Companies, type Places } from './companies.ts'
 import { PROGRAM } from './fleet.ts'
 import { type Patience, waitFor } from './waiting.ts'
@@ -38,13 +37,14 @@ export class Participants {
   /** Starts the processes. */
   constructor(directory: string, places: Places, ticketsSecret: string, onUnexpectedEnd: (line: string) => void) {
     const plans = [
-      paymentsPlan(directory, places),
       cardsPlan(directory, places),
       ticketsPlan(directory, places, ticketsSecret),
+      ...insurancePlans(directory, places),
     ]
-    this.processes = [...plans, ...insurancePlans(directory, places)].map(
-      (plan) => new ServerProcess({ ...plan, onUnexpectedEnd }),
-    )
+    this.processes = [
+      storeProcess({ directory, config: paymentsConfig(places), program: [PROGRAM], onUnexpectedEnd }),
+      ...plans.map((plan) => new ServerProcess({ ...plan, onUnexpectedEnd })),
+    ]
     for (const process of this.processes) process.start()
     this.described = [
       `payments  key-value store on port ${places.payments.split(':')[1]}, and cards on port ${portOf(places.cards.url)} for sagas`,
@@ -73,13 +73,9 @@ export class Participants {
   }
 }
 
-function paymentsPlan(directory: string, { payments, coordinators }: Places): ProcessPlan {
-  const home = homeIn(directory, 'payments')
-  const configFile = join(home, 'payments.yaml')
+function paymentsConfig({ payments, coordinators }: Places): StorePlan['config'] {
   const rules = [{ kind: 'notBelowZero', prefix: 'balance/' }]
-  const config = { cluster: CLUSTER, name: 'payments', data: './data', listen: payments, coordinators, rules }
-  writeFileSync(configFile, stringify(config))
-  return { name: 'payments', args: [PROGRAM, 'participant', 'kv', '--config', configFile], logFile: join(home, 'log') }
+  return { cluster: CLUSTER, name: 'payments', listen: payments, coordinators, rules }
 }
 
 function cardsPlan(directory: string, { cards }: Places): ProcessPlan {

@@ -1,7 +1,6 @@
-import type { LocalServer } from '../localdb/index.ts'
+import type { LocalEtcd, LocalEtcdMember, LocalServer } from '../localdb/index.ts'
 import type { Coordinators, ServerProcess } from '../localfleet/index.ts'
 import type { DemoDatabases } from './demo-databases.ts'
-import type { DemoEtcd } from './demo-etcd.ts'
 import type { Victim } from './killer.ts'
 import type { Participants } from './participants.ts'
 
@@ -10,17 +9,17 @@ export function victimsOf(
   fleet: Coordinators,
   participants: Participants,
   databases: DemoDatabases,
-  etcd: DemoEtcd | undefined,
+  etcd: LocalEtcd | undefined,
 ): readonly Victim[] {
   return [
     ...fleet.processes.map((process) => processVictim(process, 'coordinator')),
     ...participants.processes.map((process) => processVictim(process, 'participant')),
     ...databases.servers.map(([name, server]) => databaseVictim(name, server)),
-    ...(etcd?.victims ?? []),
+    ...(etcd?.members ?? []).map((member) => processVictim(member, 'etcd')),
   ]
 }
 
-function processVictim(process: ServerProcess, kind: Victim['kind']): Victim {
+function processVictim(process: ServerProcess | LocalEtcdMember, kind: Victim['kind']): Victim {
   return {
     name: process.name,
     kind,

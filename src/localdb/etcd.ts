@@ -47,9 +47,13 @@ export class LocalEtcdMember {
     return this.#process?.pid
   }
 
+  get isRunning(): boolean {
+    return this.pid !== undefined
+  }
+
   /** Resolves when the member serves, so a majority must be starting or running. */
   async start(): Promise<void> {
-    if (this.pid === undefined) this.#process = await ServerProcess.start(this.#command)
+    if (!this.isRunning) this.#process = await ServerProcess.start(this.#command)
   }
 
   /** Sends SIGKILL and waits for the end. */

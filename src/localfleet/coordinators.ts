@@ -1,8 +1,10 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { stringify } from 'yaml'
+import { freePorts } from '../localdb/index.ts'
 import { askStatus, type NodeStatus } from '../server/index.ts'
 import { type ProcessPlan, ServerProcess } from './server-process.ts'
+import { until } from './until.ts'
 
 /** A coordinator's id, and where it listens. */
 export interface Member {
@@ -14,14 +16,24 @@ export interface Member {
 export interface CoordinatorsPlan extends Pick<ProcessPlan, 'env' | 'onUnexpectedEnd'> {
   /** Each coordinator has a folder in it, for its configuration, its log and its data. */
   readonly directory: string
-  readonly members: readonly Member[]
+  /** `host:port` of each coordinator. */
+  readonly addresses: readonly string[]
+  /** The lowest id. Default: 1. */
+  readonly firstId?: number
   /** The keys that all configuration files share, besides `members`. */
   readonly config: object
+  /** More keys for the coordinator at this place of `addresses`. */
+  readonly configAt?: (index: number) => object
   /** Node's arguments that run the `concordat` command. */
   readonly program: readonly string[]
 }
 
 const STATUS_MS_MAX = 1_000
+
+/** `host:port` of free ports on loopback. */
+export async function freeAddresses(count: number): Promise<string[]> {
+  return (await freePorts(count)).map((port) => `127.0.0.1:${port}`)
+}
 
 /** Coordinators as an operator runs them: `concordat serve --config FILE`, each in a process of its own. */
 export class Coordinators {
@@ -32,7 +44,8 @@ export class Coordinators {
   /** Writes their configuration files, and starts none. */
   constructor(plan: CoordinatorsPlan) {
     this.#plan = plan
-    for (const member of plan.members) this.add(member, { members: plan.members })
+    const members = plan.addresses.map((address, index) => ({ id: (plan.firstId ?? 1) + index, address }))
+    for (const [index, member] of members.entries()) this.add(member, { members, ...plan.configAt?.(index) })
   }
 
   /** Adds a coordinator without starting it. @param config more keys of its configuration file */
@@ -111,8 +124,26 @@ export class Coordinators {
     return serving.sort((a, b) => b.term - a.term)[0]
   }
 
-  /** Whether all coordinators are connected to a leader, and have applied everything that it has applied. */
-  async isWhole(): Promise<boolean> {
+  /** The process of the coordinator that leads and serves, if one does. */
+  async leaderProcess(): Promise<ServerProcess | undefined> {
+    const leader = await this.leader()
+    return leader && this.processOf(leader.node)
+  }
+
+  /** Waits until a coordinator leads and serves. @param not one that is stopped, or about to be */
+  led(not?: number): Promise<NodeStatus> {
+    return until('a leader serves', async () => {
+      const leader = await this.leader()
+      return leader?.node !== not && leader
+    })
+  }
+
+  /** Waits until all coordinators are connected to a leader, and have applied everything that it has applied. */
+  async whole(): Promise<void> {
+    await until('every coordinator has caught up', () => this.#isWhole())
+  }
+
+  async #isWhole(): Promise<boolean> {
     const leader = await this.leader()
     if (leader === undefined || !leader.members.every(({ connected, lag = 0 }) => connected && lag === 0)) return false
     // A follower hears with the next message what is committed. Until then it has the entry, but has not applied it.

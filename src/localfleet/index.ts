@@ -1,3 +1,5 @@
 export { freePorts } from '../localdb/index.ts'
-export { Coordinators, type CoordinatorsPlan, type Member } from './coordinators.ts'
-export { type ProcessEnd, type ProcessPlan, ServerProcess } from './server-process.ts'
+export { Coordinators, type CoordinatorsPlan, freeAddresses, type Member } from './coordinators.ts'
+export { type ProcessEnd, type ProcessPlan, ServerProcess, startAll } from './server-process.ts'
+export { type StorePlan, storeProcess, storeStatus } from './store-process.ts'
+export { until } from './until.ts'

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync, readFileSync } from 'node:fs'
+import { until } from './until.ts'
 
 /** How to run a process. */
 export interface ProcessPlan {
@@ -10,9 +11,12 @@ export interface ProcessPlan {
   readonly args: readonly string[]
   /** The whole environment. Default: this process's. */
   readonly env?: NodeJS.ProcessEnv | undefined
-  readonly logFile: string
+  /** Gets its stdout and stderr. Without it, its stderr is that of this process. */
+  readonly logFile?: string
   /** Asks it for something that it answers when it serves. */
   readonly ask?: () => Promise<unknown>
+  /** Gets what the program passes to `process.send`. */
+  onMessage?(message: unknown): void
   /** Called with the last lines of the log when the process ends although this one sent it no signal. */
   readonly onUnexpectedEnd?: ((line: string) => void) | undefined
 }
@@ -50,17 +54,18 @@ export class ServerProcess {
     return this.#pid
   }
 
-  /** Whether it serves, as far as its plan tells how to ask. */
-  async answers(): Promise<boolean> {
-    const answer = this.#plan.ask?.() ?? Promise.resolve()
-    return answer.then(
-      () => this.isRunning,
-      () => false,
-    )
+  /** Waits until it runs and serves, as far as its plan tells how to ask. */
+  async answering(): Promise<void> {
+    const answers = async (): Promise<boolean> => {
+      await this.#plan.ask?.()
+      return this.isRunning
+    }
+    await until(`${this.name} answers`, () => answers().catch(() => false))
   }
 
   get log(): string {
-    return readFileSync(this.#plan.logFile, 'utf8')
+    const { logFile } = this.#plan
+    return logFile === undefined ? '' : readFileSync(logFile, 'utf8')
   }
 
   /**
@@ -72,23 +77,34 @@ export class ServerProcess {
     if (this.isRunning || this.#isStopped) return
     const { args, env = process.env, logFile } = this.#plan
     const [command = '', ...rest] = [...through, process.execPath, ...args]
-    const log = openSync(logFile, 'a')
+    const log = logFile === undefined ? undefined : openSync(logFile, 'a')
     const child = spawn(command, rest, {
       // The process ends when this channel closes, even if this process is killed with SIGKILL.
-      stdio: ['ignore', log, log, 'ipc'],
+      stdio: ['ignore', log ?? 'ignore', log ?? 'inherit', 'ipc'],
       env,
       // Ctrl-C must reach only this process, which stops the others in order.
       detached: true,
     })
-    closeSync(log)
+    if (log !== undefined) closeSync(log)
     this.#child = child
     this.#pid = child.pid
     child.on('error', () => {})
+    child.on('message', (message) => this.#plan.onMessage?.(message))
     child.on('exit', (code, signal) => {
       this.#child = undefined
       this.#end = { code, signal }
       if (signal !== 'SIGKILL' && !this.#isStopped) this.#endedByItself(signal ?? `exit code ${code}`)
     })
+  }
+
+  /** A message to a process that was just killed is lost. */
+  send(message: object): void {
+    if (this.#child?.connected === true) this.#child.send(message, () => {})
+  }
+
+  /** Resolves at its next message, or at its end. */
+  async heard(): Promise<void> {
+    if (this.#child !== undefined) await Promise.race([once(this.#child, 'message'), this.ended()])
   }
 
   /** Sends SIGKILL: no handler runs, nothing is flushed. Resolves when the process has ended. */
@@ -122,8 +138,22 @@ export class ServerProcess {
     clearTimeout(timer)
   }
 
+  /** Asks the program to end with a message of its own, and kills it after `graceMs`. */
+  async stopBy(message: object, graceMs: number): Promise<void> {
+    const timer = setTimeout(() => this.#child?.kill('SIGKILL'), graceMs)
+    this.send(message)
+    await this.ended()
+    clearTimeout(timer)
+  }
+
   #endedByItself(how: string): void {
     const lines = this.log.trimEnd().split('\n').slice(-3).join('\n')
     this.#plan.onUnexpectedEnd?.(`${this.name} stopped unexpectedly (${how}). Its last lines:\n${lines}`)
   }
+}
+
+/** Starts those that do not run, and waits until each answers. */
+export async function startAll(processes: readonly ServerProcess[]): Promise<void> {
+  for (const each of processes) each.start()
+  await Promise.all(processes.map((each) => each.answering()))
 }

@@ -114,8 +114,6 @@ async function worker(): Promise<void> {
 }
 
 process.on('disconnect', () => process.exit(1))
-// Ctrl-C reaches the whole terminal group: the stage decides when applications end.
-process.on('SIGINT', () => {})
 process.on('message', (order: Order) => {
   deeds = order.kind === 'work' ? order.deeds : []
   if (working > 0) return

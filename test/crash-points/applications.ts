@@ -1,6 +1,5 @@
-import { type ChildProcess, fork } from 'node:child_process'
-import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
+import { ServerProcess } from '../../src/localfleet/index.ts'
 import { javascriptOf } from '../support/javascript.support.ts'
 import { plainEnvironment } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -9,8 +8,8 @@ import type { Deed, News, Order, Places } from './messages.ts'
 const PROGRAM = fileURLToPath(new URL('./application.ts', import.meta.url))
 
 interface Process {
-  readonly child: ChildProcess
-  readonly ready: Promise<unknown>
+  readonly process: ServerProcess
+  readonly ready: Promise<void>
 }
 
 /** The application that is at work, and its successor, which is always held in readiness: a start takes its time. */
@@ -28,13 +27,9 @@ export class Applications {
     this.#onNews = onNews
   }
 
-  get pid(): number | undefined {
-    return this.#current?.child.pid
-  }
-
   /** Starts one unless one runs. */
   async start(): Promise<void> {
-    if (this.#current !== undefined) return
+    if (this.#isRunning) return
     this.#current = this.#spare ?? this.#make()
     this.#spare = undefined
     await this.#current.ready
@@ -51,50 +46,37 @@ export class Applications {
   /** Resolves when everything that it began has ended; at once when none runs. */
   async rest(): Promise<void> {
     this.#send({ kind: 'rest' })
-    await until('the application has ended its transactions', () => this.#isResting || this.#current === undefined)
+    await until('the application has ended its transactions', () => this.#isResting || !this.#isRunning)
   }
 
   /** Resolves when the present one has ended. */
-  async gone(): Promise<NodeJS.Signals | null> {
-    const child = this.#current?.child
-    if (child === undefined) return null
-    if (child.exitCode === null && child.signalCode === null) await once(child, 'exit')
-    return child.signalCode
+  async gone(): Promise<void> {
+    await this.#current?.process.ended()
   }
 
   async stop(): Promise<void> {
-    const children = [this.#current, this.#spare].flatMap((each) => (each === undefined ? [] : [each.child]))
-    await Promise.all(
-      children.map(async (child) => {
-        if (child.exitCode !== null || child.signalCode !== null) return
-        const gone = once(child, 'exit')
-        child.kill('SIGKILL')
-        await gone
-      }),
-    )
+    await Promise.all([this.#current?.process.kill(), this.#spare?.process.kill()])
+  }
+
+  get #isRunning(): boolean {
+    return this.#current?.process.isRunning === true
   }
 
   #make(): Process {
-    const child = fork(javascriptOf(PROGRAM), [JSON.stringify(this.#places)], {
-      stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+    const process: ServerProcess = new ServerProcess({
+      name: 'application',
+      args: [javascriptOf(PROGRAM), JSON.stringify(this.#places)],
       env: { ...plainEnvironment(), ...this.#env },
-      // Ctrl-C must reach the stage only.
-      detached: true,
+      onMessage: (news: News) => {
+        if (news.kind === 'resting' && this.#current?.process === process) this.#isResting = true
+        else this.#onNews(news)
+      },
     })
-    // A send to a process that was just killed is no news.
-    child.on('error', () => {})
-    child.on('message', (news: News) => {
-      if (news.kind === 'resting' && this.#current?.child === child) this.#isResting = true
-      else this.#onNews(news)
-    })
-    child.on('exit', () => {
-      if (this.#current?.child === child) this.#current = undefined
-    })
-    return { child, ready: Promise.race([once(child, 'message'), once(child, 'exit')]) }
+    process.start()
+    return { process, ready: process.heard() }
   }
 
   #send(order: Order): void {
-    const child = this.#current?.child
-    if (child?.connected === true) child.send(order, () => {})
+    this.#current?.process.send(order)
   }
 }

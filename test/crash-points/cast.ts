@@ -1,9 +1,7 @@
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { stringify } from 'yaml'
-import { askKvStatus } from '../../src/kv/index.ts'
-import { Coordinators, type ProcessPlan, ServerProcess } from '../../src/localfleet/index.ts'
+import { Coordinators, ServerProcess, type StorePlan, storeProcess } from '../../src/localfleet/index.ts'
 import type { ServerConfigInput } from '../../src/server/index.ts'
 import type { RealVictim } from '../../src/sim/crash-points/processes.ts'
 import type { SavingsOrders } from '../http-services/savings-service.ts'
@@ -39,7 +37,7 @@ export type Cast = Readonly<Record<Exclude<RealVictim, 'application'>, readonly 
 export function makeFleet(directory: string, at: Addresses, banks: Banks, orders: Orders): Coordinators {
   return new Coordinators({
     directory,
-    members: at.coordinators.map((address, index) => ({ id: index + 1, address })),
+    addresses: at.coordinators,
     config: fleetConfig(banks, at.savings),
     program: quickProgram(),
     env: { ...plainEnvironment(), ...orders.environmentOf('coordinator') },
@@ -54,18 +52,18 @@ export function makeCast(
   banks: Banks,
   orders: Orders,
 ): Cast {
-  const make = (victim: RealVictim, name: string, plan: Pick<ProcessPlan, 'args' | 'ask'>): ServerProcess => {
-    const env = { ...plainEnvironment(), ...orders.environmentOf(victim) }
-    return new ServerProcess({ name, env, logFile: join(directory, name, 'log'), ...plan })
-  }
+  const environmentOf = (victim: RealVictim) => ({ ...plainEnvironment(), ...orders.environmentOf(victim) })
+  const make = (victim: RealVictim, name: string, source: string, given: object, address: string): ServerProcess =>
+    new ServerProcess({
+      name,
+      args: [javascriptOf(source), JSON.stringify(given)],
+      env: environmentOf(victim),
+      logFile: join(home(directory, name), 'log'),
+      ask: () => fetch(`http://${address}/open`, { signal: AbortSignal.timeout(1_000) }),
+    })
   return {
     coordinator: processes,
-    store: [
-      make('store', 'ledger', {
-        args: [...quickProgram(), 'participant', 'kv', '--config', configure(directory, 'ledger', storeConfig(at))],
-        ask: () => askKvStatus(endpointOf(at.ledger), { timeoutMs: 1_000 }),
-      }),
-    ],
+    store: [storeProcess({ directory, config: storeConfig(at), program: quickProgram(), env: environmentOf('store') })],
     service: at.seats.map((address, index) => {
       const name = `seats-${index + 1}`
       const given: ServiceOrders = {
@@ -75,17 +73,14 @@ export function makeCast(
         clusterId: CLUSTER,
         journal: join(home(directory, name), 'journal'),
         store: storeOf(directory, 'seats'),
-        port: endpointOf(address).port,
+        port: portOf(address),
       }
-      return make('service', name, serviceParts(SEATS_PROGRAM, given, address))
+      return make('service', name, SEATS_PROGRAM, given, address)
     }),
-    httpService: [
-      make('httpService', 'savings', serviceParts(SAVINGS_PROGRAM, savingsOrders(directory, at.savings), at.savings)),
-    ],
+    httpService: [make('httpService', 'savings', SAVINGS_PROGRAM, savingsOrders(directory, at.savings), at.savings)],
     sqlService: at.purse.map((address, index) => {
       const name = `purse-${index + 1}`
-      home(directory, name)
-      const { port } = endpointOf(address)
+      const port = portOf(address)
       const { coordinators } = at
       const given: PurseOrders = {
         name: 'purse',
@@ -95,11 +90,9 @@ export function makeCast(
         sign: 1,
         port,
       }
-      return make('sqlService', name, serviceParts(PURSE_PROGRAM, given, address))
+      return make('sqlService', name, PURSE_PROGRAM, given, address)
     }),
-    joinedService: [
-      make('joinedService', 'desk', serviceParts(DESK_PROGRAM, deskOrders(directory, at, banks), at.desk)),
-    ],
+    joinedService: [make('joinedService', 'desk', DESK_PROGRAM, deskOrders(at, banks), at.desk)],
   }
 }
 
@@ -120,7 +113,7 @@ function fleetConfig(banks: Banks, savings: string): Partial<ServerConfigInput> 
   }
 }
 
-function storeConfig({ ledger, coordinators }: Addresses): object {
+function storeConfig({ ledger, coordinators }: Addresses): StorePlan['config'] {
   const rules = [{ kind: 'notBelowZero', prefix: 'account/' }]
   const limits = { checkpointBytes: 65_536, lockTimeoutMs: 2_000 }
   // Longer than any transaction takes to end, and short enough that a row sees outcomes go.
@@ -129,19 +122,11 @@ function storeConfig({ ledger, coordinators }: Addresses): object {
 
 function savingsOrders(directory: string, address: string): SavingsOrders {
   const store = storeOf(directory, 'savings')
-  return { clusterId: CLUSTER, port: endpointOf(address).port, secret: SECRET, journal: join(store, 'journal'), store }
+  return { clusterId: CLUSTER, port: portOf(address), secret: SECRET, journal: join(store, 'journal'), store }
 }
 
-function deskOrders(directory: string, { coordinators, desk }: Addresses, { urls }: Banks): JoinedServiceOrders {
-  home(directory, 'desk')
-  return { clusterId: CLUSTER, port: endpointOf(desk).port, coordinators, banks: urls }
-}
-
-function serviceParts(source: string, orders: object, address: string) {
-  return {
-    args: [javascriptOf(source), JSON.stringify(orders)],
-    ask: () => fetch(`http://${address}/open`, { signal: AbortSignal.timeout(1_000) }),
-  }
+function deskOrders({ coordinators, desk }: Addresses, { urls }: Banks): JoinedServiceOrders {
+  return { clusterId: CLUSTER, port: portOf(desk), coordinators, banks: urls }
 }
 
 function home(directory: string, name: string): string {
@@ -157,13 +142,6 @@ export function storeOf(directory: string, service: 'seats' | 'savings'): string
   return store
 }
 
-function configure(directory: string, name: string, config: object): string {
-  const file = join(home(directory, name), 'config.yaml')
-  writeFileSync(file, stringify({ data: './data', ...config }))
-  return file
-}
-
-export function endpointOf(address: string): { readonly host: string; readonly port: number } {
-  const [host = '', port] = address.split(':')
-  return { host, port: Number(port) }
+function portOf(address: string): number {
+  return Number(address.split(':')[1])
 }

@@ -1,6 +1,5 @@
 import type { FailpointName, Txid } from '../../src/base/index.ts'
 import type { RealVictim } from '../../src/sim/crash-points/processes.ts'
-import { answering } from '../support/start-all.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { rollBackByHand } from './hands.ts'
 import type { Deed } from './messages.ts'
@@ -118,7 +117,7 @@ async function restart({ cast }: CrashPointProcesses, { victim }: Cue): Promise<
   const [first] = cast[victim]
   await first!.kill()
   first!.start()
-  await Promise.race([answering(first!).catch(() => {}), first!.ended()])
+  await Promise.race([first!.answering().catch(() => {}), first!.ended()])
 }
 
 /** One follower is away until the log behind it is cut. */

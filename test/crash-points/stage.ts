@@ -1,17 +1,22 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseGid } from '../../src/base/index.ts'
-import { askKvStatus, type KeyValueStore, kv } from '../../src/kv/index.ts'
-import { type Coordinators, freePorts, type ServerProcess } from '../../src/localfleet/index.ts'
+import { type KeyValueStore, kv } from '../../src/kv/index.ts'
+import {
+  type Coordinators,
+  freeAddresses,
+  type ServerProcess,
+  startAll,
+  storeStatus,
+} from '../../src/localfleet/index.ts'
 import type { OpenBranchView } from '../../src/participant/index.ts'
 import { askLeader, type LeaderQuestionName, type LeaderQuestions, type NodeStatus } from '../../src/server/index.ts'
 import type { RealVictim } from '../../src/sim/crash-points/processes.ts'
 import { PurseStore } from '../participants/purse.support.ts'
 import { ACCOUNTS, Banks } from '../support/banks.support.ts'
-import { startAll } from '../support/start-all.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { Applications } from './applications.ts'
-import { type Addresses, type Cast, endpointOf, makeCast, makeFleet, storeOf } from './cast.ts'
+import { type Addresses, type Cast, makeCast, makeFleet, storeOf } from './cast.ts'
 import type { News } from './messages.ts'
 import { Orders } from './orders.ts'
 
@@ -58,7 +63,7 @@ export class CrashPointProcesses {
   static async start(directory: string): Promise<CrashPointProcesses> {
     const banks = await Banks.start()
     // Behind the databases, which take any port that is free.
-    const addresses = (await freePorts(7 + COORDINATORS)).map((port) => `127.0.0.1:${port}`)
+    const addresses = await freeAddresses(7 + COORDINATORS)
     const [ledger = '', savings = '', desk = ''] = addresses.splice(0, 3)
     const [seats, purse] = [addresses.splice(0, 2), addresses.splice(0, 2)]
     const at = { ledger, savings, desk, seats, purse, coordinators: addresses }
@@ -78,21 +83,19 @@ export class CrashPointProcesses {
     return this.#at.coordinators
   }
 
-  /** Starts whatever does not run, and waits until all of it serves. @param away stays as it is */
-  async whole(away?: ServerProcess): Promise<void> {
-    const all = this.#processes.filter((each) => each !== away)
-    await Promise.all([startAll(all), this.applications.start()])
-    await until('a leader serves', () => this.leader())
+  /** Starts whatever does not run, and waits until all of it serves. */
+  async whole(): Promise<void> {
+    await Promise.all([startAll(this.#processes), this.applications.start()])
+    await this.#fleet.led()
     await until('both instances of seats are connected', async () => {
       const seats = (await this.status())?.participants?.find(({ name }) => name === 'seats')?.instances ?? 0
-      return seats >= this.#at.seats.length - (away !== undefined && this.cast.service.includes(away) ? 1 : 0)
+      return seats >= this.#at.seats.length
     })
   }
 
   /** The coordinator that leads, if one does. */
-  async leader(): Promise<ServerProcess | undefined> {
-    const status = await this.status()
-    return status && this.#fleet.processOf(status.node)
+  leader(): Promise<ServerProcess | undefined> {
+    return this.#fleet.leaderProcess()
   }
 
   /** The leader's own view, if one leads. */
@@ -166,7 +169,7 @@ export class CrashPointProcesses {
   }
 
   async #openInLedger(): Promise<readonly unknown[]> {
-    const { open, transactions, inDoubt } = await askKvStatus(endpointOf(this.#at.ledger), ASK)
+    const { open, transactions, inDoubt } = await storeStatus(this.#at.ledger)
     return open + transactions === 0 ? inDoubt : [`${open} at work, ${transactions} with locks`, ...inDoubt]
   }
 

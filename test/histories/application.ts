@@ -71,8 +71,6 @@ class Application {
 
 let application: Application | undefined
 process.on('disconnect', () => process.exit(1))
-// Ctrl-C reaches the whole terminal group: the stage decides when applications stop.
-process.on('SIGINT', () => {})
 process.on('message', (order: Order) => {
   if (order.kind === 'stop') application?.stop()
   else if (order.kind === 'generation') application?.use(order.generation)

@@ -1,7 +1,8 @@
+import { Concordat } from '../../src/client/index.ts'
+import { kv } from '../../src/kv/index.ts'
 import { ListAppender } from './carry-out.ts'
 import { type JournalLine, nowNs } from './journal.ts'
 import { scanPlan } from './plan.ts'
-import { Concordat, kv } from './product.ts'
 import type { HistoryProcesses } from './stage.ts'
 
 /** So many read at a time. */

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Prng } from '../../src/base/index.ts'
 import type { ServerProcess } from '../../src/localfleet/index.ts'
-import { startAll } from '../support/start-all.support.ts'
+import { startAll } from '../../src/localfleet/index.ts'
 import type { Applications } from './applications.ts'
 import type { HistoryProcesses } from './stage.ts'
 
@@ -56,7 +56,7 @@ export class Killer {
       await applications.kill(slot)
       return
     }
-    const leader = await stage.leader()
+    const leader = await stage.coordinators.leaderProcess()
     const participant = prng.pick(stage.participants)
     // Without a leader there is none to kill: the next turn comes soon.
     if (victim === 'participant') await this.#killAndStart([participant])

@@ -1,10 +1,14 @@
-import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import { stringify } from 'yaml'
 import { service } from '../../src/client/index.ts'
-import { askKvStatus, type KeyValueStore, type KvStatus, kv } from '../../src/kv/index.ts'
-import { freePorts, type ProcessEnd, ServerProcess } from '../../src/localfleet/index.ts'
+import { type KeyValueStore, type KvStatus, kv } from '../../src/kv/index.ts'
+import {
+  freeAddresses,
+  type ProcessEnd,
+  type ServerProcess,
+  storeProcess,
+  storeStatus,
+} from '../../src/localfleet/index.ts'
 import { participant } from '../../src/participant/index.ts'
 import type { Fleet } from '../support/fleet.support.ts'
 import { concordat, plainEnvironment, quickProgram } from '../support/program.support.ts'
@@ -21,16 +25,11 @@ export class KvProcess {
   readonly #flags: readonly string[]
   #isUntouched = false
 
-  private constructor(name: string, address: string, home: string, flags: readonly string[]) {
-    this.#flags = flags
-    this.name = name
+  private constructor(address: string, process: ServerProcess, flags: readonly string[]) {
+    this.name = process.name
     this.address = address
-    this.#process = new ServerProcess({
-      name: `participant ${name}`,
-      args: [...quickProgram(), 'participant', 'kv', '--config', join(home, 'participant.yaml')],
-      env: plainEnvironment(),
-      logFile: join(home, 'log'),
-    })
+    this.#process = process
+    this.#flags = flags
   }
 
   /** Starts one for the test that runs now, and waits until it answers. @param flags how to ask it under TLS */
@@ -60,16 +59,13 @@ export class KvProcess {
   }
 
   static async #make(fleet: Fleet, name: string, config: object, flags: readonly string[]): Promise<KvProcess> {
-    const [port] = await freePorts(1)
-    const home = join(fleet.directory, name)
-    mkdirSync(home)
-    const made = new KvProcess(name, `127.0.0.1:${port}`, home, flags)
-    const { cluster, addresses: coordinators } = fleet
-    const listen = made.address
+    const [listen = ''] = await freeAddresses(1)
+    const { directory, cluster, addresses: coordinators } = fleet
     // On a busy machine a test may look around for a while before it lets go of a lock.
     const limits = { lockTimeoutMs: 120_000 }
-    const all = { cluster, name, data: './data', listen, coordinators, limits, ...config }
-    writeFileSync(join(home, 'participant.yaml'), stringify(all))
+    const all = { cluster, name, listen, coordinators, limits, ...config }
+    const process = storeProcess({ directory, config: all, program: quickProgram(), env: plainEnvironment() })
+    const made = new KvProcess(listen, process, flags)
     fleet.beforeClose(() => made.kill())
     return made
   }
@@ -129,10 +125,7 @@ export class KvProcess {
 
   /** Undefined when it does not answer. */
   async status(): Promise<KvStatus | undefined> {
-    const [host = '', port] = this.address.split(':')
-    if (this.#flags.length === 0) {
-      return askKvStatus({ host, port: Number(port) }, { timeoutMs: 2_000 }).catch(() => undefined)
-    }
+    if (this.#flags.length === 0) return storeStatus(this.address).catch(() => undefined)
     const { code, stdout } = await concordat([
       'participant',
       'status',

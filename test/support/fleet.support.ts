@@ -93,13 +93,11 @@ export class Fleet {
     const { size = 3, firstId = 1, cluster = 'test', config = {}, hosts = [], env = {}, through } = options
     const directory = mkdtempSync(join(tmpdir(), 'cdt-test-'))
     chmodSync(directory, 0o755)
-    const members = (await freePorts(size)).map((port, index) => ({
-      id: firstId + index,
-      address: `${hosts[index] ?? '127.0.0.1'}:${port}`,
-    }))
+    const addresses = (await freePorts(size)).map((port, index) => `${hosts[index] ?? '127.0.0.1'}:${port}`)
     const coordinators = new Coordinators({
       directory,
-      members,
+      addresses,
+      firstId,
       config: { cluster, resolver: { scanMs: 500, graceMs: 500 }, ...config },
       program: quickProgram(),
       env: { ...plainEnvironment(), ...env },
@@ -230,15 +228,12 @@ export class Fleet {
 
   /** The view of the coordinator that leads and serves, once there is one. `not`: one that is stopped or about to be. */
   leader(not?: number): Promise<NodeStatus> {
-    return until('a leader serves', async () => {
-      const leader = await this.#coordinators.leader()
-      return leader?.node !== not && leader
-    })
+    return this.#coordinators.led(not)
   }
 
   /** Waits until every coordinator runs, and has applied all that the leader has. */
   async whole(): Promise<void> {
-    await until('every coordinator has caught up', () => this.#coordinators.isWhole())
+    await this.#coordinators.whole()
   }
 
   /** What the leader knows of a transaction, without changing anything. */
