@@ -1,33 +1,17 @@
+import { setTimeout as pause } from 'node:timers/promises'
 import pg from 'pg'
 import type * as client from '../src/client/index.ts'
 import type * as postgresModule from '../src/resources/postgres/index.ts'
+import { credit } from './lib/accounts.ts'
 import { built } from './lib/built.ts'
-import { drive, Samples, type Stretch } from './lib/samples.ts'
-import { serveJobs } from './lib/worker.ts'
+import { drive, type Stretch } from './lib/samples.ts'
 
-/** The load process of `deadlocks`: one application over two databases, with deadlock detection or without. */
-export type DeadlocksJob =
-  | {
-      readonly kind: 'open'
-      readonly coordinators: readonly string[]
-      /** The two databases. */
-      readonly urls: readonly [string, string]
-      readonly sessions: number
-    }
-  /**
-   * Transfers of callers that do not wait, while so many more transactions wait for one row of each database all the
-   * time.
-   */
-  | {
-      readonly kind: 'run'
-      readonly detection: boolean
-      readonly waiting: number
-      readonly callers: number
-      readonly seconds: number
-    }
-  /** Deadlocks, one after the other; what is measured is the time from the statement that closes one to its victim's error. */
-  | { readonly kind: 'break'; readonly count: number }
-  | { readonly kind: 'close' }
+export interface DeadlocksOptions {
+  readonly coordinators: readonly string[]
+  /** The two databases. */
+  readonly urls: readonly string[]
+  readonly sessions: number
+}
 
 /** Rows of each caller of its own; the one that is waited for is behind them. */
 export const ROWS_PER_CALLER = 100
@@ -38,46 +22,61 @@ const TOLD_MS = 400
 const { Concordat } = await built<typeof client>('client')
 const { postgres } = await built<typeof postgresModule>('resources/postgres')
 
-type Application = Awaited<ReturnType<typeof open>>
-let application: Application | undefined
+interface Application {
+  readonly pools: readonly pg.Pool[]
+  readonly databases: readonly Database[]
+}
 
-async function open({ coordinators, urls, sessions }: Extract<DeadlocksJob, { kind: 'open' }>) {
+type Database = ReturnType<typeof databaseOf>
+
+/** The load process of `deadlocks`: one application over two databases, with deadlock detection or without. */
+export function open({ coordinators, urls, sessions }: DeadlocksOptions) {
   const pools = urls.map((connectionString) => new pg.Pool({ connectionString, max: sessions }))
-  const [left, right] = pools.map((pool, index) => postgres(pool, { name: ['left', 'right'][index]! }))
-  const over = (deadlockDetection: boolean) => new Concordat({ coordinators: [...coordinators], deadlockDetection })
-  return { pools, databases: [left!, right!] as const, on: over(true), off: over(false) }
+  const databases = pools.map(databaseOf)
+  const on = new Concordat({ coordinators, deadlockDetection: true })
+  const off = new Concordat({ coordinators, deadlockDetection: false })
+  return {
+    /** Transfers of callers that do not wait, while so many more transactions wait for one row of each database. */
+    async run(detection: boolean, waiting: number, callers: number, seconds: number): Promise<Stretch> {
+      const concordat = detection ? on : off
+      const release = await holdRows({ pools, databases }, concordat, waiting)
+      let made = 0
+      const stretch = await drive(callers, seconds, async (caller) => {
+        const own = caller * ROWS_PER_CALLER + (++made % ROWS_PER_CALLER)
+        const side = caller % 2
+        await concordat.transaction({ timeoutMs: 60_000 }, async (tx) => {
+          await take(tx, databases[side]!, own)
+          await take(tx, databases[1 - side]!, own)
+        })
+      })
+      await release()
+      return stretch
+    },
+    /** Deadlocks, one after the other; what is measured is the time from the statement that closes one to its victim's error. */
+    async breakMany(count: number): Promise<Stretch> {
+      const latencies: number[] = []
+      const begun = performance.now()
+      for (let round = 0; round < count; round++) {
+        latencies.push(await breakOne(on, databases[0]!, databases[1]!, round % ROWS_PER_CALLER))
+      }
+      return { latencies, elapsedMs: performance.now() - begun }
+    },
+    close: (): Promise<unknown> => Promise.all([on.close(), off.close()]),
+  }
 }
 
-type Tx = Parameters<Parameters<InstanceType<typeof Concordat>['transaction']>[1]>[0]
-
-async function take(tx: Tx, database: Application['databases'][number], id: number): Promise<void> {
-  const session = await tx.enlist(database)
-  // Named, so that the server parses it once a session.
-  await session.query({ name: 'take', text: 'update accounts set balance = balance + 1 where id = $1', values: [id] })
+function databaseOf(pool: pg.Pool, index: number) {
+  return postgres(pool, { name: ['left', 'right'][index]! })
 }
 
-async function run(application: Application, job: Extract<DeadlocksJob, { kind: 'run' }>): Promise<Stretch> {
-  const { databases, on, off } = application
-  const concordat = job.detection ? on : off
-  const release = await holdRows(application, concordat, job.waiting)
-  let made = 0
-  const stretch = await drive(job.callers, job.seconds, async (caller) => {
-    made += 1
-    const own = caller * ROWS_PER_CALLER + (made % ROWS_PER_CALLER)
-    const side = caller % 2
-    await concordat.transaction({ timeoutMs: 60_000 }, async (tx) => {
-      await take(tx, databases[side]!, own)
-      await take(tx, databases[1 - side]!, own)
-    })
-  })
-  await release()
-  return stretch
+async function take(tx: client.Transaction, database: Database, id: number): Promise<void> {
+  await (await tx.enlist(database)).query(credit(id))
 }
 
 /** Strangers hold a row of each database, and `waiting` transactions wait for it until `release`: that is no deadlock. */
 async function holdRows(
   { pools, databases }: Application,
-  concordat: Application['on'],
+  concordat: client.Concordat,
   waiting: number,
 ): Promise<() => Promise<void>> {
   if (waiting === 0) return async () => {}
@@ -92,7 +91,7 @@ async function holdRows(
       }),
     ),
   )
-  await new Promise((resolve) => setTimeout(resolve, TOLD_MS))
+  await pause(TOLD_MS)
   return async () => {
     for (const holder of holders) {
       await holder.query('rollback')
@@ -102,19 +101,7 @@ async function holdRows(
   }
 }
 
-async function breakMany({ databases: [left, right], on }: Application, count: number): Promise<Stretch> {
-  const samples = new Samples()
-  const begun = performance.now()
-  for (let round = 0; round < count; round++) samples.add(await breakOne(on, left, right, round % ROWS_PER_CALLER))
-  return samples.stretch(performance.now() - begun)
-}
-
-async function breakOne(
-  concordat: Application['on'],
-  left: Application['databases'][0],
-  right: Application['databases'][1],
-  id: number,
-): Promise<number> {
+async function breakOne(concordat: client.Concordat, left: Database, right: Database, id: number): Promise<number> {
   let here = 0
   let open = (): void => {}
   const both = new Promise<void>((resolve) => {
@@ -142,17 +129,3 @@ async function breakOne(
   if ((one === 0) === (other === 0)) throw new Error('a deadlock of two has one victim')
   return Math.max(one, other)
 }
-
-async function close(): Promise<void> {
-  if (application === undefined) return
-  await Promise.all([application.on.close(), application.off.close()])
-  await Promise.all(application.pools.map((pool) => pool.end()))
-}
-
-serveJobs<DeadlocksJob, Stretch | undefined>(async (job) => {
-  if (job.kind === 'open') application = await open(job)
-  else if (job.kind === 'run') return run(application!, job)
-  else if (job.kind === 'break') return breakMany(application!, job.count)
-  else await close()
-  return undefined
-})

@@ -1,13 +1,13 @@
-import postgresJs from 'postgres'
-import type * as localdb from '../src/localdb/index.ts'
-import { reached } from './decisions.ts'
+import { setTimeout as pause } from 'node:timers/promises'
+import type postgresJs from 'postgres'
+import type { Coordinators } from '../src/localfleet/index.ts'
 import { openAccounts } from './lib/accounts.ts'
-import { built } from './lib/built.ts'
-import { Coordinators } from './lib/coordinators.ts'
-import { ms, progress, type Report, type Run, table } from './lib/report.ts'
-import type { Stretch } from './lib/samples.ts'
-import { Worker } from './lib/worker.ts'
-import type { TransferJob } from './transfer-load.ts'
+import { type Load, startLoad } from './lib/load.ts'
+import { goal, ms, progress, type Report, report, table } from './lib/report.ts'
+import type { Run } from './lib/run.ts'
+import { connect, resolving, startFleet, startTwoPostgres } from './lib/servers.ts'
+import { type Spread, spread } from './lib/statistics.ts'
+import type * as transferLoad from './transfer-load.ts'
 
 const CALLERS = 64
 /** The leader dies when at least so many branches are prepared in each database. */
@@ -27,58 +27,37 @@ type Sql = postgresJs.Sql
 /** How long branches that are prepared when the leader gets kill -9 keep their locks: from the signal until the database has them no more. */
 export async function benchInDoubt(run: Run): Promise<Report> {
   progress('in-doubt: starting two PostgreSQL servers and three coordinators')
-  const { LocalServers } = await built<typeof localdb>('localdb')
-  const servers = new LocalServers()
-  try {
-    const settings = { max_prepared_transactions: String(4 * CALLERS) }
-    const both = await Promise.all([servers.startPostgres({ settings }), servers.startPostgres({ settings })])
-    const urls = [both[0].url(), both[1].url()] as const
-    await Promise.all(urls.map((url) => openAccounts(url, CALLERS)))
-    return await benchOn(urls, run)
-  } finally {
-    await servers.close()
+  const urls = (await startTwoPostgres(run, CALLERS)).map((server) => server.url())
+  await Promise.all(urls.map((url) => openAccounts(url, CALLERS)))
+  const fleet = await startFleet(run, resolving(urls))
+  const options = { coordinators: fleet.addresses, urls, sessions: CALLERS, directory: run.directory }
+  const load = await startLoad<typeof transferLoad>(run, 'transfer-load.ts', { ...options, driver: 'pg' })
+  const watching = urls.map((url) => connect(run, url))
+  const rounds: (readonly number[])[] = []
+  for (let kill = 1; kill <= run.kills; kill++) {
+    rounds.push(await killOnce(fleet, load, watching))
+    if (kill % 10 === 0) progress(`in-doubt: ${kill} of ${run.kills}`)
   }
-}
-
-async function benchOn(urls: readonly [string, string], { directory, profile, kills }: Run): Promise<Report> {
-  const resources = urls.map((url, index) => ({ name: ['left', 'right'][index], kind: 'postgres', url }))
-  const coordinators = await Coordinators.start(directory, profile, { config: { resources } })
-  const load = new Worker<TransferJob, Stretch>('transfer-load.ts', profile)
-  const watching = urls.map((url) => postgresJs(url, { max: 1 }))
-  try {
-    const { addresses } = coordinators
-    await load.run({ kind: 'open', coordinators: addresses, urls, driver: 'pg', sessions: CALLERS, directory })
-    const rounds: (readonly number[])[] = []
-    for (let kill = 1; kill <= kills; kill++) {
-      rounds.push(await killOnce(coordinators, load, watching))
-      if (kill % 10 === 0) progress(`in-doubt: ${kill} of ${kills}`)
-    }
-    await load.run({ kind: 'close' })
-    return report(rounds)
-  } finally {
-    await load.stop()
-    await Promise.all(watching.map((sql) => sql.end()))
-    await coordinators.stop()
-  }
+  await load.close()
+  return reportOf(rounds)
 }
 
 /** Kills the leader amid transfers. @returns for each branch that was prepared before, how long it still was */
 async function killOnce(
-  coordinators: Coordinators,
-  load: Worker<TransferJob, Stretch>,
+  fleet: Coordinators,
+  load: Load<typeof transferLoad>,
   databases: readonly Sql[],
 ): Promise<readonly number[]> {
-  await coordinators.whole()
-  const { node } = await coordinators.leader()
-  const seconds = (BEFORE_MS + AFTER_MS) / 1000
-  const transfers = load.run({ kind: 'run', way: 'concordat', callers: CALLERS, seconds })
-  await new Promise((resolve) => setTimeout(resolve, BEFORE_MS))
+  await fleet.whole()
+  const leader = fleet.processOf((await fleet.led()).node)
+  const transfers = load.run('concordat', CALLERS, (BEFORE_MS + AFTER_MS) / 1000)
+  await pause(BEFORE_MS)
   await Promise.all(databases.map(untilPrepared))
   const killedMs = Date.now()
-  const gone = coordinators.kill(node)
+  const gone = leader.kill()
   const times = await Promise.all(databases.map((sql) => settleTimes(sql, killedMs)))
   await Promise.all([gone, transfers])
-  coordinators.run(node)
+  leader.start()
   return times.flat()
 }
 
@@ -101,12 +80,12 @@ async function settleTimes(sql: Sql, killedMs: number): Promise<readonly number[
     for (const gid of open ?? []) if (!left.has(gid)) times.push(sinceMs)
     if (sinceMs > LOST_MS) throw new Error(`${left.size} branches are still prepared ${sinceMs} ms after the kill`)
     open = left
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
+    await pause(POLL_MS)
   }
   return times
 }
 
-function report(rounds: readonly (readonly number[])[]): Report {
+function reportOf(rounds: readonly (readonly number[])[]): Report {
   const branches = spread(rounds.flat())
   const slowest = spread(rounds.map((times) => Math.max(0, ...times)))
   const cells = ({ count, p50Ms, p90Ms, p99Ms, maxMs }: Spread): readonly string[] => [
@@ -118,23 +97,8 @@ function report(rounds: readonly (readonly number[])[]): Report {
     ['branches that were prepared', ...cells(branches)],
     ['the last branch of each kill', ...cells(slowest)],
   ]
-  const marks = [
-    `- Goal: median under ${MEDIAN_MAX_MS} ms: ${reached(branches.p50Ms < MEDIAN_MAX_MS)}.`,
-    `- Goal: p99 under ${P99_MAX_MS} ms: ${reached(branches.p99Ms < P99_MAX_MS)}.`,
-  ]
-  return { text: [table(head, rows), '', ...marks].join('\n'), figures: { branches, slowest, rounds } }
-}
-
-interface Spread {
-  readonly count: number
-  readonly p50Ms: number
-  readonly p90Ms: number
-  readonly p99Ms: number
-  readonly maxMs: number
-}
-
-function spread(values: readonly number[]): Spread {
-  const sorted = values.toSorted((a, b) => a - b)
-  const at = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0
-  return { count: sorted.length, p50Ms: at(0.5), p90Ms: at(0.9), p99Ms: at(0.99), maxMs: at(1) }
+  return report({ branches, slowest, rounds }, table(head, rows), [
+    goal(`median under ${MEDIAN_MAX_MS} ms`, branches.p50Ms < MEDIAN_MAX_MS),
+    goal(`p99 under ${P99_MAX_MS} ms`, branches.p99Ms < P99_MAX_MS),
+  ])
 }

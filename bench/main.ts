@@ -4,14 +4,15 @@ import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { benchCatchUp } from './catch-up.ts'
 import { benchDeadlocks } from './deadlocks.ts'
-import { benchDecisions, benchFive } from './decisions.ts'
+import { benchDecisions } from './decisions.ts'
 import { benchFailover } from './failover.ts'
 import { benchIdle } from './idle.ts'
 import { benchInDoubt } from './in-doubt.ts'
 import { benchKeyValue } from './key-value.ts'
 import { describeMachine } from './lib/machine.ts'
 import { writeSection } from './lib/page.ts'
-import type { Report, Run } from './lib/report.ts'
+import type { Report } from './lib/report.ts'
+import { inRun, type Run } from './lib/run.ts'
 import { benchLogs } from './logs.ts'
 import { benchMemory } from './memory.ts'
 import { benchMessages } from './messages.ts'
@@ -36,7 +37,7 @@ const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   metrics: benchMetrics,
   memory: benchMemory,
   idle: benchIdle,
-  five: benchFive,
+  five: (run) => benchDecisions(run, 5),
   raft: benchRaft,
   failover: benchFailover,
   logs: benchLogs,
@@ -53,7 +54,9 @@ const ONLY_NAMED = ['sagas', 'peers']
 
 const KILLS = 100
 
-const USAGE = `npm run bench -- [decisions] [transfer] [round-trips] [services] [key-value] [deadlocks] [metrics] [memory] [idle] [five] [raft] [failover] [logs] [in-doubt] [catch-up] [restart] [sim] [sagas] [messages] [peers] [options]
+const USAGE = `npm run bench -- ${Object.keys(BENCHES)
+  .map((name) => `[${name}]`)
+  .join(' ')} [options]
 
 Without a name all run but \`sagas\` and \`peers\`, which install others: they need Python, or Java and Maven.
 
@@ -106,7 +109,7 @@ for (const name of names) {
   process.once('exit', clean)
   const machine = describeMachine(directory)
   try {
-    const { text, figures } = await BENCHES[name]!({ seconds, transactions, kills, directory, profile })
+    const { text, figures } = await inRun({ seconds, transactions, kills, directory, profile }, BENCHES[name]!)
     const command = `npm run bench -- ${name} --seconds ${seconds}${kills === KILLS ? '' : ` --kills ${kills}`}`
     const section = `Machine: ${machine}. Date: ${date}. Command: \`${command}\`.\n\n${text}`
     all[name] = { machine, command, date, ...figures }

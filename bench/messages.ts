@@ -1,11 +1,11 @@
-import type * as localdb from '../src/localdb/index.ts'
-import { reached } from './decisions.ts'
 import { openAccounts } from './lib/accounts.ts'
-import { built } from './lib/built.ts'
-import { type Median, median } from './lib/median.ts'
-import { count, ms, progress, type Report, type Run, table } from './lib/report.ts'
-import { Worker } from './lib/worker.ts'
-import type { MessagesJob } from './messages-load.ts'
+import { type Load, startLoad } from './lib/load.ts'
+import { count, goal, ms, progress, type Report, reached, report, table } from './lib/report.ts'
+import type { Run } from './lib/run.ts'
+import { inTurns } from './lib/samples.ts'
+import { startPostgres } from './lib/servers.ts'
+import { type Median, median, type Spread, spread } from './lib/statistics.ts'
+import type * as messagesLoad from './messages-load.ts'
 
 const CALLERS = 32
 const DRAINED = 20_000
@@ -16,30 +16,18 @@ const SAGAS = 100
 const KILLS = 4
 const COMPILE_SECONDS = 3
 
-type Load = Worker<MessagesJob, unknown>
+type Application = Load<typeof messagesLoad>
 
 /** How fast messages leave through the outbox, and how soon another process goes on with the work of a killed one. */
 export async function benchMessages(run: Run): Promise<Report> {
   progress('messages: starting a PostgreSQL server')
-  const { LocalServers } = await built<typeof localdb>('localdb')
-  const servers = new LocalServers()
-  const loads = new Set<Load>()
-  try {
-    const server = await servers.startPostgres({ settings: { max_connections: '400' } })
-    await openAccounts(server.url(), CALLERS)
-    const start = async (): Promise<Load> => {
-      const load: Load = new Worker('messages-load.ts', run.profile)
-      loads.add(load)
-      await load.run({ kind: 'open', url: server.url(), directory: run.directory })
-      return load
-    }
-    const speed = await measureSpeed(await start(), run.seconds)
-    for (const load of loads) await load.stop()
-    return report(speed, await measureTakeovers(start))
-  } finally {
-    for (const load of loads) await load.stop()
-    await servers.close()
-  }
+  const url = (await startPostgres(run, { max_connections: '400' })).url()
+  await openAccounts(url, CALLERS)
+  const start = () => startLoad<typeof messagesLoad>(run, 'messages-load.ts', { url, directory: run.directory })
+  const load = await start()
+  const speed = await measureSpeed(load, run.seconds)
+  await load.stop()
+  return reportOf(speed, await measureTakeovers(start))
 }
 
 interface Speed {
@@ -53,34 +41,22 @@ interface Speed {
   readonly singleMs: Median
 }
 
-async function measureSpeed(load: Load, seconds: number): Promise<Speed> {
-  await load.run({ kind: 'stream', callers: CALLERS, seconds: COMPILE_SECONDS })
+async function measureSpeed(load: Application, seconds: number): Promise<Speed> {
+  await load.stream(CALLERS, COMPILE_SECONDS, 1)
   const drain = async (keys: number): Promise<number> => {
-    await load.run({ kind: 'fill', count: DRAINED, keys })
-    return (DRAINED / ((await load.run({ kind: 'drain', count: DRAINED })) as number)) * 1000
+    await load.fill(DRAINED, keys)
+    return (DRAINED / (await load.drain(DRAINED))) * 1000
   }
-  const figures = {
-    drained: [] as number[],
-    drainedWithKeys: [] as number[],
-    streamed: [] as number[],
-    tens: [] as number[],
-  }
-  for (let round = 1; round <= ROUNDS; round++) {
-    progress(`messages: round ${round} of ${ROUNDS}`)
-    figures.drained.push(await drain(0))
-    figures.drainedWithKeys.push(await drain(KEYS))
-    figures.streamed.push((await load.run({ kind: 'stream', callers: CALLERS, seconds: seconds / ROUNDS })) as number)
-    figures.tens.push(
-      (await load.run({ kind: 'stream', callers: CALLERS, seconds: seconds / ROUNDS, each: 10 })) as number,
-    )
-  }
-  const latencies = (await load.run({ kind: 'single', seconds })) as readonly number[]
+  const stream = (each: number): Promise<number> => load.stream(CALLERS, seconds / ROUNDS, each)
+  progress(`messages: ${ROUNDS} rounds`)
+  const ways = [() => drain(0), () => drain(KEYS), () => stream(1), () => stream(10)] as const
+  const [drained, withKeys, streamed, inTens] = await inTurns(ways, ROUNDS, (way) => way())
   return {
-    drained: median(figures.drained),
-    drainedWithKeys: median(figures.drainedWithKeys),
-    streamed: median(figures.streamed),
-    streamedInTens: median(figures.tens),
-    singleMs: median(latencies),
+    drained: median(drained),
+    drainedWithKeys: median(withKeys),
+    streamed: median(streamed),
+    streamedInTens: median(inTens),
+    singleMs: median(await load.single(seconds)),
   }
 }
 
@@ -89,60 +65,54 @@ interface Takeovers {
   readonly outboxMs: readonly number[]
 }
 
-async function measureTakeovers(start: () => Promise<Load>): Promise<Takeovers> {
+async function measureTakeovers(start: () => Promise<Application>): Promise<Takeovers> {
   const [sagasMs, outboxMs]: [number[], number[]] = [[], []]
   for (let kill = 1; kill <= KILLS; kill++) {
     progress(`messages: kill ${kill} of ${KILLS}`)
-    const [victim, publisher, heir] = (await Promise.all([start(), start(), start()])) as [Load, Load, Load]
-    await victim.run({ kind: 'begin', count: SAGAS })
-    const taken = heir.run({ kind: 'takeOver', count: SAGAS }) as Promise<readonly number[]>
+    const [victim, publisher, heir] = await Promise.all([start(), start(), start()])
+    await victim.begin(SAGAS)
+    const taken = heir.takeOver(SAGAS)
     const killedMs = killNow(victim)
     for (const atMs of await taken) sagasMs.push(atMs - killedMs)
 
-    await publisher.run({ kind: 'fill', count: 100, keys: 0 })
-    await publisher.run({ kind: 'publish' })
+    await publisher.fill(100, 0)
+    await publisher.publish()
     const publisherKilledMs = killNow(publisher)
-    await heir.run({ kind: 'fill', count: 100, keys: 0 })
-    outboxMs.push(((await heir.run({ kind: 'publish' })) as number) - publisherKilledMs)
+    await heir.fill(100, 0)
+    outboxMs.push((await heir.publish()) - publisherKilledMs)
     await heir.stop()
   }
   return { sagasMs, outboxMs }
 }
 
-function killNow(load: Load): number {
+function killNow(load: Application): number {
   process.kill(load.pid, 'SIGKILL')
   return Date.now()
 }
 
-function report(speed: Speed, { sagasMs, outboxMs }: Takeovers): Report {
+function reportOf(speed: Speed, { sagasMs, outboxMs }: Takeovers): Report {
   const { drained, drainedWithKeys, streamed, streamedInTens, singleMs } = speed
   const rows = [
-    ['messages that wait already', ...cells(drained, count)],
-    [`the same with ${KEYS} keys`, ...cells(drainedWithKeys, count)],
-    [`each in a transaction of its own, ${CALLERS} callers`, ...cells(streamed, count)],
-    [`ten in each transaction (\`sendAll\`), ${CALLERS} callers`, ...cells(streamedInTens, count)],
+    ['messages that wait already', ...countCells(drained)],
+    [`the same with ${KEYS} keys`, ...countCells(drainedWithKeys)],
+    [`each in a transaction of its own, ${CALLERS} callers`, ...countCells(streamed)],
+    [`ten in each transaction (\`sendAll\`), ${CALLERS} callers`, ...countCells(streamedInTens)],
   ]
-  const sorted = sagasMs.toSorted((a, b) => a - b)
-  const at = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))]!
-  const outbox = outboxMs.toSorted((a, b) => a - b)
-  const takeovers = [
-    ['a saga goes on', String(sagasMs.length), ms(at(0.5)), ms(at(0.99))],
-    ['the next message leaves', String(outboxMs.length), ms(outbox[outbox.length >> 1]!), ms(outbox.at(-1)!)],
-  ]
-  const text = [
+  const takeover = (what: string, { count, p50Ms, p99Ms }: Spread) => [what, String(count), ms(p50Ms), ms(p99Ms)]
+  const takeovers = [takeover('a saga goes on', spread(sagasMs)), takeover('the next message leaves', spread(outboxMs))]
+  return report(
+    { ...speed, sagasMs, outboxMs },
     table(['through the outbox', 'a second', '95 % interval'], rows),
-    '',
-    `- From a commit to the broker, one at a time: p50 ${ms(singleMs.value)}.`,
-    `- Goal: at most 5 ms: ${reached(singleMs.value <= 5)}.`,
-    `- Goal: at least 5,000 messages a second: ${reached(drained.value >= 5_000)} for waiting ones, ${reached(streamedInTens.value >= 5_000)} with ten in a transaction, ${reached(streamed.value >= 5_000)} with one.`,
-    '',
+    [
+      `From a commit to the broker, one at a time: p50 ${ms(singleMs.value)}.`,
+      goal('at most 5 ms', singleMs.value <= 5),
+      `Goal: at least 5,000 messages a second: ${reached(drained.value >= 5_000)} for waiting ones, ${reached(streamedInTens.value >= 5_000)} with ten in a transaction, ${reached(streamed.value >= 5_000)} with one.`,
+    ],
     table(['after `kill -9`, in another process', 'count', 'p50', 'p99'], takeovers),
-    '',
-    `- Goal: 99 % of the sagas within 1.5 s: ${reached(at(0.99) <= 1_500)}.`,
-  ]
-  return { text: text.join('\n'), figures: { ...speed, sagasMs, outboxMs } }
+    [goal('99 % of the sagas within 1.5 s', spread(sagasMs).p99Ms <= 1_500)],
+  )
 }
 
-function cells({ value, low, high }: Median, show: (value: number) => string): readonly string[] {
-  return [show(value), `${show(low)} to ${show(high)}`]
+function countCells({ value, low, high }: Median): readonly string[] {
+  return [count(value), `${count(low)} to ${count(high)}`]
 }

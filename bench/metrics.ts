@@ -1,14 +1,14 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { show, verdict } from './deadlocks.ts'
-import { RECORD_BYTES } from './decisions.ts'
-import type { DecisionsJob } from './decisions-load.ts'
-import { CLUSTER, Coordinators, freePorts } from './lib/coordinators.ts'
-import { cpuMsOf } from './lib/cpu.ts'
-import { median } from './lib/median.ts'
-import { count, progress, type Report, type Run, table } from './lib/report.ts'
-import type { Rate } from './lib/samples.ts'
-import { COMPILE_SECONDS, Worker } from './lib/worker.ts'
+import { freeAddresses } from '../src/localfleet/index.ts'
+import { type LoadedFleet, startLoadedFleet } from './decisions.ts'
+import { withCpu } from './lib/cpu.ts'
+import { COMPILE_SECONDS } from './lib/load.ts'
+import { costGoal, count, interval, progress, type Report, report, table } from './lib/report.ts'
+import { inRun, type Run } from './lib/run.ts'
+import { inTurns } from './lib/samples.ts'
+import { pidsOf } from './lib/servers.ts'
+import { type Median, median, sum } from './lib/statistics.ts'
 
 const CALLERS = 64
 const SLICE_SECONDS = 0.1
@@ -18,7 +18,8 @@ const WARM_UP_SECONDS = 2 * COMPILE_SECONDS
 const ROUND_SECONDS = 5
 const ROUNDS_MIN = 6
 
-type Side = Awaited<ReturnType<typeof startSide>>
+/** Decisions a second with metrics and without, and the ratios of the two. */
+type Round = Readonly<Record<'on' | 'off' | 'throughput' | 'cpu', number>>
 
 /**
  * The load of `decisions` on a fleet with metrics and on one without, in turns. Two equal fleets differ for as long as
@@ -26,62 +27,49 @@ type Side = Awaited<ReturnType<typeof startSide>>
  */
 export async function benchMetrics(run: Run): Promise<Report> {
   const roundCount = Math.max(ROUNDS_MIN, Math.round(run.seconds / ROUND_SECONDS))
-  const rounds: Awaited<ReturnType<typeof measure>>[] = []
+  const rounds: Round[] = []
   for (let round = 0; round < roundCount; round++) {
     progress(`metrics: round ${round + 1} of ${roundCount}`)
-    const sides = new Map<boolean, Side>()
-    try {
-      for (const isOn of [round % 2 === 0, round % 2 === 1]) sides.set(isOn, await startSide(run, isOn, round))
-      rounds.push(await measure(sides.get(true)!, sides.get(false)!, run.seconds / roundCount))
-    } finally {
-      await Promise.all([...sides.values()].map((side) => side.stop()))
-    }
+    rounds.push(await inRun(run, (own) => measureRound(own, round, run.seconds / roundCount)))
   }
-  const of = (figure: keyof (typeof rounds)[number]) => median(rounds.map((round) => round[figure]))
-  const throughput = of('throughput')
+  const of = (figure: keyof Round): Median => median(rounds.map((round) => round[figure]))
+  const [throughput, cpu] = [of('throughput'), of('cpu')]
   const head = ['callers', 'rounds', 'with, per second', 'without', 'throughput', 'CPU time']
-  const row = [...[CALLERS, roundCount, of('on').value, of('off').value].map(count), show(throughput), show(of('cpu'))]
-  const mark = `- Goal: less than 2 % of the throughput: ${verdict(1 - throughput.high, 1 - throughput.low)}.`
-  return { text: `${table(head, [row])}\n\n${mark}`, figures: { throughput, cpu: of('cpu'), rounds } }
+  const row = [
+    ...[CALLERS, roundCount, of('on').value, of('off').value].map(count),
+    interval(throughput),
+    interval(cpu),
+  ]
+  return report({ throughput, cpu, rounds }, table(head, [row]), [costGoal(throughput)])
 }
 
-async function measure(on: Side, off: Side, seconds: number) {
-  await Promise.all([on.warmUp(), off.warmUp()])
-  const usedMs = new Map([on, off].map((side) => [side, side.cpuMs()]))
-  for (let pair = 0; pair < seconds / SLICE_SECONDS; pair++)
-    for (const side of pair % 2 === 0 ? [on, off] : [off, on]) await side.slice()
-  // Sums, because a median would leave out the slices with a scrape or a garbage collection.
-  const rate = ({ slices }: Side) => slices.reduce((sum, perSecond) => sum + perSecond, 0) / slices.length
-  const cpu = (side: Side) => (side.cpuMs() - usedMs.get(side)!) / rate(side)
-  return { on: rate(on), off: rate(off), throughput: rate(on) / rate(off), cpu: cpu(on) / cpu(off) }
-}
+async function measureRound(run: Run, round: number, seconds: number): Promise<Round> {
+  const home = join(run.directory, 'round')
+  run.defer(() => rmSync(home, { recursive: true }))
+  const listens = await freeAddresses(3)
+  const configAt = (index: number): object => ({ metrics: { listen: listens[index] } })
+  const startOn = () => startLoadedFleet(run, { directory: join(home, 'on'), configAt })
+  const startOff = () => startLoadedFleet(run, { directory: join(home, 'off') })
+  // Each starts first every other time.
+  const first = round % 2 === 0 ? await startOn() : undefined
+  const off = await startOff()
+  const on = first ?? (await startOn())
+  const scrape = async (listen: string): Promise<string> => (await fetch(`http://${listen}/metrics`)).text()
+  await Promise.all([...[on, off].map(({ load }) => load.run(CALLERS, WARM_UP_SECONDS)), ...listens.map(scrape)])
 
-async function startSide({ directory, profile }: Run, isOn: boolean, round: number) {
-  const home = join(directory, isOn ? 'on' : 'off')
-  const metricsPorts = isOn ? await freePorts(3) : []
-  const coordinators = await Coordinators.start(home, profile, { metricsPorts })
-  const load = new Worker<DecisionsJob, Rate>('decisions-load.ts', profile)
-  const scrape = (ports: readonly number[]) =>
-    Promise.all(ports.map(async (port) => (await fetch(`http://127.0.0.1:${port}/metrics`)).text()))
-  // One of three in a round of 5 s: as if Prometheus asked each of them every 15 s.
-  const scraped = metricsPorts.filter((_, index) => index === round % metricsPorts.length)
-  await load.run({ kind: 'connect', cluster: CLUSTER, addresses: coordinators.addresses, recordBytes: RECORD_BYTES })
-  /** Decisions a second. */
-  const slices: number[] = []
-  return {
-    slices,
-    warmUp: () =>
-      Promise.all([load.run({ kind: 'run', callers: CALLERS, seconds: WARM_UP_SECONDS }), scrape(metricsPorts)]),
-    async slice(): Promise<void> {
-      const running = load.run({ kind: 'run', callers: CALLERS, seconds: SLICE_SECONDS })
-      const [{ perSecond }] = await Promise.all([running, slices.length === 1 && scrape(scraped)])
-      slices.push(perSecond)
-    },
-    cpuMs: () => cpuMsOf(coordinators.pids) ?? Number.NaN,
-    async stop(): Promise<void> {
-      await load.stop()
-      await coordinators.stop()
-      rmSync(home, { recursive: true })
-    },
+  let slicesOn = 0
+  const slice = async (side: LoadedFleet): Promise<number> => {
+    const running = side.load.run(CALLERS, SLICE_SECONDS)
+    // One of three in a round of 5 s: as if Prometheus asked each of them every 15 s.
+    const scraping = side === on && ++slicesOn === 2 && scrape(listens[round % listens.length]!)
+    return (await Promise.all([running, scraping]))[0].perSecond
   }
+  const pids = { on: pidsOf(on.fleet.processes), off: pidsOf(off.fleet.processes) }
+  const { rates, cpuMs } = await withCpu(pids, async () => {
+    const slices = await inTurns([on, off], seconds / SLICE_SECONDS, slice)
+    // Sums, because a median would leave out the slices with a scrape or a garbage collection.
+    return { rates: slices.map((each) => sum(each) / each.length) }
+  })
+  const [rateOn = 0, rateOff = 0] = rates
+  return { on: rateOn, off: rateOff, throughput: rateOn / rateOff, cpu: cpuMs.on / rateOn / (cpuMs.off / rateOff) }
 }

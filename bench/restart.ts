@@ -5,8 +5,9 @@ import type * as coordinatorTypes from '../src/coordinator/index.ts'
 import type * as replicaTypes from '../src/replica/index.ts'
 import type * as wal from '../src/wal/index.ts'
 import { built } from './lib/built.ts'
-import { CLUSTER, Coordinators } from './lib/coordinators.ts'
-import { count, ms, progress, type Report, type Run, table } from './lib/report.ts'
+import { count, ms, progress, type Report, report, table } from './lib/report.ts'
+import type { Run } from './lib/run.ts'
+import { CLUSTER, startFleet } from './lib/servers.ts'
 
 const { systemClock, parseClusterId, makeTxid } = await built<typeof base>('base')
 const { Coordinator } = await built<typeof coordinatorTypes>('coordinator')
@@ -29,22 +30,14 @@ export async function benchRestart(run: Run): Promise<Report> {
     const directory = join(run.directory, snapshots ? 'with-snapshots' : 'without')
     await fill(join(directory, 'coordinator-1/data'), run.transactions, snapshots)
     const begun = performance.now()
-    const coordinators = await Coordinators.start(directory, run.profile, { members: 1 })
-    try {
-      const readyMs = performance.now() - begun
-      const [status] = await coordinators.status()
-      lines.push({
-        name,
-        readyMs,
-        committed: status!.transactions.committed,
-        residentMib: status!.residentBytes / MIB,
-        logMib: status!.log.bytesOnDisk / MIB,
-      })
-    } finally {
-      await coordinators.stop()
-    }
+    const fleet = await startFleet(run, { directory, members: 1 })
+    const readyMs = performance.now() - begun
+    const { transactions, residentBytes, log } = await fleet.led()
+    await fleet.stop()
+    const { committed } = transactions
+    lines.push({ name, readyMs, committed, residentMib: residentBytes / MIB, logMib: log.bytesOnDisk / MIB })
   }
-  return report(run.transactions, lines)
+  return reportOf(run.transactions, lines)
 }
 
 interface Line {
@@ -100,7 +93,7 @@ async function fill(directory: string, transactions: number, snapshots: boolean)
   await coordinator.close()
 }
 
-function report(transactions: number, lines: readonly Line[]): Report {
+function reportOf(transactions: number, lines: readonly Line[]): Report {
   const head = ['read back', 'ready after', 'transactions', 'resident', 'on disk']
   const rows = lines.map(({ name, readyMs, committed, residentMib, logMib }) => [
     name,
@@ -109,5 +102,5 @@ function report(transactions: number, lines: readonly Line[]): Report {
     `${count(residentMib)} MiB`,
     `${count(logMib)} MiB`,
   ])
-  return { text: table(head, rows), figures: { transactions, lines } }
+  return report({ transactions, lines }, table(head, rows))
 }

@@ -1,18 +1,17 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import postgresJs from 'postgres'
 import { installedPackages } from '../scripts/lib/packages.mjs'
-import type * as localdb from '../src/localdb/index.ts'
-import { openAccounts } from './lib/accounts.ts'
-import { built } from './lib/built.ts'
-import { type Median, median } from './lib/median.ts'
-import { progress, type Report, type Run } from './lib/report.ts'
-import { Samples, type Stretch } from './lib/samples.ts'
-import { Worker } from './lib/worker.ts'
+import { openAccountsIn } from './lib/accounts.ts'
+import { withCpu } from './lib/cpu.ts'
+import { type Load, startLoad } from './lib/load.ts'
+import { callersText, progress, type Report } from './lib/report.ts'
+import type { Run } from './lib/run.ts'
+import { inTurns, perSecondOf, rateOf } from './lib/samples.ts'
+import { connect, pidsOf, startTwoPostgres } from './lib/servers.ts'
+import { type Median, median } from './lib/statistics.ts'
 import { type Name, TITLES, WORKLOADS, type Workload } from './sagas/contender.ts'
-import { allCpuMsOf } from './sagas/cpu.ts'
 import { type Line, reportSagas } from './sagas/report.ts'
-import type { SagasJob } from './sagas-load.ts'
+import type * as sagasLoad from './sagas-load.ts'
 
 /** Not in package.json: only this benchmark needs them. */
 const RIVALS = {
@@ -35,89 +34,59 @@ const SLICES = 7
 /** However long a figure may take: a saga of a slow contender has to fit into a slice. */
 const SLICE_SECONDS_MIN = 0.5
 
-type Load = Worker<SagasJob, Stretch>
-type Way = { readonly name: Name | 'twoPhase'; readonly load: Load; readonly workload: Workload | 'twoPhase' }
+type SagasLoad = Load<typeof sagasLoad>
+type Way = { readonly name: Name | 'twoPhase'; readonly load: SagasLoad; readonly workload: Workload | 'twoPhase' }
 
 /** Sagas beside those of others. All promise the same: each step takes effect exactly once, in the same PostgreSQL servers. */
 export async function benchSagas(run: Run): Promise<Report> {
   const packages = installedPackages('saga-rivals', RIVALS)
   progress('sagas: starting two PostgreSQL servers, and the contenders')
-  const { LocalServers } = await built<typeof localdb>('localdb')
-  const servers = new LocalServers()
-  const loads = new Map<Name, Load>()
-  try {
-    const settings = { max_prepared_transactions: String(4 * CALLERS_MAX), max_connections: '400' }
-    const both = [await servers.startPostgres({ settings }), await servers.startPostgres({ settings })]
-    for (const name of Object.keys(TITLES) as Name[]) {
-      const urls = both.map((server) => server.url(name)) as [string, string]
-      for (const server of both) await openOwn(server, name)
-      const directory = join(run.directory, name)
-      mkdirSync(directory)
-      const load: Load = new Worker('sagas-load.ts', run.profile)
-      loads.set(name, load)
-      await load.run({ kind: 'open', name, setting: { urls, sessions: CALLERS_MAX, directory, packages } })
-    }
-    const databases = both.flatMap(({ pid }) => pid ?? [])
-    const lines: Line[] = []
-    for (const workload of Object.keys(WORKLOADS) as Workload[]) {
-      for (const callers of CALLERS) lines.push(await measure(loads, databases, workload, callers, run.seconds))
-    }
-    return reportSagas(lines)
-  } finally {
-    for (const load of loads.values()) {
-      await load.run({ kind: 'close' }).catch(() => {})
-      await load.stop()
-    }
-    await servers.close()
+  const servers = await startTwoPostgres(run, CALLERS_MAX, { max_connections: '400' })
+  const loads = new Map<Name, SagasLoad>()
+  for (const name of Object.keys(TITLES) as Name[]) {
+    // A database of its own for each contender.
+    const urls = servers.map((server) => server.url(name)) as [string, string]
+    for (const server of servers) await openAccountsIn(server, name, CALLERS_MAX)
+    for (const url of urls) await connect(run, url)`create table done (id text primary key)`
+    const directory = join(run.directory, name)
+    mkdirSync(directory)
+    const setting = { urls, sessions: CALLERS_MAX, directory, packages }
+    const load = await startLoad<typeof sagasLoad>(run, 'sagas-load.ts', { name, setting })
+    run.defer(() => load.close().catch(() => {}))
+    loads.set(name, load)
   }
-}
-
-/** A database of its own for each contender. */
-async function openOwn(server: localdb.LocalServer, name: string): Promise<void> {
-  const sql = postgresJs(server.url(), { max: 1, onnotice: () => {} })
-  await sql.unsafe(`create database "${name}"`)
-  await sql.end()
-  await openAccounts(server.url(name), CALLERS_MAX)
-  const own = postgresJs(server.url(name), { max: 1, onnotice: () => {} })
-  await own`create table done (id text primary key)`
-  await own.end()
+  const lines: Line[] = []
+  for (const workload of Object.keys(WORKLOADS) as Workload[]) {
+    for (const callers of CALLERS) lines.push(await measure(loads, pidsOf(servers), workload, callers, run.seconds))
+  }
+  return reportSagas(lines)
 }
 
 async function measure(
-  loads: ReadonlyMap<Name, Load>,
+  loads: ReadonlyMap<Name, SagasLoad>,
   databases: readonly number[],
   workload: Workload,
   callers: number,
   seconds: number,
 ): Promise<Line> {
-  progress(`sagas: ${WORKLOADS[workload]}, ${callers === 1 ? '1 caller' : `${callers} callers`}`)
+  progress(`sagas: ${WORKLOADS[workload]}, ${callersText(callers)}`)
   const ways: Way[] = [...loads].map(([name, load]) => ({ name, load, workload }))
   // The same transfer in one transaction.
   if (workload === 'transfer') ways.push({ name: 'twoPhase', load: loads.get('concordat')!, workload: 'twoPhase' })
-  const measured = ways.map((way) => ({ way, samples: new Samples(), slices: [] as Slice[] }))
-  for (const way of ways) await way.load.run(jobOf(way, callers, callers === CALLERS_MAX ? WARM_UP_SECONDS : 0.5))
-  for (let slice = 0; slice < SLICES; slice++) {
-    // The order turns around every other time.
-    for (const { way, samples, slices } of slice % 2 === 0 ? measured : measured.toReversed()) {
-      // Restate's server is a child of its load process.
-      const pids = [way.load.pid, ...databases]
-      const before = allCpuMsOf(pids)
-      const stretch = await way.load.run(jobOf(way, callers, Math.max(SLICE_SECONDS_MIN, seconds / SLICES)))
-      const count = stretch.latencies.length
-      samples.merge(stretch)
-      slices.push({
-        perSecond: (count / stretch.elapsedMs) * 1000,
-        cpuMs: (allCpuMsOf(pids) - before) / count,
-      })
-    }
-  }
-  const ours = measured[0]!.slices
+  for (const way of ways) await way.load.run(way.workload, callers, callers === CALLERS_MAX ? WARM_UP_SECONDS : 0.5)
+  const sliceSeconds = Math.max(SLICE_SECONDS_MIN, seconds / SLICES)
+  const measured = await inTurns(ways, SLICES, async ({ load, workload }) => {
+    // Restate's server is a child of its load process.
+    const slice = await withCpu({ all: [load.pid, ...databases] }, () => load.run(workload, callers, sliceSeconds))
+    return { ...slice, perSecond: perSecondOf(slice), cpuMs: slice.cpuMs.all / slice.latencies.length }
+  })
+  const ours = measured[0]!
   return {
     workload,
     callers,
-    contenders: measured.map(({ way, samples, slices }) => ({
-      name: way.name,
-      rate: samples.rate(callers),
+    contenders: measured.map((slices, at) => ({
+      name: ways[at]!.name,
+      rate: rateOf(callers, ...slices),
       cpuMs: medianOfKnown(slices.map(({ cpuMs }) => cpuMs)).value,
       throughput: median(ours.map(({ perSecond }, slice) => perSecond / slices[slice]!.perSecond)),
       cpu: medianOfKnown(ours.map(({ cpuMs }, slice) => cpuMs / slices[slice]!.cpuMs)),
@@ -128,14 +97,4 @@ async function measure(
 /** The CPU time of a slice is unknown when a process ended while it was read. Such a value would disturb the order of the others. */
 function medianOfKnown(values: readonly number[]): Median {
   return median(values.filter(Number.isFinite))
-}
-
-/** One slice: sagas a second, and CPU time for each, of the application and its databases. */
-interface Slice {
-  readonly perSecond: number
-  readonly cpuMs: number
-}
-
-function jobOf({ workload }: Way, callers: number, seconds: number): SagasJob {
-  return { kind: 'run', workload, callers, seconds }
 }

@@ -1,26 +1,20 @@
 import pg from 'pg'
 import type * as client from '../src/client/index.ts'
 import type * as postgresModule from '../src/resources/postgres/index.ts'
-import { ACCOUNTS_PER_CALLER } from './lib/accounts.ts'
+import { debit, driveAccounts, nextGid } from './lib/accounts.ts'
 import { built } from './lib/built.ts'
 import { DurableFile } from './lib/disk.ts'
-import { drive, type Stretch } from './lib/samples.ts'
-import { serveJobs } from './lib/worker.ts'
-import type { SAVINGS_PATHS } from './services-savings.ts'
+import type { Stretch } from './lib/samples.ts'
+import { SAVINGS_PATHS } from './services-savings.ts'
 
-/** The load process of `services`: one application that moves money from a database to a service. */
-export type ServicesJob =
-  | {
-      readonly kind: 'open'
-      readonly coordinators: readonly string[]
-      readonly database: string
-      /** The service's own calls: with Concordat, and by hand. */
-      readonly calls: Readonly<Record<keyof typeof SAVINGS_PATHS, string>>
-      readonly sessions: number
-      readonly directory: string
-    }
-  | { readonly kind: 'run'; readonly way: ServicesWay; readonly callers: number; readonly seconds: number }
-  | { readonly kind: 'close' }
+export interface ServicesOptions {
+  readonly coordinators: readonly string[]
+  readonly database: string
+  /** The service's URL. */
+  readonly savings: string
+  readonly sessions: number
+  readonly directory: string
+}
 
 /** `voted`: the service votes with its answer; `asked`: the coordinators ask for its vote. */
 export type ServicesWay = 'voted' | 'asked' | 'handWritten'
@@ -28,13 +22,11 @@ export type ServicesWay = 'voted' | 'asked' | 'handWritten'
 const { Concordat, service } = await built<typeof client>('client')
 const { postgres } = await built<typeof postgresModule>('resources/postgres')
 
-type Application = Awaited<ReturnType<typeof open>>
-let application: Application | undefined
-
-async function open({ coordinators, database, calls, sessions, directory }: Extract<ServicesJob, { kind: 'open' }>) {
-  // Sessions stay: the CPU time of one that ends can't be read any more.
+/** The load process of `services`: one application that moves money from a database to a service. */
+export async function open({ coordinators, database, savings: base, sessions, directory }: ServicesOptions) {
+  // Sessions stay while another way is measured.
   const pool = new pg.Pool({ connectionString: database, max: sessions, idleTimeoutMillis: 0 })
-  const concordat = new Concordat({ coordinators: [...coordinators] })
+  const concordat = new Concordat({ coordinators })
   const [accounts, savings] = [postgres(pool, { name: 'accounts' }), service('savings')]
   const log = await DurableFile.create(directory)
   /** Commit calls that no caller waits for. */
@@ -57,30 +49,30 @@ async function open({ coordinators, database, calls, sessions, directory }: Extr
       await session.query(debit(id))
       await session.query(`PREPARE TRANSACTION '${gid}'`)
     }
-    await Promise.all([half(), call(calls.handCredit, { transfer: gid })])
+    await Promise.all([half(), call(base + SAVINGS_PATHS.handCredit, { transfer: gid })])
     await log.write()
     // As ours, it has its answer when its own database is done; the service hears the decision in the same moment.
-    const confirmed = call(calls.handCommit, { transfer: gid }).finally(() => confirming.delete(confirmed))
+    const confirmed = call(base + SAVINGS_PATHS.handCommit, { transfer: gid }).finally(() =>
+      confirming.delete(confirmed),
+    )
     confirming.add(confirmed)
     await session.query(`COMMIT PREPARED '${gid}'`)
     session.release()
   }
 
   const ways: Readonly<Record<ServicesWay, (id: number) => Promise<void>>> = {
-    voted: withConcordat(calls.creditAndVote),
-    asked: withConcordat(calls.credit),
+    voted: withConcordat(base + SAVINGS_PATHS.creditAndVote),
+    asked: withConcordat(base + SAVINGS_PATHS.credit),
     handWritten: byHand,
   }
-  const close = async (): Promise<void> => {
-    await concordat.close()
-    await pool.end()
+  return {
+    async run(way: ServicesWay, callers: number, seconds: number): Promise<Stretch> {
+      const stretch = await driveAccounts(callers, seconds, ways[way])
+      await Promise.all(confirming)
+      return stretch
+    },
+    close: (): Promise<void> => concordat.close(),
   }
-  return { ways, confirming, close }
-}
-
-/** Named, so that the server parses it once a session. */
-function debit(id: number): pg.QueryConfig {
-  return { name: 'debit', text: 'update accounts set balance = balance - 1 where id = $1', values: [id] }
 }
 
 async function call(url: string, headers: Record<string, string>): Promise<Headers> {
@@ -89,28 +81,3 @@ async function call(url: string, headers: Record<string, string>): Promise<Heade
   if (!answer.ok) throw new Error(`the service answered ${answer.status}: ${text}`)
   return answer.headers
 }
-
-let gids = 0
-
-function nextGid(): string {
-  gids += 1
-  return `hand-${process.pid}-${gids}`
-}
-
-async function run({ ways, confirming }: Application, way: ServicesWay, callers: number, seconds: number) {
-  const transfer = ways[way]
-  let made = 0
-  const stretch = await drive(callers, seconds, (caller) => {
-    made += 1
-    return transfer(caller * ACCOUNTS_PER_CALLER + (made % ACCOUNTS_PER_CALLER))
-  })
-  await Promise.all(confirming)
-  return stretch
-}
-
-serveJobs<ServicesJob, Stretch | undefined>(async (job) => {
-  if (job.kind === 'open') application = await open(job)
-  else if (job.kind === 'run') return run(application!, job.way, job.callers, job.seconds)
-  else await application?.close()
-  return undefined
-})

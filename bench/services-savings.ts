@@ -3,19 +3,13 @@ import { join } from 'node:path'
 import type * as http from '../src/participant/http/index.ts'
 import { built } from './lib/built.ts'
 import { DurableFile } from './lib/disk.ts'
-import { serveJobs } from './lib/worker.ts'
 
-/** The service's process of `services`: it keeps credits. One port has both ways: with Concordat, and by hand. */
-export type SavingsJob =
-  | {
-      readonly kind: 'listen'
-      readonly port: number
-      readonly clusterId: string
-      readonly secret: string
-      readonly directory: string
-    }
-  /** How many credits are booked; none may be set aside any more. */
-  | { readonly kind: 'booked' }
+export interface SavingsOptions {
+  readonly port: number
+  readonly clusterId: string
+  readonly secret: string
+  readonly directory: string
+}
 
 /** Where the application calls it. */
 export const SAVINGS_PATHS = {
@@ -61,11 +55,9 @@ class Credits {
   }
 }
 
-let credits: Credits | undefined
-
-async function listen({ port, clusterId, secret, directory }: Extract<SavingsJob, { kind: 'listen' }>): Promise<void> {
+/** The service's process of `services`: it keeps credits. One port has both ways: with Concordat, and by hand. */
+export async function open({ port, clusterId, secret, directory }: SavingsOptions) {
   const store = new Credits(await DurableFile.create(directory))
-  credits = store
   const savings = await httpParticipant({
     name: 'savings',
     clusterId,
@@ -95,10 +87,8 @@ async function listen({ port, clusterId, secret, directory }: Extract<SavingsJob
     else answer(request, response).catch((error: unknown) => response.writeHead(500).end(String(error)))
   })
   await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve))
+  return {
+    /** How many credits are booked; undefined while some are set aside. */
+    booked: async (): Promise<number | undefined> => store.booked,
+  }
 }
-
-serveJobs<SavingsJob, number | undefined>(async (job) => {
-  if (job.kind === 'booked') return credits?.booked
-  await listen(job)
-  return undefined
-})

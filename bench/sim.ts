@@ -1,7 +1,7 @@
 import { planOf } from '../src/sim/faults/plan.ts'
 import { simulate } from '../src/sim/run/simulation.ts'
-import { reached } from './decisions.ts'
-import { count, progress, type Report, type Run, table, times } from './lib/report.ts'
+import { count, goal, progress, type Report, report, table, times } from './lib/report.ts'
+import type { Run } from './lib/run.ts'
 
 const SPEED_MIN = 100
 const WARM_UP_RUNS = 10
@@ -28,7 +28,7 @@ export async function benchSim(run: Run): Promise<Report> {
   const speed = total.simulatedMs / realMs
   const perSecond = (value: number): string => count((value / realMs) * 1000)
   const head = ['runs', 'simulated', 'real', 'times as fast', 'transactions a real second', 'steps a real second']
-  const cells = [
+  const row = [
     count(total.runs),
     `${count(total.simulatedMs / 1000)} s`,
     `${count(realMs / 1000)} s`,
@@ -36,10 +36,9 @@ export async function benchSim(run: Run): Promise<Report> {
     perSecond(total.transactions),
     perSecond(total.steps),
   ]
-  return {
-    text: `${table(head, [cells])}\n\n- Goal: at least ${SPEED_MIN} cluster-seconds a second: ${reached(speed >= SPEED_MIN)}.`,
-    figures: { ...total, realMs, speed },
-  }
+  return report({ ...total, realMs, speed }, table(head, [row]), [
+    goal(`at least ${SPEED_MIN} cluster-seconds a second`, speed >= SPEED_MIN),
+  ])
 }
 
 function* seedsOfThree(): Generator<number, never> {

@@ -1,7 +1,8 @@
 import { constants, write } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { drive, type Rate, Samples } from './samples.ts'
+import { count, ms } from './report.ts'
+import { drive, type Rate, rateOf } from './samples.ts'
 
 const PAGE_BYTES = 4096
 const FILE_BYTES = 16 * 1024 * 1024
@@ -41,8 +42,13 @@ export class DurableFile {
 /** How fast this disk takes durable writes, one after the other. */
 export async function measureDisk(directory: string, seconds: number): Promise<Rate> {
   const file = await DurableFile.create(directory)
-  const samples = new Samples()
-  samples.merge(await drive(1, seconds, () => file.write()))
+  const stretch = await drive(1, seconds, () => file.write())
   await file.close()
-  return samples.rate(1)
+  return rateOf(1, stretch)
+}
+
+/** The note under a table. @param rates one, or those before and after the benchmark */
+export function floorNote(...rates: readonly Rate[]): string {
+  const text = rates.map((rate) => `${count(rate.perSecond)} per second, p50 ${ms(rate.p50Ms)}`).join('; after ')
+  return `Floor, one durable 4 KiB write after the other: ${rates.length > 1 ? 'before ' : ''}${text}.`
 }

@@ -1,68 +1,53 @@
 import { execFile, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import type * as localdb from '../../src/localdb/index.ts'
-import { built, root } from './built.ts'
+import { findEtcd, LocalEtcd } from '../../src/localdb/index.ts'
+import { until } from '../../src/localfleet/index.ts'
+import { root } from './built.ts'
+import { cells, times } from './report.ts'
+import type { Run } from './run.ts'
 import type { Rate } from './samples.ts'
 
-const START_MS = 20_000
-
-const { findEtcd, LocalEtcd } = await built<typeof localdb>('localdb')
+/** The size of each value. */
+export const VALUE_BYTES = 256
 
 /** etcd members on loopback, and the Go program that loads them as ours are loaded. */
-export class Etcd {
-  readonly #load: string
-  readonly #cluster: localdb.LocalEtcd
-  readonly #leader: string
+export interface Etcd {
+  /** Why there is no comparison. */
+  readonly skipped?: string
+  /** So many callers, each putting values at the leader. Undefined when it is skipped. */
+  run(callers: number, seconds: number): Promise<Rate | undefined>
+}
 
-  private constructor(load: string, cluster: localdb.LocalEtcd, leader: string) {
-    this.#load = load
-    this.#cluster = cluster
-    this.#leader = leader
+export async function startEtcd(run: Run, members: number): Promise<Etcd> {
+  const skip = (why: string): Etcd => ({ skipped: `skipped: ${why}`, run: async () => undefined })
+  if (findEtcd() === undefined) return skip('there is no `etcd` on PATH (Debian: apt install etcd-server)')
+  if (spawnSync('go', ['version']).status !== 0) return skip('there is no `go` on PATH to build the load program with')
+  const load = join(run.directory, 'etcd-load')
+  try {
+    await promisify(execFile)('go', ['build', '-o', load, '.'], { cwd: join(root, 'bench/etcd-load') })
+  } catch (error) {
+    return skip(`\`go build\` of bench/etcd-load failed (${(error as Error).message.trim()})`)
   }
-
-  /** The running members, or why there is no comparison. */
-  static async start(directory: string, members: number): Promise<Etcd | string> {
-    if (findEtcd() === undefined) return 'skipped: there is no `etcd` on PATH (Debian: apt install etcd-server)'
-    if (!isInstalled('go', 'version')) return 'skipped: there is no `go` on PATH to build the load program with'
-    const load = join(directory, 'etcd-load')
-    try {
-      await promisify(execFile)('go', ['build', '-o', load, '.'], { cwd: join(root, 'bench/etcd-load') })
-    } catch (error) {
-      return `skipped: \`go build\` of bench/etcd-load failed (${(error as Error).message.trim()})`
-    }
-    const cluster = await LocalEtcd.start({ members })
-    try {
-      return new Etcd(load, cluster, await findLeader(cluster.endpoints.map((url) => new URL(url).host)))
-    } catch (error) {
-      await cluster.stop()
-      throw error
-    }
-  }
-
-  /** So many callers, each putting values of `bytes` at the leader. */
-  async run(callers: number, seconds: number, bytes: number): Promise<Rate> {
-    const args = ['-endpoint', this.#leader, '-callers', callers, '-seconds', seconds, '-bytes', bytes].map(String)
-    const { stdout } = await promisify(execFile)(this.#load, args)
-    return JSON.parse(stdout) as Rate
-  }
-
-  stop(): Promise<void> {
-    return this.#cluster.stop()
+  const cluster = await LocalEtcd.start({ members })
+  run.defer(() => cluster.stop())
+  const leader = await until('a member of etcd leads', () => findLeader(cluster.endpoints))
+  return {
+    async run(callers, seconds) {
+      const args = ['-endpoint', leader, '-callers', callers, '-seconds', seconds, '-bytes', VALUE_BYTES].map(String)
+      return JSON.parse((await promisify(execFile)(load, args)).stdout) as Rate
+    },
   }
 }
 
-function isInstalled(program: string, versionFlag: string): boolean {
-  return spawnSync(program, [versionFlag], { stdio: 'ignore' }).status === 0
+/** etcd's columns of a table: its rate, and ours against it. */
+export function etcdCells(ours: Rate, etcd: Rate | undefined): readonly string[] {
+  return etcd === undefined ? ['–', '–', '–', '–'] : [...cells(etcd), times(ours.perSecond / etcd.perSecond)]
 }
 
-async function findLeader(clients: readonly string[]): Promise<string> {
-  const until = Date.now() + START_MS
-  while (Date.now() < until) {
-    for (const client of clients) if (await leads(client)) return client
-    await new Promise((resolve) => setTimeout(resolve, 100))
-  }
-  throw new Error(`no etcd member leads after ${START_MS} ms`)
+async function findLeader(endpoints: readonly string[]): Promise<string | undefined> {
+  for (const url of endpoints) if (await leads(new URL(url).host)) return new URL(url).host
+  return undefined
 }
 
 async function leads(client: string): Promise<boolean> {

@@ -1,3 +1,6 @@
+import type { Rate } from './samples.ts'
+import type { Median } from './statistics.ts'
+
 /** What one benchmark found. */
 export interface Report {
   /** Markdown: it is printed, and goes into docs/performance.md. */
@@ -6,18 +9,10 @@ export interface Report {
   readonly figures: object
 }
 
-/** What a benchmark is given. */
-export interface Run {
-  /** How long each figure is measured, in seconds. */
-  readonly seconds: number
-  /** Transactions of the memory and restart benchmarks. */
-  readonly transactions: number
-  /** How often the failover benchmark kills the leader. */
-  readonly kills: number
-  /** A fresh directory on the disk that is measured; removed afterwards. */
-  readonly directory: string
-  /** Where the measured processes leave CPU profiles. */
-  readonly profile: string | undefined
+/** A report of tables and lists, with an empty line between them. */
+export function report(figures: object, ...blocks: readonly (string | readonly string[])[]): Report {
+  const texts = blocks.map((block) => (typeof block === 'string' ? block : block.map((note) => `- ${note}`).join('\n')))
+  return { text: texts.join('\n\n'), figures }
 }
 
 /** A Markdown table that is also readable as it stands. The first column is left-aligned, the others right. */
@@ -47,4 +42,33 @@ export function times(value: number): string {
 /** Tells the reader at the terminal what goes on. */
 export function progress(text: string): void {
   console.error(`bench: ${text}`)
+}
+
+/** Per second, p50 and p99. */
+export function cells({ perSecond, p50Ms, p99Ms }: Rate): readonly string[] {
+  return [count(perSecond), ms(p50Ms), ms(p99Ms)]
+}
+
+/** A ratio with its interval. */
+export function interval({ value, low, high }: Median): string {
+  return `${value.toFixed(3)} (${low.toFixed(3)} to ${high.toFixed(3)})`
+}
+
+export function callersText(callers: number): string {
+  return callers === 1 ? 'one caller' : `${callers} callers`
+}
+
+export function reached(isReached: boolean): string {
+  return isReached ? 'reached' : '**missed**'
+}
+
+export function goal(what: string, isReached: boolean): string {
+  return `Goal: ${what}: ${reached(isReached)}.`
+}
+
+/** The goal of a feature that may cost 2 % of the throughput. @param throughput with the feature by without */
+export function costGoal({ low, high }: Median, when = ''): string {
+  const what = `less than 2 % of the throughput${when}`
+  const isKnown = low > 0.98 || high < 0.98
+  return isKnown ? goal(what, low > 0.98) : `Goal: ${what}: open, the interval holds both.`
 }

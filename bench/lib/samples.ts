@@ -1,40 +1,11 @@
+import { spread, sum } from './statistics.ts'
+
 /** One line of a result: how many a second, and how long one took. */
 export interface Rate {
   readonly callers: number
   readonly perSecond: number
   readonly p50Ms: number
   readonly p99Ms: number
-}
-
-/** Latencies of one kind, in milliseconds, and the time in which they were gathered. */
-export class Samples {
-  #latencies: number[] = []
-  #elapsedMs = 0
-
-  add(latencyMs: number): void {
-    this.#latencies.push(latencyMs)
-  }
-
-  get count(): number {
-    return this.#latencies.length
-  }
-
-  /** Adds another stretch of measuring. */
-  merge({ latencies, elapsedMs }: Stretch): void {
-    // Not `push(...)`: an argument list of a million overflows the stack.
-    this.#latencies = this.#latencies.concat(latencies)
-    this.#elapsedMs += elapsedMs
-  }
-
-  stretch(elapsedMs: number): Stretch {
-    return { latencies: this.#latencies, elapsedMs }
-  }
-
-  rate(callers: number): Rate {
-    const sorted = Float64Array.from(this.#latencies).sort()
-    const at = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0
-    return { callers, perSecond: (this.count / this.#elapsedMs) * 1000, p50Ms: at(0.5), p99Ms: at(0.99) }
-  }
 }
 
 /** What one stretch of measuring gave. */
@@ -54,17 +25,47 @@ export async function drive(
   once: (caller: number) => Promise<void>,
   more: () => boolean = () => true,
 ): Promise<Stretch> {
-  const samples = new Samples()
+  const latencies: number[] = []
   const started = performance.now()
   const end = started + seconds * 1000
   const loop = async (caller: number): Promise<void> => {
     for (let begun = performance.now(); begun < end && more(); ) {
       await once(caller)
       const now = performance.now()
-      samples.add(now - begun)
+      latencies.push(now - begun)
       begun = now
     }
   }
   await Promise.all(Array.from({ length: callers }, (_, caller) => loop(caller)))
-  return samples.stretch(performance.now() - started)
+  return { latencies, elapsedMs: performance.now() - started }
+}
+
+export function perSecondOf({ latencies, elapsedMs }: Stretch): number {
+  return (latencies.length / elapsedMs) * 1000
+}
+
+/** The rate of these stretches together. */
+export function rateOf(callers: number, ...stretches: readonly Stretch[]): Rate {
+  const latencies = stretches.flatMap((stretch) => stretch.latencies)
+  const elapsedMs = sum(stretches.map((stretch) => stretch.elapsedMs))
+  const { p50Ms, p99Ms } = spread(latencies)
+  return { callers, perSecond: perSecondOf({ latencies, elapsedMs }), p50Ms, p99Ms }
+}
+
+/**
+ * Measures each way so often. The ways take turns, and their order turns around every other time, so they share what
+ * else the machine does.
+ *
+ * @returns the slices of each way
+ */
+export async function inTurns<const Ways extends readonly unknown[], Slice>(
+  ways: Ways,
+  slices: number,
+  measure: (way: Ways[number]) => Promise<Slice>,
+): Promise<{ readonly [Index in keyof Ways]: readonly Slice[] }> {
+  const all = ways.map((way) => ({ way, found: [] as Slice[] }))
+  for (let slice = 0; slice < slices; slice++) {
+    for (const { way, found } of slice % 2 === 0 ? all : all.toReversed()) found.push(await measure(way))
+  }
+  return all.map(({ found }) => found) as never
 }

@@ -1,9 +1,7 @@
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import postgresJs from 'postgres'
 import type { LocalServer } from '../../src/localdb/index.ts'
-import { openAccounts } from '../lib/accounts.ts'
 import { Application, type Command } from './application.ts'
 import type { NodeWay } from './node-application.ts'
 
@@ -34,16 +32,6 @@ export interface Setting {
   readonly servers: readonly [LocalServer, LocalServer]
   readonly coordinators: readonly string[]
   readonly classPath: string
-}
-
-/** Makes a database for each contender, which is named after it: so its branches are told from those of others. */
-export async function openDatabases(server: LocalServer, callers: number): Promise<void> {
-  const sql = postgresJs(server.url(), { max: 1 })
-  for (const name of NAMES) {
-    await sql.unsafe(`create database "${name}"`)
-    await openAccounts(server.url(name), callers)
-  }
-  await sql.end()
 }
 
 /** Starts the application of one contender. */

@@ -1,5 +1,6 @@
+import { setTimeout as pause } from 'node:timers/promises'
 import type postgresJs from 'postgres'
-import type { Coordinators } from '../lib/coordinators.ts'
+import type { Coordinators } from '../../src/localfleet/index.ts'
 import type { Contender, Name } from './contenders.ts'
 
 const CALLERS = 32
@@ -64,16 +65,16 @@ export async function killLeader(
   waitMs: number,
 ): Promise<Held> {
   await coordinators.whole()
-  const { node } = await coordinators.leader()
+  const leader = coordinators.processOf((await coordinators.led()).node)
   const load = application.run(CALLERS, LEADER_LOAD_SECONDS)
   // It is awaited below; until then a failure must not end the benchmark without its message.
   load.catch(() => {})
   await untilPrepared(databases, name)
   const killedMs = Date.now()
-  const gone = coordinators.kill(node)
+  const gone = leader.kill()
   const held = await untilFree(databases, name, killedMs, waitMs)
   await Promise.all([gone, load])
-  coordinators.run(node)
+  leader.start()
   return held
 }
 
@@ -105,8 +106,4 @@ async function countPrepared(sql: Sql, database: Name, untilMs: number): Promise
   const [row] = await sql<{ count: number }[]>`
     select count(*)::int from pg_prepared_xacts where database = ${database} and prepared <= ${until}::text::timestamptz`
   return row?.count ?? 0
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms))
 }

@@ -2,10 +2,9 @@ import { createInterface } from 'node:readline'
 import pg from 'pg'
 import type * as client from '../../src/client/index.ts'
 import type * as postgresModule from '../../src/resources/postgres/index.ts'
-import { ACCOUNTS_PER_CALLER } from '../lib/accounts.ts'
+import { credit, debit, driveAccounts, nextGid } from '../lib/accounts.ts'
 import { built } from '../lib/built.ts'
 import { DurableFile } from '../lib/disk.ts'
-import { drive } from '../lib/samples.ts'
 
 /** `node-application.ts WAY DIRECTORY LEFT-URL RIGHT-URL [COORDINATOR…]`: what Load.java, Narayana.java and Atomikos.java do. */
 export type NodeWay = 'byHand' | 'embedded' | 'fleet'
@@ -20,18 +19,6 @@ const [way, directory = '', leftUrl, rightUrl, ...coordinators] = process.argv.s
 const [left, right] = [leftUrl, rightUrl].map(
   (connectionString) => new pg.Pool({ connectionString, max: POOL_SIZE, idleTimeoutMillis: 0 }),
 ) as [pg.Pool, pg.Pool]
-
-// Named, so that the server parses each once a session, as the JDBC driver does by itself.
-const debit = (account: number): pg.QueryConfig => ({
-  name: 'debit',
-  text: 'update accounts set balance = balance - 1 where id = $1',
-  values: [account],
-})
-const credit = (account: number): pg.QueryConfig => ({
-  name: 'credit',
-  text: 'update accounts set balance = balance + 1 where id = $1',
-  values: [account],
-})
 
 async function withConcordat(): Promise<Transfer> {
   const { Concordat } = await built<typeof client>('client')
@@ -51,10 +38,8 @@ async function withConcordat(): Promise<Transfer> {
 /** Two-phase commit with one durable write as the decision's log, which is never read again. */
 async function byHand(): Promise<Transfer> {
   const log = await DurableFile.create(directory)
-  let transfers = 0
   return async (account) => {
-    transfers += 1
-    const gid = `hand-${process.pid}-${transfers}`
+    const gid = nextGid()
     const [from, to] = await Promise.all([left.connect(), right.connect()])
     const both = (sql: string) => Promise.all([from.query(sql), to.query(sql)])
     await both('BEGIN')
@@ -69,14 +54,10 @@ async function byHand(): Promise<Transfer> {
 }
 
 const transfer = await (way === 'byHand' ? byHand() : withConcordat())
-let made = 0
 console.log('ready')
 for await (const line of createInterface({ input: process.stdin })) {
   const [, callers, seconds] = line.split(' ').map(Number) as [number, number, number]
-  const { latencies, elapsedMs } = await drive(callers, seconds, (caller) => {
-    made += 1
-    return transfer(caller * ACCOUNTS_PER_CALLER + (made % ACCOUNTS_PER_CALLER))
-  })
+  const { latencies, elapsedMs } = await driveAccounts(callers, seconds, transfer)
   console.log(JSON.stringify({ count: latencies.length, elapsedMs }))
 }
 // The benchmark has ended.

@@ -1,6 +1,5 @@
-import { reached } from '../decisions.ts'
-import { median } from '../lib/median.ts'
-import { count, ms, type Report, table, times } from '../lib/report.ts'
+import { count, goal, ms, type Report, report, table, times } from '../lib/report.ts'
+import { median } from '../lib/statistics.ts'
 import { NAMES, type Name, PEERS, TITLES } from './contenders.ts'
 import type { Held } from './locks.ts'
 
@@ -23,19 +22,14 @@ export interface Locks {
 /** The two tables of the benchmark. */
 export function reportPeers(measured: readonly Speed[], locks: readonly Locks[]): Report {
   const speeds = new Speeds(measured)
-  const text = [
+  return report(
+    { speeds: measured, locks },
     speedTable(speeds),
-    '',
-    '- Transfers a second. In brackets: against the faster one of Narayana and Atomikos.',
-    '',
+    ['Transfers a second. In brackets: against the faster one of Narayana and Atomikos.'],
     cpuTable(speeds),
-    '',
-    '- CPU time of one transfer.',
-    ...goals(speeds),
-    '',
+    ['CPU time of one transfer.', ...goals(speeds)],
     lockTable(locks),
-  ]
-  return { text: text.join('\n'), figures: { speeds: measured, locks } }
+  )
 }
 
 /** All speeds, with what the tables need to find in them. */
@@ -92,20 +86,19 @@ function cpuTable(speeds: Speeds): string {
 /** What the project wants to reach, with 1, 8 and 32 callers. */
 function goals(speeds: Speeds): readonly string[] {
   const { callers } = speeds
-  const mark = (text: string, isReached: boolean): string => `- Goal: ${text}: ${reached(isReached)}.`
   const against = (name: Name, wanted: readonly number[]): boolean =>
     callers.every((number, at) => speeds.againstPeers(name, number) >= (wanted[at] ?? 1))
   const [few = 1, many = 32] = [callers[0], callers.at(-1)]
   const own = (number: number): number => speeds.of('fleet', number).cpuMs.coordinators
   const application = (name: Name): number => speeds.of(name, many).cpuMs.application
   return [
-    mark('embedded at least 1.1 × the fastest peer', against('embedded', [1.1, 1.1, 1.1])),
-    mark('three coordinators at least 0.85, 0.9 and 1 × the fastest peer', against('fleet', [0.85, 0.9, 1])),
-    mark(
+    goal('embedded at least 1.1 × the fastest peer', against('embedded', [1.1, 1.1, 1.1])),
+    goal('three coordinators at least 0.85, 0.9 and 1 × the fastest peer', against('fleet', [0.85, 0.9, 1])),
+    goal(
       `the coordinators take at most 1 ms of CPU with one caller, 0.35 ms with ${many}`,
       own(few) <= 1 && own(many) <= 0.35,
     ),
-    mark(
+    goal(
       `the application takes at most 1.2 × the CPU of the one by hand with ${many} callers (${times(application('fleet') / application('byHand'))})`,
       application('fleet') <= 1.2 * application('byHand'),
     ),

@@ -1,7 +1,6 @@
-import { reached } from '../decisions.ts'
-import type { Median } from '../lib/median.ts'
-import { count, ms, type Report, table, times } from '../lib/report.ts'
+import { callersText, count, goal, ms, type Report, report, table, times } from '../lib/report.ts'
 import type { Rate } from '../lib/samples.ts'
+import type { Median } from '../lib/statistics.ts'
 import { type Name, TITLES, WORKLOADS, type Workload } from './contender.ts'
 
 /** One workload with so many callers. Concordat is the first contender. */
@@ -43,20 +42,17 @@ export function reportSagas(lines: readonly Line[]): Report {
       ...(index === 0 ? ['', ''] : [ratio(throughput), ratio(cpu)]),
     ]),
   )
-  const text = [
-    table(head, rows),
-    '',
-    '- CPU time: of the application, its databases and its server, for one saga. It depends less on what else the machine does.',
-    '- The last columns compare Concordat with that line. In brackets: where the true ratio lies with 95 % certainty.',
+  return report({ lines }, table(head, rows), [
+    'CPU time: of the application, its databases and its server, for one saga. It depends less on what else the machine does.',
+    'The last columns compare Concordat with that line. In brackets: where the true ratio lies with 95 % certainty.',
     ...refusals(lines),
     ...lines.filter(({ workload }) => workload === 'steps').map(goalOf),
-  ]
-  return { text: text.join('\n'), figures: { lines } }
+  ])
 }
 
 function goalOf({ callers, contenders }: Line): string {
   const { value } = contenders.find(({ name }) => name === 'dbos')!.throughput
-  return `- Goal: three steps at least 2 × DBOS, with ${callers === 1 ? 'one caller' : `${callers} callers`}: ${reached(value >= 2)}.`
+  return goal(`three steps at least 2 × DBOS, with ${callersText(callers)}`, value >= 2)
 }
 
 /** Without its interval, if the system did not tell the CPU time of one slice. */
@@ -73,6 +69,6 @@ function refusals(lines: readonly Line[]): readonly string[] {
     .filter(({ workload }) => workload === 'refused')
     .map(({ callers }) => {
       const share = p50Of('refused', callers) / p50Of('steps', callers)
-      return `- With ${callers === 1 ? 'one caller' : `${callers} callers`} a saga that turns back takes ${times(share)} the time of one that succeeds.`
+      return `With ${callersText(callers)} a saga that turns back takes ${times(share)} the time of one that succeeds.`
     })
 }

@@ -1,7 +1,8 @@
 import { createServer } from 'node:http2'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { freePorts } from '../lib/coordinators.ts'
+import { freePorts } from '../../src/localdb/index.ts'
+import { until } from '../../src/localfleet/index.ts'
 import { Processes } from '../lib/processes.ts'
 import { accountOf, type Contender, changeOnce, openDatabase, type Setting, type Workload } from './contender.ts'
 
@@ -122,15 +123,6 @@ async function add(
 
 /** Tells the server where the handlers are, as soon as it answers. */
 async function register(url: string, uri: string): Promise<void> {
-  const body = JSON.stringify({ uri })
-  for (let attempt = 0; ; attempt++) {
-    try {
-      const answer = await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body })
-      if (answer.ok) return
-      throw new Error(`Restate answered ${answer.status}: ${await answer.text()}`)
-    } catch (error) {
-      if (attempt > 300) throw error
-      await new Promise((resolve) => setTimeout(resolve, 200))
-    }
-  }
+  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ uri }) }
+  await until('Restate takes the handlers', async () => (await fetch(url, request).catch(() => undefined))?.ok)
 }

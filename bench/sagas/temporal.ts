@@ -3,7 +3,8 @@ import { copyFileSync, existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { freePorts } from '../lib/coordinators.ts'
+import { freePorts } from '../../src/localdb/index.ts'
+import { until } from '../../src/localfleet/index.ts'
 import { Processes } from '../lib/processes.ts'
 import { accountOf, type Contender, changeOnce, openDatabase, type Setting } from './contender.ts'
 
@@ -41,7 +42,7 @@ export async function openTemporal({ urls, sessions, directory, packages }: Sett
   const address = `127.0.0.1:${port}`
 
   Runtime.install({ logger: new DefaultLogger('ERROR') })
-  const connection = await untilConnected(() => NativeConnection.connect({ address }))
+  const connection = await until('Temporal answers', () => NativeConnection.connect({ address }).catch(() => undefined))
   // Its sandbox finds packages only from where the file lies.
   const workflows = join(packages, 'workflows.cjs')
   copyFileSync(fileURLToPath(new URL('temporal-workflows.cjs', import.meta.url)), workflows)
@@ -96,15 +97,4 @@ function installServer(packages: string): string {
     throw new Error(`python3 could not install ${SERVER}, which contains Temporal's server`)
   }
   return program
-}
-
-async function untilConnected<T>(connect: () => Promise<T>): Promise<T> {
-  for (let attempt = 0; ; attempt++) {
-    try {
-      return await connect()
-    } catch (error) {
-      if (attempt > 100) throw error
-      await new Promise((resolve) => setTimeout(resolve, 200))
-    }
-  }
 }

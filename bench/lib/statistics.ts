@@ -18,3 +18,22 @@ export function median(values: readonly number[]): Median {
     high: at(Math.ceil(middle + reach)),
   }
 }
+
+/** How a set of durations is distributed. */
+export interface Spread {
+  readonly count: number
+  readonly p50Ms: number
+  readonly p90Ms: number
+  readonly p99Ms: number
+  readonly maxMs: number
+}
+
+export function spread(valuesMs: readonly number[]): Spread {
+  const sorted = Float64Array.from(valuesMs).sort()
+  const at = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0
+  return { count: sorted.length, p50Ms: at(0.5), p90Ms: at(0.9), p99Ms: at(0.99), maxMs: at(1) }
+}
+
+export function sum(values: readonly number[]): number {
+  return values.reduce((all, one) => all + one, 0)
+}

@@ -1,0 +1,34 @@
+/** The options of the command line. */
+export interface RunOptions {
+  /** How long each figure is measured, in seconds. */
+  readonly seconds: number
+  /** Transactions of the memory and restart benchmarks. */
+  readonly transactions: number
+  /** How often the failover benchmarks kill the leader. */
+  readonly kills: number
+  /** Where the measured processes leave CPU profiles. */
+  readonly profile: string | undefined
+}
+
+/** What a benchmark is given. */
+export interface Run extends RunOptions {
+  /** A fresh directory on the disk that is measured; removed afterwards. */
+  readonly directory: string
+  /** Calls `stop` when the run ends, however it ends. What was started last stops first. */
+  defer(stop: () => unknown): void
+}
+
+/** Runs `work`, and then stops everything that it started. */
+export async function inRun<T>(options: Omit<Run, 'defer'>, work: (run: Run) => Promise<T>): Promise<T> {
+  const stops: (() => unknown)[] = []
+  try {
+    return await work({ ...options, defer: (stop) => void stops.push(stop) })
+  } finally {
+    for (const stop of stops.reverse()) await stop()
+  }
+}
+
+/** Node's flags for the measured processes. */
+export function profileFlags({ profile }: Run): readonly string[] {
+  return profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profile}`]
+}
