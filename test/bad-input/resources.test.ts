@@ -5,6 +5,7 @@ import { Concordat } from '../../src/client/index.ts'
 import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
 import { mysql, postgres, type Resource } from '../../src/resources/index.ts'
 import { noMariadb } from '../support/banks.support.ts'
+import { testPool } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -39,9 +40,7 @@ function asStranger(server: LocalServer): string {
 }
 
 function poolOf(url: string): pg.Pool {
-  const pool = new pg.Pool({ connectionString: url, max: 4 })
-  pool.on('error', () => {})
-  onTestFinished(() => pool.end())
+  const pool = testPool({ connectionString: url, max: 4 })
   return pool
 }
 

@@ -1,16 +1,14 @@
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import mysql2 from 'mysql2/promise'
-import pg from 'pg'
 import { onTestFinished } from 'vitest'
 import { parseGid } from '../../src/base/index.ts'
 import type { Transaction } from '../../src/client/index.ts'
-import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
+import type { LocalServer } from '../../src/localdb/index.ts'
 import { freePorts } from '../../src/localfleet/index.ts'
-import { mysql, postgres } from '../../src/resources/index.ts'
 import { ServiceProcess } from '../http-services/http-services.support.ts'
 import { KvProcess } from '../participants/key-value.support.ts'
-import { noMariadb } from '../support/banks.support.ts'
+import { Banks, type Bank as DatabaseBank } from '../support/banks.support.ts'
+import { testPool } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { javascriptOf } from '../support/javascript.support.ts'
 import type { VaultOrders } from './vault-service.ts'
@@ -19,7 +17,6 @@ export const ACCOUNTS = 10
 export const BALANCE = 100
 const SECRET = 'what only the vault and its coordinators know'
 const VAULT = fileURLToPath(new URL('./vault-service.ts', import.meta.url))
-const CHECKED = 'balance int not null check (balance >= 0)'
 
 /** A bank, whatever kind of participant it is. */
 export interface Bank {
@@ -50,20 +47,14 @@ export class FourBanks {
 
   /** Starts all of them for the test that runs now. */
   static async open(): Promise<FourBanks> {
-    const servers = new LocalServers()
-    onTestFinished(() => servers.close())
-    const settings = { max_prepared_transactions: '64', max_connections: '100' }
-    const [north, east] = await Promise.all([
-      servers.startPostgres({ settings }),
-      noMariadb ? servers.startPostgres({ settings }) : servers.startMariadb(),
-    ])
+    const databases = await Banks.start({ accounts: ACCOUNTS, balance: BALANCE })
+    onTestFinished(() => databases.close())
+    // One PostgreSQL, and MariaDB where it is installed.
+    const [north, other] = [databases.banks[0]!, databases.banks.at(-1)!]
     const [port = 0] = await freePorts(1)
     const fleet = await Fleet.start({
       config: {
-        resources: [
-          { name: 'north', kind: 'postgres', url: north.url() },
-          { name: 'east', kind: east.kind === 'postgres' ? 'postgres' : 'mysql', url: east.url() },
-        ],
+        resources: databases.configured,
         participants: [
           { name: 'ledger' },
           { name: 'vault', url: `http://127.0.0.1:${port}/concordat`, secret: SECRET, timeoutMs: 1_000 },
@@ -72,70 +63,20 @@ export class FourBanks {
     })
     const rules = [{ kind: 'notBelowZero', prefix: 'account/' }]
     const ledger = await KvProcess.start(fleet, 'ledger', { rules, limits: { lockTimeoutMs: 2_000 } })
-    const vault = await startVault(fleet, north, port)
-    const banks = [await postgresBank(north), await eastBank(east), await keyValueBank(ledger), vault.bank]
+    const vault = await startVault(fleet, databases.servers.get('north')!, port)
+    const banks = [databaseBank(north), databaseBank(other), await keyValueBank(ledger), vault.bank]
     const processes = [ledger, { kill: () => vault.process.kill(), restart: () => vault.process.start() }]
     return new FourBanks(fleet, banks, processes)
   }
 }
 
-function openPool(url: string): pg.Pool {
-  const pool = new pg.Pool({ connectionString: url, max: 20 })
-  pool.on('error', () => {})
-  onTestFinished(() => pool.end())
-  return pool
-}
-
-async function postgresBank(server: LocalServer, name = 'north'): Promise<Bank> {
-  const pool = openPool(server.url())
-  await fill(pool, '')
-  const resource = postgres(pool, { name })
+function databaseBank(bank: DatabaseBank): Bank {
   return {
-    name,
-    async move(tx, account, amount) {
-      const db = await tx.enlist(resource)
-      await db.query('update accounts set balance = balance + $2 where id = $1', [account, amount])
-      await db.query('insert into booked values ($1)', [tx.txid])
-    },
-    async sum(tx) {
-      const db = await tx.enlist(resource)
-      const { rows } = await db.query<{ balance: number }>('select balance from accounts order by id for share')
-      return rows.reduce((sum, { balance }) => sum + balance, 0)
-    },
-    total: () => totalOf(pool),
-    txids: () => bookedIn(pool),
-  }
-}
-
-async function eastBank(server: LocalServer): Promise<Bank> {
-  if (server.kind === 'postgres') return postgresBank(server, 'east')
-  const pool = mysql2.createPool({ uri: server.url(), connectionLimit: 20 })
-  onTestFinished(() => pool.end())
-  await pool.query(`create table accounts (id int primary key, ${CHECKED}) engine = InnoDB`)
-  await pool.query('create table booked (txid varchar(64) primary key) engine = InnoDB')
-  await pool.query('insert into accounts values ?', [numbers().map((id) => [id, BALANCE])])
-  const resource = mysql(pool, { name: 'east', witness: true })
-  const sumOf = (rows: unknown): number => (rows as { balance: number }[]).reduce((sum, row) => sum + row.balance, 0)
-  return {
-    name: 'east',
-    async move(tx, account, amount) {
-      const db = await tx.enlist(resource)
-      await db.query('update accounts set balance = balance + ? where id = ?', [amount, account])
-      await db.query('insert into booked values (?)', [tx.txid])
-    },
-    async sum(tx) {
-      const db = await tx.enlist(resource)
-      const [rows] = await db.query('select balance from accounts order by id lock in share mode')
-      return sumOf(rows)
-    },
-    async total() {
-      const [rows] = await pool.query('select balance from accounts')
-      return sumOf(rows)
-    },
-    async txids() {
-      const [rows] = await pool.query('select txid from booked')
-      return new Set((rows as { txid: string }[]).map(({ txid }) => txid))
-    },
+    name: bank.name,
+    move: (tx, account, amount) => bank.book(tx, tx.txid, account, amount),
+    sum: (tx) => bank.lockedTotal(tx),
+    total: () => bank.total(),
+    txids: async () => new Set(await bank.transfers()),
   }
 }
 
@@ -173,10 +114,13 @@ async function startVault(
   server: LocalServer,
   port: number,
 ): Promise<{ readonly bank: Bank; readonly process: ServiceProcess }> {
-  const admin = openPool(server.url())
-  await admin.query('create database vault')
-  const pool = openPool(server.url('vault'))
-  await fill(pool, ', holder text, change int not null default 0')
+  await testPool({ connectionString: server.url() }).query('create database vault')
+  const pool = testPool({ connectionString: server.url('vault') })
+  await pool.query(
+    `create table accounts (id int primary key, balance int not null check (balance >= 0), holder text, change int not null default 0);
+     create table booked (txid text primary key);
+     insert into accounts select id, ${BALANCE} from generate_series(0, ${ACCOUNTS - 1}) id`,
+  )
   const orders: VaultOrders = {
     clusterId: fleet.cluster,
     port,
@@ -195,28 +139,13 @@ async function startVault(
     async sum(tx) {
       return ((await vault.call(tx, '/sum', {})) as { readonly sum: number }).sum
     },
-    total: () => totalOf(pool),
+    total: async () => Number((await pool.query('select sum(balance) from accounts')).rows[0].sum),
     async txids() {
-      return new Set([...(await bookedIn(pool))].map((gid) => parseGid(gid)?.txid ?? gid))
+      const { rows } = await pool.query<{ gid: string }>('select txid as gid from booked')
+      return new Set(rows.map(({ gid }) => parseGid(gid)?.txid ?? gid))
     },
   }
   return { bank, process: vault }
-}
-
-async function fill(pool: pg.Pool, columns: string): Promise<void> {
-  await pool.query(`create table accounts (id int primary key, ${CHECKED}${columns})`)
-  await pool.query('create table booked (txid text primary key)')
-  await pool.query(`insert into accounts select id, ${BALANCE} from generate_series(0, ${ACCOUNTS - 1}) id`)
-}
-
-async function totalOf(pool: pg.Pool): Promise<number> {
-  const { rows } = await pool.query<{ sum: string }>('select sum(balance) from accounts')
-  return Number(rows[0]?.sum)
-}
-
-async function bookedIn(pool: pg.Pool): Promise<ReadonlySet<string>> {
-  const { rows } = await pool.query<{ txid: string }>('select txid from booked')
-  return new Set(rows.map(({ txid }) => txid))
 }
 
 function numbers(): readonly number[] {

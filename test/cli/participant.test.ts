@@ -1,13 +1,12 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { freePorts } from '../../src/localfleet/index.ts'
+import { testFolder } from '../support/fixtures.support.ts'
 import { concordat } from '../support/program.support.ts'
 
 function configFile(text: string): string {
-  const directory = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = testFolder()
   const path = join(directory, 'participant.yaml')
   writeFileSync(path, text)
   return path

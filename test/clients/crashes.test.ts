@@ -1,12 +1,10 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { askLeader } from '../../src/server/index.ts'
 import { Banks } from '../support/banks.support.ts'
+import { testFolder } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -101,8 +99,7 @@ for (const { point, where, end } of POINTS.filter((each) =>
   (isLongRun ? /afterDecision|beforeCommitRequest|amidPhaseTwo/ : /amidPhaseTwo/).test(each.point),
 )) {
   test(`an embedded coordinator killed ${where} settles it when it is opened again`, async () => {
-    const dataDir = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-    onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }))
+    const dataDir = testFolder()
     const transfer = `embedded-${point}`
     const txid = await crash({ point, transfer, urls: banks.urls, dataDir })
     const resources = banks.banks.map(({ resource }) => resource)

@@ -5,6 +5,7 @@ import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { LocalServers } from '../../src/localdb/index.ts'
 import { postgres, type Resource } from '../../src/resources/index.ts'
 import { joiningOf, serve } from '../joining/joining.support.ts'
+import { testPool } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 
@@ -133,9 +134,7 @@ type Databases = ReadonlyMap<Name, Resource<pg.PoolClient>>
 function openDatabases(): Databases {
   return new Map(
     [...admins].map(([name, { options }]) => {
-      const pool = new pg.Pool({ connectionString: options.connectionString, max: 4 })
-      pool.on('error', () => {})
-      onTestFinished(() => pool.end())
+      const pool = testPool({ connectionString: options.connectionString, max: 4 })
       return [name, postgres(pool, { name })]
     }),
   )

@@ -1,5 +1,3 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../src/base/index.ts'
@@ -10,6 +8,7 @@ import { LocalEtcd } from '../../src/localdb/index.ts'
 import type { TlsOptions } from '../../src/transport/index.ts'
 import { Decisions } from '../support/decisions.support.ts'
 import { etcdObstacle } from '../support/etcd-fleet.support.ts'
+import { testFolder } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -19,8 +18,7 @@ const PREFIX = '/concordat/test/'
 test.skipIf(!isLongRun || etcdObstacle !== undefined)(
   'under mutual TLS, coordinators need no more rights in etcd than those for their prefix',
   async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-    onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+    const directory = testFolder()
     const filesOf = (name: string) => ({
       ca: join(directory, 'fleet-ca.crt'),
       cert: join(directory, `${name}.crt`),

@@ -1,12 +1,11 @@
-import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { Concordat } from '../../src/client/index.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
 import { postgres } from '../../src/resources/index.ts'
 import type { BranchRecord } from '../../src/txn/index.ts'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
+import { testPool, testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 
 const clusterId = asCluster('test')
@@ -52,12 +51,9 @@ test('limits that make no sense are refused before anything starts', async () =>
 })
 
 test('transactions are refused, to be tried again, before branches left in doubt have used up the places of PostgreSQL', async () => {
-  const servers = new LocalServers()
-  onTestFinished(() => servers.close())
+  const servers = testServers()
   const server = await servers.startPostgres({ settings: { max_prepared_transactions: '4' } })
-  const pool = new pg.Pool({ connectionString: server.url(), max: 4 })
-  pool.on('error', () => {})
-  onTestFinished(() => pool.end())
+  const pool = testPool({ connectionString: server.url(), max: 4 })
   await pool.query('create table notes (id text)')
   const fleet = await Fleet.start({ size: 1 })
   const concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: 60_000 })

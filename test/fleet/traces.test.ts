@@ -18,10 +18,10 @@ import { kv } from '../../src/entry/kv.ts'
 import { instrument } from '../../src/entry/otel.ts'
 import { participant } from '../../src/entry/participant.ts'
 import { postgres } from '../../src/entry/postgres.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
 import { serve } from '../joining/joining.support.ts'
 import { KvProcess } from '../participants/key-value.support.ts'
 import { asCluster, newTxid } from '../support/decisions.support.ts'
+import { testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 
@@ -77,8 +77,7 @@ function paths(spans: readonly OtlpSpan[], parent?: OtlpSpan): string[] {
 }
 
 test('one trace leads from the application through the leader to services and stores, and recovery has the txid’s', async () => {
-  const servers = new LocalServers()
-  onTestFinished(() => servers.close())
+  const servers = testServers()
   const database = (await servers.startPostgres()).url()
   const { url, spans } = await collector()
   const own = sdk()

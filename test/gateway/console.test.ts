@@ -5,8 +5,8 @@ import { gzipSync } from 'node:zlib'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { type BranchId, makeGid, type Txid } from '../../src/base/index.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
+import { testServers } from '../support/fixtures.support.ts'
 import { concordat, root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { chromiumPath, openPage, picture } from './browser.support.ts'
@@ -32,8 +32,7 @@ interface Scene {
 
 /** Two branches that stay prepared, and a session that waits for one of them. */
 async function scene(): Promise<Scene> {
-  const servers = new LocalServers()
-  onTestFinished(() => servers.close())
+  const servers = testServers()
   const url = (await servers.startPostgres()).url()
   const { fleet, urls } = await gatewayFleet(3, {
     resources: [{ name: 'flights', kind: 'postgres', url }],
@@ -250,8 +249,7 @@ test.skipIf(chromiumPath === undefined)(
     const tokens = ['anna', 'ben'].map((name) => {
       return { name, role: 'operator' as const, sha256: createHash('sha256').update(`for-${name}`).digest('hex') }
     })
-    const servers = new LocalServers()
-    onTestFinished(() => servers.close())
+    const servers = testServers()
     const database = (await servers.startPostgres()).url()
     const { fleet, urls } = await gatewayFleet(1, {
       tls: { key: fixture('node-key.pem'), cert: fixture('node.pem'), ca: fixture('authority.pem') },

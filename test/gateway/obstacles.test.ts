@@ -6,9 +6,9 @@ import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { httpParticipant } from '../../src/entry/http.ts'
 import { participant } from '../../src/entry/participant.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
 import { noMariadb, serve } from '../joining/joining.support.ts'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
+import { testServers } from '../support/fixtures.support.ts'
 import { chromiumPath, openPage, picture } from './browser.support.ts'
 import { gatewayFleet, listening, post } from './gateway.support.ts'
 
@@ -24,8 +24,7 @@ const REMEDIES = {
 test.runIf(isLongRun && !noMariadb && chromiumPath !== undefined)(
   'each real reason why a decided branch stays is shown with its remedy',
   async () => {
-    const servers = new LocalServers()
-    onTestFinished(() => servers.close())
+    const servers = testServers()
     const [flights, cars, hotels] = await Promise.all([
       servers.startPostgres(),
       servers.startPostgres(),

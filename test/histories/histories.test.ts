@@ -1,17 +1,14 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { checkHistory, ednLines, readEdnHistory, verdictText } from '../../src/history/index.ts'
+import { testFolder } from '../support/fixtures.support.ts'
 import { type Run, type RunOptions, runWorkload } from './run.ts'
 
 /** Quick when the machine is; a busy one goes on until enough has happened to prove something. */
 const APPENDS_MIN = 100
 
 function run(options: Omit<RunOptions, 'directory'>): Promise<Run> {
-  const directory = mkdtempSync(join(tmpdir(), 'cdt-histories-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }))
+  const directory = testFolder()
   return runWorkload({ directory, appendsMin: APPENDS_MIN, ...options })
 }
 

@@ -1,16 +1,14 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { freePorts } from '../../src/localfleet/index.ts'
+import { testFolder } from '../support/fixtures.support.ts'
 import { concordat } from '../support/program.support.ts'
 import { hasPython, PYTHON_EXAMPLE, ServiceProcess } from './http-services.support.ts'
 
 const SECRET = 'a secret of this test'
 
 async function startPayments(): Promise<ServiceProcess> {
-  const directory = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = testFolder()
   const [port = 0] = await freePorts(1)
   const payments = new ServiceProcess('payments', port, ['python3', PYTHON_EXAMPLE], {
     CLUSTER: 'check',

@@ -2,15 +2,9 @@ import { describe, expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { OutcomeUnknownError } from '../../src/client/index.ts'
 import { crashApplication } from '../participants/booking.support.ts'
+import { failure } from '../support/fixtures.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { Bank, hasPython, type ServiceProcess } from './http-services.support.ts'
-
-async function failure(work: Promise<unknown>): Promise<unknown> {
-  return work.then(
-    () => expect.unreachable('it should have failed'),
-    (error: unknown) => error,
-  )
-}
 
 async function hasVoted(each: ServiceProcess, bank: Bank): Promise<void> {
   await until(`${each.name} has voted`, async () =>

@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { freePorts } from '../../src/localfleet/index.ts'
+import { testFolder } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { hasPython, PYTHON_EXAMPLE } from './http-services.support.ts'
 
@@ -31,8 +31,7 @@ if (!hasCurl) console.warn('curl is not on this machine: the walk through exampl
 test.skipIf(!hasPython || !hasCurl)(
   'examples/http-services/README.md: its commands give the answers that it shows',
   async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'cdt-walk-'))
-    onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+    const directory = testFolder()
     const [port] = await freePorts(1)
     const script = steps()
       .map(({ commands }) => `echo; echo '${MARK}'\n${commands}`)

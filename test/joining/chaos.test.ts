@@ -1,10 +1,10 @@
 import { fileURLToPath } from 'node:url'
-import pg from 'pg'
-import { expect, onTestFailed, onTestFinished, test } from 'vitest'
+import type pg from 'pg'
+import { expect, onTestFailed, test } from 'vitest'
 import { Prng } from '../../src/base/index.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
 import { freePorts } from '../../src/localfleet/index.ts'
+import { testPool, testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
@@ -43,13 +43,10 @@ test.runIf(isLongRun)(
     const seed = Math.floor(Math.random() * 2 ** 31)
     onTestFailed(() => console.error(`seed ${seed}`))
     const prng = new Prng(seed)
-    const servers = new LocalServers()
-    onTestFinished(() => servers.close())
+    const servers = testServers()
     const [near, far] = await Promise.all([servers.startPostgres(), servers.startPostgres()])
-    const pools = [near, far].map((server) => new pg.Pool({ connectionString: server.url(), max: 2 }))
+    const pools = [near, far].map((server) => testPool({ connectionString: server.url(), max: 2 }))
     for (const pool of pools) {
-      pool.on('error', () => {})
-      onTestFinished(() => pool.end())
       await pool.query('create table accounts (id int primary key, balance int not null)')
       await pool.query('insert into accounts select id, 1000000 from generate_series(0, $1) id', [ACCOUNTS - 1])
     }

@@ -1,8 +1,7 @@
 import { join } from 'node:path'
-import pg from 'pg'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
+import { testPool, testServers } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -20,17 +19,12 @@ async function started(file: string, env: Readonly<Record<string, string>>): Pro
 }
 
 test.runIf(isLongRun)('the shop’s money, the order and the stock change together, or not at all', async () => {
-  const servers = new LocalServers()
-  onTestFinished(() => servers.close())
+  const servers = testServers()
   const databases = await Promise.all(['money', 'orders', 'stock'].map(() => servers.startPostgres()))
   const [money = '', orders = '', stock = ''] = databases.map((server) => server.url())
   const urls = { money, orders, stock }
   const fleet = await fleetOver(urls)
-  const pools = Object.values(urls).map((connectionString) => new pg.Pool({ connectionString, max: 1 }))
-  for (const pool of pools) {
-    pool.on('error', () => {})
-    onTestFinished(() => pool.end())
-  }
+  const pools = Object.values(urls).map((connectionString) => testPool({ connectionString, max: 1 }))
   const ask = async (place: number, sql: string): Promise<unknown[]> => (await pools[place]!.query(sql)).rows
   await ask(0, 'create table accounts (id text primary key, balance int not null check (balance >= 0))')
   await ask(0, "insert into accounts values ('ada', 100)")

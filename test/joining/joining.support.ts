@@ -7,17 +7,17 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { onTestFinished } from 'vitest'
 import { silentLogger } from '../../src/coordinator/index.ts'
-import { findMariadb, LocalServers, MARIADB_INSTALL_HINT } from '../../src/localdb/index.ts'
+import { LocalServers } from '../../src/localdb/index.ts'
 import { freePorts } from '../../src/localfleet/index.ts'
 import { type Joining, type JoiningOptions, joining } from '../../src/participant/joining/index.ts'
 import { mysql, postgres } from '../../src/resources/index.ts'
 import { configSchema } from '../../src/server/config.ts'
 import { CoordinatorServer } from '../../src/server/index.ts'
+import { noMariadb } from '../support/banks.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 
-export const noMariadb = findMariadb() === undefined
-if (noMariadb) console.warn(`the MariaDB stories are skipped; to run them: ${MARIADB_INSTALL_HINT}`)
+export { noMariadb }
 
 /** One server of each kind, with a table of entries: what a branch wrote, and who wrote it. */
 export class Places {

@@ -5,6 +5,7 @@ import { REPORT_HEADER } from '../../src/base/index.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import type { KeyValueStore } from '../../src/kv/index.ts'
 import { KvProcess } from '../participants/key-value.support.ts'
+import { failure } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -52,13 +53,6 @@ interface Call {
 
 function post(tx: Transaction, url: string, call: Call, optional = false): Promise<Response> {
   return tx.fetch(url, { method: 'POST', body: JSON.stringify(call) }, { optional })
-}
-
-async function failure(work: Promise<unknown>): Promise<Record<string, unknown>> {
-  return work.then(
-    () => expect.unreachable('it should have failed'),
-    (thrown: unknown) => thrown as Record<string, unknown>,
-  )
 }
 
 /** Long before the transaction's time is over. */

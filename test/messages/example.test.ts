@@ -1,20 +1,14 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
-import { LocalServers } from '../../src/localdb/index.ts'
+import { expect, test } from 'vitest'
+import { testFolder, testServers } from '../support/fixtures.support.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 
 test('P7: the example is killed while it publishes, and the next process publishes the message', async () => {
   // It imports the built package.
   program()
-  const servers = new LocalServers()
-  const data = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-  onTestFinished(async () => {
-    await servers.close()
-    rmSync(data, { recursive: true, force: true })
-  })
+  const servers = testServers()
+  const data = testFolder()
   // As PostgreSQL is installed.
   const DATABASE = (await servers.startPostgres({ settings: { max_prepared_transactions: '0' } })).url()
   const run = (...args: readonly string[]): TestProcess =>

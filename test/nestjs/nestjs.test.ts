@@ -1,15 +1,12 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
-import { LocalServers } from '../../src/localdb/index.ts'
+import { testFolder, testServers } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 
 test('a NestJS application books in two databases or in none, and closes when it is stopped', async () => {
-  const servers = new LocalServers()
-  onTestFinished(() => servers.close())
+  const servers = testServers()
   const databases = await Promise.all(
     [1, 2].map(() => servers.startPostgres({ settings: { max_prepared_transactions: '9' } })),
   )
@@ -22,8 +19,7 @@ test('a NestJS application books in two databases or in none, and closes when it
   await flights.query('create table journal (what text)')
   await hotels.query('create table rooms (id int, guest text); insert into rooms values (1)')
 
-  const folder = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  const folder = testFolder()
   const example = join(root, 'examples/nestjs')
   const [FLIGHTS_URL, HOTELS_URL] = databases.map((each) => each.url())
   const tsx = [join(root, 'node_modules/tsx/dist/cli.mjs'), '--tsconfig', join(example, 'tsconfig.json')]

@@ -1,12 +1,10 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { type BranchId, makeGid, type Txid } from '../../src/base/index.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
 import type { Settlement } from '../../src/txn/index.ts'
 import { asCluster, newTxid } from '../support/decisions.support.ts'
+import { testFolder, testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { type CommandEnd, concordat } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -14,12 +12,8 @@ import { until } from '../support/waiting.support.ts'
 const gidOf = (txid: Txid): string => makeGid(asCluster('test'), txid, 0 as BranchId)
 
 test('an order against a decision, or a forced change of members, needs two operators, and the log names both', async () => {
-  const servers = new LocalServers()
-  const directory = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-  onTestFinished(async () => {
-    await servers.close()
-    rmSync(directory, { recursive: true })
-  })
+  const servers = testServers()
+  const directory = testFolder()
   const file = (name: string): string => join(directory, name)
   const [database] = await Promise.all([
     servers.startPostgres(),

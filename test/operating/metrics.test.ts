@@ -1,15 +1,14 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { makeGid, parseBranchId } from '../../src/base/index.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
 import { freePorts } from '../../src/localfleet/index.ts'
 import { post } from '../gateway/gateway.support.ts'
 import { asCluster, BOTH, newTxid } from '../support/decisions.support.ts'
+import { testFolder, testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -61,8 +60,7 @@ test('a coordinator counts its decisions, says whether it is ready, and every me
 })
 
 test('the leader tells which sessions wait behind a prepared branch, and how many places for branches are left', async () => {
-  const servers = new LocalServers()
-  onTestFinished(() => servers.close())
+  const servers = testServers()
   const database = await servers.startPostgres({ settings: { max_prepared_transactions: '7' } })
   const [port = 0, gatewayPort] = await freePorts(2)
   const fleet = await Fleet.start({
@@ -142,8 +140,7 @@ if (!hasPromtool) console.warn('the tests of the alerts are skipped; to run them
 test.runIf(hasPromtool).each(['alerts', 'saga-alerts'])(
   'each of the %s comes when it should, and not before',
   (file) => {
-    const folder = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-    onTestFinished(() => rmSync(folder, { recursive: true }))
+    const folder = testFolder()
     const tests = readFileSync(join(root, `test/operating/${file}.test.yaml`), 'utf8')
     writeFileSync(join(folder, 'test.yaml'), tests.replace('ALERTS', join(root, `examples/monitoring/${file}.yaml`)))
     const said = execFileSync('promtool', ['test', 'rules', join(folder, 'test.yaml')], { encoding: 'utf8' })

@@ -1,10 +1,11 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { hostname, tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { hostname } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { loadConfig } from '../../src/server/index.ts'
+import { testFolder } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 
 const read = (name: string): string => readFileSync(join(root, 'examples/deployment', name), 'utf8')
@@ -29,8 +30,7 @@ test('the manifests for Kubernetes have a valid configuration, with a member for
   const manifests = parseAllDocuments(read('kubernetes.yaml')).map((each) => each.toJS())
   const { replicas, ordinals, serviceName } = manifests.find(({ kind }) => kind === 'StatefulSet').spec
   const text: string = manifests.find(({ kind }) => kind === 'ConfigMap').data['concordat.yaml']
-  const folder = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const folder = testFolder()
   const file = join(folder, 'concordat.yaml')
   for (let ordinal = ordinals.start; ordinal < ordinals.start + replicas; ordinal++) {
     const pod = `concordat-${ordinal}`

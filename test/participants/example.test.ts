@@ -1,9 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import pg from 'pg'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
+import { testPool, testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
@@ -29,14 +28,11 @@ async function serve(file: string, env: NodeJS.ProcessEnv): Promise<{ process: T
 test.runIf(isLongRun)(
   'the example books a seat and a payment together, or neither, also when an instance is killed',
   async () => {
-    const servers = new LocalServers()
-    onTestFinished(() => servers.close())
+    const servers = testServers()
     const [fleet, database] = await Promise.all([Fleet.start({ size: 1 }), servers.startPostgres()])
     const DATABASE = database.url()
     const COORDINATORS = fleet.addresses.join(',')
-    const pool = new pg.Pool({ connectionString: DATABASE })
-    pool.on('error', () => {})
-    onTestFinished(() => pool.end())
+    const pool = testPool({ connectionString: DATABASE })
 
     const startService = (number: number) => {
       const JOURNAL = join(fleet.directory, `journal-${number}`)
@@ -77,14 +73,11 @@ test.runIf(isLongRun)(
 test.runIf(isLongRun)(
   'the same service with its journal in PostgreSQL: instances without a directory, killed and replaced',
   async () => {
-    const servers = new LocalServers()
-    onTestFinished(() => servers.close())
+    const servers = testServers()
     const [fleet, database] = await Promise.all([Fleet.start({ size: 1 }), servers.startPostgres()])
     const DATABASE = database.url()
     const COORDINATORS = fleet.addresses.join(',')
-    const pool = new pg.Pool({ connectionString: DATABASE })
-    pool.on('error', () => {})
-    onTestFinished(() => pool.end())
+    const pool = testPool({ connectionString: DATABASE })
     const start = () => serve('payments-postgres.mjs', { COORDINATORS, CLUSTER: fleet.cluster, DATABASE })
     const book = (url: string, who: string, amount: number): Promise<string> =>
       run('booking.mjs', { COORDINATORS, DATABASE, PAYMENTS: url }, who, String(amount)).outputAt(0)

@@ -4,7 +4,8 @@ import { expect, onTestFinished, test } from 'vitest'
 import { Prng } from '../../src/base/index.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { service } from '../../src/client/index.ts'
-import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
+import type { LocalServer } from '../../src/localdb/index.ts'
+import { testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { application, Instance } from './booking.support.ts'
@@ -36,8 +37,7 @@ class Purse {
 }
 
 async function stage() {
-  const servers = new LocalServers()
-  onTestFinished(() => servers.close())
+  const servers = testServers()
   const [fleet, server] = await Promise.all([
     Fleet.start({ size: 1, config: { participants: ['giver', 'taker'] } }),
     servers.startPostgres(),

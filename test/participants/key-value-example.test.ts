@@ -1,9 +1,9 @@
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
 import { freePorts } from '../../src/localfleet/index.ts'
+import { testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat, program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
@@ -19,8 +19,7 @@ test.each(['accounts.yaml', 'payment.mjs'])('docs/key-value.md shows %s as it is
 test.runIf(isLongRun)(
   'the example books a seat and takes the money together, or neither, also when the participant is killed',
   async () => {
-    const servers = new LocalServers()
-    onTestFinished(() => servers.close())
+    const servers = testServers()
     const [fleet, database, [port]] = await Promise.all([
       Fleet.start({ cluster: 'trips', config: { participants: ['accounts'] } }),
       servers.startPostgres(),

@@ -2,9 +2,10 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
-import { Concordat, service, type TransactionAbortedError } from '../../src/client/index.ts'
+import { Concordat, service } from '../../src/client/index.ts'
 import { type KeyValueStore, kv } from '../../src/kv/index.ts'
 import { keyValueParticipant } from '../../src/participant/index.ts'
+import { failure } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat as command } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
@@ -32,13 +33,6 @@ beforeEach(async () => {
   accountsStore = accounts.store()
   stockStore = stock.store()
 })
-
-async function failure(work: Promise<unknown>): Promise<TransactionAbortedError & { readonly code: string }> {
-  return work.then(
-    () => expect.unreachable('it should have failed'),
-    (error: unknown) => error as never,
-  )
-}
 
 /** Moves one from an account to the stock, with the vote of a service that waits for the test. */
 function braked(brake: Brake): Promise<void> {

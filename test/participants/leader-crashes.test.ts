@@ -1,11 +1,9 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import type { FailpointName } from '../../src/base/index.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { OutcomeUnknownError } from '../../src/client/index.ts'
 import { Orders } from '../crash-points/orders.ts'
+import { testFolder } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { application, BookingService, type Instance } from './booking.support.ts'
@@ -43,8 +41,7 @@ class Trip {
 
 /** A fleet whose leader kills itself when it comes to this point. */
 async function fleetWithTrap(point: FailpointName): Promise<{ readonly fleet: Fleet; readonly orders: Orders }> {
-  const folder = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  const folder = testFolder()
   const orders = new Orders(folder)
   const fleet = await Fleet.start({ env: orders.environmentOf('coordinator') })
   orders.give('coordinator', point)

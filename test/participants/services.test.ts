@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { type Concordat, TransactionAbortedError } from '../../src/client/index.ts'
+import { failure } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { application, BookingService, crashApplication } from './booking.support.ts'
@@ -18,13 +19,6 @@ beforeEach(async () => {
   payments = new BookingService(fleet, 'payments')
   hotels = new BookingService(fleet, 'hotels')
 })
-
-async function failure(work: Promise<unknown>): Promise<unknown> {
-  return work.then(
-    () => expect.unreachable('it should have failed'),
-    (error: unknown) => error,
-  )
-}
 
 async function bookedOnce(): Promise<void> {
   await until('both services have booked', () => payments.booked.length === 1 && hotels.booked.length === 1)

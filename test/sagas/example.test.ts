@@ -1,22 +1,16 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
+import { testFolder, testServers } from '../support/fixtures.support.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 
 test('S6, P7: the example is killed while it pays, and its next start books the trip once; a declined card frees the seat', async () => {
   // It imports the built package.
   program()
-  const servers = new LocalServers()
-  const data = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-  onTestFinished(async () => {
-    await servers.close()
-    rmSync(data, { recursive: true, force: true })
-  })
+  const servers = testServers()
+  const data = testFolder()
   // As PostgreSQL is installed.
   const DATABASE = (await servers.startPostgres({ settings: { max_prepared_transactions: '0' } })).url()
   const book = (guest: string, seat: number): TestProcess =>
@@ -44,12 +38,8 @@ test('S6, P7: the example is killed while it pays, and its next start books the 
 
 test.runIf(isLongRun)('an expense waits without a process until somebody approves it', async () => {
   program()
-  const servers = new LocalServers()
-  const DATA = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-  onTestFinished(async () => {
-    await servers.close()
-    rmSync(DATA, { recursive: true, force: true })
-  })
+  const servers = testServers()
+  const DATA = testFolder()
   const DATABASE = (await servers.startPostgres()).url()
   const run = async (...args: string[]): Promise<string> => {
     const expense = TestProcess.node([join(root, 'examples/sagas/expense.mjs'), ...args], { env: { DATABASE, DATA } })

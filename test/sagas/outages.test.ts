@@ -9,6 +9,7 @@ import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
 import { standbyOf } from '../../src/localdb/standby.ts'
 import { postgres } from '../../src/resources/index.ts'
 import { Sagas } from '../../src/saga/index.ts'
+import { testPool } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 
@@ -36,9 +37,7 @@ async function prepare(name: string, fleet?: Fleet) {
     await admin.connect()
     await admin.query(`create database ${name}`)
     await admin.end()
-    const pool = new pg.Pool({ connectionString: server.url(name) })
-    pool.on('error', () => {})
-    onTestFinished(() => pool.end())
+    const pool = testPool({ connectionString: server.url(name) })
     const database = postgres(pool, { name: server === flightsServer ? 'flights' : 'hotels' })
     await database.query('create table booked (what text)')
     const book = (what: string) => database.query('insert into booked values ($1)', [what]).then(() => undefined)

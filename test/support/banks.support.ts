@@ -12,6 +12,12 @@ if (noMariadb) console.warn(`the MariaDB stories are skipped; to run them: ${MAR
 export const ACCOUNTS = 64
 const BALANCE = 1_000_000
 
+/** The accounts of each bank at the start. */
+export interface Opening {
+  readonly accounts: number
+  readonly balance: number
+}
+
 /** Where the databases are, for other processes. */
 export interface BankUrls {
   readonly north: string
@@ -28,6 +34,8 @@ export interface Bank {
   /** The transfers that are booked here. */
   transfers(): Promise<readonly string[]>
   total(): Promise<number>
+  /** The same within a transaction, which keeps all accounts from changing until it ends. */
+  lockedTotal(concordatTx: Enlisting): Promise<number>
   /** Gids of ours that are prepared here. */
   prepared(): Promise<readonly string[]>
   readonly resource: Resource<unknown>
@@ -42,16 +50,18 @@ export class Banks {
   readonly banks: readonly Bank[]
   /** By the banks' names. */
   readonly servers: ReadonlyMap<string, LocalServer>
+  readonly totalAtStart: number
   readonly #servers: LocalServers
 
-  private constructor(servers: LocalServers, byName: Banks['servers'], urls: BankUrls, banks: readonly Bank[]) {
+  private constructor(servers: LocalServers, byName: Banks['servers'], urls: BankUrls, { accounts, balance }: Opening) {
     this.#servers = servers
     this.servers = byName
     this.urls = urls
-    this.banks = banks
+    this.banks = openBanks(urls)
+    this.totalAtStart = this.banks.length * accounts * balance
   }
 
-  static async start(): Promise<Banks> {
+  static async start(opening: Opening = { accounts: ACCOUNTS, balance: BALANCE }): Promise<Banks> {
     const servers = new LocalServers()
     try {
       const [north, south, east] = await Promise.all([
@@ -60,13 +70,12 @@ export class Banks {
         noMariadb ? undefined : servers.startMariadb(),
       ])
       const urls = { north: north.url(), south: south.url(), east: east?.url() }
-      const banks = openBanks(urls)
       await Promise.all([
-        ...[urls.north, urls.south].map((url) => fillPostgres(url)),
-        urls.east === undefined ? undefined : fillMariadb(urls.east),
+        ...[urls.north, urls.south].map((url) => fillPostgres(url, opening)),
+        urls.east === undefined ? undefined : fillMariadb(urls.east, opening),
       ])
       const byName = Object.entries({ north, south, ...(east !== undefined && { east }) })
-      return new Banks(servers, new Map(byName), urls, banks)
+      return new Banks(servers, new Map(byName), urls, opening)
     } catch (error) {
       await servers.close()
       throw error
@@ -102,10 +111,6 @@ export class Banks {
     return totals.reduce((sum, each) => sum + each, 0)
   }
 
-  get totalAtStart(): number {
-    return this.banks.length * ACCOUNTS * BALANCE
-  }
-
   async close(): Promise<void> {
     await Promise.allSettled(this.banks.map((bank) => bank.close()))
     await this.#servers.close()
@@ -121,22 +126,24 @@ export function openBanks({ north, south, east }: BankUrls): readonly Bank[] {
   ]
 }
 
-async function fillPostgres(url: string): Promise<void> {
+async function fillPostgres(url: string, { accounts, balance }: Opening): Promise<void> {
   const client = new pg.Client(url)
   await client.connect()
   await client.query(
-    `create table accounts (id int primary key, balance bigint not null);
+    `create table accounts (id int primary key, balance bigint not null check (balance >= 0));
      create table transfers (id text primary key);
-     insert into accounts select id, ${BALANCE} from generate_series(0, ${ACCOUNTS - 1}) id`,
+     insert into accounts select id, ${balance} from generate_series(0, ${accounts - 1}) id`,
   )
   await client.end()
 }
 
-async function fillMariadb(url: string): Promise<void> {
+async function fillMariadb(url: string, { accounts, balance }: Opening): Promise<void> {
   const connection = await mysql2.createConnection(url)
-  await connection.query('create table accounts (id int primary key, balance bigint not null) engine = InnoDB')
+  await connection.query(
+    'create table accounts (id int primary key, balance bigint not null check (balance >= 0)) engine = InnoDB',
+  )
   await connection.query('create table transfers (id varchar(80) primary key) engine = InnoDB')
-  const rows = Array.from({ length: ACCOUNTS }, (_, id) => [id, BALANCE])
+  const rows = Array.from({ length: accounts }, (_, id) => [id, balance])
   await connection.query('insert into accounts values ?', [rows])
   await connection.end()
 }
@@ -157,7 +164,11 @@ function postgresBank(name: string, url: string): Bank {
       return (await pool.query<{ id: string }>('select id from transfers')).rows.map(({ id }) => id)
     },
     async total() {
-      return Number((await pool.query<{ total: string }>('select sum(balance) as total from accounts')).rows[0]?.total)
+      return sumOf((await pool.query('select balance from accounts')).rows)
+    },
+    async lockedTotal(tx) {
+      const session = await tx.enlist(resource)
+      return sumOf((await session.query('select balance from accounts order by id for share')).rows)
     },
     async prepared() {
       const { rows } = await pool.query<{ gid: string }>('select gid from pg_prepared_xacts')
@@ -183,8 +194,11 @@ function mariadbBank(name: string, url: string): Bank {
       return (rows as { id: string }[]).map(({ id }) => id)
     },
     async total() {
-      const [rows] = await pool.query('select sum(balance) as total from accounts')
-      return Number((rows as { total: string }[])[0]?.total)
+      return sumOf((await pool.query('select balance from accounts'))[0])
+    },
+    async lockedTotal(tx) {
+      const session = await tx.enlist(resource)
+      return sumOf((await session.query('select balance from accounts order by id lock in share mode'))[0])
     },
     async prepared() {
       const [rows] = await pool.query('xa recover')
@@ -192,4 +206,8 @@ function mariadbBank(name: string, url: string): Bank {
     },
     close: () => pool.end(),
   }
+}
+
+function sumOf(rows: unknown): number {
+  return (rows as { balance: unknown }[]).reduce((sum, { balance }) => sum + Number(balance), 0)
 }

@@ -1,20 +1,14 @@
 import { X509Certificate } from 'node:crypto'
-import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { testFolder } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 
-function folder(): string {
-  const made = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-  onTestFinished(() => rmSync(made, { recursive: true, force: true }))
-  return made
-}
-
 test('a fleet runs under mutual TLS with the certificates that one command makes', async () => {
-  const directory = folder()
+  const directory = testFolder()
   const file = (name: string): string => join(directory, name)
   const made = await concordat(['certificates', directory, 'node1=127.0.0.1', 'anna'])
   expect(made).toMatchObject({ code: 0, stderr: '' })
@@ -29,7 +23,7 @@ test('a fleet runs under mutual TLS with the certificates that one command makes
 })
 
 test('more certificates come from the same authority, and none is replaced by mistake', async () => {
-  const directory = folder()
+  const directory = testFolder()
   const read = (name: string): X509Certificate => new X509Certificate(readFileSync(join(directory, name)))
   await concordat(['certificates', directory, 'anna'])
   const [authority, first] = [read('fleet-ca.crt'), read('anna.crt')]
@@ -51,7 +45,7 @@ test('more certificates come from the same authority, and none is replaced by mi
 })
 
 test('a coordinator’s certificate that is renewed by its name alone keeps its hosts', async () => {
-  const directory = folder()
+  const directory = testFolder()
   const hosts = () => new X509Certificate(readFileSync(join(directory, 'node1.crt'))).subjectAltName
   await concordat(['certificates', directory, 'node1=10.0.0.1,node1.internal,::1'])
   const first = hosts()
@@ -62,6 +56,6 @@ test('a coordinator’s certificate that is renewed by its name alone keeps its 
 })
 
 test('a coordinator is not taken for the directory', async () => {
-  const { code, stderr } = await concordat(['certificates', 'node1=10.0.0.1', 'node2=10.0.0.2'], { cwd: folder() })
+  const { code, stderr } = await concordat(['certificates', 'node1=10.0.0.1', 'node2=10.0.0.2'], { cwd: testFolder() })
   expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining('the directory comes first') })
 })

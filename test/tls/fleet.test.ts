@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
-import { LocalServers } from '../../src/localdb/index.ts'
 import type { ForceAnswer } from '../../src/server/index.ts'
 import { asCluster, newTxid } from '../support/decisions.support.ts'
+import { testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat, root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -52,8 +52,7 @@ test('a fleet under mutual TLS elects, decides and answers clients with a certif
 })
 
 test('under mutual TLS a branch is ended by hand: the others say over TLS what they know, and the book names the certificate', async () => {
-  const servers = new LocalServers()
-  onTestFinished(() => servers.close())
+  const servers = testServers()
   const database = await servers.startPostgres()
   const fleet = await Fleet.prepare({
     config: {
