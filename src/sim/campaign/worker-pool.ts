@@ -1,9 +1,11 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { availableParallelism } from 'node:os'
+import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { WorkerAnswer, WorkerRequest } from './worker.ts'
 
-const PROGRAM = fileURLToPath(new URL('./worker.ts', import.meta.url))
+/** `worker.ts` in the sources, `worker.js` in a bundle (mutants/hunt.ts). */
+const PROGRAM = fileURLToPath(new URL(`./worker${extname(import.meta.url)}`, import.meta.url))
 
 /** In MiB. Most objects of a run die young, so a larger young generation saves a tenth of the time. */
 const YOUNG_SPACE = '--max-semi-space-size=64'

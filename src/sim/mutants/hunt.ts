@@ -2,7 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { applyEdit, MUTANTS, type Mutant } from './index.ts'
+import { buildSync } from 'esbuild'
+import { applyEdit, type Mutant } from './index.ts'
 
 /** The result of one mutant. */
 export interface MutantResult {
@@ -31,22 +32,21 @@ interface CampaignReport {
 }
 
 const COPIED = ['src', 'package.json', 'tsconfig.json'] as const
+/** The simulator without a mutant, and with one. Two levels deep, because the server reads `../../package.json`. */
+const ORIGINAL = 'bundles/original'
+const MUTATED = 'bundles/mutated'
 
 /** Runs mutants, one at a time, in a copy of the sources. */
 export class MutantRunner {
   readonly #directory: string
-  /** The original sources. They are kept in memory, because the repository may change meanwhile. */
-  readonly #sources = new Map<string, string>()
   #child: ChildProcess | undefined
 
   /** @param directory an empty directory, which the caller removes */
   constructor(root: string, directory: string) {
     this.#directory = directory
     for (const name of COPIED) cpSync(join(root, name), join(directory, name), { recursive: true })
-    for (const { edits } of MUTANTS) {
-      for (const { file } of edits) this.#sources.set(file, readFileSync(join(directory, file), 'utf8'))
-    }
     symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'))
+    this.#bundle(ORIGINAL)
   }
 
   /**
@@ -60,11 +60,9 @@ export class MutantRunner {
     let seeds = 0
     let from = 1
     let found: SeedFailure | undefined
+    this.#bundleMutant(mutant)
     while (found === undefined && spentMinutes() < minutes) {
-      this.#change(mutant)
-      const { runs, failures } = await this.#campaign(mutant, from, minutes - spentMinutes()).finally(() =>
-        this.#restore(mutant),
-      )
+      const { runs, failures } = await this.#campaign(mutant, from, minutes - spentMinutes())
       seeds += runs
       const [first] = failures
       if (first === undefined) break
@@ -81,15 +79,34 @@ export class MutantRunner {
     this.#child?.kill('SIGKILL')
   }
 
-  #change(mutant: Mutant): void {
-    for (const edit of mutant.edits) {
-      const path = join(this.#directory, edit.file)
-      writeFileSync(path, applyEdit(readFileSync(path, 'utf8'), edit))
+  /** Bundles the sources with the mutant's edits, and restores them. */
+  #bundleMutant({ edits }: Mutant): void {
+    const originals = new Map<string, string>()
+    try {
+      for (const edit of edits) {
+        const path = join(this.#directory, edit.file)
+        const source = readFileSync(path, 'utf8')
+        if (!originals.has(path)) originals.set(path, source)
+        writeFileSync(path, applyEdit(source, edit))
+      }
+      this.#bundle(MUTATED)
+    } finally {
+      for (const [path, source] of originals) writeFileSync(path, source)
     }
   }
 
-  #restore({ edits }: Mutant): void {
-    for (const { file } of edits) writeFileSync(join(this.#directory, file), this.#sources.get(file)!)
+  /** A mutant needs four processes. From TypeScript, each would take seconds to start: longer than most searches. */
+  #bundle(outdir: string): void {
+    buildSync({
+      absWorkingDir: this.#directory,
+      entryPoints: { main: 'src/sim/cli/main.ts', worker: 'src/sim/campaign/worker.ts' },
+      outdir,
+      bundle: true,
+      packages: 'external',
+      platform: 'node',
+      format: 'esm',
+      logLevel: 'error',
+    })
   }
 
   async #campaign({ profile = 'databases' }: Mutant, from: number, minutes: number): Promise<CampaignReport> {
@@ -105,14 +122,14 @@ export class MutantRunner {
       '--failures',
       '1',
     ]
-    const { code, output, errors } = await this.#simulate([...limits, '--no-shrink', '--json'])
+    const { code, output, errors } = await this.#simulate(MUTATED, [...limits, '--no-shrink', '--json'])
     // 3: the campaign missed required marks. That is fine here, because a mutant may prevent a rare branch.
     if (code === 0 || code === 1 || code === 3) return JSON.parse(output) as CampaignReport
     throw new Error(`the simulator ended with ${code}: ${errors.trim().slice(-2000)}`)
   }
 
   async #fails({ profile = 'databases' }: Mutant, seed: number): Promise<boolean> {
-    const { code } = await this.#simulate([
+    const { code } = await this.#simulate(ORIGINAL, [
       '--profile',
       profile,
       '--from',
@@ -127,9 +144,12 @@ export class MutantRunner {
     return code === 1
   }
 
-  async #simulate(flags: readonly string[]): Promise<{ code: number | null; output: string; errors: string }> {
-    const main = join(this.#directory, 'src/sim/cli/main.ts')
-    const child = spawn(process.execPath, ['--import', 'ts-blank-space/register', main, ...flags], {
+  async #simulate(
+    bundle: string,
+    flags: readonly string[],
+  ): Promise<{ code: number | null; output: string; errors: string }> {
+    const main = join(this.#directory, bundle, 'main.js')
+    const child = spawn(process.execPath, [main, ...flags], {
       cwd: this.#directory,
       stdio: ['ignore', 'pipe', 'pipe'],
     })
