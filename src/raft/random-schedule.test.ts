@@ -5,7 +5,7 @@ import { RandomSchedule } from './testing/random-schedule.ts'
 const SCHEDULES = isLongRun ? 20_000 : 40
 const STEPS = 600
 /** Seeds that failed once; they stay. */
-const REGRESSIONS: readonly number[] = [2_362, 21_550, 23_844, 25_348, 25_621, 27_926]
+const REGRESSIONS: readonly number[] = [2_362, 8_779, 21_550, 23_844, 25_348, 25_621, 27_926]
 /** In these happens what happens in one schedule of several hundred. */
 const RARE: readonly number[] = [616, 1_052, 1_155, 1_159, 1_200, 1_283, 1_616, 1_978]
 

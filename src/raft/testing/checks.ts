@@ -36,11 +36,14 @@ export class Checks {
   /** Counts events, so that a test can prove that they happened. */
   readonly marks = new Map<string, number>()
 
-  /** The newest entry that any node applied. */
+  /** The newest configuration that any node applied. */
   configuration: Configuration
+  /** The one before it. The two are equal once the newest is confirmed (configuration-change.ts, rule 4). */
+  configurationBefore: Configuration
 
   constructor(configuration: Configuration) {
     this.configuration = configuration
+    this.configurationBefore = configuration
   }
 
   mark(name: string): void {
@@ -102,7 +105,7 @@ export class Checks {
     const known = this.committed[entry.index - 1]
     if (known === undefined) {
       this.committed.push(entry)
-      if (entry.kind === EntryKind.configuration) this.configuration = decodeConfiguration(entry.data).configuration
+      if (entry.kind === EntryKind.configuration) this.#onConfiguration(entry)
       this.#committedIn.push(node.raft!.status().currentTerm)
     } else assert(sameEntry(known, entry), 'State Machine Safety: two nodes applied different entries')
   }
@@ -176,6 +179,11 @@ export class Checks {
     }
     const last = this.committed.at(-1)
     if (last !== undefined) this.#assertSafe(last, nodes)
+  }
+
+  #onConfiguration({ data }: Entry): void {
+    this.configurationBefore = this.configuration
+    this.configuration = decodeConfiguration(data).configuration
   }
 
   /** A durable snapshot counts even if its entries were never written. */

@@ -41,7 +41,7 @@ export class Churn {
   /** A node goes down, and comes up with its vote and the end of its log lost. */
   damage(node: ModelNode): void {
     const isLost = (voter: NodeId) => voter === node.id || this.#isInDoubt(voter)
-    if (!this.#configurationsAhead().every((voters) => hasQuorum(voters, (voter) => !isLost(voter)))) return
+    if (!this.#configurationsNeeded().every((voters) => hasQuorum(voters, (voter) => !isLost(voter)))) return
     if (node.raft !== undefined) node.crash(this.#random.below(4))
     node.disk.damage(this.#random.chance(0.5) ? 0 : this.#random.below(node.disk.entries.length + 1))
     this.#model.checks.forgetVotes(node.id)
@@ -112,11 +112,15 @@ export class Churn {
     return this.#model.nodes.find(({ id }) => id === voter)?.disk.isDoubtful ?? true
   }
 
-  /** The configurations that are in force or may take effect. */
-  #configurationsAhead(): Voters[] {
+  /**
+   * The configurations whose quorums the group may need: the one in force, those that may take effect, and the previous
+   * one until the change is confirmed (testdata/removed-voter-is-needed.txt).
+   */
+  #configurationsNeeded(): Voters[] {
     const { checks, nodes } = this.#model
     const entries = nodes.flatMap(({ log }) => log).filter(({ kind }) => kind === EntryKind.configuration)
-    return [checks.configuration, ...entries.map(({ data }) => decodeConfiguration(data).configuration)]
+    const written = entries.map(({ data }) => decodeConfiguration(data).configuration)
+    return [checks.configurationBefore, checks.configuration, ...written]
   }
 
   /** Usually one or two nodes differ from the current members. */
