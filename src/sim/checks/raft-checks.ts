@@ -6,16 +6,19 @@ import {
   type Raft,
   type RaftEffect,
   type RaftMessage,
+  type RaftStatus,
   type RecoveredState,
   type WriteEffect,
 } from '../../raft/index.ts'
 import type { RaftTap } from '../../replica/index.ts'
 import type { Moment } from '../faults/fault.ts'
 import type { CheckWorld } from './check-world.ts'
+import { CommitQuorums } from './commit-quorums.ts'
 import { Configurations } from './configurations.ts'
 import { momentIn, momentOf } from './moments.ts'
 import { NodeLog } from './node-log.ts'
 import { RaftMarks } from './raft-marks.ts'
+import { ReadIndexes } from './read-indexes.ts'
 
 /** The committed entry at one index. */
 interface Committed {
@@ -30,8 +33,12 @@ interface Committed {
  */
 export class RaftChecks {
   readonly #world: CheckWorld
+  readonly #commitQuorums: CommitQuorums
+  readonly #readIndexes: ReadIndexes
   readonly #leaders = new Map<number, NodeId>()
   readonly #votes = new Map<string, NodeId>()
+  /** The nodes that started in doubt, and have not ended it since (raft/doubt.ts). */
+  readonly #inDoubt = new Set<NodeId>()
   /** The highest term in which each node has answered another node. */
   readonly #answeredIn = new Map<NodeId, number>()
   /**
@@ -55,6 +62,8 @@ export class RaftChecks {
 
   constructor(world: CheckWorld, voters: readonly NodeId[]) {
     this.#world = world
+    this.#commitQuorums = new CommitQuorums(world)
+    this.#readIndexes = new ReadIndexes(world)
     this.configurations = new Configurations(world, voters)
   }
 
@@ -68,7 +77,8 @@ export class RaftChecks {
     const marks = new RaftMarks(this.#world)
     let core: Raft | undefined
     let commitIndex = 0
-    let ledTerm: number | undefined
+    /** The core's status after its last turn, if it led then. */
+    let led: RaftStatus | undefined
     return {
       opened: (raft, recovered) => {
         core = raft
@@ -92,15 +102,17 @@ export class RaftChecks {
             `node ${nodeId}: commitIndex fell from ${commitIndex} to ${status.commitIndex}`,
           )
         }
-        if (status.commitIndex > commitIndex && status.currentTerm === ledTerm)
-          this.#counted(nodeId, status.commitIndex, ledTerm)
+        if (status.commitIndex > commitIndex && status.currentTerm === led?.currentTerm)
+          this.#counted(led, status.commitIndex, effects)
         commitIndex = status.commitIndex
-        ledTerm = status.role === 'leader' ? status.currentTerm : undefined
+        led = status.role === 'leader' ? status : undefined
       },
       sent: (message) => {
         if (!alive()) return
         marks.sent(message)
         this.#sent(message)
+        this.#commitQuorums.sent(message, this.#inDoubt.has(nodeId))
+        this.#readIndexes.sent(message, this.committedIndex)
         const moment = momentOf(message)
         if (moment !== undefined) this.onMoment(moment, nodeId, message.to)
       },
@@ -112,15 +124,27 @@ export class RaftChecks {
     return this.#promised.get(nodeId) ?? 0
   }
 
-  /** §5.4.2: a leader counts replicas only for entries of its own term. The loss in Figure 8 needs two more elections to show. */
-  #counted(nodeId: NodeId, index: number, term: number): void {
+  /** A leader committed `index` in a turn with these effects. The first argument is its status before that turn. */
+  #counted(
+    { nodeId, currentTerm: term, configuration }: RaftStatus,
+    index: number,
+    effects: readonly RaftEffect[],
+  ): void {
+    // §5.4.2: it counts replicas only for entries of its own term. The loss in Figure 8 needs two more elections to show.
     const own = this.#logs.get(nodeId)?.termAt(index) ?? term
     if (own !== term)
       this.#world.fail('commitRule', `node ${nodeId} leads term ${term} and commits ${index} of term ${own}`)
+    // A configuration that took effect in this turn may have decided too, but not about its own entry.
+    const applied = effects.flatMap((effect) =>
+      effect.kind === 'configurationChanged' && effect.index < index ? [effect.configuration] : [],
+    )
+    this.#commitQuorums.committed(nodeId, term, index, [configuration, ...applied])
   }
 
   #recovered(nodeId: NodeId, recovered: RecoveredState): void {
     this.#checkTerm(nodeId, recovered)
+    if (recovered.doubtful) this.#inDoubt.add(nodeId)
+    else this.#inDoubt.delete(nodeId)
     this.#promised.set(nodeId, this.#written.get(nodeId) ?? 0)
     this.#logs.set(nodeId, new NodeLog(recovered))
   }
@@ -163,6 +187,9 @@ export class RaftChecks {
       case 'installSnapshot':
         this.#logs.get(nodeId)?.beginAt(effect.snapshot)
         break
+      case 'forgetDoubt':
+        this.#inDoubt.delete(nodeId)
+        break
       default:
         break
     }
@@ -203,6 +230,8 @@ export class RaftChecks {
   }
 
   #vote(nodeId: NodeId, term: number, candidate: NodeId): void {
+    if (this.#inDoubt.has(nodeId))
+      this.#world.fail('voteInDoubt', `node ${nodeId} is in doubt and votes for ${candidate} in term ${term}`)
     const key = `${term}:${nodeId}`
     const known = this.#votes.get(key)
     if (known === undefined) this.#votes.set(key, candidate)
