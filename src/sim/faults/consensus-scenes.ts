@@ -1,13 +1,20 @@
 import type { Prng } from '../../base/index.ts'
 import type { ProcessCounts } from './draw-faults.ts'
-import type { Fault } from './fault.ts'
+import type { Fault, FaultAction } from './fault.ts'
 import { crashOf, type Scene } from './scenes.ts'
 
 // Scenes of the profile `consensus`. Each belongs to a mistake that was made in a real implementation of Raft, and
 // needs a few steps in a certain order within milliseconds. Nothing else goes wrong in such a run, so each scene is
 // cheap.
 
-const SCENES: readonly Scene[] = [forgottenTerm, changeByANewLeader, changesAtOnce, electionBeforeApplying]
+const SCENES: readonly Scene[] = [
+  forgottenTerm,
+  changeByANewLeader,
+  changesAtOnce,
+  electionBeforeApplying,
+  overlappingReads,
+  changeWithSlowDisks,
+]
 
 /** The limit of a scene's duration, including the election after it. */
 const SCENE_MS = 3_000
@@ -91,6 +98,35 @@ function electionBeforeApplying(prng: Prng, { nodes }: ProcessCounts): ReturnTyp
       atMs: stalledAtMs,
       action: { kind: 'slowDisk', target: i + 1, latencyMs: 500, forMs: 1_000 } as const,
     })),
+  ]
+}
+
+/** Reads arrive while the leader confirms earlier ones over a slow network, and entries are committed meanwhile. */
+function overlappingReads(prng: Prng): ReturnType<Scene> {
+  const forMs = 1_500
+  return [
+    { atMs: 0, action: { kind: 'network', conditions: { latencyMs: prng.pick([5, 20]), jitterMs: 10 }, forMs } },
+    { atMs: 0, action: { kind: 'reads', everyMs: prng.pick([5, 15]), forMs } },
+  ]
+}
+
+/**
+ * The leader loses its vote, or a voter is replaced. Two or three disks are slow, so it matters whose acknowledgements
+ * the leader counts during the change.
+ */
+function changeWithSlowDisks(prng: Prng, { nodes }: ProcessCounts): ReturnType<Scene> {
+  const forMs = 2_500
+  const first = prng.below(nodes)
+  const isSwap = prng.chance(0.5)
+  const change: FaultAction = isSwap
+    ? { kind: 'swapMember', target: first + 1, forMs }
+    : { kind: 'demote', target: 'leader', forMs }
+  return [
+    ...Array.from({ length: isSwap ? 3 : 2 }, (_, i) => ({
+      atMs: 0,
+      action: { kind: 'slowDisk', target: ((first + i) % nodes) + 1, latencyMs: 30, forMs } as const,
+    })),
+    { atMs: 20, action: change },
   ]
 }
 

@@ -93,6 +93,8 @@ export type FaultAction =
   | { readonly kind: 'bitFlip'; readonly target: FaultTarget; readonly bits: number; readonly seed: number }
   /** The next durable write goes this many bytes before its place. */
   | { readonly kind: 'misdirect'; readonly target: FaultTarget; readonly byBytes: number }
+  /** Callers read at random coordinators, on average every `everyMs`, without waiting for the answers. */
+  | { readonly kind: 'reads'; readonly everyMs: number; readonly forMs: number }
   /** An operator transfers the leadership. */
   | { readonly kind: 'transfer'; readonly to: number | undefined }
   /**

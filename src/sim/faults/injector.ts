@@ -16,6 +16,7 @@ import {
   upgrade,
 } from './operator-faults.ts'
 import { blackout, crash, crashAt, pause, restart, wallJump } from './process-faults.ts'
+import { reads } from './reads.ts'
 
 /** Carries out the planned faults, and undoes each when its time is over. */
 export class Injector {
@@ -100,6 +101,8 @@ function carryOut(context: FaultContext, action: FaultAction): void {
       return bitFlip(context, action)
     case 'misdirect':
       return misdirect(context, action)
+    case 'reads':
+      return reads(context, action)
     case 'transfer':
       return transfer(context, action)
     case 'addMember':

@@ -12,12 +12,14 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     'return Math.floor(count / 2) + 1',
     'return Math.max(1, Math.floor(count / 2))',
   ),
-  mutant(
-    'joint-needs-one-majority',
-    'a joint configuration decides with a majority of the incoming voters alone',
-    'src/raft/quorum.ts',
-    'return votersOutgoing.length === 0 ? incoming : Math.min(incoming, reachedByMajority(votersOutgoing, reached))',
-    'return votersOutgoing.length === 0 ? incoming : Math.max(incoming, reachedByMajority(votersOutgoing, reached))',
+  inScenes(
+    mutant(
+      'joint-needs-one-majority',
+      'a joint configuration decides with a majority of the incoming voters alone',
+      'src/raft/quorum.ts',
+      'return votersOutgoing.length === 0 ? incoming : Math.min(incoming, reachedByMajority(votersOutgoing, reached))',
+      'return votersOutgoing.length === 0 ? incoming : Math.max(incoming, reachedByMajority(votersOutgoing, reached))',
+    ),
   ),
   mutant(
     'vote-not-persisted',
@@ -84,12 +86,14 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     'if (!hasQuorum(core.configuration, echoed)) return',
     'if (core.electionElapsedTicks >= core.options.electionTimeoutTicks && !hasQuorum(core.configuration, echoed)) return',
   ),
-  mutant(
-    'read-joins-a-round-under-way',
-    'a read is answered by a round of heartbeats that began before it arrived',
-    'src/raft/reads.ts',
-    '  add(read: WaitingRead): void {\n    this.#waiting.push(read)',
-    '  add(read: WaitingRead): void {\n    ;(this.#asked ?? this.#waiting).push(read)',
+  inScenes(
+    mutant(
+      'read-joins-a-round-under-way',
+      'a read is answered by a round of heartbeats that began before it arrived',
+      'src/raft/reads.ts',
+      '  add(read: WaitingRead): void {\n    this.#waiting.push(read)',
+      '  add(read: WaitingRead): void {\n    ;(this.#asked ?? this.#waiting).push(read)',
+    ),
   ),
   mutant(
     'read-key-reused',
@@ -189,6 +193,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   ),
   {
     name: 'removed-leader-counts-itself',
+    profile: 'consensus',
     mistake: 'a leader that was removed goes on to lead, and takes its own disk for that of a voter',
     edits: [
       {

@@ -51,8 +51,11 @@ export const FAILED_JOINING_SEEDS: readonly FailedSeed[] = [
 
 /** Seeds of the profile `consensus` that find known mistakes (sim/mutants). */
 export const FAILED_CONSENSUS_SEEDS: readonly FailedSeed[] = [
-  { seed: 1, reason: 'members were changed while another change was pending' },
   { seed: 2, reason: 'members were changed before anything of the leader’s term was committed' },
-  { seed: 4, reason: 'a node campaigned by an old configuration' },
-  { seed: 12, reason: 'a follower answered in a term that was not on its disk, and forgot it' },
+  { seed: 3, reason: 'a follower answered in a term that was not on its disk, and forgot it' },
+  { seed: 4, reason: 'a read was answered by a round that began before it' },
+  { seed: 10, reason: 'one majority of a joint configuration committed an entry' },
+  { seed: 14, reason: 'members were changed while another change was pending' },
+  { seed: 17, reason: 'a leader without a vote counted itself' },
+  { seed: 26, reason: 'a node campaigned by an old configuration' },
 ]
