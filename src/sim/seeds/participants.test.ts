@@ -7,8 +7,8 @@ import { FAILED_JOINING_SEEDS, FAILED_PARTICIPANT_SEEDS } from './failed-seeds.t
 
 /** The fixed set has the seeds from 1 to this, and those that once failed. */
 const FIXED_SEEDS = isLongRun ? 100 : 0
-/** Seeds with many audits. */
-const AUDITED_SEEDS = isLongRun ? [3, 12] : [3]
+/** Seeds with many audits; together so many that a change of the timing leaves enough. */
+const AUDITED_SEEDS = [31, 49, 142]
 
 test('P1, P3, P4, P7: no fault of the participants’ seeds breaks a promise, and every audit sees the whole', async () => {
   // Every fifth run also has joined calls.
