@@ -115,7 +115,9 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     'deadlines and re-sends follow the wall clock, which jumps',
     'src/coordinator/leading-coordinator.ts',
     '    const shared = { clock, participants, prng, options }\n',
-    `    const after = (delayMs, task, dueMs = clock.wallMs() + delayMs, handle = {}) =>
+    // As in a timing wheel, the time does not go back: after a jump backwards it stands still.
+    `    let latestMs = 0
+    const after = (delayMs, task, dueMs = (latestMs = Math.max(latestMs, clock.wallMs())) + delayMs, handle = {}) =>
       Object.assign(handle, {
         timer: clock.after(delayMs, () => (clock.wallMs() < dueMs ? after(dueMs - clock.wallMs(), task, dueMs, handle) : task())),
       })
