@@ -61,25 +61,47 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
 /** Settles as `work` does, or resolves with undefined after `ms`. The work itself continues. */
 export function waitAtMost<T>(clock: Clock, ms: number, work: Promise<T>): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
-    const timer = clock.after(ms, () => resolve(undefined))
-    const ending =
-      <V>(settle: (value: V) => void) =>
-      (value: V): void => {
-        clock.cancel(timer)
-        settle(value)
-      }
-    work.then(ending(resolve), ending(reject))
+    settleBefore(
+      clock,
+      clock.after(ms, () => resolve(undefined)),
+      work,
+      resolve,
+      reject,
+    )
   })
 }
 
-/**
- * `call`'s result, or a rejection with `late()` after `ms`. The call itself continues, and its later result is ignored.
- */
-export function withinTime<T>(clock: Clock, ms: number, call: Promise<T>, late: () => Error): Promise<T> {
-  return new Promise<T>((resolve, reject) => {
-    const timer = clock.after(ms, () => reject(late()))
-    call.then(resolve, reject).finally(() => clock.cancel(timer))
+/** Settles as `work` does, or rejects with `late()` after `ms`. The work itself continues. */
+export function withinTime<T>(clock: Clock, ms: number, work: Promise<T>, late: () => Error): Promise<T> {
+  return new Promise((resolve, reject) => {
+    settleBefore(
+      clock,
+      clock.after(ms, () => reject(late())),
+      work,
+      resolve,
+      reject,
+    )
   })
+}
+
+/** Passes on the end of `work`, and cancels the timer that would come instead. */
+function settleBefore<T>(
+  clock: Clock,
+  timer: Timer,
+  work: Promise<T>,
+  resolve: (value: T) => void,
+  reject: (error: unknown) => void,
+): void {
+  work.then(
+    (value) => {
+      clock.cancel(timer)
+      resolve(value)
+    },
+    (error) => {
+      clock.cancel(timer)
+      reject(error)
+    },
+  )
 }
 
 /**

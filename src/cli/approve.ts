@@ -15,12 +15,7 @@ export interface ApproveFlags extends CoordinatorFlags {
  *
  * @param show prints the evidence about a transaction
  */
-export async function approve(
-  code: string,
-  flags: ApproveFlags,
-
-  show: (txid: string) => Promise<void>,
-): Promise<void> {
+export async function approve(code: string, flags: ApproveFlags, show: (txid: string) => Promise<void>): Promise<void> {
   const { json, yes } = flags
   const { orders } = await insist(flags, { method: 'approvals' })
   const order = orders.find((each) => each.code === code.toUpperCase())

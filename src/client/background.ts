@@ -1,5 +1,4 @@
-import type { Logger } from '../base/index.ts'
-import { type Clock, toError, waitAtMost } from '../base/index.ts'
+import { type Clock, type Logger, toError, waitAtMost } from '../base/index.ts'
 import { backoffMs } from './defaults.ts'
 
 export interface BackgroundParts {

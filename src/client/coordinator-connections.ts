@@ -1,17 +1,16 @@
-import type { Logger } from '../base/index.ts'
-import { type Address, type Clock, type ClusterId, type NodeId, parseAddress } from '../base/index.ts'
+import { type Address, type Clock, type ClusterId, type Logger, type NodeId, parseAddress } from '../base/index.ts'
 import type { WaitListener } from '../coordinator/index.ts'
 import {
   type Connection,
   HandshakeRejectedError,
+  type Hello,
+  helloOf,
   type LeaderHint,
   Link,
   logReloads,
   type Message,
   type Network,
   type PeerRole,
-  PROTOCOL_MAJOR,
-  PROTOCOL_MINOR,
   RejectionCode,
   type ServerMessage,
   type TlsOptions,
@@ -167,7 +166,7 @@ export class CoordinatorConnections {
       network,
       host,
       port,
-      ...(tls !== undefined && { tls }),
+      tls,
       clock,
       seed: Math.floor(random() * 2 ** 32),
       // Transactions become ready one by one, each with the answer of its own database session.
@@ -189,17 +188,9 @@ export class CoordinatorConnections {
     return member
   }
 
-  #hello(): Message & { kind: 'hello' } {
-    return {
-      kind: 'hello',
-      protocolMajor: PROTOCOL_MAJOR,
-      protocolMinor: PROTOCOL_MINOR,
-      role: this.#options.role ?? 'client',
-      clusterId: this.#clusterId,
-      node: undefined,
-      name: this.#options.name,
-      ...(this.#options.token !== undefined && { token: this.#options.token }),
-    }
+  #hello(): Hello {
+    const { role = 'client', name, token } = this.#options
+    return helloOf({ role, name, token, clusterId: this.#clusterId })
   }
 
   #up(member: Member, connection: Connection): void {

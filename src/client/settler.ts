@@ -1,5 +1,4 @@
-import type { Logger } from '../base/index.ts'
-import { type Clock, type ClusterId, hit, type Txid, toError, waitAtMost } from '../base/index.ts'
+import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost } from '../base/index.ts'
 import type { CoordinatorClient } from '../coordinator/index.ts'
 import type { Decision } from '../txn/index.ts'
 import type { Background } from './background.ts'

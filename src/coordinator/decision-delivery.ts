@@ -45,7 +45,7 @@ export class DecisionDelivery {
   /** Undelivered decisions, the oldest first. */
   readonly #undelivered = new ChurnMap<Txid, Delivery>()
   /** Finished transactions share a `completed` record, because no caller waits for it. */
-  #finished: Txid[] = []
+  readonly #finished: Txid[] = []
   #finishedTimer: Timer | undefined
 
   constructor(parts: DecisionDeliveryParts) {

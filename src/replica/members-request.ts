@@ -15,7 +15,6 @@ export type MembersRequest =
   | { readonly kind: 'demote'; readonly nodeId: NodeId }
   /** Removes a member for good: its id is never used again. */
   | { readonly kind: 'remove'; readonly nodeId: NodeId }
-
   /** Changes only the addresses of these members. */
   | { readonly kind: 'move'; readonly moved: readonly Member[] }
   /** These members and no others. */

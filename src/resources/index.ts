@@ -7,6 +7,7 @@ export {
   calledWithin,
   detached,
   type Enlistable,
+  inBranch,
   outside,
   type RawUse,
   supervised,

@@ -9,7 +9,7 @@ import {
   toError,
   waitAtMost,
 } from '../../base/index.ts'
-import { ambientTransaction } from '../../resources/index.ts'
+import { ambientTransaction, inBranch } from '../../resources/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { ScanOptions, ScanResult } from '../engine/branch.ts'
 import type { KvOutcome } from '../wire/index.ts'
@@ -169,16 +169,9 @@ export class KeyValueStore {
   }
 
   /** Runs a call in the surrounding transaction, or as its own. */
-  async #call<T>(inBranch: (branch: KeyValueBranch) => Promise<T>, alone: () => Promise<T>): Promise<T> {
+  async #call<T>(work: (branch: KeyValueBranch) => Promise<T>, alone: () => Promise<T>): Promise<T> {
     const tx = ambientTransaction()
-    if (tx === undefined) return awake(this.#clock, alone)
-    // Count the call from here, because without an await it may still wait for its branch when the callback ends.
-    const done = tx.started(this.name)
-    try {
-      return await inBranch(await tx.enlist(this))
-    } finally {
-      done()
-    }
+    return tx === undefined ? awake(this.#clock, alone) : inBranch(tx, this, work)
   }
 
   /** Uses a branch rather than one statement, so that the sum is known even if the answer to the commit is lost. */

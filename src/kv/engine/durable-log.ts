@@ -21,7 +21,6 @@ export class DurableLog {
   readonly #uniquePrefixes: readonly string[]
   /** Called after every `append`, to start checkpoints. */
   onAppended: (() => void) | undefined
-
   #wal: Wal | undefined
   #appendedBytes = 0
 

@@ -37,7 +37,6 @@ export class Joining {
   readonly #gate: Gate
   readonly #selfWaits: SelfWaits
   readonly #waits: LockWaitReporter
-
   readonly #closeTimeoutMs: number
   readonly #clock: Clock
   #closing: Promise<void> | undefined

@@ -78,7 +78,6 @@ export class WalJournal {
   private constructor(wal: Wal, states: States, options: WalJournalOptions) {
     this.#wal = wal
     this.#states = states
-
     this.#options = options
     this.found = [...states.all()]
   }

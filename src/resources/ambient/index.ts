@@ -10,4 +10,4 @@ export {
 } from './context.ts'
 export { atPlace } from './place.ts'
 export type { RawUse } from './raw-use.ts'
-export type { AmbientTransaction, Enlistable } from './transaction.ts'
+export { type AmbientTransaction, type Enlistable, inBranch } from './transaction.ts'
