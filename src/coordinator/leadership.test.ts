@@ -339,3 +339,18 @@ test('P7: a database that is down, with its decisions undelivered, does not keep
   await settle()
   expect([asked.word, told.word]).toEqual(['aborted presumed', 'aborted requested'])
 })
+
+test('P6: a coordinator that no longer leads keeps no timer for votes, decisions or finished transactions', async () => {
+  const bench = await TestCoordinator.leading()
+  const [voting, decided, finished] = [newTxid(), newTxid(), newTxid()]
+  bench.commit(voting, MIXED)
+  bench.commit(decided, MIXED)
+  bench.commit(finished)
+  await settle()
+  for (const number of [1, 2]) bench.vote(decided, number)
+  await settle()
+  bench.ack(finished, 0, 1)
+  expect(bench.coordinator.status()).toMatchObject({ preparingCount: 1, undeliveredCount: 2 })
+  bench.log.follow()
+  expect(bench.clock.timers).toBe(0)
+})
