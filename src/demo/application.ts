@@ -2,6 +2,7 @@ import { openSync, writeSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Prng, systemClock } from '../base/index.ts'
 import { Concordat, ConcordatError, OutcomeUnknownError, TransactionAbortedError } from '../client/index.ts'
+import { ResourceUnavailableError } from '../resources/index.ts'
 import { Refused, SagaCompensatedError } from '../saga/index.ts'
 import { openCompanies } from './companies.ts'
 import type { ApplicationNews, ApplicationOrders } from './messages.ts'
@@ -164,6 +165,7 @@ async function untilDone(work: () => Promise<void>): Promise<void> {
 }
 
 function describe(error: unknown): string {
+  if (error instanceof ResourceUnavailableError) return `a database could not be reached (${error.code})`
   if (error instanceof TransactionAbortedError) return `${error.code} ${error.reason}`
   if (error instanceof ConcordatError) return error.code
   // `fetch` gives every failure the same message; the cause has the reason.

@@ -155,9 +155,24 @@ function applicationLines(report: DemoReport, audit: Audit, faults: Faults): rea
   ]
   if (unheard > 0)
     lines.push(`  ${count(unheard)} more committed, but the application was killed before it could report it`)
-  for (const [fault, times] of [...faults].sort((a, b) => b[1] - a[1]).slice(0, 3))
-    lines.push(`  rolled back ${times === 1 ? 'once' : `${count(times)} times`}: ${fault}`)
-  return lines
+  return [...lines, ...rollbackLines(report.aborted, faults)]
+}
+
+/** How many reasons for a rollback get a line of their own. */
+const FAULTS_NAMED = 3
+
+/** Why bookings were rolled back. The numbers add up to `aborted`. Exported for its test. */
+export function rollbackLines(aborted: number, faults: Faults): readonly string[] {
+  const sumOf = (reasons: readonly [string, number][]): number => reasons.reduce((sum, [, times]) => sum + times, 0)
+  const sorted = [...faults].sort((a, b) => b[1] - a[1])
+  const reasons: readonly [string, number][] = [
+    ['a seat or room was taken, or the money was not enough', aborted - sumOf(sorted)],
+    ...sorted.slice(0, FAULTS_NAMED),
+    ['other reasons', sumOf(sorted.slice(FAULTS_NAMED))],
+  ]
+  return reasons
+    .filter(([, times]) => times > 0)
+    .map(([reason, times]) => `  rolled back ${times === 1 ? 'once' : `${count(times)} times`}: ${reason}`)
 }
 
 function killLines({ unavailableMs, inDoubtMs }: DemoReport): readonly string[] {
