@@ -3,7 +3,14 @@ import { mkdirSync } from 'node:fs'
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type ClusterId, option, parseClusterId, parseNodeId, systemClock, toError } from '../base/index.ts'
-import { Coordinator, type CoordinatorClient, DeadlockDetector, localClient, Resolver } from '../coordinator/index.ts'
+import {
+  Coordinator,
+  type CoordinatorClient,
+  DeadlockDetector,
+  databaseHolder,
+  localClient,
+  Resolver,
+} from '../coordinator/index.ts'
 import { Replica } from '../replica/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { databaseOf } from '../txn/index.ts'
@@ -50,12 +57,7 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<Coordinato
   })
   const parts = { clusterId, clock: systemClock, logger }
   const coordinator = new Coordinator({ ...parts, log: replica, seed: randomSeed() })
-  const resolver = new Resolver({
-    ...parts,
-    coordinator,
-    resources: resources.map(({ name, inDoubt }) => ({ name, branches: inDoubt })),
-    seed: randomSeed(),
-  })
+  const resolver = new Resolver({ ...parts, coordinator, holders: resources.map(databaseHolder), seed: randomSeed() })
   const deadlocks = new DeadlockDetector({ resources, clock: systemClock, logger })
   const close = async (): Promise<void> => {
     deadlocks.close()

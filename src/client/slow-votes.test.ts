@@ -1,7 +1,7 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type NodeId, parseClusterId, silentLogger, systemClock } from '../base/index.ts'
-import { Coordinator, type CoordinatorClient, localClient, Resolver } from '../coordinator/index.ts'
+import { Coordinator, type CoordinatorClient, databaseHolder, localClient, Resolver } from '../coordinator/index.ts'
 import { Replica } from '../replica/index.ts'
 import { MemoryDisk } from '../wal/index.ts'
 import { Concordat } from './index.ts'
@@ -38,8 +38,8 @@ beforeAll(async () => {
   const parts = { clusterId, clock: systemClock, seed: 1 }
   coordinator = new Coordinator({ ...parts, log })
   const databases = [trips.flights, trips.payments, ...(trips.hotels === undefined ? [] : [trips.hotels])]
-  const resources = databases.map(({ name, inDoubt }) => ({ name, branches: inDoubt }))
-  resolver = new Resolver({ ...parts, coordinator, resources, options: { scanMs: 50, graceMs: GRACE_MS } })
+  const holders = databases.map(databaseHolder)
+  resolver = new Resolver({ ...parts, coordinator, holders, options: { scanMs: 50, graceMs: GRACE_MS } })
   await coordinator.start()
   resolver.start()
   coordinators = localClient(coordinator, systemClock)

@@ -1,9 +1,9 @@
-import type { Logger } from '../base/index.ts'
-import { type Clock, type ClusterId, type Txid, unreachable } from '../base/index.ts'
-import type { BranchIdentity, Evidence, PreparedBranch, PreparedBranches, SettleResult } from '../resources/index.ts'
+import { assert, type Clock, type ClusterId, type Logger, type Txid, unreachable } from '../base/index.ts'
+import type { Evidence, PreparedBranch } from '../resources/index.ts'
 import type { BranchRecord, Decision, Knowledge } from '../txn/index.ts'
 import type { Coordinator } from './coordinator.ts'
 import type { UndeliveredDecision } from './decision-delivery.ts'
+import type { Holder } from './holder.ts'
 import type { ResolverOptions } from './resolver-options.ts'
 
 /** The parts of a coordinator that the resolver uses. */
@@ -29,12 +29,11 @@ export type ResolverCoordinator = Pick<
 export interface BranchSettlerParts {
   readonly coordinator: ResolverCoordinator
   readonly clusterId: ClusterId
-  readonly resource: string
-  readonly branches: PreparedBranches
+  readonly holder: Holder
   readonly logger: Logger
   readonly clock: Clock
   readonly options: Pick<ResolverOptions, 'evidenceTries' | 'graceMs'>
-  /** Runs a call to the database, and rejects when it takes too long. */
+  /** Runs a call to the holder, and rejects when it takes too long. */
   readonly bounded: <T>(call: Promise<T>) => Promise<T>
 }
 
@@ -63,10 +62,10 @@ export class BranchSettler {
   }
 
   /**
-   * Ends a branch that its database lists as prepared. Returns whether it has ended.
+   * Ends a branch that its holder lists as prepared. Returns whether it has ended.
    *
    * @param mayPresume whether an unknown transaction may be presumed aborted now
-   * @throws the errors of the database
+   * @throws the errors of the holder
    */
   async settlePrepared(branch: PreparedBranch, mayPresume: boolean): Promise<boolean> {
     this.#misses.delete(keyOf(branch.txid, branch))
@@ -74,10 +73,12 @@ export class BranchSettler {
     if (known === undefined) return false
     const isCovered = known === 'abort' || this.#isCovered(branch)
     const decision = isCovered ? known : 'abort'
-    const result = await this.#end(branch, decision)
-    const { logger, resource } = this.#parts
+    const { holder, bounded, logger } = this.#parts
+    const { name: resource } = holder
+    const result = await bounded(holder.decide(branch, decision))
     logger.debug({ resource, gid: branch.gid, decision, result: result.kind }, 'a prepared branch was settled')
     // `busy`: the session that prepared it lives, so try again later. `unknownGid`: another process ended it, and the next scan finds out how.
+    // `endedOtherwise`: the decision's delivery gets the same answer, and records it.
     if (result.kind !== 'done') return false
     this.#parts.coordinator.recovered(branch.txid, branch.branch, resource, decision)
     if (isCovered) this.#parts.coordinator.ack(branch.txid, [branch.branch])
@@ -90,9 +91,10 @@ export class BranchSettler {
    * @throws the errors of the database
    */
   async settleEnded({ txid, decision }: UndeliveredDecision, record: BranchRecord): Promise<void> {
-    const { branches, clusterId, bounded, coordinator } = this.#parts
+    const { holder, clusterId, bounded, coordinator } = this.#parts
     const { branch } = record
-    const evidence = await bounded(branches.evidence({ cluster: clusterId, txid, branch }, record.evidence))
+    assert(holder.ended !== undefined, 'only a database ends branches without an ACK')
+    const evidence = await bounded(holder.ended.evidence({ cluster: clusterId, txid, branch }, record.evidence))
     const key = keyOf(txid, record)
     if (this.#isConclusive(evidence, decision, key)) {
       this.#misses.delete(key)
@@ -133,18 +135,12 @@ export class BranchSettler {
     if (!isPromised) return coordinator.awaited(txid)?.some((record) => record.branch === branch) ?? true
     const named = coordinator.transaction(txid)?.branches ?? []
     if (named.length === 0 || named.some((record) => record.branch === branch)) return true
-    const { logger, resource } = this.#parts
+    const { logger, holder } = this.#parts
     logger.error(
-      { resource, gid },
+      { resource: holder.name, gid },
       'a prepared branch is not among those that its transaction committed; it is rolled back',
     )
     return false
-  }
-
-  #end({ cluster, txid, branch }: BranchIdentity, decision: Decision): Promise<SettleResult> {
-    const { branches, bounded } = this.#parts
-    const identity = { cluster, txid, branch }
-    return bounded(decision === 'commit' ? branches.commit(identity) : branches.abort(identity))
   }
 }
 

@@ -4,6 +4,7 @@ import { settle } from '../base/testing/virtual-clock.ts'
 import { encodeCommands, type LedgerCommand } from '../txn/index.ts'
 import { CLUSTER, LOCAL, MIXED, newTxid, TestCoordinator } from './coordinator.test-support.ts'
 import { FakeDatabase } from './fake-database.test-support.ts'
+import { databaseHolder } from './holder.ts'
 import { MemoryLog } from './memory-log.test-support.ts'
 import { Resolver } from './resolver.ts'
 
@@ -27,7 +28,7 @@ async function guarded(...later: readonly LedgerCommand[]) {
   const resolver = new Resolver({
     coordinator: bench.coordinator,
     clusterId: CLUSTER,
-    resources: [{ name: 'flights', branches: flights }],
+    holders: [databaseHolder({ name: 'flights', inDoubt: flights })],
     clock: bench.clock,
     seed: 1,
   })

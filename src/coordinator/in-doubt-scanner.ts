@@ -10,11 +10,12 @@ import {
   toError,
   withinTime,
 } from '../base/index.ts'
-import { type PreparedBranch, type PreparedBranches, ResourceUnavailableError } from '../resources/index.ts'
+import { type PreparedBranch, ResourceUnavailableError } from '../resources/index.ts'
 import { databaseOf } from '../txn/index.ts'
 import { forEachLimited } from './bounded-work.ts'
 import { BranchSettler, type ResolverCoordinator } from './branch-settler.ts'
 import type { OverdueBranch } from './decision-delivery.ts'
+import type { Holder } from './holder.ts'
 import { LostBranches } from './lost-branches.ts'
 import { RecentDoubts } from './recent-doubts.ts'
 import { resendDelayMs } from './resend-delay.ts'
@@ -22,8 +23,7 @@ import type { ResolverOptions } from './resolver-options.ts'
 import type { ResolverResourceStatus } from './resolver-status.ts'
 
 export interface InDoubtScannerParts {
-  readonly name: string
-  readonly branches: PreparedBranches
+  readonly holder: Holder
   readonly coordinator: ResolverCoordinator
   readonly clusterId: ClusterId
   readonly clock: Clock
@@ -36,7 +36,7 @@ export interface InDoubtScannerParts {
 const QUANTUM_MS = 100
 
 /**
- * Scans one resource for branches that their application does not finish. Each resource has its own scanner, so one
+ * Scans one holder for branches that their application does not finish. Each holder has its own scanner, so one
  * that is down delays no other.
  */
 export class InDoubtScanner {
@@ -65,26 +65,14 @@ export class InDoubtScanner {
 
   constructor(parts: InDoubtScannerParts) {
     this.#parts = parts
-    const { name, branches, coordinator, clusterId, clock, logger, options } = parts
-    this.#settler = new BranchSettler({
-      coordinator,
-      clusterId,
-      resource: name,
-      branches,
-      logger,
-      clock,
-      options,
-      bounded: (call) => this.#bounded(call),
-    })
-    const rows = branches.witnesses
-    if (rows !== undefined) {
-      const bounded = <T>(call: Promise<T>): Promise<T> => this.#bounded(call)
-      this.#lost = new LostBranches({ resource: name, rows, coordinator, clusterId, logger, bounded })
-    }
+    const bounded = <T>(call: Promise<T>): Promise<T> => this.#bounded(call)
+    const rows = parts.holder.ended?.witnesses
+    this.#settler = new BranchSettler({ ...parts, bounded })
+    this.#lost = rows && new LostBranches({ ...parts, resource: this.name, rows, bounded })
   }
 
   get name(): string {
-    return this.#parts.name
+    return this.#parts.holder.name
   }
 
   /** Scans now, again after the grace time of the branches found, and then periodically. */
@@ -120,7 +108,7 @@ export class InDoubtScanner {
     const nowMs = this.#parts.clock.monotonicMs()
     const since = (ms: number | undefined) => (ms === undefined ? undefined : nowMs - ms)
     return {
-      name: this.#parts.name,
+      name: this.name,
       inDoubtCount: this.#inDoubtCount,
       oldestMs: !this.#inDoubtCount ? undefined : this.#oldest.ageMs + nowMs - this.#oldest.atMs,
       error: this.#error?.message,
@@ -182,8 +170,8 @@ export class InDoubtScanner {
 
   /** Returns true when another scan is needed soon. */
   async #scan(startedMs: number): Promise<boolean> {
-    const { branches, clusterId, options } = this.#parts
-    const listed = await this.#bounded(branches.list(clusterId)).catch((thrown: unknown) => {
+    const { holder, clusterId, options } = this.#parts
+    const listed = await this.#bounded(holder.inDoubt(clusterId)).catch((thrown: unknown) => {
       this.#inDoubtCount = undefined
       throw thrown
     })
@@ -255,44 +243,45 @@ export class InDoubtScanner {
    * ended.
    */
   #endedBranches(listed: ReadonlySet<string>, listedMs: number): OverdueBranch[] {
-    const { coordinator, clusterId, name, options } = this.#parts
+    const { coordinator, clusterId, holder, options } = this.#parts
+    if (holder.ended === undefined) return []
     const found: OverdueBranch[] = []
     for (const [transaction, record] of coordinator.overdue(listedMs - options.graceMs)) {
       if (found.length >= options.endedBranchesMax) break
-      if (databaseOf(record) !== name) continue
+      if (databaseOf(record) !== holder.name) continue
       if (!listed.has(makeGid(clusterId, transaction.txid, record.branch))) found.push([transaction, record])
     }
     return found
   }
 
   async #forgetEvidence(): Promise<void> {
-    const { clock, options, coordinator, branches, clusterId } = this.#parts
+    const { clock, options, coordinator, holder, clusterId } = this.#parts
     const nowMs = clock.monotonicMs()
     if (nowMs - this.#lastForgottenMs < options.forgetEvidenceMs || !coordinator.isLeading) return
     this.#lastForgottenMs = nowMs
     const boundMs = coordinator.evidenceBoundMs()
-    if (boundMs > 0) await this.#bounded(branches.forgetEvidence(clusterId, boundMs))
+    if (boundMs > 0 && holder.ended !== undefined) await this.#bounded(holder.ended.forgetEvidence(clusterId, boundMs))
   }
 
   #bounded<T>(call: Promise<T>): Promise<T> {
-    const { clock, options, name } = this.#parts
+    const { clock, options } = this.#parts
     return withinTime(clock, options.callTimeoutMs, call, () => {
-      return new ResourceUnavailableError(name, `it did not answer within ${options.callTimeoutMs} ms`)
+      return new ResourceUnavailableError(this.name, `it did not answer within ${options.callTimeoutMs} ms`)
     })
   }
 
   #recovered(): void {
-    if (this.#error !== undefined) this.#parts.logger.info({ resource: this.#parts.name }, 'the resource answers again')
+    if (this.#error !== undefined) this.#parts.logger.info({ resource: this.name }, 'the resource answers again')
     this.#error = undefined
     this.#failures = 0
   }
 
   #failed(error: Error): void {
-    const { name, logger, clock } = this.#parts
+    const { logger, clock } = this.#parts
     this.#failures++
     const code = error instanceof ConcordatError ? error.code : undefined
     if (this.#error?.message !== error.message)
-      logger.warn({ resource: name, code, err: error }, 'the resolver cannot settle branches here')
+      logger.warn({ resource: this.name, code, err: error }, 'the resolver cannot settle branches here')
     this.#error = { message: error.message, sinceMs: this.#error?.sinceMs ?? clock.monotonicMs() }
   }
 }

@@ -18,6 +18,7 @@ import {
 import { MemoryDisk } from '../wal/index.ts'
 import { CLUSTER } from './coordinator.test-support.ts'
 import { Coordinator } from './coordinator.ts'
+import { databaseHolder } from './holder.ts'
 import { localClient } from './local-client.ts'
 import { Resolver } from './resolver.ts'
 
@@ -92,8 +93,8 @@ async function startCoordinator(kind: Kind, url: string): Promise<Coordinator> {
   const shared = { clusterId: CLUSTER, clock: systemClock, seed: 1 }
   const coordinator = new Coordinator({ ...shared, log })
   const { inDoubt: branches } = await kind.open(url)
-  const resources = [{ name: 'flights', branches }]
-  const resolver = new Resolver({ ...shared, coordinator, resources, options: { scanMs: 100, retryMaxMs: 200 } })
+  const holders = [databaseHolder({ name: 'flights', inDoubt: branches })]
+  const resolver = new Resolver({ ...shared, coordinator, holders, options: { scanMs: 100, retryMaxMs: 200 } })
   onTestFinished(async () => {
     await resolver.close()
     await coordinator.close()

@@ -3,6 +3,7 @@ import type { BranchId, Txid } from '../base/index.ts'
 import type { Decision } from '../txn/index.ts'
 import { LOCAL, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
 import { FakeDatabase } from './fake-database.test-support.ts'
+import { databaseHolder } from './holder.ts'
 import { Resolver } from './resolver.ts'
 
 /** A leader with a resolver that may not end anything yet. */
@@ -10,8 +11,8 @@ async function world() {
   const bench = await TestCoordinator.leading()
   const { coordinator, clock } = bench
   const flights = new FakeDatabase()
-  const resources = [{ name: 'flights', branches: flights }]
-  const resolver = new Resolver({ coordinator, clusterId: coordinator.clusterId, resources, clock, seed: 1 })
+  const holders = [databaseHolder({ name: 'flights', inDoubt: flights })]
+  const resolver = new Resolver({ coordinator, clusterId: coordinator.clusterId, holders, clock, seed: 1 })
   resolver.start()
   return { bench, flights }
 }

@@ -18,6 +18,7 @@ import type { BranchRecord } from '../txn/index.ts'
 import { MemoryDisk } from '../wal/index.ts'
 import { CLUSTER } from './coordinator.test-support.ts'
 import { Coordinator } from './coordinator.ts'
+import { databaseHolder } from './holder.ts'
 import { localClient } from './local-client.ts'
 import type { CoordinatorClient } from './requests.ts'
 import { Resolver } from './resolver.ts'
@@ -157,7 +158,7 @@ function resolverSuite(startDatabase: (servers: LocalServers) => Promise<Databas
     resolver = new Resolver({
       coordinator,
       clusterId: CLUSTER,
-      resources: [{ name: 'flights', branches: inDoubt }],
+      holders: [databaseHolder({ name: 'flights', inDoubt })],
       clock: systemClock,
       seed: 1,
       options: { scanMs: 100, graceMs: 150, retryMaxMs: 200 },

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { type BranchId, makeGid } from '../base/index.ts'
 import { branch, CLUSTER, LOCAL, MIXED, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
 import { FakeDatabase } from './fake-database.test-support.ts'
+import { databaseHolder } from './holder.ts'
 import { Resolver } from './resolver.ts'
 import type { ResolverOptions } from './resolver-options.ts'
 
@@ -16,9 +17,9 @@ function resolverOf(bench: TestCoordinator, options: Partial<ResolverOptions> = 
   const resolver = new Resolver({
     coordinator: bench.coordinator,
     clusterId: bench.coordinator.clusterId,
-    resources: [
-      { name: 'flights', branches: flights },
-      { name: 'hotels', branches: hotels },
+    holders: [
+      databaseHolder({ name: 'flights', inDoubt: flights }),
+      databaseHolder({ name: 'hotels', inDoubt: hotels }),
     ],
     clock: bench.clock,
     seed: 1,

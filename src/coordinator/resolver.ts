@@ -1,7 +1,7 @@
 import { type Clock, type ClusterId, type Logger, Prng, silentLogger, withPoints } from '../base/index.ts'
-import type { PreparedBranches } from '../resources/index.ts'
 import { databaseOf } from '../txn/index.ts'
 import type { ResolverCoordinator } from './branch-settler.ts'
+import type { Holder } from './holder.ts'
 import { InDoubtScanner } from './in-doubt-scanner.ts'
 import { RESOLVER_DEFAULTS, type ResolverOptions } from './resolver-options.ts'
 import type { ResolverStatus } from './resolver-status.ts'
@@ -10,8 +10,8 @@ import { RESOLVER_POINTS } from './seam-points.ts'
 export interface ResolverParts {
   readonly coordinator: ResolverCoordinator
   readonly clusterId: ClusterId
-  /** The databases, under the names that applications use. The caller closes them. */
-  readonly resources: readonly { readonly name: string; readonly branches: PreparedBranches }[]
+  /** The databases, under the names that applications use, and the services with URLs. The caller closes them. */
+  readonly holders: readonly Holder[]
   readonly clock: Clock
   /** Seeds the jitter of retries. */
   readonly seed: number
@@ -38,8 +38,8 @@ export class Resolver {
     this.#options = { ...RESOLVER_DEFAULTS, ...parts.options }
     const prng = new Prng(parts.seed)
     const shared = { coordinator, clusterId, clock, prng, options: this.#options, logger }
-    this.#scanners = parts.resources.map(
-      ({ name, branches }) => new InDoubtScanner({ ...shared, name, branches: withPoints(branches, RESOLVER_POINTS) }),
+    this.#scanners = parts.holders.map(
+      (holder) => new InDoubtScanner({ ...shared, holder: withPoints(holder, RESOLVER_POINTS) }),
     )
   }
 
@@ -54,7 +54,7 @@ export class Resolver {
     if (this.#parts.coordinator.isLeading) this.#begin()
   }
 
-  /** Scans every resource now, and again after the grace time. */
+  /** Scans every holder now, and again after the grace time. */
   scan(): void {
     for (const scanner of this.#scanners) scanner.alert()
   }

@@ -1,5 +1,5 @@
 import type { CallPoints, SeamPoints, Txid } from '../base/index.ts'
-import type { BranchIdentity, PreparedBranches, SettleResult } from '../resources/index.ts'
+import type { Holder } from './holder.ts'
 import type { LeadingCoordinator } from './leading-coordinator.ts'
 import type { ParticipantClient } from './participant-client.ts'
 import type { Reply } from './requests.ts'
@@ -21,22 +21,20 @@ export const PARTICIPANT_POINTS: SeamPoints<ParticipantClient> = {
   send: (_, { kind, txid }) => ({ txid, before: `coordinator.${kind}.before-send`, after: `coordinator.${kind}.sent` }),
 }
 
-/** The crash points of the resolver's calls to a database. */
-export const RESOLVER_POINTS: SeamPoints<PreparedBranches> = { commit: settlePoints, abort: settlePoints }
+/** The crash points of the resolver's calls. */
+export const RESOLVER_POINTS: SeamPoints<Holder> = {
+  decide: ({ txid }) => ({
+    txid,
+    before: 'coordinator.resolver.before-settle',
+    after: 'coordinator.resolver.settled',
+    isDone: ({ kind }) => kind === 'done',
+  }),
+}
 
 function answerPoints(txid: Txid): (reply: Reply) => CallPoints | undefined {
   return (reply) => {
     const outcome = reply.kind === 'outcome' ? reply.outcome.kind : undefined
     if (outcome !== 'committed' && outcome !== 'aborted') return undefined
     return { txid, before: 'coordinator.answer.before-send', after: 'coordinator.answer.sent' }
-  }
-}
-
-function settlePoints({ txid }: BranchIdentity): CallPoints<SettleResult> {
-  return {
-    txid,
-    before: 'coordinator.resolver.before-settle',
-    after: 'coordinator.resolver.settled',
-    isDone: ({ kind }) => kind === 'done',
   }
 }

@@ -14,7 +14,7 @@ function connect(): { receive: (message: Message) => void; sent: Message[] } {
   }
   const limits = { openMax: 9, branchesMax: 9, bytesMax: 9_999 }
   const access = { callerAt: () => ({}), denialOf: () => undefined }
-  const participants = { whenEnded: (...given: readonly unknown[]) => (given[3] as () => void)() }
+  const participants = { hasVoted: () => false }
   const services = { access, coordinator, limits, participants, databases: ['flights'] } as unknown as SessionServices
   new ClientSession(connection, services)
   return { receive: (message) => connection.onMessage?.(message), sent }

@@ -3,6 +3,7 @@ import {
   type Coordinator,
   type DeadlockDetector,
   type DeadlockVictim,
+  type ParticipantClient,
   type Reply,
   refusal,
   type WaitSource,
@@ -18,7 +19,7 @@ import {
 import { type BranchRecord, databaseOf } from '../txn/index.ts'
 import type { AdminHandler } from './admin-handler.ts'
 import { type ClientLimits, ClientQuota } from './client-quota.ts'
-import type { DatabaseParticipants } from './database-participants.ts'
+import { whenDatabasesEnded } from './database-participants.ts'
 import type { Caller, Denial, InboundAccess } from './inbound-access.ts'
 
 export interface SessionServices {
@@ -27,7 +28,7 @@ export interface SessionServices {
   readonly access: InboundAccess
   readonly deadlocks: Pick<DeadlockDetector, 'waiting' | 'leave'>
   /** Verifies the proof of a service's vote that an application sends. */
-  readonly participants: Pick<DatabaseParticipants, 'hasVoted' | 'whenEnded'>
+  readonly participants: Pick<ParticipantClient, 'hasVoted'>
   readonly limits: ClientLimits
   /** The names of the configured databases. */
   readonly databases: readonly string[]
@@ -140,7 +141,7 @@ export class ClientSession implements WaitSource {
     this.#sayUnconfigured(message.branches)
     this.#services.coordinator.commit(message, (reply) => {
       this.#quota.give(message)
-      this.#services.participants.whenEnded(message.txid, message.branches, reply, () => this.#reply(message, reply))
+      whenDatabasesEnded(this.#services.coordinator, message, reply, () => this.#reply(message, reply))
     })
   }
 

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { type BranchId, type ClusterId, makeGid, makeTxid, systemClock, type Txid } from '../base/index.ts'
+import { databaseHolder } from '../coordinator/index.ts'
 import { NotLeaderError } from '../replica/index.ts'
 import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, type Resource } from '../resources/index.ts'
 import type { Knowledge } from '../txn/index.ts'
@@ -63,7 +64,7 @@ function handlerOf(given: Given): InDoubtHandler {
     } as never,
     log: { readBarrier: given.barrier ?? (async () => {}) },
     resolver: { status: () => ({ resources: resources.map(({ name }) => ({ name, error: resolverError })) }) as never },
-    places: () => resources.map(inspectedPlace),
+    places: () => resources.map((each) => inspectedPlace(databaseHolder(each), { kind: each.kind }, each.inspection)),
     clusterId: CLUSTER,
     node: 2,
     clock: systemClock,

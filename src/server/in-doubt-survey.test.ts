@@ -2,6 +2,7 @@ import { beforeEach, expect, test } from 'vitest'
 import type { BranchId } from '../base/index.ts'
 import { branch, CLUSTER, newTxid, settle, TestCoordinator } from '../coordinator/coordinator.test-support.ts'
 import { FakeDatabase } from '../coordinator/fake-database.test-support.ts'
+import { databaseHolder } from '../coordinator/index.ts'
 import type { HeldBranch } from '../transport/index.ts'
 import { connectedParticipants } from './connected-participants.ts'
 import { InDoubtSurvey } from './in-doubt-survey.ts'
@@ -38,7 +39,7 @@ function connect(name: string, held: () => Promise<readonly HeldBranch[]>): Inst
  * be seen.
  */
 async function look(own = false, { coordinator, log, clock } = bench) {
-  const database = inspectedPlace({ name: 'flights', kind: 'postgres', inDoubt: flights })
+  const database = inspectedPlace(databaseHolder({ name: 'flights', inDoubt: flights }), { kind: 'postgres' })
   const named = unconfigured.map((participant) => ({ participant, branchCount: 1 }))
   const survey = new InDoubtSurvey({
     coordinator,

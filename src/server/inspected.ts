@@ -1,10 +1,10 @@
 import { type BranchId, type ClusterId, makeGid, type Txid } from '../base/index.ts'
+import type { Holder } from '../coordinator/index.ts'
 import {
   type BranchInDoubt,
   type DatabaseInspector,
   type InDoubtReport,
   NOTHING_BLOCKED,
-  type PreparedBranches,
   type ResourceKind,
 } from '../resources/index.ts'
 
@@ -27,25 +27,17 @@ export interface InspectedDatabase {
   look(): Promise<InDoubtReport>
 }
 
-/** With an inspection the report is detailed; without one it contains what the resolver sees. */
-interface PlaceToInspect extends Pick<Inspected, 'name' | 'kind' | 'participant' | 'obstacle'> {
-  readonly inDoubt: Pick<PreparedBranches, 'list'>
-  readonly inspection?: Pick<DatabaseInspector, 'inDoubt'> | undefined
+/** Makes a holder readable for the in-doubt survey. With an inspection the report is detailed; without one it has what the resolver sees. */
+export function inspectedPlace(
+  holder: Holder,
+  place: Pick<Inspected, 'kind' | 'participant' | 'obstacle'>,
+  inspection?: Pick<DatabaseInspector, 'inDoubt'>,
+): Inspected {
+  return { ...place, name: holder.name, look: (cluster) => inspection?.inDoubt(cluster) ?? list(holder, cluster) }
 }
 
-/** Makes a database or service readable for the in-doubt survey. */
-export function inspectedPlace({ inDoubt, inspection, name, kind, participant, obstacle }: PlaceToInspect): Inspected {
-  return {
-    name,
-    kind,
-    participant,
-    obstacle,
-    look: (cluster) => inspection?.inDoubt(cluster) ?? list(inDoubt, cluster),
-  }
-}
-
-async function list(inDoubt: PlaceToInspect['inDoubt'], cluster: ClusterId): Promise<InDoubtReport> {
-  const branches = await inDoubt.list(cluster)
+async function list(holder: Holder, cluster: ClusterId): Promise<InDoubtReport> {
+  const branches = await holder.inDoubt(cluster)
   return reportOf(branches.map((each) => ({ ...each, ...NOTHING_BLOCKED, owner: undefined, vacuum: undefined })))
 }
 

@@ -1,10 +1,11 @@
 import { type BranchId, type Gid, RecentMap, resourceOfJoined, type Txid } from '../base/index.ts'
 import type { ParticipantClient, ParticipantMessage } from '../coordinator/index.ts'
+import { isDatabaseParticipant } from './database-participants.ts'
 import type { HeldBranches, InstanceRegistry } from './participant-session.ts'
 import type { ServerSeams } from './seams.ts'
 import type { ParticipantStatus } from './status.ts'
 
-/** One process of a participant. */
+/** One process of a participant: a connection (`ParticipantSession`), or a holder that the coordinators call (`HolderInstance`). */
 export interface Instance {
   /** @returns false if the message was not sent */
   send(message: ParticipantMessage): boolean
@@ -13,7 +14,7 @@ export interface Instance {
    * itself.
    */
   isVote?(gid: Gid, proof: string): boolean
-  /** Its branches in doubt. Undefined for services with URLs, which the coordinators query directly. */
+  /** Its branches in doubt. Undefined for holders, which the coordinators ask directly. */
   inDoubt?(): Promise<HeldBranches>
 }
 
@@ -31,7 +32,7 @@ const ADDRESSEES_MAX = 200_000
 const SENDS_MAX = 4
 
 /**
- * The participants in other processes, each a name with any number of instances.
+ * The participants that get PREPARE and decisions from the coordinators, each a name with any number of instances.
  *
  * - PREPARE goes to all instances, and only the one that has the branch answers.
  * - A decision goes to the instance that voted. If that one is gone or does not acknowledge, the others get it in turn:
@@ -52,10 +53,13 @@ export class ParticipantRegistry implements ParticipantClient, InstanceRegistry 
     this.#configured = new Set(configured)
   }
 
-  /** Every known name, with the number of its connected instances. */
+  /** Every known name, except those that stand for databases, with the number of its instances. */
   list(): readonly ParticipantStatus[] {
     const names = new Set([...this.#configured, ...this.#instances.keys()])
-    return [...names].sort().map((name) => ({ name, instances: this.#instances.get(name)?.length ?? 0 }))
+    return [...names]
+      .filter((name) => !isDatabaseParticipant(name))
+      .sort()
+      .map((name) => ({ name, instances: this.#instances.get(name)?.length ?? 0 }))
   }
 
   /** The instances that are connected or have a URL. */

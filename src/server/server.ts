@@ -24,12 +24,12 @@ import { CLIENT_DEFAULTS, type ClientLimits } from './client-quota.ts'
 import { ClientSession } from './client-session.ts'
 import type { ServerConfig } from './config.ts'
 import { ConfigError } from './config-error.ts'
+import { ConfiguredHolders } from './configured-holders.ts'
 import { connectedParticipants } from './connected-participants.ts'
-import { DatabaseParticipants } from './database-participants.ts'
 import { GuardHandler } from './guard-handler.ts'
 import { InDoubtHandler } from './in-doubt-handler.ts'
 import { InboundAccess } from './inbound-access.ts'
-import { type InspectedDatabase, inspectedPlace } from './inspected.ts'
+import type { InspectedDatabase } from './inspected.ts'
 import { lateDecisions } from './late-decisions.ts'
 import { NO_DATA } from './log-config.ts'
 import { makeStatus } from './make-status.ts'
@@ -43,7 +43,7 @@ import { RecentDecisions } from './recent-decisions.ts'
 import { askReleases } from './releases.ts'
 import { ResourceChecks } from './resource-checks.ts'
 import { type ChosenSeams, chooseSeams, drawSeed, type ServerSeams } from './seams.ts'
-import { HttpServices, openHttpServices } from './services/http-services.ts'
+import { type OpenedService, openHttpServices } from './services/http-services.ts'
 import { ConnectedOwners } from './session-owners.ts'
 import { SettleHandler } from './settle-handler.ts'
 import { tlsOptionsOf } from './tls-options.ts'
@@ -86,8 +86,8 @@ export class CoordinatorServer {
   readonly #backups: BackupHandler
   readonly #handler: AdminHandler
   readonly #participants: ParticipantRegistry
-  readonly #databases: DatabaseParticipants
-  readonly #services: HttpServices
+  readonly #services: readonly OpenedService[]
+  readonly #configured: ConfiguredHolders
   readonly #sessions = new Set<ClientSession | ParticipantSession>()
   readonly #owners = new ConnectedOwners(this.#sessions)
   readonly #recent: RecentDecisions | undefined
@@ -101,7 +101,7 @@ export class CoordinatorServer {
     seams: ChosenSeams,
     replica: FleetLog,
     resources: readonly Resource<unknown>[],
-    services: ReturnType<typeof openHttpServices>,
+    services: readonly OpenedService[],
     failed: Promise<Error>,
   ) {
     const { clock } = seams
@@ -112,18 +112,12 @@ export class CoordinatorServer {
     this.#startedMs = clock.monotonicMs()
     this.#replica = replica
     this.#resources = resources
+    this.#services = services
     this.failed = failed
     this.#participants = new ParticipantRegistry(
       config.participants.map(({ name }) => name),
       seams.withTrace,
     )
-    this.#databases = new DatabaseParticipants({
-      others: seams.participants ?? this.#participants,
-      databases: resources,
-      clusterId: config.cluster,
-      coordinator: () => this.#coordinator,
-      logger,
-    })
     const { keepMs, keepCount, openMax } = config.transactions
     // Only the console shows them, and each decision would pay for them.
     const times = config.http === undefined ? undefined : new TransactionTimes(clock)
@@ -135,13 +129,14 @@ export class CoordinatorServer {
       seed: drawSeed(seams),
       options: { keepMs, keepCount, openMax, ...seams.coordination },
       logger,
-      participants: this.#databases,
+      participants: seams.participants ?? this.#participants,
       observers: [
         { leading: () => this.#announceLeader(config.node), following: (leader) => this.#announceLeader(leader) },
         ...[...seams.observers, times, this.#recent].filter((each) => each !== undefined),
       ],
     })
-    this.#services = new HttpServices(services, {
+    this.#configured = new ConfiguredHolders(resources, services, {
+      clusterId: config.cluster,
       coordinator: this.#coordinator,
       registry: this.#participants,
       logger,
@@ -149,7 +144,7 @@ export class CoordinatorServer {
     this.#resolver = new Resolver({
       coordinator: this.#coordinator,
       clusterId: config.cluster,
-      resources: [...resources.map(({ name, inDoubt }) => ({ name, branches: inDoubt })), ...this.#services.inDoubt],
+      holders: this.#configured.holders,
       clock,
       seed: drawSeed(seams),
       options: { scanMs: config.resolver.scanMs, graceMs: config.resolver.graceMs },
@@ -164,12 +159,11 @@ export class CoordinatorServer {
       clients: () => this.#sessions.size,
     })
     this.#backups = new BackupHandler(replica, clock)
-    const databases = resources.map(inspectedPlace)
     const inDoubt = new InDoubtHandler({
       coordinator: this.#coordinator,
       log: replica,
       resolver: this.#resolver,
-      places: () => [...databases, ...this.#services.inspected, ...connectedParticipants(this.#participants)],
+      places: () => [...this.#configured.places, ...connectedParticipants(this.#participants)],
       clusterId: config.cluster,
       node: config.node,
       clock,
@@ -262,7 +256,9 @@ export class CoordinatorServer {
   /** The configured databases, for a look at what prepared branches hold up there. */
   get databases(): readonly InspectedDatabase[] {
     const { cluster } = this.#config
-    return this.#resources.map(inspectedPlace).map(({ name, look }) => ({ name, look: () => look(cluster) }))
+    return this.#configured.places
+      .filter(({ kind }) => kind !== 'service')
+      .map(({ name, look }) => ({ name, look: () => look(cluster) }))
   }
 
   /** This node's own view of itself and the fleet. */
@@ -271,7 +267,7 @@ export class CoordinatorServer {
       coordinator: this.#coordinator.status(),
       resolver: this.#resolver.status(),
       deadlocks: this.#deadlocks.status,
-      fatalOf: (resource) => this.#checks.fatalOf(resource) ?? this.#services.obstacleOf(resource),
+      fatalOf: (resource) => this.#checks.fatalOf(resource) ?? this.#configured.obstacleOf(resource),
       config: this.#config,
       members: this.#replica.members(),
       participants: this.#participants.list(),
@@ -306,7 +302,8 @@ export class CoordinatorServer {
     for (const session of this.#sessions) session.close('this coordinator is stopping')
     await this.#listener?.close()
     await this.#coordinator.close()
-    this.#services.close()
+    this.#configured.close()
+    for (const { service } of this.#services) service.close()
     await Promise.allSettled(this.#resources.map((resource) => resource.inDoubt.close()))
   }
 
@@ -369,7 +366,7 @@ export class CoordinatorServer {
       handler: this.#handler,
       access: this.#access,
       deadlocks: this.#deadlocks,
-      participants: this.#databases,
+      participants: this.#seams.participants ?? this.#participants,
       limits: clientLimits(this.#config),
       databases: this.#config.resources.map(({ name }) => name),
       hint: (leader) => this.#hint(leader),

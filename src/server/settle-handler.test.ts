@@ -10,6 +10,7 @@ import {
   TestCoordinator,
 } from '../coordinator/coordinator.test-support.ts'
 import { FakeDatabase } from '../coordinator/fake-database.test-support.ts'
+import { databaseHolder } from '../coordinator/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { QUESTIONS } from './admin-questions.ts'
 import { InDoubtHandler } from './in-doubt-handler.ts'
@@ -28,7 +29,7 @@ async function handler(releases: readonly Release[] = []) {
   const service = { name: 'mail', kind: 'service', inDoubt: mail } as const
   const inDoubt = new InDoubtHandler({
     ...shared,
-    places: () => [...resources, service].map(inspectedPlace),
+    places: () => [...resources, service].map((each) => inspectedPlace(databaseHolder(each), { kind: each.kind })),
     resolver: { status: () => ({ resources: [] }) as never },
   })
   const settleHandler = new SettleHandler({ ...shared, inDoubt, releases: async () => releases })

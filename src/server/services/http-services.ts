@@ -1,17 +1,13 @@
 import type { ServiceCredentials } from '../../api/index.ts'
-import { type Logger, toError } from '../../base/index.ts'
-import type { ResolverParts } from '../../coordinator/index.ts'
+import { toError } from '../../base/index.ts'
 import { TlsMaterial } from '../../transport/index.ts'
 import type { ServerConfig } from '../config.ts'
 import { ConfigError } from '../config-error.ts'
-import { type Inspected, inspectedPlace } from '../inspected.ts'
-import type { ParticipantRegistry } from '../participant-registry.ts'
 import type { ChosenSeams } from '../seams.ts'
-import { HttpInDoubt } from './http-in-doubt.ts'
-import { HttpInstance, type HttpInstanceParts } from './http-instance.ts'
 import { HttpService } from './http-service.ts'
 
-interface OpenedService {
+/** One URL of a configured service. */
+export interface OpenedService {
   readonly service: HttpService
   readonly concurrency: number
   /** Its name in the resolver's status and for operators. */
@@ -47,51 +43,6 @@ export function openHttpServices(
       label: urls.length === 1 ? name : `${name} at ${url}`,
     }))
   })
-}
-
-export interface HttpServicesParts extends Pick<HttpInstanceParts, 'coordinator'> {
-  readonly registry: ParticipantRegistry
-  readonly logger: Logger
-}
-
-/** Adds the services with URLs to the registry, next to the connected participants. */
-export class HttpServices {
-  /** For the resolver, which settles branches left behind. */
-  readonly inDoubt: ResolverParts['resources']
-  /** For the in-doubt survey. */
-  readonly inspected: readonly Inspected[]
-  /** By label. */
-  readonly #instances: ReadonlyMap<string, HttpInstance>
-
-  constructor(opened: readonly OpenedService[], { coordinator, registry, logger }: HttpServicesParts) {
-    this.inDoubt = opened.map(({ service, label }) => ({ name: label, branches: new HttpInDoubt(service) }))
-    this.inspected = opened.map(({ service: { name: participant }, label: name }, index) =>
-      inspectedPlace({
-        name,
-        kind: 'service',
-        participant,
-        inDoubt: this.inDoubt[index]!.branches,
-        obstacle: () => this.obstacleOf(name),
-      }),
-    )
-    this.#instances = new Map(
-      opened.map(({ service, concurrency, label }) => {
-        const instance = new HttpInstance({ service, coordinator, registry, logger, concurrency })
-        registry.enter(service.name, instance)
-        return [label, instance]
-      }),
-    )
-  }
-
-  /** Why a service does not acknowledge a decision; undefined if it does, and for a database. */
-  obstacleOf(label: string): string | undefined {
-    return this.#instances.get(label)?.obstacle
-  }
-
-  /** Makes no more calls. */
-  close(): void {
-    for (const instance of this.#instances.values()) instance.close()
-  }
 }
 
 function credentialsOf({ secret, token }: ServerConfig['participants'][number]): ServiceCredentials {

@@ -1,0 +1,63 @@
+import type { ClusterId, Gid, TraceContext } from '../base/index.ts'
+import type { BranchIdentity, Evidence, PreparedBranch, PreparedBranches, SettleResult } from '../resources/index.ts'
+import type { Decision, Vote } from '../txn/index.ts'
+
+/** A holder's answer to a decision. `endedOtherwise`: the branch had already ended against it, or in an unknown way (`none`). */
+export type HolderAnswer = SettleResult | { readonly kind: 'endedOtherwise'; readonly found: Evidence }
+
+/**
+ * A place that holds branches, and that the coordinators call: a database, or a service with a URL. It mirrors the `Holder` of a
+ * participant's own process. A holder keeps no books and repeats nothing: the leader does both, in the same way for every kind.
+ *
+ * A call that throws is neither a vote nor an acknowledgement.
+ */
+export interface Holder {
+  /** Its name for operators. */
+  readonly name: string
+  /**
+   * Phase one.
+   *
+   * @param limitMs how long the coordinator waits for the vote
+   */
+  vote(
+    branch: BranchIdentity,
+    limitMs: number,
+    trace?: TraceContext,
+  ): Promise<{ readonly vote: Vote; readonly evidence?: string | undefined }>
+  /** Phase two. Repeats are harmless. */
+  decide(branch: BranchIdentity, decision: Decision, trace?: TraceContext): Promise<HolderAnswer>
+  /** The branches of `cluster` that wait for a decision. */
+  inDoubt(cluster: ClusterId): Promise<readonly PreparedBranch[]>
+  /** What a database can prove about branches that have ended. A service has no use for it, because it acknowledges its branches. */
+  readonly ended?: Pick<PreparedBranches, 'evidence' | 'forgetEvidence' | 'witnesses'>
+  /** Verifies the proof of this holder's vote that an application sent. Left out: it gives no proofs. */
+  isVote?(gid: Gid, proof: string): boolean
+}
+
+/**
+ * A database as a holder. Only the session that did the work can prepare a branch, so the vote is a look whether it has:
+ * `PREPARE TRANSACTION` in a failed transaction rolls back without an error.
+ */
+export function databaseHolder({
+  name,
+  inDoubt,
+}: {
+  readonly name: string
+  readonly inDoubt: PreparedBranches
+}): Holder {
+  const find = async (branch: BranchIdentity): Promise<{ readonly evidence?: string | undefined } | undefined> => {
+    if (inDoubt.find !== undefined) return inDoubt.find(branch)
+    const listed = await inDoubt.list(branch.cluster)
+    return listed.some((each) => each.txid === branch.txid && each.branch === branch.branch) ? {} : undefined
+  }
+  return {
+    name,
+    async vote(branch) {
+      const found = await find(branch)
+      return { vote: found === undefined ? 'abort' : 'commit', evidence: found?.evidence }
+    },
+    decide: (branch, decision) => (decision === 'commit' ? inDoubt.commit(branch) : inDoubt.abort(branch)),
+    inDoubt: (cluster) => inDoubt.list(cluster),
+    ended: inDoubt,
+  }
+}
