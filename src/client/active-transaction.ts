@@ -270,7 +270,7 @@ export class ActiveTransaction implements Transaction {
   /** Commits `resource` after all other databases, and then calls `listener`. Its branch must be open. */
   commitLast(resource: Resource<unknown>, listener: () => void): void {
     const branch = databasesIn(this.branches).find((each) => isBranchOf(each, resource))
-    if (branch !== undefined) branch.isLast = true
+    if (branch !== undefined) branch.hasMessages = true
     this.#committed.push(listener)
   }
 

@@ -2,8 +2,7 @@ import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitA
 import type { CoordinatorClient } from '../coordinator/index.ts'
 import type { Decision } from '../txn/index.ts'
 import type { Background } from './background.ts'
-import type { Branch } from './branches/branch.ts'
-import { DatabaseBranch, databasesIn } from './branches/database-branch.ts'
+import { type Branch, type InDoubtBranch, isInDoubt } from './branches/branch.ts'
 import { DEFAULTS } from './defaults.ts'
 
 /** A transaction's branches, and the cluster that decides it. */
@@ -48,16 +47,13 @@ export class Settler {
   /**
    * Phase two: sends COMMIT PREPARED or ROLLBACK PREPARED to every database. Resolves when each was tried once, or after 5 s. Never
    * rejects. The coordinators send the decision to services and key-value stores.
-   *
-   * Lock-only branches commit last, so the next owner of such a lock sees the rows that the other branches wrote. Branches with
-   * messages commit last too, so that readers of a message find the other rows.
    */
   async finish({ txid, branches }: Pick<TransactionBranches, 'txid' | 'branches'>, decision: Decision): Promise<void> {
-    const open = databasesIn(branches).filter(({ phase }) => phase !== 'ended')
+    const open = branches.filter(isInDoubt)
     // Branches that end while the caller waits share one ACK. A later one sends its own.
-    const ended: DatabaseBranch[] = []
+    const ended: Branch[] = []
     let isCallerWaiting = true
-    const end = async (branch: DatabaseBranch): Promise<void> => {
+    const end = async (branch: InDoubtBranch): Promise<void> => {
       hit('client.branch.before-settle', txid)
       const result = await this.#attempt(txid, branch, decision)
       if (result === 'retry') this.#retry(txid, branch, decision)
@@ -66,8 +62,7 @@ export class Settler {
       if (isCallerWaiting) ended.push(branch)
       else this.#acknowledge(txid, [branch])
     }
-    const isLast = (branch: DatabaseBranch): boolean =>
-      decision === 'commit' && (branch.isLast || branch.session?.onlyLocks === true)
+    const isLast = ({ commitsLast }: Branch): boolean => decision === 'commit' && commitsLast === true
     const last = open.filter(isLast)
     const first = Promise.all(open.filter((branch) => !isLast(branch)).map(end))
     const endLast = async (): Promise<unknown> => {
@@ -92,38 +87,34 @@ export class Settler {
     const { txid, branches } = tx
     hit('client.rollback.before', txid)
     const all = Promise.all(
-      branches.map((branch): Promise<unknown> | undefined => {
-        if (branch.hasEnded === true) return undefined
-        const mayBePrepared = branch instanceof DatabaseBranch && branch.phase !== 'open'
-        return mayBePrepared ? this.#attempt(txid, branch, 'abort') : branch.rollBackUnprepared?.()
-      }),
+      branches.map((branch) =>
+        isInDoubt(branch) ? this.#attempt(txid, branch, 'abort') : branch.rollBackUnprepared?.(),
+      ),
     )
     this.#background.track(all)
     await waitAtMost(this.#clock, DEFAULTS.settleWaitMs, all)
     hit('client.rollback.after', txid)
     const left = branches.filter(({ hasEnded }) => hasEnded !== true)
     if (left.length > 0 || tx.mayBeJoined) this.#reportAbort(tx, left)
-    for (const branch of databasesIn(left)) if (branch.phase !== 'ended') this.#retry(txid, branch, 'abort')
+    for (const branch of left.filter(isInDoubt)) this.#retry(txid, branch, 'abort')
   }
 
-  /** Closes the sessions of branches in doubt. In MariaDB the resolver can't end a branch while its session lives. */
+  /** Leaves the branches in doubt to the coordinators' resolver. */
   handOver(branches: readonly Branch[]): void {
-    for (const { phase, opening } of databasesIn(branches)) {
-      if (phase !== 'ended') this.#background.track(opening.then((session) => session.handOver()))
-    }
+    for (const branch of branches.filter(isInDoubt)) this.#background.track(branch.handOver())
   }
 
-  #acknowledge(txid: Txid, branches: readonly DatabaseBranch[]): void {
+  #acknowledge(txid: Txid, branches: readonly Branch[]): void {
     if (branches.length === 0) return
     // Sorted, so that a seed of the simulator always gives the same trace.
-    const numbers = branches.map(({ branchId }) => branchId).sort((a, b) => a - b)
+    const numbers = branches.map(({ record }) => record.branch).sort((a, b) => a - b)
     this.#coordinators.ack(txid, numbers)
   }
 
   #reportAbort({ clusterId, txid }: TransactionBranches, left: readonly Branch[]): void {
-    const databases = databasesIn(left)
+    const databases = left.filter(({ record }) => record.kind === 'local')
     const branches = left.map(({ record }) => record)
-    const request = { clusterId, txid, participant: databases[0]?.resource.name, branches }
+    const request = { clusterId, txid, participant: databases[0]?.record.participant, branches }
     this.#background.repeat({ txid, work: 'abort' }, async () => {
       const reply = await this.#coordinators.abort(request, DEFAULTS.outcomeTimeoutMs)
       if (reply.kind === 'refused') {
@@ -137,14 +128,14 @@ export class Settler {
       // These branches ended before the coordinators knew the transaction. For the others, `#retry` sends the ACK.
       this.#acknowledge(
         txid,
-        databases.filter(({ phase }) => phase === 'ended'),
+        databases.filter((branch) => !isInDoubt(branch)),
       )
       return true
     })
   }
 
-  #retry(txid: Txid, branch: DatabaseBranch, decision: Decision): void {
-    const what = { txid, resource: branch.resource.name, decision }
+  #retry(txid: Txid, branch: InDoubtBranch, decision: Decision): void {
+    const what = { txid, resource: branch.record.participant, decision }
     const attempt = async (): Promise<boolean> => {
       const result = await this.#attempt(txid, branch, decision)
       if (result === 'done') this.#acknowledge(txid, [branch])
@@ -153,8 +144,8 @@ export class Settler {
     this.#background.repeat(what, attempt, { attemptsMax: ATTEMPTS_MAX, onGivenUp: () => this.handOver([branch]) })
   }
 
-  async #attempt(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<Attempt> {
-    const what = { txid, resource: branch.resource.name, decision }
+  async #attempt(txid: Txid, branch: InDoubtBranch, decision: Decision): Promise<Attempt> {
+    const what = { txid, resource: branch.record.participant, decision }
     try {
       const result = await branch.settle(decision)
       if (result.kind !== 'unproven') return result.kind === 'done' ? 'done' : 'retry'

@@ -1,7 +1,7 @@
 import type { BranchId, Clock } from '../../base/index.ts'
 import type { KvError } from '../../kv/index.ts'
 import type { BranchSession, Evidence, PrepareResult } from '../../resources/index.ts'
-import type { BranchRecord } from '../../txn/index.ts'
+import type { BranchRecord, Decision } from '../../txn/index.ts'
 
 /**
  * One participant's share of a running transaction, as the client sees it. There are four kinds: `DatabaseBranch`, `StoreBranch`,
@@ -21,6 +21,13 @@ export interface Branch {
   readonly working?: WorkingBranch | undefined
   /** Whether the branch was read-only, was rolled back or has committed. Then the commit request leaves it out. */
   readonly hasEnded?: boolean
+  /** Whether the client has sent PREPARE, and has not ended the branch yet. */
+  readonly isInDoubt?: boolean
+  /**
+   * Whether it commits after the other branches, so that other sessions find their rows: the next owner of a lock that it only took, or
+   * the readers of its messages.
+   */
+  readonly commitsLast?: boolean
 
   /** Why this branch can't commit after the callback: the error of a statement, or a statement that is still `running`. */
   objection?(): Error | 'running' | undefined
@@ -28,6 +35,10 @@ export interface Branch {
   seal?(): void
   /** Phase one. */
   prepare?(): Promise<PrepareResult>
+  /** Phase two. Repeats are harmless. @throws the participant's error; then the caller must try again */
+  settle?(decision: Decision): Promise<Settled>
+  /** Leaves phase two to the coordinators' resolver. In MariaDB the resolver can't end a branch while its session lives. */
+  handOver?(): Promise<void>
   /** Commits the only branch of a transaction, without the coordinators. */
   commitOnePhase?(waitMs: number, clock: Clock): Promise<OnePhaseResult>
   /** Asks the participant why it voted abort; undefined when it does not know. */
@@ -35,6 +46,24 @@ export interface Branch {
   /** Rolls the branch back if no PREPARE was sent. Never rejects. */
   rollBackUnprepared?(): Promise<void>
 }
+
+/** A branch that waits for the client's phase two. */
+export type InDoubtBranch = Branch & Required<Pick<Branch, 'settle' | 'handOver'>>
+
+export function isInDoubt(branch: Branch): branch is InDoubtBranch {
+  return branch.isInDoubt === true
+}
+
+/**
+ * The result of phase two.
+ *
+ * - `busy`: the branch's own session still holds it (MariaDB). Try again later.
+ * - `unproven`: the database does not list the branch, and can't prove that it ended as decided.
+ */
+export type Settled =
+  | { readonly kind: 'done' }
+  | { readonly kind: 'busy' }
+  | { readonly kind: 'unproven'; readonly found: Evidence }
 
 /** A branch in which statements of this process run. */
 export interface WorkingBranch {

@@ -1,7 +1,7 @@
 import { type BranchId, type Clock, parseGid, toError, withinTime } from '../../base/index.ts'
 import type { BranchSession, Evidence, PrepareResult, Resource } from '../../resources/index.ts'
 import type { BranchRecord, Decision } from '../../txn/index.ts'
-import type { Branch, OnePhaseResult, WorkingBranch } from './branch.ts'
+import type { Branch, OnePhaseResult, Settled, WorkingBranch } from './branch.ts'
 
 /**
  * The state of a branch: `open` → `preparing` → `prepared` | `ended` | `unknown`; any but `ended` may go to `ended`.
@@ -11,17 +11,6 @@ import type { Branch, OnePhaseResult, WorkingBranch } from './branch.ts'
  */
 export type BranchPhase = 'open' | 'preparing' | 'prepared' | 'unknown' | 'ended'
 
-/**
- * The result of phase two.
- *
- * - `busy`: the branch's own session still holds it (MariaDB). Try again later.
- * - `unproven`: the database does not list the branch, and can't prove that it ended as decided.
- */
-export type Settled =
-  | { readonly kind: 'done' }
-  | { readonly kind: 'busy' }
-  | { readonly kind: 'unproven'; readonly found: Evidence }
-
 /** A branch in a database. The client prepares it, and commits or rolls it back as decided. */
 export class DatabaseBranch implements Branch {
   readonly branchId: BranchId
@@ -29,8 +18,8 @@ export class DatabaseBranch implements Branch {
   readonly opening: Promise<BranchSession<unknown>>
   /** Defined as soon as the branch is open. */
   session: BranchSession<unknown> | undefined
-  /** Whether it commits after the other databases: readers of its messages expect to find their rows. */
-  isLast = false
+  /** Whether it has written messages to an outbox. */
+  hasMessages = false
   #phase: BranchPhase = 'open'
   #isRollingBack = false
   /** Whether a PREPARE without an answer may still reach the database, also after a rollback. */
@@ -80,6 +69,14 @@ export class DatabaseBranch implements Branch {
     return this.#phase === 'ended' && !this.#mayBecomePrepared
   }
 
+  get isInDoubt(): boolean {
+    return this.#phase !== 'open' && this.#phase !== 'ended'
+  }
+
+  get commitsLast(): boolean {
+    return this.hasMessages || this.session?.onlyLocks === true
+  }
+
   objection(): Error | 'running' | undefined {
     return this.session?.poisonedBy ?? (this.session === undefined || this.isBusy ? 'running' : undefined)
   }
@@ -110,7 +107,7 @@ export class DatabaseBranch implements Branch {
       const { code } = toError(cause) as { code?: unknown }
       if (code === 'BRANCH_ABORTED') return { kind: 'aborted', cause: toError(cause).cause ?? cause }
       if (code === 'BRANCH_ENDED') return { kind: 'aborted', cause }
-      return { kind: 'unknown', cause, evidence: () => this.evidence() }
+      return { kind: 'unknown', cause, evidence: () => this.#proof() }
     }
   }
 
@@ -124,7 +121,6 @@ export class DatabaseBranch implements Branch {
     this.#isRollingBack = false
   }
 
-  /** Phase two. Repeats are harmless. @throws the database's error; then the caller must try again */
   async settle(decision: Decision): Promise<Settled> {
     this.#mayBecomePrepared ||= this.#phase === 'preparing' || this.#phase === 'unknown'
     const session = this.session ?? (await this.opening)
@@ -132,21 +128,25 @@ export class DatabaseBranch implements Branch {
     if (result.kind === 'busy') return result
     if (result.kind === 'unknownGid') {
       // Usually the resolver has ended the branch already. But a missing branch alone does not prove how it ended.
-      const found = await this.evidence()
+      const found = await this.#proof()
       if (found !== (decision === 'commit' ? 'committed' : 'aborted')) return { kind: 'unproven', found }
     }
     this.#phase = 'ended'
     return { kind: 'done' }
   }
 
+  async handOver(): Promise<void> {
+    await (await this.opening).handOver()
+  }
+
   /** What the database can prove about a branch that it no longer lists. */
-  async evidence(): Promise<Evidence> {
+  async #proof(): Promise<Evidence> {
     const { gid } = await this.opening
     return this.resource.inDoubt.evidence(parseGid(gid)!, this.#evidence)
   }
 }
 
-/** The branches that the client ends itself. */
+/** The branches in databases of this process. */
 export function databasesIn(branches: readonly Branch[]): readonly DatabaseBranch[] {
   return branches.filter((branch) => branch instanceof DatabaseBranch)
 }
