@@ -1,0 +1,95 @@
+import { createHook, executionAsyncId } from 'node:async_hooks'
+import { readFileSync } from 'node:fs'
+import { Socket } from 'node:net'
+import { expect, onTestFinished, test } from 'vitest'
+import { silentLogger } from '../../src/base/index.ts'
+import { Concordat } from '../../src/entry/concordat.ts'
+import { postgres } from '../../src/entry/postgres.ts'
+import { configSchema } from '../../src/server/config.ts'
+import { CoordinatorServer } from '../../src/server/index.ts'
+import { testFolder, testPool, testServers } from '../support/fixtures.support.ts'
+
+const FILES_MAX = 40
+
+/** The files of the section "From `transaction()` to the log". */
+function listedFiles(): readonly string[] {
+  const page = readFileSync(new URL('../../docs/internals/source-map.md', import.meta.url), 'utf8')
+  const section = page.split('\n## ').find((each) => each.startsWith('From `transaction()` to the log')) ?? ''
+  const rows = section.split('\n').filter((line) => line.startsWith('|'))
+  return [...rows.join().matchAll(/`([\w/-]+\.ts)`/g)].map(([, file]) => file!)
+}
+
+/**
+ * The files on the call stacks that lead to the writes of one transaction, across `await` and timers: from `transaction()` to each
+ * socket, and from the coordinator's session to its disk. It stops at the decision.
+ */
+async function traced(server: CoordinatorServer, transfer: () => Promise<void>): Promise<ReadonlySet<string>> {
+  const callers = new Map<number, ReadonlySet<string>>()
+  const found = new Set<string>()
+  const here = (): ReadonlySet<string> => {
+    const frames = [...new Error('here').stack!.matchAll(/.*\/src\/([\w/-]+\.ts):/g)].map(([, file]) => file!)
+    return new Set([...(callers.get(executionAsyncId()) ?? []), ...frames])
+  }
+  let isDecided = false
+  const note = (files: ReadonlySet<string>, from: string): void => {
+    if (!isDecided && files.has(from)) for (const file of files) found.add(file)
+  }
+  const hook = createHook({
+    init(id, type) {
+      callers.set(id, here())
+      if (type === 'FSREQCALLBACK') note(callers.get(id)!, 'server/client-session.ts')
+    },
+  })
+  const { write } = Socket.prototype
+  const { stackTraceLimit } = Error
+  const unobserve = server.coordinator.observe({
+    decided() {
+      isDecided = true
+    },
+  })
+  Socket.prototype.write = function (this: Socket, ...args: never[]) {
+    note(here(), 'client/concordat.ts')
+    return Reflect.apply(write, this, args)
+  }
+  Error.stackTraceLimit = 200
+  hook.enable()
+  try {
+    await transfer()
+    return found
+  } finally {
+    hook.disable()
+    Error.stackTraceLimit = stackTraceLimit
+    Socket.prototype.write = write
+    unobserve()
+  }
+}
+
+test('the source map names every file on the way from transaction() to the log, and they are few', async () => {
+  const database = await testServers().startPostgres()
+  const [flights, hotels] = ['flights', 'hotels'].map((name) =>
+    postgres(testPool({ connectionString: database.url() }), { name }),
+  )
+  await flights!.query('create table seats (taken int)')
+  const members = [{ id: 1, address: '127.0.0.1:7400' }]
+  const config = configSchema.parse({ cluster: 'trips', node: 1, data: testFolder(), members, listen: '127.0.0.1:0' })
+  const server = await CoordinatorServer.start(config, silentLogger)
+  onTestFinished(() => server.stop())
+  const concordat = new Concordat({ coordinators: `127.0.0.1:${server.port}`, logger: { ...silentLogger } })
+  onTestFinished(() => concordat.close())
+  const transfer = () =>
+    concordat.transaction(async () => {
+      for (const each of [flights!, hotels!]) await each.query('insert into seats values (1)')
+    })
+
+  // The usual way is what several transactions have in common. A record that shares another one's write shows only a part of it.
+  const ways: ReadonlySet<string>[] = []
+  for (let tries = 0; ways.length < 5 && tries < 200; tries++) {
+    const way = await traced(server, transfer)
+    if (way.has('wal/node-disk.ts') && way.has('client/request-table.ts')) ways.push(way)
+  }
+  expect(ways).toHaveLength(5)
+  const usual = [...ways[0]!].filter((file) => ways.every((way) => way.has(file)))
+  const listed = listedFiles()
+  expect(usual.filter((file) => !listed.includes(file))).toEqual([])
+  expect(listed.length).toBeLessThanOrEqual(FILES_MAX)
+})
