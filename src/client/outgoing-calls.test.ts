@@ -1,5 +1,8 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { beforeEach, describe, expect, test } from 'vitest'
 import {
   formatCallReport,
@@ -75,6 +78,53 @@ async function failure(work: Promise<unknown>): Promise<TransactionAbortedError>
 function careless(call: (tx: Transaction) => Promise<unknown>): Promise<unknown> {
   return concordat.transaction({ timeoutMs: 3_000 }, (tx) => call(tx).catch(() => undefined))
 }
+
+/** Weak references let go of their targets only in a later turn. */
+async function collectGarbage(): Promise<void> {
+  setFlagsFromString('--expose-gc')
+  for (let round = 0; round < 3; round++) {
+    await pause(10)
+    runInNewContext('gc')()
+  }
+}
+
+describe('a signal that the application passes to all its calls', () => {
+  test('keeps no entry for each call', async () => {
+    const { signal } = new AbortController()
+    for (let i = 0; i < 20; i++) await concordat.transaction(async (tx) => (await tx.fetch(url, { signal })).text())
+    await collectGarbage()
+    const sizes = Reflect.ownKeys(signal).map((key) => Reflect.get(signal, key)?.size ?? 0)
+    expect(Math.max(...sizes)).toBeLessThanOrEqual(1)
+  })
+
+  test('still ends the reading of an answer after the transaction', async () => {
+    answer = (request, response) => {
+      response.end = () => {
+        response.write('{')
+        return response
+      }
+      report(request, response)
+    }
+    const stop = new AbortController()
+    const reader = await concordat.transaction(async (tx) =>
+      (await tx.fetch(url, { signal: stop.signal })).body!.getReader(),
+    )
+    await reader.read()
+    await collectGarbage()
+    stop.abort(new Error('shutting down'))
+    await expect(reader.read()).rejects.toThrow('shutting down')
+  })
+
+  test('ends a call that waits for its answer, and refuses the next one', async () => {
+    const stop = new AbortController()
+    answer = () => void collectGarbage().then(() => stop.abort(new Error('shutting down')))
+    for (let call = 0; call < 2; call++) {
+      const calling = concordat.transaction((tx) => tx.fetch(url, { signal: stop.signal }))
+      await expect(calling).rejects.toThrow('shutting down')
+    }
+    expect(tickets).toHaveLength(1)
+  })
+})
 
 describe('tx.fetch', () => {
   test('the commit covers what the called service reports, beside the own branch', async () => {

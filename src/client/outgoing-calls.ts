@@ -13,6 +13,7 @@ import { atPlace, callSite } from '../resources/index.ts'
 import { type AnswerHeaders, headerIn } from './answer-headers.ts'
 import type { BranchNumbers } from './branch-numbers.ts'
 import { InvalidOptionsError, TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from './errors.ts'
+import { followSignal } from './follow-signal.ts'
 import { notAwaited } from './not-awaited.ts'
 
 /** Options of a call to a service that joins the transaction. */
@@ -48,6 +49,9 @@ interface OpenCall {
 
 /** Keeps a call's number short, because a ticket has room for only seven digits. */
 const CALLS_MAX = 1_000_000
+
+/** Keeps a call's controller while its answer can be read, which may be after the transaction. */
+const enders = new WeakMap<ReadableStream, AbortController>()
 
 /**
  * A transaction's calls to services that join it.
@@ -112,15 +116,16 @@ export class OutgoingCalls {
     const headers = new Headers(init.headers ?? (input instanceof Request ? input.headers : undefined))
     for (const [name, value] of Object.entries(own)) headers.set(name, value)
     const given = init.signal ?? (input instanceof Request ? input.signal : undefined)
-    const signal = this.#signalOf(call, given ?? undefined)
+    const ender = this.#enderOf(call, given ?? undefined)
     const redirect = init.redirect ?? 'manual'
     let answer: Response
     try {
-      answer = await fetch(input, { ...init, headers, signal, redirect })
+      answer = await fetch(input, { ...init, headers, signal: ender.signal, redirect })
     } catch (error) {
       this.#failed(call, 'got no answer', true, error)
       throw error
     }
+    if (answer.body instanceof Object) enders.set(answer.body, ender)
     const report = this.#read(answer.headers)
     if (report?.call === call) this.#take(report, answer.status)
     else this.#failed(call, `was answered with status ${answer.status} and without a report`, true, undefined)
@@ -176,17 +181,18 @@ export class OutgoingCalls {
   }
 
   /**
-   * Returns a signal that ends the call when the transaction aborts. If this call itself caused the abort, the signal does not fire, so the
-   * caller can still read the answer.
+   * Returns a controller that ends the call when the transaction aborts, or the application's signal fires. If this call itself caused
+   * the abort, it does not, so the caller can still read the answer.
    */
-  #signalOf(call: number, given: AbortSignal | undefined): AbortSignal {
+  #enderOf(call: number, given: AbortSignal | undefined): AbortController {
     const own = new AbortController()
     const { signal } = this.#tx
     const end = (): void => {
       if (this.#abortedBy !== call) own.abort(signal.reason)
     }
     signal.addEventListener('abort', end, { once: true })
-    return given === undefined ? own.signal : AbortSignal.any([given, own.signal])
+    if (given !== undefined) followSignal(given, own)
+    return own
   }
 
   #read(headers: AnswerHeaders): CallReport | undefined {
