@@ -1,11 +1,4 @@
-import {
-  EMPTY_BATCH_BYTES,
-  encodeFrameOfBatch,
-  encodeRecord,
-  MARK_BYTES,
-  type Payload,
-  RECORD_HEAD_BYTES,
-} from './format.ts'
+import { EMPTY_BATCH_BYTES, encodeFrameOfBatch, encodeRecord, MARK_BYTES, RECORD_HEAD_BYTES } from './format.ts'
 
 /** The beginning of a batch, and the size of its segment. */
 export interface BatchPosition {
@@ -64,11 +57,11 @@ export class Batch {
   }
 
   /** Copies a record in and returns its position. */
-  add(type: number, payload: Payload, length: number): number {
+  add(type: number, payload: Uint8Array): number {
     const at = MARK_BYTES + this.#length - EMPTY_BATCH_BYTES
-    this.#reserve(RECORD_HEAD_BYTES + length)
+    this.#reserve(RECORD_HEAD_BYTES + payload.length)
     const position = this.place.base + this.place.offset + at
-    encodeRecord(this.#bytes, at, position, this.#salt, type, payload, length)
+    encodeRecord(this.#bytes, at, position, this.#salt, type, payload)
     this.#count++
     return position
   }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { CRASH_STRIDE } from '../base/testing/extent.ts'
-import { DIRECTORY, drawFrom, settle, TextLog, texts } from './fixture.support.ts'
+import { DIRECTORY, drawFrom, SMALL_SEGMENT_BYTES, settle, TextLog, texts } from './fixture.support.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import type { Fate } from './memory-faults.ts'
 import { everyCrash, opened, Promised } from './storage-failures.support.ts'
@@ -113,7 +113,7 @@ test('a crash never leaves more than a start cleans up', async () => {
       names.every((name) => name.endsWith('.wal')),
       names.join(' '),
     ).toBe(true)
-    expect(names.length).toBe(log.wal.stats.segments)
+    expect(names.length).toBe(log.wal.bytesOnDisk / SMALL_SEGMENT_BYTES)
     await log.wal.close()
   }
 })

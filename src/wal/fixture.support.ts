@@ -19,16 +19,17 @@ export class TextLog {
   readonly replayed: readonly string[]
   readonly clock: VirtualClock
   readonly failures: WalFailedError[]
-  readonly space: boolean[]
+  /** The log was made by this `open`: it drew a store id. */
+  readonly isFresh: boolean
   /** The texts, in the order in which they became durable. */
   readonly durable: string[] = []
 
-  private constructor(wal: Wal, parts: Pick<TextLog, 'replayed' | 'clock' | 'failures' | 'space'>) {
+  private constructor(wal: Wal, parts: Pick<TextLog, 'replayed' | 'clock' | 'failures' | 'isFresh'>) {
     this.wal = wal
     this.replayed = parts.replayed
     this.clock = parts.clock
     this.failures = parts.failures
-    this.space = parts.space
+    this.isFresh = parts.isFresh
   }
 
   static async open(
@@ -40,9 +41,8 @@ export class TextLog {
       replayed: [] as string[],
       clock: new VirtualClock(),
       failures: [] as WalFailedError[],
-      space: [] as boolean[],
     }
-
+    let isFresh = false
     const wal = await Wal.open({
       disk,
       directory: DIRECTORY,
@@ -50,16 +50,18 @@ export class TextLog {
       segmentBytesMax: SMALL_SEGMENT_BYTES,
       clock: parts.clock,
       defer: queueMicrotask,
-      random: () => Buffer.alloc(16, 9),
+      random: () => {
+        isFresh = true
+        return Buffer.alloc(16, 9)
+      },
       onRecord: ({ payload, position }) => {
         parts.replayed.push(payload.toString())
         onPosition(position)
       },
       onFailure: (error) => parts.failures.push(error),
-      onSpace: (low) => parts.space.push(low),
       ...overrides,
     })
-    return new TextLog(wal, parts)
+    return new TextLog(wal, { ...parts, isFresh })
   }
 
   /** Appends texts as one append; resolves when they are durable, rejects when the log fails. */
@@ -77,6 +79,16 @@ export class TextLog {
     done.catch(() => undefined)
     const records = texts.map((text) => ({ type: 1, payload: Buffer.from(text) }))
     return { positions: this.wal.append(records, onDurable, reject), done }
+  }
+
+  /** The text of the record at `position`. */
+  async read(position: Position): Promise<string | undefined> {
+    let text: string | undefined
+    await this.wal.readRange(position, 1, ({ payload }) => {
+      text = payload.toString()
+      return false
+    })
+    return text
   }
 
   /** Appends texts one by one, each when the one before is durable; resolves with their positions. */

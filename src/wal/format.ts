@@ -182,41 +182,19 @@ function crcOfHead(length: number, type: number, seed: number): number {
   return ~crc >>> 0
 }
 
-/** A record's content, in one piece or in several consecutive ones. */
-export type Payload = Uint8Array | readonly Uint8Array[]
-
-export function payloadBytes(payload: Payload): number {
-  if (payload instanceof Uint8Array) return payload.length
-  let total = 0
-  for (const chunk of payload) total += chunk.length
-  return total
-}
-
-/** Writes a framed record at `at`. The caller has reserved RECORD_HEAD_BYTES and `length`. */
+/** Writes a framed record at `at`. The caller has reserved RECORD_HEAD_BYTES and the payload's length. */
 export function encodeRecord(
   target: Buffer,
   at: number,
   position: number,
   salt: number,
   type: number,
-  payload: Payload,
-  length: number,
+  payload: Uint8Array,
 ): void {
-  target.writeUInt32BE(length, at)
+  target.writeUInt32BE(payload.length, at)
   target[at + 4] = type
-  let crc = crcOfHead(length, type, seedOf(salt, position))
-  let to = at + RECORD_HEAD_BYTES
-  if (payload instanceof Uint8Array) {
-    target.set(payload, to)
-    crc = crc32(payload, crc)
-  } else {
-    for (const chunk of payload) {
-      target.set(chunk, to)
-      crc = crc32(chunk, crc)
-      to += chunk.length
-    }
-  }
-  target.writeUInt32BE(crc, at + 5)
+  target.writeUInt32BE(crc32(payload, crcOfHead(payload.length, type, seedOf(salt, position))), at + 5)
+  target.set(payload, at + RECORD_HEAD_BYTES)
 }
 
 /**
@@ -247,7 +225,7 @@ export function encodeMark(target: Buffer, at: number, position: number, salt: n
   writer.u53(mark.syncedUpTo)
   writer.u32(mark.bytes)
   writer.u32(mark.count)
-  encodeRecord(target, at, position, salt, MARK_TYPE, writer.finish(), MARK_PAYLOAD_BYTES)
+  encodeRecord(target, at, position, salt, MARK_TYPE, writer.finish())
 }
 
 /**
@@ -262,7 +240,7 @@ export function encodeFrameOfBatch(
 ): void {
   encodeMark(target, at, position, salt, { syncedUpTo, bytes: length - MARK_BYTES, count })
   const toEnd = length - END_BYTES
-  encodeRecord(target, at + toEnd, position + toEnd, salt, END_TYPE, END_PAYLOAD, END_PAYLOAD.length)
+  encodeRecord(target, at + toEnd, position + toEnd, salt, END_TYPE, END_PAYLOAD)
 }
 
 /** The valid mark at `at`, or undefined. */

@@ -144,11 +144,11 @@ function forge(content: Buffer, at: number, base: number, prng: Prng): number {
     }
     case 1: {
       const payload = randomBytes(prng, prng.below(30))
-      encodeRecord(content, at, position, SALT, 1 + prng.below(255), payload, payload.length)
+      encodeRecord(content, at, position, SALT, 1 + prng.below(255), payload)
       return 9 + payload.length
     }
     case 2:
-      encodeRecord(content, at, position, SALT, 240 + prng.below(3), Buffer.alloc(8, prng.below(256)), 8)
+      encodeRecord(content, at, position, SALT, 240 + prng.below(3), Buffer.alloc(8, prng.below(256)))
       return 17
     case 3:
       return prng.below(20)
@@ -157,7 +157,7 @@ function forge(content: Buffer, at: number, base: number, prng: Prng): number {
       const batch = new Batch(place, 0, SALT, Buffer.alloc(256))
       for (let count = prng.below(4); count > 0; count--) {
         const payload = randomBytes(prng, prng.below(20))
-        batch.add(prng.below(4) === 0 ? 241 : 1 + prng.below(239), payload, payload.length)
+        batch.add(prng.below(4) === 0 ? 241 : 1 + prng.below(239), payload)
       }
       batch.finish(prng.below(8) === 0 ? far : Math.min(position, base + DATA_OFFSET)).copy(content, at)
       return batch.length
@@ -191,7 +191,7 @@ test('reading a record whose bytes are now random fails, and needs no more memor
       disk.rot(pathOf(1), begin + index, mask)
     const before = process.memoryUsage().arrayBuffers
     for (const position of positions) {
-      await log.wal.read(position).catch((error) => expect(error).toBeInstanceOf(WalDamagedError))
+      await log.read(position).catch((error) => expect(error).toBeInstanceOf(WalDamagedError))
       await log.wal.readRange(position, 1e9, () => true).catch((error) => expect(error).toBeInstanceOf(WalDamagedError))
     }
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(32 * 1024 * 1024)

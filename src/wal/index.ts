@@ -14,7 +14,7 @@ export {
   WalVersionError,
 } from './errors.ts'
 export { FileDraft, listFiles, readPieces, readWhole, removeDraft, removeDurably, writeWhole } from './file-draft.ts'
-export type { Payload, Position } from './format.ts'
+export type { Position } from './format.ts'
 export type { StoredRecord } from './log-reader.ts'
 export { type MakeLogOptions, makeLog } from './make-log.ts'
 export { MemoryDisk } from './memory-disk.ts'
@@ -28,4 +28,4 @@ export { type SetAside, type SetAsideOptions, segmentPlaces, setAsideDamagedLog 
 export { type LogSurvey, surveyLog } from './survey.ts'
 export { clearUnfinished, markUnfinished, UNFINISHED, unfinishedNote } from './unfinished.ts'
 export { Wal } from './wal.ts'
-export type { WalOptions, WalRecord, WalStats } from './wal-options.ts'
+export type { WalOptions, WalRecord } from './wal-options.ts'

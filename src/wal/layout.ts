@@ -1,6 +1,6 @@
 import { assert, type Clock } from '../base/index.ts'
 import { Batch, type BatchPosition } from './batch.ts'
-import { DATA_OFFSET, EMPTY_BATCH_BYTES, type Payload, RECORD_HEAD_BYTES } from './format.ts'
+import { DATA_OFFSET, EMPTY_BATCH_BYTES, RECORD_HEAD_BYTES } from './format.ts'
 import { type Segment, segmentOf } from './segment.ts'
 
 /** A batch of at least this size takes no more records. */
@@ -51,9 +51,9 @@ export class Layout {
     return this.#open ?? this.#sealed.at(-1)
   }
 
-  /** Adds a record of `size` payload bytes and returns its position. */
-  add(type: number, payload: Payload, size: number): number {
-    return this.#batchFor(size).add(type, payload, size)
+  /** Adds a record and returns its position. */
+  add(type: number, payload: Uint8Array): number {
+    return this.#batchFor(payload.length).add(type, payload)
   }
 
   /** The open batch. It becomes durable after everything before it. */

@@ -31,7 +31,7 @@ test('a log on the real disk gives back its records over many segments', async (
   for (const text of all) await log.append(text)
   const { positions, done } = log.place('last')
   await done
-  expect((await log.wal.read(positions[0]!)).payload.toString()).toBe('last')
+  expect(await log.read(positions[0]!)).toBe('last')
   await log.wal.close()
   const again = await open()
   expect(again.replayed).toEqual([...all, 'last'])

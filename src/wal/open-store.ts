@@ -25,7 +25,6 @@ export interface OpenedStore {
   readonly segments: Segment[]
   /** The index of the segment to append to. This one and all later ones are open for durable writes. */
   readonly active: number
-  readonly fresh: boolean
 }
 
 /**
@@ -58,7 +57,7 @@ export async function openStore(
     const store = withId(place, newStoreId())
     const segment: Segment = { number: 1, base: 0, size: segmentBytesMax, dataEnd: DATA_OFFSET, file: undefined }
     await makeSegment(store, segment)
-    return opened(store, [segment], 0, true)
+    return opened(store, [segment], 0)
   }
   // Identity and version are checked first: the directory of another node is not changed, not even its temporary files.
   const { storeId } = await readHeader(disk, directory, first, identity)
@@ -67,7 +66,7 @@ export async function openStore(
   await disk.syncDirectory(directory)
   const store = withId(place, storeId)
   const { segments, active } = await recover(store, numbers, segmentBytesMax, onRecord)
-  return opened(store, segments, active, false)
+  return opened(store, segments, active)
 }
 
 /** True for the files of an interrupted first start, and for the directory at the root of every new file system. */
@@ -80,9 +79,9 @@ function withId(place: Pick<LogDirectory, 'disk' | 'directory' | 'identity'>, st
   return { ...place, storeId, salt: storeSalt(storeId) }
 }
 
-async function opened(store: LogDirectory, segments: Segment[], active: number, fresh: boolean): Promise<OpenedStore> {
+async function opened(store: LogDirectory, segments: Segment[], active: number): Promise<OpenedStore> {
   for (const segment of segments.slice(active)) {
     segment.file = await store.disk.openFile(segmentPath(store.directory, segment.number), { durable: true })
   }
-  return { store, segments, active, fresh }
+  return { store, segments, active }
 }

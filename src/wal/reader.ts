@@ -5,9 +5,7 @@ import { DATA_OFFSET, MARK_TYPE, type Position, RECORD_HEAD_BYTES, recordSize } 
 import type { StoredRecord } from './log-reader.ts'
 import { type LogDirectory, type Segment, segmentPath } from './segment.ts'
 
-// Most single records fit into one read of this size.
-const SINGLE_READ_BYTES = 4096
-const RANGE_READ_BYTES = 256 * 1024
+const READ_BYTES = 256 * 1024
 
 /** Reads and checks durable records of a running log, while writing continues. */
 export class Reader {
@@ -28,31 +26,15 @@ export class Reader {
     await Promise.allSettled(this.#underWay)
   }
 
-  /** The record at `position`. @throws WalDamagedError when it is unreadable, WalRemovedError */
-  read(position: Position): Promise<StoredRecord> {
-    return this.#tracked(this.#read(position))
-  }
-
   /** Visits records in order from `position` on; see Wal.readRange. */
-  readRange(position: Position, bytesMax: number, visit: (record: StoredRecord) => boolean): Promise<void> {
-    return this.#tracked(this.#readRange(position, bytesMax, visit))
-  }
-
-  async #tracked<T>(reading: Promise<T>): Promise<T> {
+  async readRange(position: Position, bytesMax: number, visit: (record: StoredRecord) => boolean): Promise<void> {
+    const reading = this.#readRange(position, bytesMax, visit)
     this.#underWay.add(reading)
     try {
-      return await reading
+      await reading
     } finally {
       this.#underWay.delete(reading)
     }
-  }
-
-  async #read(position: Position): Promise<StoredRecord> {
-    const segment = this.#segmentAt(position)
-    return this.#withFile(segment, async (file) => {
-      const window = new Window(file, segment, SINGLE_READ_BYTES)
-      return this.#record(window, segment, position - segment.base)
-    })
   }
 
   async #readRange(position: Position, bytesMax: number, visit: (record: StoredRecord) => boolean): Promise<void> {
@@ -76,7 +58,7 @@ export class Reader {
     bytesMax: number,
     visit: (record: StoredRecord) => boolean,
   ): Promise<number> {
-    const window = new Window(file, segment, RANGE_READ_BYTES)
+    const window = new Window(file, segment)
     let left = bytesMax
     for (let offset = from; offset < segment.dataEnd; ) {
       const record = await this.#record(window, segment, offset)
@@ -125,14 +107,12 @@ export class Reader {
 class Window {
   readonly #file: DiskFile
   readonly #segment: Segment
-  readonly #readBytes: number
   start = 0
   bytes: Buffer = Buffer.alloc(0)
 
-  constructor(file: DiskFile, segment: Segment, readBytes: number) {
+  constructor(file: DiskFile, segment: Segment) {
     this.#file = file
     this.#segment = segment
-    this.#readBytes = readBytes
   }
 
   has(offset: number, length: number): boolean {
@@ -147,7 +127,7 @@ class Window {
     if (this.has(offset, length)) return
     // Reads only bytes that are durable now. A write may complete during the read, and the old bytes must not be
     // mistaken for the new ones.
-    const wanted = Math.min(Math.max(length, this.#readBytes), this.#segment.dataEnd - offset)
+    const wanted = Math.min(Math.max(length, READ_BYTES), this.#segment.dataEnd - offset)
     const bytes = Buffer.allocUnsafeSlow(wanted)
     this.bytes = bytes.subarray(0, await this.#file.read(bytes, offset))
     this.start = offset

@@ -228,7 +228,7 @@ test('a segment of another store, or under another number, is damage', async () 
 test('stale bytes of another segment or place never validate', () => {
   const salt = storeSalt('00'.repeat(16))
   const bytes = Buffer.alloc(MARK_BYTES)
-  encodeRecord(bytes, 0, 5000, salt, 240, Buffer.alloc(16), 16)
+  encodeRecord(bytes, 0, 5000, salt, 240, Buffer.alloc(16))
   expect(decodeMark(bytes, 0, 5000, salt)).toBeDefined()
   expect(decodeMark(bytes, 0, 5000 + SMALL_SEGMENT_BYTES, salt)).toBeUndefined()
   expect(decodeMark(bytes, 0, 5000 + 2 ** 32, salt)).toBeUndefined()

@@ -37,7 +37,7 @@ test('segments that end before a position are removed, the others stay, and posi
   const again = await TextLog.open(disk, {}, (position) => seen.push(position))
   expect(again.replayed).toEqual([...ALL.slice(2 * THREE_A_SEGMENT), 'later'])
   expect(seen).toEqual([...positions.slice(2 * THREE_A_SEGMENT), ...later])
-  expect((await again.wal.read(seen[0]!)).payload.toString()).toBe(ALL[6])
+  expect(await again.read(seen[0]!)).toBe(ALL[6])
 })
 
 test('a log goes through many segments of which few exist at a time', async () => {
@@ -53,7 +53,7 @@ test('a log goes through many segments of which few exist at a time', async () =
       await log.wal.removeBefore(positions[0]!)
     }
     await settle()
-    expect(log.wal.stats.segments).toBe(3)
+    expect(disk.paths).toHaveLength(3)
     expect(log.wal.bytesOnDisk).toBe(3 * SMALL_SEGMENT_BYTES)
     disk = round % 2 === 0 ? disk.kill() : disk.crash(drawFrom(round))
     const peek = await TextLog.open(disk)
@@ -108,9 +108,9 @@ test('a read of a removed record fails, but one that began earlier succeeds', as
   await log.wal.removeBefore(positions[9]!)
   await reading
   expect(seen).toEqual(ALL)
-  await expect(log.wal.read(positions[8]!)).rejects.toThrow(WalRemovedError)
+  await expect(log.read(positions[8]!)).rejects.toThrow(WalRemovedError)
   await expect(log.wal.readRange(positions[0]!, 1, () => true)).rejects.toThrow(WalRemovedError)
-  expect((await log.wal.read(positions[9]!)).payload.toString()).toBe(ALL[9])
+  expect(await log.read(positions[9]!)).toBe(ALL[9])
 })
 
 test('simultaneous removals are carried out one after the other', async () => {
@@ -205,5 +205,4 @@ test('a removal frees space on a full disk at once', async () => {
   await log.wal.removeBefore(positions[4]!)
   await settle()
   expect(log.wal.spaceLow).toBe(false)
-  expect(log.space).toEqual([true, false])
 })

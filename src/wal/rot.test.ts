@@ -148,7 +148,7 @@ test.each([0, 1, 300])('a write of %i bytes that went astray over the newest bat
   const { disk, at } = await killedLog('newest')
   const place = { segment: 1, base: 0, size: 8192, offset: 8000 }
   const strayed = new Batch(place, 0, storeSalt('00'.repeat(16)), Buffer.alloc(EMPTY_BATCH_BYTES))
-  if (bytes > 0) strayed.add(1, Buffer.alloc(bytes), bytes)
+  if (bytes > 0) strayed.add(1, Buffer.alloc(bytes))
   const image = strayed.finish(DATA_OFFSET)
   const end = disk.contentOf(PATH).findLastIndex((byte) => byte !== 0) + 1
   for (let offset = Math.max(DATA_OFFSET, at - image.length + 1); offset < end; offset++) {

@@ -55,7 +55,7 @@ test('a damaged log is moved away unchanged, and a fresh one with the same store
   expect(names.map((name) => disk.contentOf(`${DAMAGED}/${name}`))).toEqual(before)
   const log = await TextLog.open(disk.crash(() => 0))
   expect(log.replayed).toEqual([NOTE])
-  expect(log.wal.fresh).toBe(false)
+  expect(log.isFresh).toBe(false)
   expect(log.wal.storeId).toBe(STORE_ID)
   await log.append('new life')
   await log.wal.close()

@@ -9,7 +9,6 @@ import {
   encodeBegin,
   FORMAT_MAJOR,
   MARK_TYPE,
-  payloadBytes,
   SEGMENT_BYTES_MAX,
   type SegmentHeader,
   storeSalt,
@@ -211,11 +210,10 @@ export function firstContent(
 ): Buffer {
   const place = { segment: segment.number, base: segment.base, size: segment.size, offset: DATA_OFFSET }
   const batch = new Batch(place, 0, store.salt, Buffer.allocUnsafeSlow(1024))
-  const begin = encodeBegin(segment.base)
-  batch.add(BEGIN_TYPE, begin, begin.length)
+  batch.add(BEGIN_TYPE, encodeBegin(segment.base))
   for (const { type, payload } of records) {
     assert(type >= 1 && type < MARK_TYPE, 'a record type is 1 to 239')
-    batch.add(type, payload, payloadBytes(payload))
+    batch.add(type, payload)
   }
   assert(batch.end + EMPTY_BATCH_BYTES <= segment.size, 'the first records fit into one segment')
   const proof = new Batch({ ...place, offset: batch.end }, 0, store.salt, Buffer.allocUnsafeSlow(EMPTY_BATCH_BYTES))

@@ -20,8 +20,6 @@ export interface SparesOptions {
   readonly segments: Segment[]
   /** Called when a new segment is ready. */
   readonly onReady: () => void
-  /** Called when there is no space for the next segment, and when there is space again. */
-  readonly onSpace: (low: boolean) => void
   /** Called for any other error than a lack of space. Final. */
   readonly onError: (error: unknown) => void
   /** Called when there is no space for a segment that a write is waiting for. Final too. */
@@ -94,7 +92,7 @@ export class Spares {
     try {
       while (!this.#closed && this.#lastNumber() < this.#wanted) await this.#makeOne()
       this.#backOffMs = BACK_OFF_MS_MIN
-      if (!this.#closed) this.#setLow(false)
+      if (!this.#closed) this.#low = false
     } catch (error) {
       this.#closed ||= !isOutOfSpace(error)
       if (!isOutOfSpace(error)) return this.#options.onError(error)
@@ -127,18 +125,12 @@ export class Spares {
       this.#closed = true
       return this.#options.onExhausted(error)
     }
-    this.#setLow(true)
+    this.#low = true
     if (this.#closed) return
     this.#timer = clock.after(this.#backOffMs, () => {
       this.#timer = undefined
       this.#run()
     })
     this.#backOffMs = Math.min(this.#backOffMs * 2, BACK_OFF_MS_MAX)
-  }
-
-  #setLow(low: boolean): void {
-    if (this.#low === low) return
-    this.#low = low
-    this.#options.onSpace(low)
   }
 }

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { assert, type Clock } from '../base/index.ts'
 import type { Disk } from './disk.ts'
 import type { WalFailedError } from './errors.ts'
-import { type Payload, SEGMENT_BYTES_MAX } from './format.ts'
+import { SEGMENT_BYTES_MAX } from './format.ts'
 import type { StoredRecord } from './log-reader.ts'
 import type { WalIdentity } from './segment.ts'
 
@@ -10,8 +10,8 @@ import type { WalIdentity } from './segment.ts'
 export interface WalRecord {
   /** 1 to 239, defined by the caller. */
   readonly type: number
-  /** The content, in one piece or in several. `append` copies it before it returns. */
-  readonly payload: Payload
+  /** `append` copies it before it returns. */
+  readonly payload: Uint8Array
 }
 
 export interface WalOptions {
@@ -26,11 +26,6 @@ export interface WalOptions {
    * must end, because its memory may be ahead of the disk.
    */
   readonly onFailure: (error: WalFailedError) => void
-  /**
-   * Called when disk space becomes low, and when it is sufficient again. While it is low, the reserve (the rest of the
-   * current segment and one more) still takes records: refuse new work then, but not decisions.
-   */
-  readonly onSpace?: (low: boolean) => void
   /** Called for each record on disk, in order, before `open` resolves. The payload is a view: copy it to keep it. */
   readonly onRecord: (record: StoredRecord) => void
   /** The clock for the back-off and the idle mark. Default: the machine's. */
@@ -43,17 +38,6 @@ export interface WalOptions {
   readonly defer?: ((task: () => void) => void) | undefined
   /** 16 random bytes for the id of a new store. Default: from the machine's secure generator. */
   readonly random?: (() => Uint8Array) | undefined
-}
-
-/** Figures for status pages, counted since `open`. */
-export interface WalStats {
-  readonly appends: number
-  readonly records: number
-  /** The number of written batches. `records / writes` shows the effect of group commit. */
-  readonly writes: number
-  readonly bytesWritten: number
-  readonly pendingBytes: number
-  readonly segments: number
 }
 
 const SEGMENT_BYTES_DEFAULT = 16 * 1024 * 1024

@@ -24,13 +24,13 @@ import type { DiskOperation, Fate } from './memory-faults.ts'
 test('a log gives back its records in order after a close', async () => {
   const disk = new MemoryDisk()
   const log = await TextLog.open(disk)
-  expect(log.wal.fresh).toBe(true)
+  expect(log.isFresh).toBe(true)
   await log.append('one', 'two')
   await log.append('three')
   await log.wal.close()
   const again = await TextLog.open(disk)
   expect(again.replayed).toEqual(['one', 'two', 'three'])
-  expect(again.wal.fresh).toBe(false)
+  expect(again.isFresh).toBe(false)
   expect(again.wal.storeId).toBe(log.wal.storeId)
 })
 
@@ -69,7 +69,7 @@ test('all appends of a turn share one write, and all appends during a write shar
   held.shift()!()
   await Promise.all(second)
   expect(log.durable).toEqual(['a', 'b', 'c', 'd'])
-  expect(log.wal.stats).toMatchObject({ appends: 4, records: 4, writes: 2 })
+  expect(held, 'there is no third write').toEqual([])
 })
 
 test('the log reports the age and size of waiting records while a write hangs', async () => {
@@ -87,7 +87,6 @@ test('the log reports the age and size of waiting records while a write hangs', 
   log.clock.leap(30)
   await settle()
   expect(log.wal.oldestWriteAgeMs).toBe(730)
-  expect(log.wal.stats.pendingBytes).toBe(log.wal.pendingBytes)
   expect(log.wal.pendingBytes).toBeGreaterThan(9000)
   hold = false
   held.shift()!()
@@ -157,22 +156,24 @@ test('an append without records becomes durable after all earlier ones', async (
   await new Promise<void>((resolve) => log.wal.append([], resolve))
 })
 
-test('a payload appended in several pieces reads back as one', async () => {
+test('a record reads back with its type and its position', async () => {
   const log = await TextLog.open(new MemoryDisk())
-  const pieces = [Buffer.from('to'), Buffer.alloc(0), Buffer.from('gether')]
-  const [position] = log.wal.append([{ type: 200, payload: pieces }], () => undefined)
-  expect(await log.wal.read(position!)).toMatchObject({ type: 200, payload: Buffer.from('together'), position })
+  const record = { type: 200, payload: Buffer.from('together') }
+  const [position] = log.wal.append([record], () => undefined)
+  const found: unknown[] = []
+  await log.wal.readRange(position!, 1, (each) => found.push(each) > 0)
+  expect(found).toEqual([{ ...record, position }])
 })
 
 test('a read waits until its record is durable, and appends continue meanwhile', async () => {
   const log = await TextLog.open(new MemoryDisk())
   const all = texts(60, 700)
   const positions: Position[] = []
-  const reads: Promise<string>[] = []
+  const reads: Promise<string | undefined>[] = []
   for (const text of all) {
     const [position] = log.place(text).positions
     positions.push(position!)
-    reads.push(log.wal.read(position!).then(({ payload }) => payload.toString()))
+    reads.push(log.read(position!))
     if (reads.length % 7 === 0) await reads.at(-1)
   }
   expect(await Promise.all(reads)).toEqual(all)
@@ -196,10 +197,11 @@ test('a range read visits records in order across segments until the visitor sto
 })
 
 test('a record that fits in no segment is refused, together with its whole append', async () => {
-  const log = await TextLog.open(new MemoryDisk())
+  const disk = new MemoryDisk()
+  const log = await TextLog.open(disk)
   expect(() => log.place('small', 'x'.repeat(SMALL_SEGMENT_BYTES))).toThrow(WalRecordTooLargeError)
   await log.append('x'.repeat(SMALL_SEGMENT_BYTES - DATA_OFFSET - EMPTY_BATCH_BYTES - RECORD_HEAD_BYTES))
-  expect(log.wal.stats.records).toBe(1)
+  expect((await TextLog.open(disk.kill())).replayed).toHaveLength(1)
 })
 
 test('a closed log refuses appends and reads', async () => {
@@ -208,7 +210,7 @@ test('a closed log refuses appends and reads', async () => {
   await log.wal.close()
   await done
   expect(() => log.place('y')).toThrow(WalClosedError)
-  await expect(log.wal.read(positions[0]!)).rejects.toThrow(WalClosedError)
+  await expect(log.read(positions[0]!)).rejects.toThrow(WalClosedError)
   await log.wal.close()
 })
 
@@ -229,7 +231,7 @@ test('a failed write stops the log for good: one report, no acknowledgement, not
   expect(log.failures).toHaveLength(1)
   expect(log.durable).toEqual(['kept'])
   expect(() => log.place('more')).toThrow(WalFailedError)
-  await expect(log.wal.read(positions[0]!)).rejects.toThrow(WalFailedError)
+  await expect(log.read(positions[0]!)).rejects.toThrow(WalFailedError)
   await log.wal.close()
 })
 
@@ -261,7 +263,6 @@ test('on a full disk the reserve still takes a whole segment; then the log fails
   await log.append(...third)
   await settle()
   expect(log.wal.spaceLow).toBe(true)
-  expect(log.space).toEqual([true])
   // The rest of the third segment is used; the fourth is the reserve.
   await log.append(...third)
   expect(log.failures).toEqual([])
@@ -285,7 +286,7 @@ test('the log retries when the disk is full, and reports when there is space aga
   limits.capacityBytes = 10 * SMALL_SEGMENT_BYTES
   log.clock.leap(200)
   await settle()
-  expect(log.space).toEqual([true, false])
+  expect(log.wal.spaceLow).toBe(false)
   expect(log.wal.bytesOnDisk).toBe(3 * SMALL_SEGMENT_BYTES)
 })
 
@@ -325,7 +326,7 @@ test('a directory with files but no log is refused, unless they are left over fr
   disk.overwrite(`${DIRECTORY}/000000000001.tmp`, Buffer.from('half'))
   disk.overwrite(`${DIRECTORY}/lock.7`, Buffer.alloc(0))
   const log = await TextLog.open(disk)
-  expect(log.wal.fresh).toBe(true)
+  expect(log.isFresh).toBe(true)
   const stranger = new MemoryDisk()
   stranger.overwrite(`${DIRECTORY}/family-photos.zip`, Buffer.alloc(1))
   await expect(TextLog.open(stranger)).rejects.toThrow(WalNotEmptyError)
@@ -366,18 +367,22 @@ test('a failed open reports its cause and releases the lock', async () => {
   }
   const disk = new MemoryDisk({ fate })
   await expect(TextLog.open(disk)).rejects.toThrow(WalFailedError)
-  expect((await TextLog.open(disk)).wal.fresh).toBe(true)
+  expect((await TextLog.open(disk)).isFresh).toBe(true)
 })
 
 test('an idle log proves its last batch with a mark of its own', async () => {
-  const log = await TextLog.open(new MemoryDisk())
+  let writes = 0
+  const onDone = ({ kind, path }: DiskOperation): void => {
+    if (kind === 'write' && path.endsWith('.wal')) writes++
+  }
+  const log = await TextLog.open(new MemoryDisk({ onDone }))
   await log.append('x')
   log.clock.leap(50)
   await settle()
-  expect(log.wal.stats).toMatchObject({ records: 1, writes: 2 })
+  expect(writes).toBe(2)
   log.clock.leap(500)
   await settle()
-  expect(log.wal.stats.writes).toBe(2)
+  expect(writes).toBe(2)
 })
 
 test('after a change of the segment size, old segments are filled and new ones have the new size', async () => {

@@ -8,19 +8,18 @@ import {
   encodeBegin,
   MARK_TYPE,
   type Position,
-  payloadBytes,
   RECORD_HEAD_BYTES,
 } from './format.ts'
 import { Layout } from './layout.ts'
 import type { StoredRecord } from './log-reader.ts'
-import { openStore } from './open-store.ts'
+import { type OpenedStore, openStore } from './open-store.ts'
 import { Reader } from './reader.ts'
 import { Removal } from './removal.ts'
 import { BATCH_POINTS } from './seam-points.ts'
 import { type LogDirectory, type Segment, segmentOf, segmentPath } from './segment.ts'
 import { Spares } from './spares.ts'
 import { Waiters } from './waiters.ts'
-import { newStoreId, segmentBytesOf, type WalOptions, type WalRecord, type WalStats } from './wal-options.ts'
+import { newStoreId, segmentBytesOf, type WalOptions, type WalRecord } from './wal-options.ts'
 
 /**
  * After this time an idle log writes a mark that proves its last batch, so that later damage to that batch is not
@@ -44,10 +43,6 @@ const IDLE_MARK_MS = 50
 export class Wal {
   /** Random id (16 bytes in hex), generated when the directory was first used. */
   readonly storeId: string
-  /**
-   * Whether this call of `open` created the log in an empty directory. A known node must not start with a fresh log.
-   */
-  readonly fresh: boolean
 
   readonly #store: LogDirectory
   readonly #segments: Segment[]
@@ -82,19 +77,10 @@ export class Wal {
   readonly #waiters = new Waiters()
   /** The `onFailed` of each append that is not on disk yet. */
   readonly #unsettled = new Set<(error: WalFailedError) => void>()
-  #appends = 0
-  #records = 0
-  #writes = 0
-  #bytesWritten = 0
 
-  private constructor(
-    options: WalOptions,
-    opened: Awaited<ReturnType<typeof openStore>>,
-    release: () => Promise<void>,
-  ) {
+  private constructor(options: WalOptions, opened: OpenedStore, release: () => Promise<void>) {
     this.#store = opened.store
     this.storeId = opened.store.storeId
-    this.fresh = opened.fresh
     this.#segments = opened.segments
     this.#reader = new Reader(opened.store, opened.segments)
     this.#clock = options.clock ?? systemClock
@@ -110,7 +96,6 @@ export class Wal {
       segmentBytesMax: this.#segmentBytesMax,
       segments: opened.segments,
       onReady: () => this.#write(),
-      onSpace: (low) => options.onSpace?.(low),
       onError: (error) => this.#fail('the next segment could not be made', error),
       onExhausted: (error) => this.#fail('the disk is full and the reserve is used up', error),
     })
@@ -168,7 +153,10 @@ export class Wal {
     return this.#segments[0]!.base as Position
   }
 
-  /** Whether there was no space to make the next segments; see `onSpace`. */
+  /**
+   * Whether there was no space to make the next segments. Meanwhile the reserve (the rest of the current segment and one
+   * more) still takes records: refuse new work then, but not decisions.
+   */
   get spaceLow(): boolean {
     return this.#spares.low
   }
@@ -200,24 +188,13 @@ export class Wal {
     return this.#spares.low && last.base + last.size - this.#endOfPending() < this.#segmentBytesMax / 2
   }
 
-  get stats(): WalStats {
-    return {
-      appends: this.#appends,
-      records: this.#records,
-      writes: this.#writes,
-      bytesWritten: this.#bytesWritten,
-      pendingBytes: this.pendingBytes,
-      segments: this.#segments.length,
-    }
-  }
-
   /**
    * Appends records. They are written together with all others that are appended in this turn, or while the previous
    * write is in progress.
    *
    * @param onDurable called when all of them are on disk; never after a failure
    * @param onFailed called instead if the log fails first; a function of its own for each append
-   * @returns each record's position, for `read` and `readRange`
+   * @returns each record's position, for `readRange`
    * @throws WalRecordTooLargeError when a record fits in no segment (then none was appended), WalClosedError,
    * WalFailedError
    */
@@ -227,43 +204,32 @@ export class Wal {
     onFailed?: (error: WalFailedError) => void,
   ): readonly Position[] {
     this.#checkRunning()
-    const sizes = records.map((record) => this.#checkedSize(record))
-    const positions: Position[] = []
-    for (const [index, record] of records.entries()) {
-      const size = sizes[index]!
-      positions.push(this.#layout.add(record.type, record.payload, size) as Position)
-    }
+    for (const record of records) this.#check(record)
+    const positions = records.map(({ type, payload }) => this.#layout.add(type, payload) as Position)
     // An append without records is durable when everything before it is, so it joins the open batch.
     if (onFailed !== undefined) {
       this.#unsettled.add(onFailed)
       this.#layout.open.onDurable.push(() => this.#unsettled.delete(onFailed))
     }
     this.#layout.open.onDurable.push(onDurable)
-    this.#appends++
-    this.#records += records.length
     this.#schedule()
     return positions
   }
 
   /**
-   * Reads and checks one record; waits until it is durable.
-   *
-   * @throws WalDamagedError when the record is unreadable; WalRemovedError, WalClosedError, WalFailedError
-   */
-  async read(position: Position): Promise<StoredRecord> {
-    await this.#durable(position)
-    return this.#reading(() => this.#reader.read(position))
-  }
-
-  /**
    * Reads durable records in order, beginning with the one at `from`, until `visit` returns false, their payloads reach
-   * `bytesMax`, or the log ends. Visits at least one. Appends continue meanwhile.
+   * `bytesMax`, or the log ends. Waits until the first one is durable, and always visits it. Appends continue meanwhile.
    *
    * @throws WalDamagedError when a record is unreadable; WalRemovedError, WalClosedError, WalFailedError
    */
   async readRange(from: Position, bytesMax: number, visit: (record: StoredRecord) => boolean): Promise<void> {
     await this.#durable(from)
-    return this.#reading(() => this.#reader.readRange(from, Math.max(1, bytesMax), visit))
+    try {
+      await this.#reader.readRange(from, Math.max(1, bytesMax), visit)
+    } catch (error) {
+      if (error instanceof ConcordatError) throw error
+      throw new WalFailedError(`a read failed: ${toError(error).message}`, { cause: error })
+    }
   }
 
   /**
@@ -288,7 +254,7 @@ export class Wal {
   /** Appends an internal record of the log; resolves when it is on disk. */
   #appendOwn(type: number, payload: Buffer): Promise<void> {
     this.#checkRunning()
-    const position = this.#layout.add(type, payload, payload.length)
+    const position = this.#layout.add(type, payload)
     this.#schedule()
     return this.#durable(position)
   }
@@ -336,12 +302,10 @@ export class Wal {
     if (this.#state !== 'running') throw new WalClosedError()
   }
 
-  #checkedSize(record: WalRecord): number {
-    assert(record.type >= 1 && record.type < MARK_TYPE, 'a record type is 1 to 239')
-    const size = payloadBytes(record.payload)
+  #check({ type, payload }: WalRecord): void {
+    assert(type >= 1 && type < MARK_TYPE, 'a record type is 1 to 239')
     const sizeMax = this.#segmentBytesMax - DATA_OFFSET - EMPTY_BATCH_BYTES - RECORD_HEAD_BYTES
-    if (size > sizeMax) throw new WalRecordTooLargeError(size, sizeMax)
-    return size
+    if (payload.length > sizeMax) throw new WalRecordTooLargeError(payload.length, sizeMax)
   }
 
   #schedule(): void {
@@ -381,8 +345,6 @@ export class Wal {
     this.#activeNumber = segment.number
     this.#durableEnd = segment.base + batch.end
     this.#unproven = batch.count > 0
-    this.#writes++
-    this.#bytesWritten += batch.length
     // The next write starts before the callbacks, so that the disk works while they run, and a callback that throws
     // cannot stop the log.
     this.#write()
@@ -433,15 +395,6 @@ export class Wal {
     if (position < this.#durableEnd) return Promise.resolve()
     assert(position < this.#endOfPending(), 'a position comes from append or replay')
     return this.#waiters.wait(position)
-  }
-
-  async #reading<T>(read: () => Promise<T>): Promise<T> {
-    try {
-      return await read()
-    } catch (error) {
-      if (error instanceof ConcordatError) throw error
-      throw new WalFailedError(`a read failed: ${toError(error).message}`, { cause: error })
-    }
   }
 
   #fail(what: string, cause: unknown): void {
