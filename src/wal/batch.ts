@@ -1,3 +1,4 @@
+import type { WalFailedError } from './errors.ts'
 import { EMPTY_BATCH_BYTES, encodeFrameOfBatch, encodeRecord, MARK_BYTES, RECORD_HEAD_BYTES } from './format.ts'
 
 /** The beginning of a batch, and the size of its segment. */
@@ -7,6 +8,11 @@ export interface BatchPosition {
   readonly base: number
   readonly size: number
   readonly offset: number
+}
+
+interface Waiter {
+  readonly onDurable: () => void
+  readonly onFailed: ((error: WalFailedError) => void) | undefined
 }
 
 /**
@@ -21,8 +27,8 @@ export class Batch {
   #bytes: Buffer
   #length = EMPTY_BATCH_BYTES
   #count = 0
-  /** Called in order once the batch is durable. */
-  readonly onDurable: (() => void)[] = []
+  /** Called in order, once the batch is durable or the log has failed. */
+  readonly waiters: Waiter[] = []
 
   /** @param bytes the initial memory; replaced by a larger buffer when needed */
   constructor(place: BatchPosition, sinceMs: number, salt: number, bytes: Buffer) {

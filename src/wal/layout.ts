@@ -42,6 +42,11 @@ export class Layout {
     return this.#sealedBytes + (this.#open?.length ?? 0)
   }
 
+  /** All batches in order. */
+  get batches(): readonly Batch[] {
+    return this.#open === undefined ? this.#sealed : [...this.#sealed, this.#open]
+  }
+
   /** The batch that is written next; it may still take records. */
   get first(): Batch | undefined {
     return this.#sealed[0] ?? this.#open

@@ -18,7 +18,6 @@ import { Removal } from './removal.ts'
 import { BATCH_POINTS } from './seam-points.ts'
 import { type LogDirectory, type Segment, segmentOf, segmentPath } from './segment.ts'
 import { Spares } from './spares.ts'
-import { Waiters } from './waiters.ts'
 import { newStoreId, segmentBytesOf, type WalOptions, type WalRecord } from './wal-options.ts'
 
 /**
@@ -73,10 +72,6 @@ export class Wal {
   #closing: Promise<void> | undefined
   /** Called when the current write has ended; `close` waits for it. */
   #onIdle: (() => void) | undefined
-  /** Reads and `close` calls that wait until the log is durable up to a position. */
-  readonly #waiters = new Waiters()
-  /** The `onFailed` of each append that is not on disk yet. */
-  readonly #unsettled = new Set<(error: WalFailedError) => void>()
 
   private constructor(options: WalOptions, opened: OpenedStore, release: () => Promise<void>) {
     this.#store = opened.store
@@ -193,7 +188,7 @@ export class Wal {
    * write is in progress.
    *
    * @param onDurable called when all of them are on disk; never after a failure
-   * @param onFailed called instead if the log fails first; a function of its own for each append
+   * @param onFailed called instead if the log fails first
    * @returns each record's position, for `readRange`
    * @throws WalRecordTooLargeError when a record fits in no segment (then none was appended), WalClosedError,
    * WalFailedError
@@ -207,11 +202,7 @@ export class Wal {
     for (const record of records) this.#check(record)
     const positions = records.map(({ type, payload }) => this.#layout.add(type, payload) as Position)
     // An append without records is durable when everything before it is, so it joins the open batch.
-    if (onFailed !== undefined) {
-      this.#unsettled.add(onFailed)
-      this.#layout.open.onDurable.push(() => this.#unsettled.delete(onFailed))
-    }
-    this.#layout.open.onDurable.push(onDurable)
+    this.#layout.open.waiters.push({ onDurable, onFailed })
     this.#schedule()
     return positions
   }
@@ -334,7 +325,7 @@ export class Wal {
       assert(this.#writing === batch, 'at most one write is in progress')
       this.#writing = undefined
       if (error === null) this.#written(batch, segment)
-      else this.#fail(`a write to ${this.#pathOf(segment)} failed`, error)
+      else this.#fail(`a write to ${this.#pathOf(segment)} failed`, error, batch)
       if (this.#writing === undefined) this.#onIdle?.()
     })
   }
@@ -352,8 +343,7 @@ export class Wal {
     this.#layout.recycle(batch)
     this.#closeOlder(segment.number)
     this.#armMark()
-    this.#waiters.wake(this.#durableEnd)
-    for (const onDurable of batch.onDurable) onDurable()
+    for (const { onDurable } of batch.waiters) onDurable()
   }
 
   /** Closes the previous segment: it is full and will not be written again. */
@@ -393,18 +383,23 @@ export class Wal {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     if (this.#state === 'closed') return Promise.reject(new WalClosedError())
     if (position < this.#durableEnd) return Promise.resolve()
-    assert(position < this.#endOfPending(), 'a position comes from append or replay')
-    return this.#waiters.wait(position)
+    const batch = this.#pending().find(({ place, end }) => position < place.base + end)
+    assert(batch !== undefined, 'a position comes from append or replay')
+    return new Promise((onDurable, onFailed) => batch.waiters.push({ onDurable, onFailed }))
   }
 
-  #fail(what: string, cause: unknown): void {
+  /** The batches that are not on disk yet, in order. */
+  #pending(writing = this.#writing): readonly Batch[] {
+    return writing === undefined ? this.#layout.batches : [writing, ...this.#layout.batches]
+  }
+
+  /** @param failed the batch whose write has just failed */
+  #fail(what: string, cause: unknown, failed?: Batch): void {
     if (this.#failure !== undefined) return
     const failure = new WalFailedError(`${what}: ${toError(cause).message}`, { cause })
     this.#failure = failure
     if (this.#state === 'running') this.#state = 'failed'
-    this.#waiters.fail(failure)
-    for (const onFailed of this.#unsettled) onFailed(failure)
-    this.#unsettled.clear()
+    for (const { waiters } of this.#pending(failed)) for (const { onFailed } of waiters) onFailed?.(failure)
     this.#onFailure(failure)
   }
 
