@@ -72,3 +72,32 @@ export function writeAll(file: DiskFile, bytes: Uint8Array, offset: number): Pro
     file.write(bytes, offset, (error) => (error === null ? resolve() : reject(error)))
   })
 }
+
+/** Opens a file for the time of `use`. */
+export async function withFile<T>(
+  disk: Disk,
+  path: string,
+  use: (file: DiskFile) => Promise<T>,
+  options?: OpenOptions,
+): Promise<T> {
+  const file = await disk.openFile(path, options)
+  try {
+    return await use(file)
+  } finally {
+    await file.close()
+  }
+}
+
+/** `disk` with some of its calls replaced. */
+export function diskWith(disk: Disk, replaced: Partial<Disk>): Disk {
+  return {
+    list: (path) => disk.list(path),
+    openFile: (path, options) => disk.openFile(path, options),
+    makeDirectory: (path) => disk.makeDirectory(path),
+    syncDirectory: (path) => disk.syncDirectory(path),
+    remove: (path) => disk.remove(path),
+    rename: (from, to) => disk.rename(from, to),
+    lock: (path) => disk.lock(path),
+    ...replaced,
+  }
+}

@@ -1,6 +1,6 @@
 import { dirname } from 'node:path'
 import { assert } from '../base/index.ts'
-import { type Disk, type DiskFile, writeAll } from './disk.ts'
+import { type Disk, type DiskFile, withFile, writeAll } from './disk.ts'
 
 const DRAFT_SUFFIX = '.draft'
 const PIECE_BYTES = 256 * 1024
@@ -145,25 +145,26 @@ export async function readPieces(
   visit: (piece: Buffer, offset: number) => void | Promise<void>,
   { offset = 0, pieceBytes = PIECE_BYTES }: { readonly offset?: number; readonly pieceBytes?: number } = {},
 ): Promise<number> {
-  const file = await disk.openFile(path)
-  try {
-    return await readFrom(file, visit, offset, pieceBytes)
-  } finally {
-    await file.close()
-  }
+  return await withFile(disk, path, (file) => readFrom(file, visit, offset, pieceBytes))
 }
 
-/** Durably writes a small file. A crash leaves the old file or the whole new one. */
-export async function writeWhole(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
+/** Durably writes a file with `fill`. A crash or a failure leaves the old file or the whole new one. */
+export async function writeDrafted<T>(disk: Disk, path: string, fill: (draft: FileDraft) => Promise<T>): Promise<T> {
   const draft = await FileDraft.begin(disk, path)
   try {
-    await draft.append(bytes)
+    const result = await fill(draft)
     await draft.publish()
+    return result
   } catch (error) {
     // The original error says more than a failure of the clean-up.
     await draft.discard().catch(() => undefined)
     throw error
   }
+}
+
+/** The same for a small file. */
+export function writeWhole(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
+  return writeDrafted(disk, path, (draft) => draft.append(bytes))
 }
 
 /** Reads a small file. */

@@ -1,4 +1,4 @@
-export { type Disk, type DiskFile, isOutOfSpace, type OpenOptions, writeAll } from './disk.ts'
+export { type Disk, type DiskFile, diskWith, isOutOfSpace, type OpenOptions, writeAll } from './disk.ts'
 export {
   type DamagePlace,
   RecoveryUnfinishedError,
@@ -13,7 +13,16 @@ export {
   WalSetAsideError,
   WalVersionError,
 } from './errors.ts'
-export { FileDraft, listFiles, readPieces, readWhole, removeDraft, removeDurably, writeWhole } from './file-draft.ts'
+export {
+  FileDraft,
+  listFiles,
+  readPieces,
+  readWhole,
+  removeDraft,
+  removeDurably,
+  writeDrafted,
+  writeWhole,
+} from './file-draft.ts'
 export type { Position } from './format.ts'
 export type { StoredRecord } from './log-reader.ts'
 export { type MakeLogOptions, makeLog } from './make-log.ts'
@@ -22,10 +31,10 @@ export { type DiskOperation, type Draw, type Fate, type MemoryDiskOptions, posix
 export { Inode } from './memory-file.ts'
 export { MemoryFileSystem } from './memory-file-system.ts'
 export { nodeDisk } from './node-disk.ts'
+export { UNFINISHED } from './open-store.ts'
 export { salvageLog } from './salvage.ts'
 export type { WalIdentity } from './segment.ts'
 export { type SetAside, type SetAsideOptions, segmentPlaces, setAsideDamagedLog } from './set-aside.ts'
 export { type LogSurvey, surveyLog } from './survey.ts'
-export { clearUnfinished, markUnfinished, UNFINISHED, unfinishedNote } from './unfinished.ts'
 export { Wal } from './wal.ts'
 export type { WalOptions, WalRecord } from './wal-options.ts'

@@ -1,4 +1,5 @@
 import { assert } from '../base/index.ts'
+import { withFile } from './disk.ts'
 import { type DamagePlace, WalDamagedError } from './errors.ts'
 import {
   BEGIN_TYPE,
@@ -118,17 +119,14 @@ export class LogReader {
     return mark?.count === 0 || isEnd(bytes, at + MARK_BYTES, segment.base, this.#store.salt)
   }
 
-  async #load(segment: Segment): Promise<Buffer> {
+  #load(segment: Segment): Promise<Buffer> {
     const path = segmentPath(this.#store.directory, segment.number)
-    const file = await this.#store.disk.openFile(path)
-    try {
+    return withFile(this.#store.disk, path, async (file) => {
       const bytes = Buffer.allocUnsafeSlow(segment.size)
       const read = await file.read(bytes, 0)
       if (read !== segment.size) throw new WalDamagedError(path, read, 'the file ends before its size')
       return bytes
-    } finally {
-      await file.close()
-    }
+    })
   }
 
   /**

@@ -1,5 +1,4 @@
-import { storeSalt } from './format.ts'
-import { makeSegment } from './segment.ts'
+import { logDirectory, makeSegment } from './segment.ts'
 import { firstContent } from './set-aside.ts'
 import { newStoreId, segmentBytesOf, type WalOptions, type WalRecord } from './wal-options.ts'
 
@@ -12,14 +11,9 @@ export interface MakeLogOptions
 /**
  * Makes a log that begins with `firstRecords`, in a directory that has none. A crash leaves either this complete log or
  * none. The caller holds the directory's lock and has checked that the directory may be used.
- *
- * @returns the new store id
  */
-export async function makeLog(options: MakeLogOptions): Promise<string> {
-  const { disk, directory, identity, firstRecords } = options
-  const storeId = newStoreId(options)
-  const store = { disk, directory, identity, storeId, salt: storeSalt(storeId) }
+export async function makeLog(options: MakeLogOptions): Promise<void> {
+  const store = logDirectory(options, newStoreId(options))
   const segment = { number: 1, base: 0, size: segmentBytesOf(options) }
-  await makeSegment(store, segment, firstContent(store, segment, firstRecords))
-  return storeId
+  await makeSegment(store, segment, firstContent(store, segment, options.firstRecords))
 }

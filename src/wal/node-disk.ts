@@ -3,9 +3,11 @@ import { mkdir, readdir, rename, unlink } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import type { Disk, DiskFile, OpenOptions } from './disk.ts'
+import { writeAll } from './disk.ts'
 import { lockDirectory } from './lock-file.ts'
 
 const openAsync = promisify<PathLike, number, number, number>(open)
+const readAsync = promisify(read)
 const fsyncAsync = promisify(fsync)
 const closeAsync = promisify(close)
 
@@ -66,28 +68,17 @@ class NodeFile implements DiskFile {
   async read(target: Uint8Array, offset: number): Promise<number> {
     let total = 0
     while (total < target.length) {
-      const count = await this.#readSome(target, total, offset + total)
-      if (count === 0) break
-      total += count
+      const { bytesRead } = await readAsync(this.#fd, target, total, target.length - total, offset + total)
+      if (bytesRead === 0) break
+      total += bytesRead
     }
     return total
-  }
-
-  #readSome(target: Uint8Array, from: number, offset: number): Promise<number> {
-    return new Promise((resolve, reject) => {
-      read(this.#fd, target, from, target.length - from, offset, (error, count) => {
-        if (error === null) resolve(count)
-        else reject(error)
-      })
-    })
   }
 
   async preallocate(size: number): Promise<void> {
     for (let at = 0; at < size; at += ZEROS.length) {
       const piece = ZEROS.subarray(0, Math.min(ZEROS.length, size - at))
-      await new Promise<void>((resolve, reject) => {
-        this.write(piece, at, (error) => (error === null ? resolve() : reject(error)))
-      })
+      await writeAll(this, piece, at)
       // Synced in pieces, because one large sync would delay the durable writes of the running log.
       await this.sync()
     }

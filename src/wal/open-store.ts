@@ -1,7 +1,6 @@
-import { assert } from '../base/index.ts'
 import type { Disk } from './disk.ts'
 import { RecoveryUnfinishedError, WalDamagedError, WalNotEmptyError } from './errors.ts'
-import { DATA_OFFSET, storeSalt } from './format.ts'
+import { DATA_OFFSET } from './format.ts'
 import { isLockFile } from './lock-file.ts'
 import type { StoredRecord } from './log-reader.ts'
 import { recover } from './recovery.ts'
@@ -9,6 +8,7 @@ import {
   isAside,
   isUnfinished,
   type LogDirectory,
+  logDirectory,
   makeSegment,
   readHeader,
   removeUnfinished,
@@ -17,7 +17,12 @@ import {
   segmentPath,
   type WalIdentity,
 } from './segment.ts'
-import { UNFINISHED } from './unfinished.ts'
+
+/**
+ * While a directory contains a file of this name, its log does not open. A tool that replaces the log in several steps
+ * writes it first, so that a crash never makes an incomplete log look complete.
+ */
+export const UNFINISHED = 'recovery.unfinished'
 
 /** A log that is ready for appends. */
 export interface OpenedStore {
@@ -54,7 +59,7 @@ export async function openStore(
     const stranger = names.find((name) => !isOurs(name))
     if (stranger !== undefined) throw new WalNotEmptyError(directory, stranger)
     await removeUnfinished(disk, directory)
-    const store = withId(place, newStoreId())
+    const store = logDirectory(place, newStoreId())
     const segment: Segment = { number: 1, base: 0, size: segmentBytesMax, dataEnd: DATA_OFFSET, file: undefined }
     await makeSegment(store, segment)
     return opened(store, [segment], 0)
@@ -64,7 +69,7 @@ export async function openStore(
   await removeUnfinished(disk, directory)
   // A rename of the previous run may not be on disk yet.
   await disk.syncDirectory(directory)
-  const store = withId(place, storeId)
+  const store = logDirectory(place, storeId)
   const { segments, active } = await recover(store, numbers, segmentBytesMax, onRecord)
   return opened(store, segments, active)
 }
@@ -72,11 +77,6 @@ export async function openStore(
 /** True for the files of an interrupted first start, and for the directory at the root of every new file system. */
 function isOurs(name: string): boolean {
   return isLockFile(name) || isUnfinished(name) || name === 'lost+found'
-}
-
-function withId(place: Pick<LogDirectory, 'disk' | 'directory' | 'identity'>, storeId: string): LogDirectory {
-  assert(storeId.length === 32, 'a store id has 16 bytes')
-  return { ...place, storeId, salt: storeSalt(storeId) }
 }
 
 async function opened(store: LogDirectory, segments: Segment[], active: number): Promise<OpenedStore> {

@@ -1,5 +1,6 @@
 import { assert } from '../base/index.ts'
 import type { DiskFile } from './disk.ts'
+import { withFile } from './disk.ts'
 import { WalDamagedError, WalRemovedError } from './errors.ts'
 import { DATA_OFFSET, MARK_TYPE, type Position, RECORD_HEAD_BYTES, recordSize } from './format.ts'
 import type { StoredRecord } from './log-reader.ts'
@@ -44,8 +45,10 @@ export class Reader {
     // A copy, because removals may take away the first segments while this reads.
     for (const segment of this.#segments.slice(this.#segments.indexOf(first))) {
       if (left <= 0) return
+      const path = segmentPath(this.#store.directory, segment.number)
+      // The file is opened for this read only. So nothing is shared with the writer, and no file is closed during a read.
       if (segment.dataEnd > offset)
-        left = await this.#withFile(segment, (file) => this.#visitSegment(file, segment, offset, left, visit))
+        left = await withFile(this.#store.disk, path, (file) => this.#visitSegment(file, segment, offset, left, visit))
       offset = DATA_OFFSET
     }
   }
@@ -90,16 +93,6 @@ export class Reader {
     const segment = this.#segments.findLast((candidate) => candidate.base <= position)
     assert(segment !== undefined && position - segment.base >= DATA_OFFSET, 'a position comes from append or replay')
     return segment
-  }
-
-  /** Opens the file for this read only. So nothing is shared with the writer, and no file is closed during a read. */
-  async #withFile<T>(segment: Segment, use: (file: DiskFile) => Promise<T>): Promise<T> {
-    const file = await this.#store.disk.openFile(segmentPath(this.#store.directory, segment.number))
-    try {
-      return await use(file)
-    } finally {
-      await file.close()
-    }
   }
 }
 

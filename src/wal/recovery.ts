@@ -1,5 +1,5 @@
 import { assert } from '../base/index.ts'
-import { isOutOfSpace, writeAll } from './disk.ts'
+import { isOutOfSpace, withFile, writeAll } from './disk.ts'
 import { WalDamagedError } from './errors.ts'
 import { DATA_OFFSET, EMPTY_BATCH_BYTES, encodeFrameOfBatch, type SegmentHeader } from './format.ts'
 import { LogReader, type Scan, type StoredRecord } from './log-reader.ts'
@@ -160,13 +160,9 @@ async function repairEnd(store: LogDirectory, segments: Segment[], scan: Scan): 
  * Writes bytes again that already read back correctly, so that they are not only in the page cache. A crash in the
  * middle does no harm.
  */
-async function writeAgain(store: LogDirectory, segment: Segment, bytes: Buffer, offset: number): Promise<void> {
-  const file = await store.disk.openFile(segmentPath(store.directory, segment.number), { durable: true })
-  try {
-    await writeAll(file, bytes, offset)
-  } finally {
-    await file.close()
-  }
+function writeAgain({ disk, directory }: LogDirectory, segment: Segment, bytes: Buffer, offset: number): Promise<void> {
+  const path = segmentPath(directory, segment.number)
+  return withFile(disk, path, (file) => writeAll(file, bytes, offset), { durable: true })
 }
 
 /** On a full disk the copy takes the space of the last spare, because a full disk must not prevent a restart. */

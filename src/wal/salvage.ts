@@ -1,4 +1,5 @@
 import type { Disk } from './disk.ts'
+import { withFile } from './disk.ts'
 import {
   DATA_OFFSET,
   decodeMark,
@@ -8,19 +9,12 @@ import {
   type Position,
   RECORD_HEAD_BYTES,
   recordSize,
+  type SegmentHeader,
   storeSalt,
 } from './format.ts'
 import type { StoredRecord } from './log-reader.ts'
-import { readAnyHeader, segmentNumber } from './segment.ts'
+import { readAnyHeader } from './segment.ts'
 import { segmentPlaces } from './set-aside.ts'
-
-/** A file of the log with a readable header. */
-interface Readable {
-  readonly path: string
-  readonly base: number
-  readonly size: number
-  readonly storeId: string
-}
 
 /**
  * Passes on, in order, every valid record of a damaged log, including those after the damage, and changes nothing. A
@@ -35,35 +29,24 @@ export async function salvageLog(
   directory: string,
   onRecord: (record: StoredRecord) => void,
 ): Promise<void> {
-  const segments = await readableSegments(disk, directory)
-  for (const segment of segments) {
-    const bytes = await load(disk, segment)
-    salvageSegment(bytes, segment, onRecord)
-  }
-}
-
-async function readableSegments(disk: Disk, directory: string): Promise<readonly Readable[]> {
-  const places = [...(await segmentPlaces(disk, directory))]
-  const ordered = places.sort(([a], [b]) => segmentNumber(a)! - segmentNumber(b)!)
-  const segments: Readable[] = []
-  for (const [, path] of ordered) {
+  const places = await segmentPlaces(disk, directory)
+  // Names sort in the order of their numbers.
+  for (const name of [...places.keys()].sort()) {
+    const path = places.get(name)!
     const decoded = await readAnyHeader(disk, path)
-    if (decoded.kind === 'header') segments.push({ path, ...decoded.header })
-  }
-  return segments
-}
-
-async function load(disk: Disk, { path, size }: Readable): Promise<Buffer> {
-  const file = await disk.openFile(path)
-  try {
-    const bytes = Buffer.allocUnsafeSlow(Math.min(size, await file.size()))
-    return bytes.subarray(0, await file.read(bytes, 0))
-  } finally {
-    await file.close()
+    if (decoded.kind !== 'header') continue
+    await withFile(disk, path, async (file) => {
+      const bytes = Buffer.allocUnsafeSlow(Math.min(decoded.header.size, await file.size()))
+      salvageSegment(bytes.subarray(0, await file.read(bytes, 0)), decoded.header, onRecord)
+    })
   }
 }
 
-function salvageSegment(bytes: Buffer, { base, storeId }: Readable, onRecord: (record: StoredRecord) => void): void {
+function salvageSegment(
+  bytes: Buffer,
+  { base, storeId }: SegmentHeader,
+  onRecord: (record: StoredRecord) => void,
+): void {
   const salt = storeSalt(storeId)
   for (let at = findMark(bytes, DATA_OFFSET, base, salt); at >= 0; at = findMark(bytes, at, base, salt)) {
     const mark = decodeMark(bytes, at, base + at, salt)!

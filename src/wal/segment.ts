@@ -1,5 +1,5 @@
 import { assert, type ClusterId, type NodeId } from '../base/index.ts'
-import { type Disk, type DiskFile, writeAll } from './disk.ts'
+import { type Disk, type DiskFile, withFile, writeAll } from './disk.ts'
 import { WalDamagedError, WalIdentityError, WalVersionError } from './errors.ts'
 import {
   DATA_OFFSET,
@@ -11,6 +11,7 @@ import {
   SEGMENT_BYTES_MAX,
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
+  storeSalt,
 } from './format.ts'
 
 /** The log's owner. */
@@ -27,6 +28,14 @@ export interface LogDirectory {
   readonly storeId: string
   /** Computed from storeId; part of every record's checksum. */
   readonly salt: number
+}
+
+export function logDirectory(
+  { disk, directory, identity }: Pick<LogDirectory, 'disk' | 'directory' | 'identity'>,
+  storeId: string,
+): LogDirectory {
+  assert(storeId.length === 32, 'a store id has 16 bytes')
+  return { disk, directory, identity, storeId, salt: storeSalt(storeId) }
 }
 
 export interface Segment {
@@ -130,14 +139,13 @@ function headerOf(store: LogDirectory, segment: Pick<Segment, 'number' | 'base' 
 }
 
 /** Reads a segment header without checking it against the file's name, size or owner. */
-export async function readAnyHeader(disk: Disk, path: string): Promise<DecodedHeader> {
-  const file = await disk.openFile(path)
-  try {
-    const bytes = Buffer.alloc(SEGMENT_HEADER_BYTES)
-    return decodeSegmentHeader(bytes.subarray(0, await file.read(bytes, 0)))
-  } finally {
-    await file.close()
-  }
+export function readAnyHeader(disk: Disk, path: string): Promise<DecodedHeader> {
+  return withFile(disk, path, headerIn)
+}
+
+async function headerIn(file: DiskFile): Promise<DecodedHeader> {
+  const bytes = Buffer.alloc(SEGMENT_HEADER_BYTES)
+  return decodeSegmentHeader(bytes.subarray(0, await file.read(bytes, 0)))
 }
 
 /**
@@ -145,17 +153,15 @@ export async function readAnyHeader(disk: Disk, path: string): Promise<DecodedHe
  *
  * @throws WalVersionError, WalIdentityError, WalDamagedError
  */
-export async function readHeader(
+export function readHeader(
   disk: Disk,
   directory: string,
   number: number,
   identity: WalIdentity,
 ): Promise<SegmentHeader> {
   const path = segmentPath(directory, number)
-  const file = await disk.openFile(path)
-  try {
-    const bytes = Buffer.alloc(SEGMENT_HEADER_BYTES)
-    const decoded = decodeSegmentHeader(bytes.subarray(0, await file.read(bytes, 0)))
+  return withFile(disk, path, async (file) => {
+    const decoded = await headerIn(file)
     if (decoded.kind === 'bad') throw new WalDamagedError(path, 0, decoded.why)
     if (decoded.kind === 'otherVersion') throw new WalVersionError(path, decoded.version, `${FORMAT_MAJOR}.x`)
     checkHeader(path, directory, decoded.header, number, identity)
@@ -164,9 +170,7 @@ export async function readHeader(
       throw new WalDamagedError(path, size, `the file has ${size} bytes but was made with ${decoded.header.size}`)
     }
     return decoded.header
-  } finally {
-    await file.close()
-  }
+  })
 }
 
 function checkHeader(

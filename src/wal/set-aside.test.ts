@@ -50,7 +50,7 @@ test('a damaged log is moved away unchanged, and a fresh one with the same store
   const disk = await damagedDisk([1])
   const before = disk.paths.map((path) => disk.contentOf(path))
   const names = [...(await disk.list(DIRECTORY))].sort()
-  expect(await setAside(disk)).toEqual({ storeId: STORE_ID, storeIdKept: true, movedTo: DAMAGED })
+  expect(await setAside(disk)).toEqual({ storeId: STORE_ID, movedTo: DAMAGED })
   expect([...(await disk.list(DAMAGED))].sort()).toEqual(names)
   expect(names.map((name) => disk.contentOf(`${DAMAGED}/${name}`))).toEqual(before)
   const log = await TextLog.open(disk.crash(() => 0))
@@ -105,13 +105,13 @@ test('bit rot in the note is damage', async () => {
 
 test('without any readable header the store gets a new id, and the result says so', async () => {
   const disk = await damagedDisk([1, 2, 3, 4, 5], 40)
-  expect(await setAside(disk)).toEqual({ storeId: '07'.repeat(16), storeIdKept: false, movedTo: DAMAGED })
+  expect(await setAside(disk)).toEqual({ storeId: '07'.repeat(16), movedTo: DAMAGED })
   expect((await TextLog.open(disk)).wal.storeId).toBe('07'.repeat(16))
 })
 
 test('one readable header is enough to keep the store id, and a single file of another store does not change it', async () => {
   const one = await damagedDisk([1, 2, 3, 5], 40)
-  expect(await setAside(one)).toMatchObject({ storeId: STORE_ID, storeIdKept: true })
+  expect(await setAside(one)).toMatchObject({ storeId: STORE_ID })
   const mixed = await damagedDisk([])
   const other = decodeSegmentHeader(mixed.contentOf(pathOf(1)))
   if (other.kind !== 'header') throw new Error('the header is whole')
@@ -176,7 +176,7 @@ test('a crash at any step leaves damage or the fresh log, never an empty or shor
       } else {
         expect(found, label).toBeInstanceOf(WalDamagedError)
         const done = await setAside(after, found)
-        expect(done, label).toEqual({ storeId: STORE_ID, storeIdKept: true, movedTo: DAMAGED })
+        expect(done, label).toEqual({ storeId: STORE_ID, movedTo: DAMAGED })
         expect((await TextLog.open(after.kill())).replayed, label).toEqual([NOTE])
       }
       expect((await after.kill().list(DAMAGED)).length, label).toBe(kept)
@@ -194,7 +194,6 @@ test('a fresh segment that is damaged before it is used is replaced', async () =
   after.rot(`${DIRECTORY}/000000000006.aside`, 30, 1)
   expect(await setAside(after)).toMatchObject({
     storeId: STORE_ID,
-    storeIdKept: true,
     movedTo: DAMAGED,
   })
   expect((await TextLog.open(after)).replayed).toEqual([NOTE])

@@ -11,12 +11,12 @@ import {
   MARK_TYPE,
   SEGMENT_BYTES_MAX,
   type SegmentHeader,
-  storeSalt,
 } from './format.ts'
 import {
   asidePath,
   isAside,
   type LogDirectory,
+  logDirectory,
   makeSegment,
   nameOf,
   readAnyHeader,
@@ -38,12 +38,11 @@ export interface SetAsideOptions
 }
 
 export interface SetAside {
-  readonly storeId: string
   /**
-   * False when no header was readable. Then the directory has a new store id, and its peers see an unknown directory
-   * under a known node id.
+   * That of the damaged log, unless none of its headers was readable. Then the peers see an unknown directory under a
+   * known node id.
    */
-  readonly storeIdKept: boolean
+  readonly storeId: string
   /** The directory with the damaged files. */
   readonly movedTo: string
 }
@@ -95,7 +94,7 @@ async function setAside(options: SetAsideOptions): Promise<SetAside> {
   await moveSegments(disk, directory, movedTo)
   await disk.rename(asidePath(directory, fresh.number), segmentPath(directory, fresh.number))
   await disk.syncDirectory(directory)
-  return { storeId: fresh.storeId, storeIdKept: survey.knows(fresh.storeId), movedTo }
+  return { storeId: fresh.storeId, movedTo }
 }
 
 /** The information in the headers that are still readable. */
@@ -145,10 +144,6 @@ class HeaderSurvey {
     return this.#topNumber
   }
 
-  knows(storeId: string): boolean {
-    return this.#ours.some((header) => header.storeId === storeId)
-  }
-
   /**
    * The store id that most headers contain; of equally frequent ones, the first. A file of another store may be among
    * them.
@@ -180,14 +175,9 @@ async function prepare(
   survey: HeaderSurvey,
   unreadable: readonly string[],
 ): Promise<SegmentHeader> {
-  const { disk, directory, identity } = options
-  const storeId = survey.storeId ?? newStoreId(options)
-  const store: LogDirectory = { disk, directory, identity, storeId, salt: storeSalt(storeId) }
-  const segment = {
-    number: survey.topNumber + 1,
-    base: survey.end,
-    size: segmentBytesOf(options),
-  }
+  const { disk, directory } = options
+  const store = logDirectory(options, survey.storeId ?? newStoreId(options))
+  const segment = { number: survey.topNumber + 1, base: survey.end, size: segmentBytesOf(options) }
   const content = firstContent(store, segment, options.firstRecords)
   const made = await makeSegment(store, segment, content, asidePath(directory, segment.number))
   for (const name of unreadable) {

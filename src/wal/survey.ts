@@ -1,9 +1,9 @@
 import type { Disk } from './disk.ts'
+import { diskWith } from './disk.ts'
 import { WalDamagedError } from './errors.ts'
-import { storeSalt } from './format.ts'
 import type { StoredRecord } from './log-reader.ts'
 import { readLog } from './recovery.ts'
-import { isAside, readAnyHeader, segmentNumber, segmentPath, type WalIdentity } from './segment.ts'
+import { isAside, logDirectory, readAnyHeader, segmentNumber, segmentPath, type WalIdentity } from './segment.ts'
 import { segmentPlaces } from './set-aside.ts'
 
 /** The description of a log, read without changing it. */
@@ -36,7 +36,7 @@ export async function surveyLog(
   const what = 'a damaged log was being set aside, and it was not finished'
   const damage = aside === undefined ? undefined : new WalDamagedError(`${directory}/${aside}`, 0, what)
   try {
-    await readLog({ disk: view, directory, identity, storeId, salt: storeSalt(storeId) }, numbers, onRecord)
+    await readLog(logDirectory({ disk: view, directory, identity }, storeId), numbers, onRecord)
     return { ...owner, damage }
   } catch (error) {
     if (!(error instanceof WalDamagedError)) throw error
@@ -47,15 +47,7 @@ export async function surveyLog(
 /** The disk as if all segments were in their directory, including those that have already moved. */
 function withMovedSegments(disk: Disk, directory: string, places: ReadonlyMap<string, string>): Disk {
   const byPath = new Map([...places].map(([name, path]) => [`${directory}/${name}`, path]))
-  return {
-    list: (path) => disk.list(path),
-    openFile: (path, options) => disk.openFile(byPath.get(path) ?? path, options),
-    makeDirectory: (path) => disk.makeDirectory(path),
-    syncDirectory: (path) => disk.syncDirectory(path),
-    remove: (path) => disk.remove(path),
-    rename: (from, to) => disk.rename(from, to),
-    lock: (path) => disk.lock(path),
-  }
+  return diskWith(disk, { openFile: (path, options) => disk.openFile(byPath.get(path) ?? path, options) })
 }
 
 /** Reads the log's owner from the first header that is still readable. */

@@ -1,5 +1,5 @@
 import { basename, dirname } from 'node:path'
-import { type Disk, FileDraft, listFiles, readPieces, segmentPlaces } from '../../wal/index.ts'
+import { type Disk, listFiles, readPieces, segmentPlaces, writeDrafted } from '../../wal/index.ts'
 
 /** The files of a node's state. Locks and logs that were set aside earlier are left out. */
 const WORTH_A_COPY = /\.(wal|aside|snap)$/
@@ -36,13 +36,5 @@ async function freeName(disk: Disk, directory: string, suffix: string): Promise<
 }
 
 async function copyFile(disk: Disk, from: string, to: string): Promise<void> {
-  const draft = await FileDraft.begin(disk, to)
-  try {
-    await readPieces(disk, from, (piece) => draft.append(piece))
-    await draft.publish()
-  } catch (error) {
-    // The original error says more than a failure of the clean-up.
-    await draft.discard().catch(() => undefined)
-    throw error
-  }
+  await writeDrafted(disk, to, (draft) => readPieces(disk, from, (piece) => draft.append(piece)))
 }

@@ -1,4 +1,4 @@
-import { type Disk, UNFINISHED } from '../../wal/index.ts'
+import { type Disk, diskWith, UNFINISHED } from '../../wal/index.ts'
 
 /**
  * A read-only disk. A call that would change the disk does nothing, or fails if its result would matter. Opening a
@@ -9,15 +9,13 @@ export function readOnlyDisk(disk: Disk): Disk {
   const refuse = async (): Promise<never> => {
     throw new Error('this directory is opened for reading only')
   }
-  return {
-    list: (path) => disk.list(path),
+  return diskWith(disk, {
     openFile: (path, options) => (options?.create === true ? refuse() : disk.openFile(path)),
     makeDirectory: nothing,
     syncDirectory: nothing,
     remove: nothing,
     rename: refuse,
-    lock: (directory) => disk.lock(directory),
-  }
+  })
 }
 
 /**
@@ -25,13 +23,8 @@ export function readOnlyDisk(disk: Disk): Disk {
  * a log whose recovery has not ended, because the caller ends it.
  */
 export function lockedDisk(disk: Disk): Disk {
-  return {
+  return diskWith(disk, {
     list: async (path) => (await disk.list(path)).filter((name) => name !== UNFINISHED),
-    openFile: (path, options) => disk.openFile(path, options),
-    makeDirectory: (path) => disk.makeDirectory(path),
-    syncDirectory: (path) => disk.syncDirectory(path),
-    remove: (path) => disk.remove(path),
-    rename: (from, to) => disk.rename(from, to),
     lock: async () => async () => {},
-  }
+  })
 }
