@@ -13,7 +13,6 @@ import {
   type ProposeResult,
   ReadBarriers,
   randomName,
-  Slices,
   SnapshotStream,
   type StopReason,
   TransferFailedError,
@@ -271,10 +270,7 @@ export class EtcdLog implements FleetLog {
   /** The current state as the bytes of a snapshot, for backups. @throws NotLeaderError when etcd does not answer */
   async streamSnapshot(): Promise<SnapshotStream> {
     await this.readBarrier()
-    const { clock, clusterId, later } = this.#options
-    const { position, configuration, state } = this.#applier.freeze()
-    const header = { clusterId, position, configuration, takenAtMs: clock.wallMs() }
-    return new SnapshotStream(header, state, new Slices(clock, later))
+    return new SnapshotStream(this.#applier.freeze(), this.#options)
   }
 
   async close(): Promise<void> {

@@ -1,5 +1,5 @@
 import { type Clock, type ClusterId, type Logger, sleep, toError } from '../base/index.ts'
-import { type Applier, Slices, SnapshotStream } from '../replica/index.ts'
+import { type Applier, SnapshotStream } from '../replica/index.ts'
 import type { EtcdClient } from './client.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
 import type { Keys } from './keys.ts'
@@ -93,11 +93,9 @@ export class SnapshotTaker {
   }
 
   async #writePieces(): Promise<SnapshotPlace> {
-    const { applier, clock, later, clusterId, keys, leadership } = this.#parts
-    const { position, configuration, state } = applier.freeze()
-    const takenAtMs = clock.wallMs()
-    const header = { clusterId, position, configuration, takenAtMs }
-    const stream = new SnapshotStream(header, state, new Slices(clock, later))
+    const { applier, keys, leadership } = this.#parts
+    const stream = new SnapshotStream(applier.freeze(), this.#parts)
+    const { position, takenAtMs } = stream.header
     // A piece whose answer was lost may be written late, so it must not belong to a later attempt too.
     const name = `${position.index}-${leadership.term}-${++this.#attempts}`
     let pieces = 0

@@ -4,22 +4,19 @@ import { receivedName } from './snapshot-names.ts'
 import { SnapshotParser } from './snapshot-parser.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 
-/** The file is synced after this many bytes, because one large sync at the end would delay the log's writes. */
-const SYNC_EVERY_BYTES = 4 * 1024 * 1024
-
 type Wanted = Pick<InstallSnapshot, 'snapshot' | 'snapshotId' | 'totalBytes'>
 
 /** A partly received snapshot. The received part is checked. */
 export class IncomingSnapshot {
+  /** The file with the bytes so far. Add to it only through `append`. */
+  readonly draft: FileDraft
   readonly #wanted: Wanted
-  readonly #draft: FileDraft
   readonly #parser: SnapshotParser
   readonly #clusterId: string
-  #unsyncedBytes = 0
 
   private constructor(wanted: Wanted, draft: FileDraft, parser: SnapshotParser, clusterId: string) {
     this.#wanted = wanted
-    this.#draft = draft
+    this.draft = draft
     this.#parser = parser
     this.#clusterId = clusterId
   }
@@ -42,11 +39,6 @@ export class IncomingSnapshot {
     return new IncomingSnapshot(wanted, await FileDraft.begin(disk, path), new SnapshotParser(), clusterId)
   }
 
-  /** The number of bytes received. */
-  get length(): number {
-    return this.#draft.length
-  }
-
   isOf({ snapshot, snapshotId, totalBytes }: Wanted): boolean {
     const wanted = this.#wanted
     const isSame = wanted.snapshot.index === snapshot.index && wanted.snapshot.term === snapshot.term
@@ -66,12 +58,7 @@ export class IncomingSnapshot {
 
   async append(data: Uint8Array): Promise<void> {
     this.#parser.push(Buffer.from(data.buffer, data.byteOffset, data.byteLength))
-    if (this.#parser.fault !== undefined) return
-    await this.#draft.append(data)
-    this.#unsyncedBytes += data.length
-    if (this.#unsyncedBytes < SYNC_EVERY_BYTES) return
-    this.#unsyncedBytes = 0
-    await this.#draft.sync()
+    if (this.#parser.fault === undefined) await this.draft.appendGradually(data)
   }
 
   /** Called when all bytes are received. Returns the fault of the whole snapshot, if any. */
@@ -79,19 +66,5 @@ export class IncomingSnapshot {
     this.#parser.end()
     if (this.fault !== undefined) return this.fault
     return this.#parser.snapshotId === this.#wanted.snapshotId ? undefined : 'it is not the one that was announced'
-  }
-
-  /** Gives the file its final name; durable when this resolves. */
-  publish(): Promise<void> {
-    return this.#draft.publish()
-  }
-
-  /** Closes the file and keeps it for a later `open`. */
-  close(): Promise<void> {
-    return this.#draft.close()
-  }
-
-  discard(): Promise<void> {
-    return this.#draft.discard()
   }
 }

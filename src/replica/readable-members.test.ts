@@ -73,11 +73,7 @@ class Directory {
     const position = { index: index as LogIndex, term: 1 as Term }
     const header = { clusterId: CLUSTER, position, configuration: { configuration, context: NO_CONTEXT }, takenAtMs: 0 }
     const pieces = [Buffer.alloc(500, 1)]
-    const { name } = await this.storage.snapshots.take(
-      header,
-      { next: () => pieces.shift(), close: () => {} },
-      async () => {},
-    )
+    const { name } = await this.storage.snapshots.take(header, { next: () => pieces.shift() }, async () => {})
     return this.storage.snapshots.pathOf(name)
   }
 

@@ -33,7 +33,6 @@ import { RaftStorage } from './raft-storage.ts'
 import { randomBytes } from './randomness.ts'
 import { ReadBarriers } from './read-barriers.ts'
 import { SafeStop, type StopReason } from './safe-stop.ts'
-import { Slices } from './slices.ts'
 import { SnapshotStream } from './snapshot-stream.ts'
 import { Snapshots } from './snapshots.ts'
 import { Ticker } from './ticker.ts'
@@ -261,10 +260,7 @@ export class Replica implements DecisionLog {
    */
   async streamSnapshot(): Promise<SnapshotStream> {
     await this.readBarrier()
-    const { clock, clusterId, later = setImmediate } = this.#options
-    const { position, configuration, state } = this.#applier.freeze()
-    const header = { clusterId, position, configuration, takenAtMs: clock.wallMs() }
-    return new SnapshotStream(header, state, new Slices(clock, later))
+    return new SnapshotStream(this.#applier.freeze(), this.#options)
   }
 
   /** The identity that this node sends in hello and welcome. */

@@ -86,19 +86,20 @@ export function encodeHeader(header: SnapshotHeader): Buffer {
 export type HeaderHead =
   | { readonly kind: 'head'; readonly bodyBytes: number }
   | { readonly kind: 'otherVersion'; readonly version: string }
-  | { readonly kind: 'bad'; readonly why: string }
 
 /**
  * Magic, versions and length have the same offsets in every version, so that a newer file can be distinguished from a
  * damaged one.
+ *
+ * @throws CodecError
  */
 export function decodeHeaderHead(bytes: Buffer): HeaderHead {
-  if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) return { kind: 'bad', why: 'it does not begin like a snapshot' }
+  if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) throw new CodecError('it does not begin like a snapshot')
   const major = bytes.readUInt16BE(MAGIC.length)
   const minor = bytes.readUInt16BE(MAGIC.length + 2)
   if (major !== SNAPSHOT_MAJOR) return { kind: 'otherVersion', version: `${major}.${minor}` }
   const bodyBytes = bytes.readUInt32BE(MAGIC.length + 4)
-  if (bodyBytes > HEADER_BODY_BYTES_MAX) return { kind: 'bad', why: `its header claims ${bodyBytes} bytes` }
+  if (bodyBytes > HEADER_BODY_BYTES_MAX) throw new CodecError(`its header claims ${bodyBytes} bytes`)
   return { kind: 'head', bodyBytes }
 }
 

@@ -85,7 +85,8 @@ export class SnapshotParser {
     for (let at = 0; at < bytes.length && this.#fault === undefined; ) {
       if (this.#part === 'end') return this.#fail('bytes follow its footer')
       const end = Math.min(bytes.length, at + this.#wanted - this.#pendingBytes)
-      this.#keep(bytes.subarray(at, end))
+      this.#pending.push(bytes.subarray(at, end))
+      this.#pendingBytes += end - at
       at = end
       if (this.#pendingBytes === this.#wanted) this.#take()
     }
@@ -107,23 +108,21 @@ export class SnapshotParser {
     else if (this.#part === 'chunk' || this.#part === 'footer') this.#expect('chunkHead', CHUNK_HEAD_BYTES)
   }
 
-  #keep(bytes: Buffer): void {
-    this.#pending.push(bytes)
-    this.#pendingBytes += bytes.length
-  }
-
   /** Parses a complete part. The bytes of a part's head are kept, because they are checked together with the part. */
   #take(): void {
     const bytes = this.#pending.length === 1 ? this.#pending[0]! : Buffer.concat(this.#pending)
     this.#pending = [bytes]
+    const part = this.#part
     try {
       this.#parse(bytes)
     } catch (error) {
-      if (!(error instanceof MalformedError)) throw error
-      this.#fail(error.message)
+      if (!(error instanceof CodecError)) throw error
+      return this.#fail(error.message)
     }
+    if (part === 'chunk') this.#onContent(bytes.subarray(CHUNK_HEAD_BYTES))
   }
 
+  /** @throws CodecError */
   #parse(bytes: Buffer): void {
     switch (this.#part) {
       case 'headerHead':
@@ -141,17 +140,15 @@ export class SnapshotParser {
 
   #takeHeaderHead(bytes: Buffer): void {
     const head = decodeHeaderHead(bytes)
-    if (head.kind === 'bad') throw new MalformedError(head.why)
     if (head.kind === 'otherVersion') {
-      const what = `it is of version ${head.version}`
-      this.#fault = { kind: 'otherVersion', offset: 0, what }
+      this.#fault = { kind: 'otherVersion', offset: 0, what: `it is of version ${head.version}` }
       return
     }
     this.#expect('header', HEADER_HEAD_BYTES + head.bodyBytes + 4)
   }
 
   #takeHeader(bytes: Buffer): void {
-    const { header, crc } = malformed(() => decodeHeader(bytes))
+    const { header, crc } = decodeHeader(bytes)
     this.#header = header
     this.#headerCrc = crc
     this.#done(bytes)
@@ -161,25 +158,24 @@ export class SnapshotParser {
   #takeChunkHead(bytes: Buffer): void {
     const length = bytes.readUInt32BE(0)
     if (length === 0) return this.#expect('footer', FOOTER_BYTES)
-    if (length > CHUNK_BYTES_MAX) throw new MalformedError(`a chunk claims ${length} bytes`)
+    if (length > CHUNK_BYTES_MAX) throw new CodecError(`a chunk claims ${length} bytes`)
     this.#expect('chunk', CHUNK_HEAD_BYTES + length)
   }
 
   #takeChunk(bytes: Buffer): void {
     const content = bytes.subarray(CHUNK_HEAD_BYTES)
     const crc = chunkCrc(content, this.#headerCrc, this.#chunks)
-    if (crc !== bytes.readUInt32BE(4)) throw new MalformedError(`the checksum of chunk ${this.#chunks} is wrong`)
+    if (crc !== bytes.readUInt32BE(4)) throw new CodecError(`the checksum of chunk ${this.#chunks} is wrong`)
     this.#chunks++
     this.#contentBytes += content.length
     this.#done(bytes)
     this.#expect('chunkHead', CHUNK_HEAD_BYTES)
-    this.#onContent(content)
   }
 
   #takeFooter(bytes: Buffer): void {
-    const footer = malformed(() => decodeFooter(bytes))
+    const footer = decodeFooter(bytes)
     if (footer.chunks !== this.#chunks || footer.bytes !== this.#contentBytes || footer.total !== this.#total) {
-      throw new MalformedError('its footer does not match its content')
+      throw new CodecError('its footer does not match its content')
     }
     this.#done(bytes)
     this.#id = snapshotIdOf(footer.total, this.#goodBytes)
@@ -202,17 +198,5 @@ export class SnapshotParser {
     this.#fault = { kind: 'damaged', offset: this.#goodBytes, what }
     this.#pending = []
     this.#pendingBytes = 0
-  }
-}
-
-/** The bytes are invalid. Internal to the parser, to distinguish it from errors thrown by `onContent`. */
-class MalformedError extends Error {}
-
-function malformed<T>(decode: () => T): T {
-  try {
-    return decode()
-  } catch (error) {
-    if (error instanceof CodecError) throw new MalformedError(error.message)
-    throw error
   }
 }

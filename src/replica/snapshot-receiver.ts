@@ -49,7 +49,7 @@ export class SnapshotReceiver {
   async stop(): Promise<void> {
     this.#stopped = true
     await this.#running
-    await this.#incoming?.close()
+    await this.#incoming?.draft.close()
   }
 
   async #take(message: InstallSnapshot): Promise<void> {
@@ -61,7 +61,7 @@ export class SnapshotReceiver {
     const incoming = await this.#incomingOf(message)
     if (this.#isNext(message, incoming)) await incoming.append(message.data)
     if (incoming.fault !== undefined) return this.#throwAway(message, incoming, incoming.fault)
-    if (incoming.length < message.totalBytes) return this.#answer(message, incoming.length, false)
+    if (incoming.draft.length < message.totalBytes) return this.#answer(message, incoming.draft.length, false)
     await this.#complete(message, incoming)
   }
 
@@ -69,8 +69,8 @@ export class SnapshotReceiver {
    * False for a chunk that must not be stored: an earlier one was lost, it is a duplicate, or it was damaged in
    * transit. The answer then says where to continue.
    */
-  #isNext({ data, offset, checksum }: InstallSnapshot, { length }: IncomingSnapshot): boolean {
-    return data.length > 0 && offset === length && crc32(data) === checksum
+  #isNext({ data, offset, checksum }: InstallSnapshot, { draft }: IncomingSnapshot): boolean {
+    return data.length > 0 && offset === draft.length && crc32(data) === checksum
   }
 
   async #complete(message: InstallSnapshot, incoming: IncomingSnapshot): Promise<void> {
@@ -80,7 +80,7 @@ export class SnapshotReceiver {
     // After a restart, this node's own log must not have an older term than that of the sender.
     await flushed()
     if (this.#stopped) return
-    await incoming.publish()
+    await incoming.draft.publish()
     this.#incoming = undefined
     this.#answer(message, message.totalBytes, true)
   }
@@ -88,7 +88,7 @@ export class SnapshotReceiver {
   async #throwAway(message: InstallSnapshot, incoming: IncomingSnapshot, what: string): Promise<void> {
     this.#options.logger.error({ from: message.from, ...message.snapshot }, `a received snapshot is bad: ${what}`)
     this.#incoming = undefined
-    await incoming.discard()
+    await incoming.draft.discard()
     this.#answer(message, 0, false)
   }
 
@@ -96,7 +96,7 @@ export class SnapshotReceiver {
     if (this.#incoming?.isOf(message) === true) return this.#incoming
     const { store } = this.#options
     // Leaders send their newest snapshot, so the rest of an earlier one will never arrive.
-    await this.#incoming?.discard()
+    await this.#incoming?.draft.discard()
     this.#incoming = undefined
     this.#incoming = await IncomingSnapshot.open(store, message)
     return this.#incoming
@@ -115,6 +115,6 @@ export class SnapshotReceiver {
     logger.warn({ err: error }, "no room for the leader's snapshot; free some space on the disk")
     const incoming = this.#incoming
     this.#incoming = undefined
-    await incoming?.discard().catch(() => undefined)
+    await incoming?.draft.discard().catch(() => undefined)
   }
 }

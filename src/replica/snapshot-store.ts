@@ -1,13 +1,13 @@
 import { assert, type Clock, type ClusterId, hit } from '../base/index.ts'
 import type { SnapshotPosition } from '../raft/index.ts'
-import { type Disk, FileDraft, listFiles, readPieces, removeDraft, removeDurably } from '../wal/index.ts'
-import type { FrozenState } from './decision-log.ts'
+import { type Disk, listFiles, readPieces, removeDraft, removeDurably, writeDrafted } from '../wal/index.ts'
 import { SnapshotDamagedError, SnapshotVersionError } from './errors.ts'
 import { Slices } from './slices.ts'
 import type { SnapshotHeader } from './snapshot-format.ts'
+import { decodeFooter, FOOTER_BYTES, snapshotIdOf } from './snapshot-format.ts'
 import { parseSnapshotName, receivedName, takenName } from './snapshot-names.ts'
 import { SnapshotParser } from './snapshot-parser.ts'
-import { type PieceSource, SnapshotWriter } from './snapshot-writer.ts'
+import { encodeSnapshot, type PieceSource } from './snapshot-writer.ts'
 
 /** A complete snapshot on disk, checked at least once since this node started. */
 export interface StoredSnapshot {
@@ -98,39 +98,23 @@ export class SnapshotStore {
    *
    * @param ready must resolve before the file gets its name
    */
-  async take(
-    header: SnapshotHeader,
-    state: FrozenState | PieceSource,
-    ready: () => Promise<void>,
-  ): Promise<StoredSnapshot> {
+  async take(header: SnapshotHeader, state: PieceSource, ready: () => Promise<void>): Promise<StoredSnapshot> {
     const name = takenName(header.position)
     // If a newer snapshot is installed meanwhile, `prune` must not remove this one before it has its name.
     this.retain({ name })
     try {
-      return await this.#write(name, header, state, ready)
-    } finally {
-      this.release({ name })
-    }
-  }
-
-  async #write(
-    name: string,
-    header: SnapshotHeader,
-    state: FrozenState | PieceSource,
-    ready: () => Promise<void>,
-  ): Promise<StoredSnapshot> {
-    const draft = await FileDraft.begin(this.#options.disk, this.pathOf(name))
-    try {
-      const written = await new SnapshotWriter(draft, this.#slices).write(header, state)
-      await ready()
-      hit('raft.snapshot.written')
-      await draft.publish()
+      const written = await writeDrafted(this.disk, this.pathOf(name), async (draft) => {
+        let last: Buffer | undefined
+        for await (last of encodeSnapshot(header, state, this.#slices)) await draft.appendGradually(last)
+        await ready()
+        hit('raft.snapshot.written')
+        const { total } = decodeFooter(last!.subarray(-FOOTER_BYTES))
+        return { fileBytes: draft.length, snapshotId: snapshotIdOf(total, draft.length) }
+      })
       hit('raft.snapshot.named')
       return this.adopt({ name, header, ...written })
-    } catch (error) {
-      // The original error says more than a failure of the clean-up.
-      await draft.discard().catch(() => undefined)
-      throw error
+    } finally {
+      this.release({ name })
     }
   }
 

@@ -4,6 +4,7 @@ import { type Disk, type DiskFile, withFile, writeAll } from './disk.ts'
 
 const DRAFT_SUFFIX = '.draft'
 const PIECE_BYTES = 256 * 1024
+const SYNC_EVERY_BYTES = 4 * 1024 * 1024
 
 /**
  * A file that is written in pieces and gets its name only when it is complete and on disk. Until then its name ends in
@@ -22,6 +23,7 @@ export class FileDraft {
   readonly #path: string
   readonly #file: DiskFile
   #length = 0
+  #unsyncedBytes = 0
   #underWay: Promise<void> | undefined
   #ended = false
 
@@ -76,6 +78,15 @@ export class FileDraft {
       await writeAll(this.#file, bytes, this.#length)
       this.#length += bytes.length
     })
+  }
+
+  /** As `append`, but syncs every few MiB: beside a running log, one large sync at the end would delay its writes. */
+  async appendGradually(bytes: Uint8Array): Promise<void> {
+    await this.append(bytes)
+    this.#unsyncedBytes += bytes.length
+    if (this.#unsyncedBytes < SYNC_EVERY_BYTES) return
+    this.#unsyncedBytes = 0
+    await this.sync()
   }
 
   /** Syncs the draft's content and its name, so that `resume` finds them after a crash. */
