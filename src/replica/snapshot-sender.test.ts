@@ -40,7 +40,6 @@ class Leader {
     leader.store = store
     leader.sender = new SnapshotSender({
       store,
-      disk,
       clock,
       logger: silentLogger,
       nodeId: parseNodeId(1),

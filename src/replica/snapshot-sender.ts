@@ -1,16 +1,11 @@
 import { type Clock, type Logger, type NodeId, type Timer, toError } from '../base/index.ts'
 import type { InstallSnapshot, InstallSnapshotResponse, LogIndex, RaftEvent, Term } from '../raft/index.ts'
-import type { Disk } from '../wal/index.ts'
 import { SnapshotDamagedError } from './errors.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 import { SnapshotTransfer } from './snapshot-transfer.ts'
 
-/** After this many questions without progress, the transfer is given up. Raft requests another one later. */
-const ROUNDS_MAX = 40
-
 export interface SnapshotSenderOptions {
   readonly store: SnapshotStore
-  readonly disk: Disk
   readonly clock: Clock
   readonly logger: Logger
   readonly nodeId: NodeId
@@ -29,9 +24,6 @@ export interface SnapshotSenderOptions {
 interface Job {
   readonly term: Term
   transfer: SnapshotTransfer | undefined
-  /** The number of questions since the last progress. */
-  rounds: number
-  stepsSeen: number
 }
 
 /** Sends the newest snapshot to followers that are too far behind, to each of them separately. */
@@ -54,7 +46,7 @@ export class SnapshotSender {
   begin(to: NodeId, term: Term): void {
     if (this.#stopped) return
     this.#end(to)
-    const job: Job = { term, transfer: undefined, rounds: 0, stepsSeen: 0 }
+    const job: Job = { term, transfer: undefined }
     this.#jobs.set(to, job)
     this.#timer ??= this.#options.clock.every(this.#options.askAgainMs, () => this.#askAgain())
     this.#open(to, job).catch((error: unknown) => this.#failed(to, job, error))
@@ -91,22 +83,21 @@ export class SnapshotSender {
   }
 
   async #open(to: NodeId, job: Job): Promise<void> {
-    const { store, disk, logger, nodeId: from, chunkBytes, send } = this.#options
+    const { store, logger, nodeId: from, chunkBytes, send } = this.#options
     const snapshot = store.newest
     if (snapshot === undefined) return this.#giveUp(to, job, 'this node has none yet')
     store.retain(snapshot)
-    let handedOver = false
     try {
       // If the file was damaged since the last check, the receiver would discard everything and request the same
       // snapshot again.
       await store.read(snapshot)
-      const file = await disk.openFile(store.pathOf(snapshot.name))
+      const file = await store.disk.openFile(store.pathOf(snapshot.name))
       if (this.#jobs.get(to) !== job) return void (await file.close())
       const onError = (error: unknown) => this.#failed(to, job, error)
       job.transfer = new SnapshotTransfer({ snapshot, file, from, to, term: job.term, chunkBytes, send, onError })
-      handedOver = true
     } finally {
-      if (!handedOver) store.release(snapshot)
+      // Otherwise the end of the transfer releases it.
+      if (job.transfer === undefined) store.release(snapshot)
     }
     const { index } = snapshot.header.position
     logger.info({ peer: to, index, bytes: snapshot.fileBytes }, 'sending a snapshot')
@@ -115,21 +106,9 @@ export class SnapshotSender {
 
   #askAgain(): void {
     for (const [to, job] of this.#jobs) {
-      const { transfer } = job
       if (!this.#options.isWanted(to)) this.#end(to)
-      else if (transfer !== undefined) this.#watch(to, job, transfer)
+      else if (job.transfer?.watch() === false) this.#giveUp(to, job, 'it does not answer')
     }
-  }
-
-  #watch(to: NodeId, job: Job, transfer: SnapshotTransfer): void {
-    if (transfer.steps > job.stepsSeen) {
-      job.stepsSeen = transfer.steps
-      job.rounds = 0
-      return
-    }
-    job.rounds++
-    if (job.rounds > ROUNDS_MAX) this.#giveUp(to, job, 'it does not answer')
-    else transfer.ask()
   }
 
   #failed(to: NodeId, job: Job, error: unknown): void {

@@ -2,7 +2,6 @@ import { type Clock, hit, type Logger, type Timer, toError } from '../base/index
 import type { LogIndex } from '../raft/index.ts'
 import { isOutOfSpace } from '../wal/index.ts'
 import type { Applier, FrozenAt } from './applier.ts'
-import type { FrozenState } from './decision-log.ts'
 import type { ReplicaTuning } from './options.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import type { SnapshotHeader } from './snapshot-format.ts'
@@ -25,9 +24,6 @@ export interface SnapshotTakerOptions {
   readonly onTaken: (snapshot: StoredSnapshot) => Promise<void>
   readonly onFatal: (error: Error) => void
 }
-
-/** Ends the work in progress when the node stops. */
-class StoppedError extends Error {}
 
 /**
  * Takes snapshots in the background, one at a time, when the log since the last one has grown enough. This limits the
@@ -112,29 +108,25 @@ export class SnapshotTaker {
     const { storage, clusterId, clock } = this.#options
     const header = { clusterId, position, configuration, takenAtMs: clock.wallMs() }
     const stopped = new Promise<never>((_, reject) => {
-      this.#abort = () => reject(new StoppedError('the node stops'))
+      this.#abort = () => reject(new Error('the node stops'))
     })
     stopped.catch(() => undefined)
+    // The log must not end before the snapshot, so that the two are consistent after a restart.
+    const ready = () => Promise.race([storage.flushed(), stopped])
+    const next = (): Uint8Array | undefined => {
+      if (this.#stopped) throw new Error('the node stops')
+      return state.next()
+    }
     try {
-      // The log must not end before the snapshot, so that the two are consistent after a restart.
-      const ready = () => Promise.race([storage.flushed(), stopped])
-      return await storage.snapshots.take(header, this.#stoppable(state), ready)
+      return await storage.snapshots.take(header, { next }, ready)
     } finally {
       this.#abort = undefined
       state.close()
     }
   }
 
-  #stoppable(state: FrozenState): FrozenState {
-    const next = (): Uint8Array | undefined => {
-      if (this.#stopped) throw new StoppedError('the node stops')
-      return state.next()
-    }
-    return { next, close: () => state.close() }
-  }
-
   #failed(error: unknown): void {
-    if (this.#stopped || error instanceof StoppedError) return
+    if (this.#stopped) return
     const { clock, logger, onFatal } = this.#options
     if (!isOutOfSpace(error)) return onFatal(toError(error))
     logger.warn({ err: error }, 'no room for a snapshot, so the log cannot be compacted; free some space on the disk')

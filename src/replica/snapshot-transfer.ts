@@ -8,6 +8,8 @@ import type { StoredSnapshot } from './snapshot-store.ts'
 const CHUNKS_IN_FLIGHT_MAX = 4
 /** How many times a receiver may discard its data before the transfer is given up. */
 const SETBACKS_MAX = 3
+/** After this many questions without progress, the transfer is given up. Raft requests another one later. */
+const ROUNDS_MAX = 40
 
 export interface TransferOptions {
   readonly snapshot: StoredSnapshot
@@ -26,8 +28,6 @@ export interface TransferOptions {
  * and only a few chunks are in memory. The file is sent byte by byte, so a transfer can continue at any offset.
  */
 export class SnapshotTransfer {
-  readonly to: NodeId
-  readonly term: Term
   readonly snapshot: StoredSnapshot
   readonly #options: TransferOptions
   #sentBytes = 0
@@ -37,13 +37,11 @@ export class SnapshotTransfer {
   #reading = false
   #ended = false
   #setbacks = 0
-  /** The number of acknowledgements with progress. */
-  steps = 0
+  /** The calls of `watch` since the receiver last made progress; -1 directly after progress. */
+  #silentRounds = 0
 
   constructor(options: TransferOptions) {
     this.#options = options
-    this.to = options.to
-    this.term = options.term
     this.snapshot = options.snapshot
   }
 
@@ -62,17 +60,25 @@ export class SnapshotTransfer {
     this.#send(0, Buffer.alloc(0))
   }
 
+  /** Called regularly: asks again if the receiver made no progress since the last call. @returns false to give up */
+  watch(): boolean {
+    this.#silentRounds++
+    if (this.#silentRounds > ROUNDS_MAX) return false
+    if (this.#silentRounds > 0) this.ask()
+    return true
+  }
+
   /** Whether an answer belongs to this transfer. */
   isAbout({ snapshot, snapshotId, term }: InstallSnapshotResponse): boolean {
     const { position } = this.snapshot.header
     const isSame = snapshot.index === position.index && snapshot.term === position.term
-    return isSame && snapshotId === this.snapshot.snapshotId && term === this.term
+    return isSame && snapshotId === this.snapshot.snapshotId && term === this.#options.term
   }
 
   /** The receiver has stored everything up to this offset. */
   acknowledge(receivedBytes: number): void {
     if (receivedBytes > this.snapshot.fileBytes) return
-    if (receivedBytes > this.#acknowledgedBytes) this.steps++
+    if (receivedBytes > this.#acknowledgedBytes) this.#silentRounds = -1
     // Answers arrive in the order of the chunks, so a lower number means that the receiver discarded its data.
     if (receivedBytes < this.#acknowledgedBytes) this.#setbacks++
     const isBack = receivedBytes < this.#acknowledgedBytes || receivedBytes > this.#sentBytes

@@ -3,7 +3,7 @@ import type { InstallSnapshot, RaftEffect, RaftEvent, RaftStatus, SnapshotPositi
 import { removeDurably, WalClosedError } from '../wal/index.ts'
 import type { Applier } from './applier.ts'
 import { compactionPoint } from './compaction.ts'
-import type { DecisionLogHandler, SnapshotStatus } from './decision-log.ts'
+import type { DecisionLogHandler, SnapshotStatus, StateRestore } from './decision-log.ts'
 import { ReplicaLogMalformedError, SnapshotDamagedError, SnapshotVersionError } from './errors.ts'
 import { MemberList } from './member-list.ts'
 import type { ReplicaTuning } from './options.ts'
@@ -19,6 +19,9 @@ export type SnapshotEffect = Extract<
   RaftEffect,
   { kind: 'sendSnapshot' | 'chunkAcknowledged' | 'storeChunk' | 'installSnapshot' | 'forgetDoubt' }
 >
+
+/** With these errors a received snapshot is at fault, not this node. */
+const UNUSABLE = [SnapshotDamagedError, SnapshotVersionError, ReplicaLogMalformedError, CodecError]
 
 export interface SnapshotsOptions {
   readonly nodeId: NodeId
@@ -70,7 +73,6 @@ export class Snapshots {
     this.#taker = new SnapshotTaker({ ...options, clusterId, onTaken })
     this.#sender = new SnapshotSender({
       store,
-      disk: store.disk,
       clock,
       logger,
       nodeId,
@@ -99,18 +101,19 @@ export class Snapshots {
     if (newest === undefined) return
     const restoring = handler.restore()
     try {
-      await snapshots.read(newest, (content) => this.#unlessStopped(() => restoring.add(content)))
+      await snapshots.read(newest, this.#into(restoring))
     } catch (error) {
-      if (error instanceof StoppedError) return
-      throw error
+      if (!this.#stopped) throw error
     }
     if (!this.#stopped) restoring.finish()
   }
 
-  /** Stops reading a large snapshot when the node stops. */
-  #unlessStopped(task: () => void): void {
-    if (this.#stopped) throw new StoppedError('the node stops')
-    task()
+  /** Passes a snapshot's content on. Throws when the node stops, so that it need not wait for a large one. */
+  #into(restoring: StateRestore): (content: Buffer) => void {
+    return (content) => {
+      if (this.#stopped) throw new Error('the node stops')
+      restoring.add(content)
+    }
   }
 
   /** Called when entries were applied. */
@@ -181,76 +184,49 @@ export class Snapshots {
   }
 
   async #install(position: SnapshotPosition, snapshotId: number): Promise<void> {
-    const { storage, enqueue, onFatal } = this.#options
+    const { storage, applier, logger, enqueue, onMembers, onFatal } = this.#options
     try {
-      const snapshot = await this.#replaceState(position, snapshotId)
+      hit('raft.install.before-read')
+      const restoring = this.#handler!.restore()
+      const received = await this.#readOrReject(position, snapshotId, restoring)
+      if (received === undefined || this.#stopped) return
+      const { snapshot, members } = received
+      hit('raft.install.before-log')
+      await storage.beginAfter(position)
+      hit('raft.install.log-begun')
       if (this.#stopped) return
-      const { configuration } = snapshot.header.configuration
-      enqueue({ kind: 'snapshotInstalled', snapshot: position, configuration })
+      applier.replace(position, members, () => restoring.finish())
+      hit('raft.install.replaced')
+      storage.snapshots.adopt(snapshot)
+      this.#taker.noteInstalled()
+      onMembers(members)
+      logger.info({ ...position, bytes: snapshot.fileBytes }, 'installed a snapshot')
+      if (this.#stopped) return
+      enqueue({ kind: 'snapshotInstalled', snapshot: position, configuration: members.configuration })
       await storage.snapshots.prune()
     } catch (error) {
-      if (this.#stopped) return
-      if (!(error instanceof UnusableSnapshotError)) return onFatal(toError(error))
-      await this.#reject(position, snapshotId, error.cause)
+      if (!this.#stopped) onFatal(toError(error))
     }
   }
 
-  async #replaceState(position: SnapshotPosition, snapshotId: number): Promise<StoredSnapshot> {
-    const { storage, applier, logger, onMembers } = this.#options
-    hit('raft.install.before-read')
-    const restoring = this.#handler!.restore()
-    const snapshot = await readUsable(() =>
-      storage.snapshots.readReceived(position, snapshotId, (content) =>
-        this.#unlessStopped(() => restoring.add(content)),
-      ),
-    )
-    const data = { ...snapshot.header.configuration, index: position.index }
-    const members = await readUsable(async () => MemberList.from(data))
-    if (this.#stopped) return snapshot
-    hit('raft.install.before-log')
-    await storage.beginAfter(position)
-    hit('raft.install.log-begun')
-    if (this.#stopped) return snapshot
-    applier.replace(position, members, () => restoring.finish())
-    hit('raft.install.replaced')
-    storage.snapshots.adopt(snapshot)
-    this.#taker.noteInstalled()
-    onMembers(members)
-    logger.info({ ...position, bytes: snapshot.fileBytes }, 'installed a snapshot')
-    return snapshot
-  }
-
-  async #reject(snapshot: SnapshotPosition, snapshotId: number, cause: unknown): Promise<void> {
-    const { storage, logger, enqueue, onFatal } = this.#options
+  /** Reads a received snapshot into `restoring`. An unusable one is removed, and the result is undefined. */
+  async #readOrReject(position: SnapshotPosition, snapshotId: number, restoring: StateRestore) {
+    const { storage, logger, enqueue } = this.#options
     const { snapshots } = storage
-    logger.error({ err: cause, ...snapshot }, `a received snapshot is unusable: ${toError(cause).message}`)
     try {
-      await removeDurably(snapshots.disk, snapshots.pathOf(receivedName(snapshot, snapshotId)))
+      const snapshot = await snapshots.readReceived(position, snapshotId, this.#into(restoring))
+      return { snapshot, members: MemberList.from({ ...snapshot.header.configuration, index: position.index }) }
     } catch (error) {
-      return onFatal(toError(error))
+      if (this.#stopped || !UNUSABLE.some((kind) => error instanceof kind)) throw error
+      logger.error({ err: error, ...position }, `a received snapshot is unusable: ${toError(error).message}`)
+      await removeDurably(snapshots.disk, snapshots.pathOf(receivedName(position, snapshotId)))
+      enqueue({ kind: 'snapshotRejected', snapshot: position })
+      return undefined
     }
-    enqueue({ kind: 'snapshotRejected', snapshot })
   }
 
   #damaged(error: SnapshotDamagedError): void {
     this.#options.logger.error({ err: error, code: error.code }, error.message)
     this.#taker.takeSoon()
-  }
-}
-
-/** Ends the reading of a snapshot when the node stops. */
-class StoppedError extends Error {}
-
-/** The snapshot is unusable; this node is not at fault. */
-class UnusableSnapshotError extends Error {}
-
-async function readUsable<T>(read: () => Promise<T>): Promise<T> {
-  try {
-    return await read()
-  } catch (error) {
-    const isUnusable = [SnapshotDamagedError, SnapshotVersionError, ReplicaLogMalformedError, CodecError]
-    if (isUnusable.some((kind) => error instanceof kind))
-      throw new UnusableSnapshotError('a snapshot is unusable', { cause: error })
-    throw error
   }
 }
