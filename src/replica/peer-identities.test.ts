@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { parseNodeId } from '../base/index.ts'
 import type { NodeIdentity } from '../transport/index.ts'
 import { PeerIdentities } from './peer-identities.ts'
-import { decodePeer, encodePeer, type PeerRecord } from './records.ts'
+import { decodeRecord, encodeRecord, type PeerRecord } from './records.ts'
 
 const TWO = parseNodeId(2)
 const STORE = 'aa'.repeat(16)
@@ -80,5 +80,5 @@ test('a bound never decreases', () => {
 
 test('a decoded peer record equals the encoded one', () => {
   const record = { nodeId: TWO, storeId: STORE, acknowledged: 2 ** 40 }
-  expect(decodePeer(encodePeer(record))).toEqual(record)
+  expect(decodeRecord('peer', encodeRecord('peer', record).payload)).toEqual(record)
 })

@@ -13,7 +13,7 @@ import {
 } from '../raft/index.ts'
 import { MemoryDisk, Wal } from '../wal/index.ts'
 import { RaftStorage } from './raft-storage.ts'
-import { encodeEntries, encodeHardState, RecordType } from './records.ts'
+import { encodeEntries, encodeRecord, RecordType } from './records.ts'
 import { CLUSTER, eventually } from './replica-group.support.ts'
 
 const NODE = parseNodeId(1)
@@ -170,7 +170,12 @@ test.each([
     encodeEntries(entriesOf(0, 4, 4), 0, 1),
     /term 0, after term 1/,
   ],
-  ['a current term that falls', RecordType.hardState, encodeHardState(hardState(0)), /term decreases from 1 to 0/],
+  [
+    'a current term that falls',
+    RecordType.hardState,
+    encodeRecord('hardState', hardState(0)).payload,
+    /term decreases from 1 to 0/,
+  ],
   [
     'entries of a term that was never entered',
     RecordType.entries,

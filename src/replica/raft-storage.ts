@@ -4,8 +4,6 @@ import {
   type Entry,
   type HardState,
   type LogIndex,
-  NO_INDEX,
-  NO_TERM,
   type RecoveredState,
   type SnapshotPosition,
   TermRuns,
@@ -14,17 +12,7 @@ import {
 import { type Position, type Wal, type WalRecord, WalRemovedError } from '../wal/index.ts'
 import type { EntryIndex } from './entry-index.ts'
 import { EntryLoad } from './entry-load.ts'
-import {
-  encodeBase,
-  encodeBootstrap,
-  encodeDoubt,
-  encodeEntries,
-  encodeHardState,
-  encodePeer,
-  type PeerRecord,
-  RecordType,
-  recordEnd,
-} from './records.ts'
+import { encodeEntries, encodeRecord, type PeerRecord, RecordType, recordEnd } from './records.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 import type { RaftStorageOptions } from './storage-options.ts'
 import { type RecoveredStorage, recoverStorage } from './storage-recovery.ts'
@@ -63,17 +51,17 @@ export class RaftStorage {
   #cuts = 0
 
   private constructor(parts: RecoveredStorage, segmentBytesMax = Number.POSITIVE_INFINITY) {
-    const { state } = parts
+    const { state, log, snapshots } = parts
     this.#wal = parts.wal
     this.#recordBytesMax = Math.min(RECORD_BYTES_MAX, segmentBytesMax / 4)
-    this.#entryIndex = parts.entryIndex
+    this.#entryIndex = log.entryIndex
     this.recovered = state
-    this.snapshots = parts.snapshots
-    this.applied = parts.snapshots.newest?.header.position ?? { index: NO_INDEX, term: NO_TERM }
-    this.configuration = parts.snapshots.newest?.header.configuration ?? parts.bootstrap
+    this.snapshots = snapshots
+    this.applied = snapshots.position
+    this.configuration = snapshots.newest?.header.configuration ?? log.bootstrap
     this.damage = parts.damage
-    this.#peers = new Map(parts.peers)
-    this.#bootstrap = parts.bootstrap
+    this.#peers = new Map(log.peers)
+    this.#bootstrap = log.bootstrap
     this.#hardState = state.hardState
     this.#doubtful = state.doubtful
     this.#base = { index: state.baseIndex, term: state.baseTerm }
@@ -143,16 +131,16 @@ export class RaftStorage {
    * it is on disk, in the order of the calls.
    */
   append(writes: readonly WriteEffect[], peers: readonly PeerRecord[], onDurable: () => void): void {
-    const batch = newBatch()
+    const batch: Appended[] = []
     let lastIndex: LogIndex | undefined
     for (const peer of peers) {
       this.#peers.set(peer.nodeId, peer)
-      addRecord(batch, RecordType.peer, encodePeer(peer))
+      batch.push(encodeRecord('peer', peer))
     }
     for (const { hardState, entries } of writes) {
       if (hardState !== undefined) {
         this.#hardState = hardState
-        addRecord(batch, RecordType.hardState, encodeHardState(hardState))
+        batch.push(encodeRecord('hardState', hardState))
       }
       this.#addEntries(batch, entries)
       lastIndex = entries.at(-1)?.index ?? lastIndex
@@ -203,9 +191,7 @@ export class RaftStorage {
    */
   clearDoubt(done: () => void = () => {}): void {
     this.#doubtful = false
-    const batch = newBatch()
-    addRecord(batch, RecordType.doubt, encodeDoubt(false))
-    this.#appendBatch(batch, done)
+    this.#appendBatch([encodeRecord('doubt', false)], done)
   }
 
   /**
@@ -253,16 +239,17 @@ export class RaftStorage {
   async #checkpoint(base: SnapshotPosition, discard: boolean, keepFrom: Position | undefined): Promise<void> {
     this.#base = base
     this.#cuts++
-    const batch = newBatch()
-    addRecord(batch, RecordType.base, encodeBase({ position: base, discard }))
-    addRecord(batch, RecordType.hardState, encodeHardState(this.#hardState))
-    addRecord(batch, RecordType.doubt, encodeDoubt(this.#doubtful))
-    if (this.#bootstrap !== undefined) addRecord(batch, RecordType.bootstrap, encodeBootstrap(this.#bootstrap))
-    for (const peer of this.#peers.values()) addRecord(batch, RecordType.peer, encodePeer(peer))
+    const batch = [
+      encodeRecord('base', { position: base, discard }),
+      encodeRecord('hardState', this.#hardState),
+      encodeRecord('doubt', this.#doubtful),
+    ]
+    if (this.#bootstrap !== undefined) batch.push(encodeRecord('bootstrap', this.#bootstrap))
+    for (const peer of this.#peers.values()) batch.push(encodeRecord('peer', peer))
     const [position] = await new Promise<readonly Position[]>((resolve, reject) => {
       const onDurable = (): void => {
         // Writes complete in order, so all writes of a discarded log have already completed.
-        this.#durableIndex = discard ? base.index : higher(this.#durableIndex, base.index)
+        this.#durableIndex = discard ? base.index : (Math.max(this.#durableIndex, base.index) as LogIndex)
         resolve(positions)
       }
       const positions = this.#appendBatch(batch, onDurable, reject)
@@ -271,7 +258,7 @@ export class RaftStorage {
     await this.#wal.removeBefore(keepFrom ?? position!)
   }
 
-  #addEntries(batch: AppendBatch, entries: readonly Entry[]): void {
+  #addEntries(batch: Appended[], entries: readonly Entry[]): void {
     const [first] = entries
     if (first === undefined) return
     if (first.index <= this.#lastIndex) this.#cuts++
@@ -280,47 +267,34 @@ export class RaftStorage {
     this.#lastIndex = entries.at(-1)!.index
     for (let start = 0; start < entries.length; ) {
       const end = recordEnd(entries, start, this.#recordBytesMax)
-      addRecord(batch, RecordType.entries, encodeEntries(entries, start, end), entries[start]!.index)
+      const payload = encodeEntries(entries, start, end)
+      batch.push({ type: RecordType.entries, payload, firstIndex: entries[start]!.index })
       start = end
     }
   }
 
   #appendBatch(
-    { records, firstIndexes, bytes }: AppendBatch,
+    records: readonly Appended[],
     onDurable: () => void,
     onFailed?: (error: Error) => void,
   ): readonly Position[] {
+    let bytes = 0
+    for (const { payload } of records) bytes += payload.length
     this.#pendingBytes += bytes
     const written = (): void => {
       this.#pendingBytes -= bytes
       onDurable()
     }
     const positions = this.#wal.append(records, written, onFailed)
-    assert(positions.length === firstIndexes.length, 'every record has a position')
-    for (const [at, firstIndex] of firstIndexes.entries()) {
+    assert(positions.length === records.length, 'every record has a position')
+    for (const [at, { firstIndex }] of records.entries()) {
       if (firstIndex !== undefined) this.#entryIndex.put(firstIndex, positions[at]!)
     }
     return positions
   }
 }
 
-/** The records of one append, and for each record of entries its first index. */
-interface AppendBatch {
-  readonly records: WalRecord[]
-  readonly firstIndexes: (LogIndex | undefined)[]
-  bytes: number
-}
-
-function newBatch(): AppendBatch {
-  return { records: [], firstIndexes: [], bytes: 0 }
-}
-
-function addRecord(batch: AppendBatch, type: number, payload: Uint8Array, firstIndex?: LogIndex): void {
-  batch.records.push({ type, payload })
-  batch.firstIndexes.push(firstIndex)
-  batch.bytes += payload.length
-}
-
-function higher(a: LogIndex, b: LogIndex): LogIndex {
-  return a > b ? a : b
+interface Appended extends WalRecord {
+  /** Only in a record of entries. */
+  readonly firstIndex?: LogIndex
 }

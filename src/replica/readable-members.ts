@@ -1,8 +1,8 @@
-import { CodecError } from '../base/index.ts'
-import { type Configuration, decodeConfiguration, EntryKind, type LogIndex, votersOf } from '../raft/index.ts'
-import { type Disk, type StoredRecord, salvageLog } from '../wal/index.ts'
+import { type Configuration, votersOf } from '../raft/index.ts'
+import { type Disk, salvageLog } from '../wal/index.ts'
 import { ReplicaLogMalformedError } from './errors.ts'
-import { decodeBase, decodeBootstrap, decodeDoubt, decodeEntries, RecordType } from './records.ts'
+import { LoggedConfigurations } from './logged-configurations.ts'
+import { decodeRecord, RecordType } from './records.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 
 /** The facts about a node's group that are still readable in its damaged directory. */
@@ -21,58 +21,23 @@ export interface ReadableMembers {
  * the result is only a hint.
  */
 export async function readMembers(disk: Disk, directory: string, snapshots: SnapshotStore): Promise<ReadableMembers> {
-  const hints = new Hints()
-  await salvageLog(disk, directory, (record) => hints.add(record))
-  const { newest, damaged } = snapshots
-  for (const header of [newest?.header, ...damaged.map((each) => each.header)])
-    if (header !== undefined) hints.addSnapshot(header.position.index, header.configuration.configuration)
-  return hints.members
-}
-
-class Hints {
-  readonly #logged = new Map<LogIndex, Configuration>()
-  #snapshot: { readonly index: LogIndex; readonly configuration: Configuration } | undefined
-  #bootstrap: Configuration | undefined
-  #isDoubtful = false
-
-  get members(): ReadableMembers {
-    const index = this.#snapshot?.index ?? 0
-    const last = Math.max(...this.#logged.keys())
-    const logged = last > index ? this.#logged.get(last as LogIndex) : undefined
-    const later = logged ?? this.#snapshot?.configuration
-    const configuration = later ?? this.#bootstrap
-    const hasVoters = configuration !== undefined && votersOf(configuration).length > 0
-    // The record that ended the doubt may be the lost one, so any later record counts as proof that it ended.
-    const isBlankInDoubt = this.#isDoubtful && later === undefined
-    return { configuration: hasVoters ? configuration : undefined, isBlankInDoubt }
-  }
-
-  add(record: StoredRecord): void {
+  const logged = new LoggedConfigurations()
+  let bootstrap: Configuration | undefined
+  let isDoubtful = false
+  await salvageLog(disk, directory, (record) => {
     try {
-      this.#read(record)
+      if (record.type === RecordType.doubt) isDoubtful = decodeRecord('doubt', record.payload)
+      else if (record.type === RecordType.bootstrap) bootstrap = decodeRecord('bootstrap', record.payload).configuration
+      else logged.add(record)
     } catch (error) {
-      if (!(error instanceof ReplicaLogMalformedError) && !(error instanceof CodecError)) throw error
+      if (!(error instanceof ReplicaLogMalformedError)) throw error
     }
-  }
-
-  addSnapshot(index: LogIndex, configuration: Configuration): void {
-    if (index >= (this.#snapshot?.index ?? 0)) this.#snapshot = { index, configuration }
-  }
-
-  #read({ type, payload }: StoredRecord): void {
-    if (type === RecordType.entries) this.#readEntries(payload)
-    else if (type === RecordType.doubt) this.#isDoubtful = decodeDoubt(payload)
-    else if (type === RecordType.bootstrap) this.#bootstrap = decodeBootstrap(payload).configuration
-    else if (type === RecordType.base && decodeBase(payload).discard) this.#logged.clear()
-  }
-
-  #readEntries(payload: Uint8Array): void {
-    let isFirst = true
-    decodeEntries(payload, ({ kind, index, data }) => {
-      // Raft §5.3: a record replaces the entries from its first index on.
-      if (isFirst) for (const known of this.#logged.keys()) if (known >= index) this.#logged.delete(known)
-      isFirst = false
-      if (kind === EntryKind.configuration) this.#logged.set(index, decodeConfiguration(data).configuration)
-    })
-  }
+  })
+  const headers = [snapshots.newest, ...snapshots.damaged].flatMap((each) => each?.header ?? [])
+  const snapshot = headers.sort((a, b) => a.position.index - b.position.index).at(-1)
+  const later = logged.after(snapshot?.position.index ?? 0).at(-1) ?? snapshot?.configuration
+  const configuration = later?.configuration ?? bootstrap
+  const hasVoters = configuration !== undefined && votersOf(configuration).length > 0
+  // The record that ended the doubt may be the lost one, so any later record counts as proof that it ended.
+  return { configuration: hasVoters ? configuration : undefined, isBlankInDoubt: isDoubtful && later === undefined }
 }

@@ -1,4 +1,17 @@
-import { type ByteReader, ByteWriter, CodecError, decodeField, flag, type NodeId } from '../base/index.ts'
+import {
+  type ByteReader,
+  ByteWriter,
+  CodecError,
+  decodeField,
+  encodeField,
+  type Field,
+  flag,
+  type NodeId,
+  nodeIdField,
+  record,
+  text,
+  u53,
+} from '../base/index.ts'
 import {
   type ConfigurationData,
   decodeConfiguration,
@@ -11,6 +24,7 @@ import {
   type SnapshotPosition,
   type Term,
 } from '../raft/index.ts'
+import type { WalRecord } from '../wal/index.ts'
 import { ReplicaLogMalformedError } from './errors.ts'
 
 /**
@@ -97,24 +111,6 @@ export function decodeEntries(payload: Uint8Array, visit: (entry: Entry) => void
   })
 }
 
-export function encodeHardState(state: HardState): Buffer {
-  const writer = new ByteWriter(18)
-  writer.u53(state.currentTerm)
-  writer.u16(state.votedFor ?? 0)
-  writer.u53(state.commitIndex)
-  return writer.finish()
-}
-
-/** @throws ReplicaLogMalformedError when no release's `encodeHardState` writes this payload */
-export function decodeHardState(payload: Uint8Array): HardState {
-  return readWhole('hard state', payload, (reader) => {
-    const currentTerm = reader.u53() as Term
-    const votedFor = reader.u16()
-    const commitIndex = reader.remaining < 8 ? NO_INDEX : (reader.u53() as LogIndex)
-    return { currentTerm, votedFor: votedFor === 0 ? undefined : (votedFor as NodeId), commitIndex }
-  })
-}
-
 /** The beginning of the log: a snapshot covers everything up to `position`. */
 export interface BaseRecord {
   readonly position: SnapshotPosition
@@ -122,69 +118,73 @@ export interface BaseRecord {
   readonly discard: boolean
 }
 
-export function encodeBase({ position, discard }: BaseRecord): Buffer {
-  const writer = new ByteWriter(17)
-  writer.u53(position.index)
-  writer.u53(position.term)
-  writer.u8(discard ? 1 : 0)
-  return writer.finish()
+/** The content of each kind of record, except for entries. */
+interface Contents {
+  readonly hardState: HardState
+  readonly peer: PeerRecord
+  readonly base: BaseRecord
+  /** True: a part of the log or of the votes was lost to damage. */
+  readonly doubt: boolean
+  /** The configuration that the log begins with, before its first entry. */
+  readonly bootstrap: ConfigurationData
 }
 
-/** @throws ReplicaLogMalformedError when the payload is not what `encodeBase` writes */
-export function decodeBase(payload: Uint8Array): BaseRecord {
-  return readWhole('base', payload, (reader) => {
-    const position = { index: reader.u53() as LogIndex, term: reader.u53() as Term }
-    return { position, discard: flag.read(reader) }
-  })
+const term = u53 as Field<Term>
+const index = u53 as Field<LogIndex>
+const position = record<SnapshotPosition>((read) => ({ index: read(index), term: read(term) }))
+const vote: Field<NodeId | undefined> = {
+  write: (writer, nodeId) => writer.u16(nodeId ?? 0),
+  read: (reader) => (reader.u16() || undefined) as NodeId | undefined,
+}
+const commitIndex: Field<LogIndex> = {
+  write: index.write,
+  read: (reader) => (reader.remaining < 8 ? NO_INDEX : index.read(reader)),
 }
 
-/** @param doubtful a part of the log or of the votes was lost to damage */
-export function encodeDoubt(doubtful: boolean): Buffer {
-  return Buffer.from([doubtful ? 1 : 0])
+const LAYOUTS: { readonly [Kind in keyof Contents]: Field<Contents[Kind]> } = {
+  hardState: record((read) => ({ currentTerm: read(term), votedFor: read(vote), commitIndex: read(commitIndex) })),
+  peer: record((read) => ({ nodeId: read(nodeIdField), acknowledged: read(u53), storeId: read(text) })),
+  base: record((read) => ({ position: read(position), discard: read(flag) })),
+  doubt: flag,
+  bootstrap: {
+    write: (writer, data) => writer.raw(encodeConfiguration(data)),
+    read: (reader) => decodeConfiguration(reader.raw(reader.remaining)),
+  },
 }
 
-/** @throws ReplicaLogMalformedError when the payload is not what `encodeDoubt` writes */
-export function decodeDoubt(payload: Uint8Array): boolean {
-  return readWhole('doubt', payload, flag.read)
+export function encodeRecord<Kind extends keyof Contents>(kind: Kind, content: Contents[Kind]): WalRecord {
+  return { type: RecordType[kind], payload: encodeField(LAYOUTS[kind], content) }
 }
 
-/** The configuration that the log begins with, before its first entry. */
-export function encodeBootstrap(data: ConfigurationData): Uint8Array {
-  return encodeConfiguration(data)
+/** @throws ReplicaLogMalformedError when no release writes this payload */
+export function decodeRecord<Kind extends keyof Contents>(kind: Kind, payload: Uint8Array): Contents[Kind] {
+  return readWhole(kind, payload, LAYOUTS[kind].read)
 }
 
-/** @throws ReplicaLogMalformedError when the payload is not what `encodeBootstrap` writes */
-export function decodeBootstrap(payload: Uint8Array): ConfigurationData {
-  return understood('bootstrap', () => decodeConfiguration(payload))
+/**
+ * The first records of a log that replaces a damaged one. The doubt comes first, and the log begins again after
+ * `position`.
+ */
+export function recordsInDoubt(
+  hardState: HardState,
+  position: SnapshotPosition,
+  peers: readonly PeerRecord[],
+  bootstrap: ConfigurationData | undefined,
+): readonly WalRecord[] {
+  return [
+    encodeRecord('doubt', true),
+    encodeRecord('hardState', hardState),
+    encodeRecord('base', { position, discard: true }),
+    ...peers.map((peer) => encodeRecord('peer', peer)),
+    ...(bootstrap === undefined ? [] : [encodeRecord('bootstrap', bootstrap)]),
+  ]
 }
 
-export function encodePeer(peer: PeerRecord): Buffer {
-  const writer = new ByteWriter(64)
-  writer.u16(peer.nodeId)
-  writer.u53(peer.acknowledged)
-  writer.text(peer.storeId)
-  return writer.finish()
-}
-
-/** @throws ReplicaLogMalformedError when the payload is not what `encodePeer` writes */
-export function decodePeer(payload: Uint8Array): PeerRecord {
-  return readWhole('peer', payload, (reader) => {
-    const nodeId = reader.u16() as NodeId
-    const acknowledged = reader.u53()
-    return { nodeId, acknowledged, storeId: reader.text() }
-  })
-}
-
-function readWhole<T>(name: string, payload: Uint8Array, read: (reader: ByteReader) => T): T {
-  return understood(name, () => decodeField({ read }, payload))
-}
-
-function understood<T>(name: string, read: () => T): T {
+function readWhole<T>(kind: string, payload: Uint8Array, read: (reader: ByteReader) => T): T {
   try {
-    return read()
-  } catch (error) {
-    if (error instanceof CodecError)
-      throw new ReplicaLogMalformedError(`a record of kind "${name}": ${error.message}`, { cause: error })
-    throw error
+    return decodeField({ read }, payload)
+  } catch (cause) {
+    if (!(cause instanceof CodecError)) throw cause
+    throw new ReplicaLogMalformedError(`a record of kind "${kind}": ${cause.message}`, { cause })
   }
 }

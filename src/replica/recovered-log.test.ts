@@ -2,24 +2,15 @@ import { expect, test } from 'vitest'
 import { parseNodeId } from '../base/index.ts'
 import { EntryKind, type LogIndex, type SnapshotPosition, simpleConfiguration, type Term } from '../raft/index.ts'
 import type { Position } from '../wal/index.ts'
-import { EntryIndex } from './entry-index.ts'
-import {
-  encodeBase,
-  encodeBootstrap,
-  encodeDoubt,
-  encodeEntries,
-  encodeHardState,
-  encodePeer,
-  RecordType,
-} from './records.ts'
+import { encodeEntries, encodeRecord, RecordType } from './records.ts'
 import { RecoveredLog } from './recovered-log.ts'
 
 const at = (index: number, term: number): SnapshotPosition => ({ index: index as LogIndex, term: term as Term })
 
 /** A log that is read record by record, each at the next hundred. */
 class Reading {
-  readonly entryIndex = new EntryIndex()
-  readonly log = new RecoveredLog(this.entryIndex)
+  readonly log = new RecoveredLog()
+  readonly entryIndex = this.log.entryIndex
   #position = 0
 
   add(type: number, payload: Uint8Array): this {
@@ -30,7 +21,7 @@ class Reading {
 
   term(term: number): this {
     const hardState = { currentTerm: term as Term, votedFor: undefined, commitIndex: 0 as LogIndex }
-    return this.add(RecordType.hardState, encodeHardState(hardState))
+    return this.add(RecordType.hardState, encodeRecord('hardState', hardState).payload)
   }
 
   entries(term: number, from: number, to: number): this {
@@ -43,7 +34,7 @@ class Reading {
   }
 
   base(index: number, term: number, discard = false): this {
-    return this.add(RecordType.base, encodeBase({ position: at(index, term), discard }))
+    return this.add(RecordType.base, encodeRecord('base', { position: at(index, term), discard }).payload)
   }
 
   /** The record that holds an entry. */
@@ -160,10 +151,10 @@ test('the state is lost when no valid snapshot reaches the base', () => {
 test('a doubt is remembered until it is cleared, and the first configuration for ever', () => {
   const data = { configuration: simpleConfiguration([1, 2, 3].map(parseNodeId)), context: Uint8Array.from([9]) }
   const reading = new Reading()
-    .add(RecordType.bootstrap, encodeBootstrap(data))
-    .add(RecordType.doubt, encodeDoubt(true))
+    .add(RecordType.bootstrap, encodeRecord('bootstrap', data).payload)
+    .add(RecordType.doubt, encodeRecord('doubt', true).payload)
   expect(reading.log.finish()).toMatchObject({ state: { doubtful: true } })
-  reading.add(RecordType.doubt, encodeDoubt(false))
+  reading.add(RecordType.doubt, encodeRecord('doubt', false).payload)
   expect(reading.log.finish()).toMatchObject({ state: { doubtful: false } })
   expect(reading.log.bootstrap).toEqual(data)
 })
@@ -171,16 +162,16 @@ test('a doubt is remembered until it is cleared, and the first configuration for
 test('a log is blank until it contains a promise', () => {
   const peer = { nodeId: parseNodeId(2), storeId: 'ab', acknowledged: 0 }
   expect(new Reading().log.isBlank).toBe(true)
-  expect(new Reading().add(RecordType.peer, encodePeer(peer)).log.isBlank).toBe(true)
+  expect(new Reading().add(RecordType.peer, encodeRecord('peer', peer).payload).log.isBlank).toBe(true)
   expect(new Reading().term(1).log.isBlank).toBe(false)
   expect(new Reading().entries(1, 1, 1).log.isBlank).toBe(false)
   expect(new Reading().base(4, 1).log.isBlank).toBe(false)
-  expect(new Reading().add(RecordType.doubt, encodeDoubt(true)).log.isBlank).toBe(false)
+  expect(new Reading().add(RecordType.doubt, encodeRecord('doubt', true).payload).log.isBlank).toBe(false)
 })
 
 test('a hard state of an earlier release, without a commit index, is read', () => {
   const hardState = { currentTerm: 6 as Term, votedFor: parseNodeId(2), commitIndex: 12 as LogIndex }
-  const now = encodeHardState(hardState)
+  const now = encodeRecord('hardState', hardState).payload
   expect(new Reading().add(RecordType.hardState, now).log.hardState).toEqual(hardState)
   const before = new Reading().add(RecordType.hardState, now.subarray(0, 10))
   expect(before.log.hardState).toEqual({ ...hardState, commitIndex: 0 })

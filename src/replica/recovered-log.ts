@@ -10,27 +10,13 @@ import {
   type Term,
   type TermRun,
 } from '../raft/index.ts'
-import type { Position } from '../wal/index.ts'
-import type { EntryIndex } from './entry-index.ts'
+import type { Position, WalRecord } from '../wal/index.ts'
+import { EntryIndex } from './entry-index.ts'
 import { ReplicaLogMalformedError } from './errors.ts'
-import {
-  type BaseRecord,
-  decodeBase,
-  decodeBootstrap,
-  decodeDoubt,
-  decodeEntries,
-  decodeHardState,
-  decodePeer,
-  type PeerRecord,
-  RecordType,
-} from './records.ts'
+import { type BaseRecord, decodeEntries, decodeRecord, type PeerRecord, RecordType } from './records.ts'
+import { BEFORE_ALL } from './snapshot-format.ts'
 
-/** A record as the durable log returns it. */
-interface LogRecord {
-  readonly type: number
-  readonly payload: Uint8Array
-  readonly position: Position
-}
+type LogRecord = WalRecord & { readonly position: Position }
 
 /** The result of combining the log with the newest valid snapshot. */
 export type Recovery =
@@ -43,15 +29,14 @@ export type Recovery =
   /** The log begins after this entry, and no valid snapshot reaches that far: a part of the state is lost. */
   | { readonly kind: 'lacking'; readonly base: SnapshotPosition }
 
-const BEFORE_ALL: SnapshotPosition = { index: NO_INDEX, term: NO_TERM }
-
 /**
  * Reads the records of the durable log one by one and computes the state that Raft needs at start-up (the recovery rule
  * of records.ts). Keeps no entry data, so memory is limited by the entry index.
  */
 export class RecoveredLog {
   readonly peers = new Map<NodeId, PeerRecord>()
-  readonly #entryIndex: EntryIndex
+  /** The position of every record of entries that counts; complete after `finish`. */
+  readonly entryIndex = new EntryIndex()
   #termRuns: TermRun[] = []
   #hardState: HardState | undefined
   #doubtful = false
@@ -63,11 +48,6 @@ export class RecoveredLog {
    */
   #firstIndex: LogIndex | undefined
   #lastIndex: LogIndex = NO_INDEX
-
-  /** @param entryIndex filled with the position of every record of entries */
-  constructor(entryIndex: EntryIndex) {
-    this.#entryIndex = entryIndex
-  }
 
   /** True when no promise of this node (term, vote, entries) was ever written. */
   get isBlank(): boolean {
@@ -95,21 +75,21 @@ export class RecoveredLog {
         this.#addEntries(record)
         break
       case RecordType.hardState:
-        this.#addHardState(decodeHardState(record.payload))
+        this.#addHardState(decodeRecord('hardState', record.payload))
         break
       case RecordType.peer: {
-        const peer = decodePeer(record.payload)
+        const peer = decodeRecord('peer', record.payload)
         this.peers.set(peer.nodeId, peer)
         break
       }
       case RecordType.base:
-        this.#addBase(decodeBase(record.payload), record.position)
+        this.#addBase(decodeRecord('base', record.payload), record.position)
         break
       case RecordType.doubt:
-        this.#doubtful = decodeDoubt(record.payload)
+        this.#doubtful = decodeRecord('doubt', record.payload)
         break
       case RecordType.bootstrap:
-        this.#bootstrap = decodeBootstrap(record.payload)
+        this.#bootstrap = decodeRecord('bootstrap', record.payload)
         break
       default:
         throw new ReplicaLogMalformedError(`a record of the unknown type ${record.type} at position ${record.position}`)
@@ -172,15 +152,13 @@ export class RecoveredLog {
   }
 
   #beginAfter({ index, term }: SnapshotPosition) {
-    this.#entryIndex.clear()
+    this.entryIndex.clear()
     return { baseIndex: index, baseTerm: term, termRuns: [], lastIndex: index }
   }
 
   #cutBefore({ index, term }: SnapshotPosition) {
-    const keep = this.#entryIndex.rowOf((index + 1) as LogIndex)
-    this.#entryIndex.dropBefore(
-      this.#lastIndex === index ? this.#entryIndex.endRow : (keep ?? this.#entryIndex.firstRow),
-    )
+    const keep = this.entryIndex.rowOf((index + 1) as LogIndex)
+    this.entryIndex.dropBefore(this.#lastIndex === index ? this.entryIndex.endRow : (keep ?? this.entryIndex.firstRow))
     const termRuns = this.#termRuns.flatMap((run, at): TermRun[] => {
       const end = (this.#termRuns[at + 1]?.firstIndex ?? this.#lastIndex + 1) - 1
       if (end <= index) return []
@@ -200,7 +178,7 @@ export class RecoveredLog {
   #addBase({ position, discard }: BaseRecord, at: Position): void {
     const { index } = position
     if (discard) {
-      this.#entryIndex.clear()
+      this.entryIndex.clear()
       this.#termRuns = []
       this.#firstIndex = (index + 1) as LogIndex
     } else if (index < this.#base.index) {
@@ -249,7 +227,7 @@ export class RecoveredLog {
         `entry ${index} at position ${position} leaves a gap after entry ${this.#lastIndex}, or was covered already`,
       )
     }
-    this.#entryIndex.put(index, position)
+    this.entryIndex.put(index, position)
     // Raft §5.3: a later write at or below the last index replaces that suffix.
     while ((this.#termRuns.at(-1)?.firstIndex ?? NO_INDEX) >= index) this.#termRuns.pop()
     if (isFirst || index < this.#firstIndex!) this.#firstIndex = index

@@ -5,6 +5,8 @@ import {
   decodeConfiguration,
   encodeConfiguration,
   type LogIndex,
+  NO_INDEX,
+  NO_TERM,
   type SnapshotPosition,
   type Term,
 } from '../raft/index.ts'
@@ -52,6 +54,9 @@ export const CHUNK_BYTES_MAX = 64 * 1024
 export const HEADER_BODY_BYTES_MAX = 1024 * 1024
 
 const MAGIC = Buffer.from('CDTSNAP\n', 'latin1')
+
+/** The position of the empty state, which needs no snapshot. */
+export const BEFORE_ALL: SnapshotPosition = { index: NO_INDEX, term: NO_TERM }
 
 export interface SnapshotHeader {
   readonly clusterId: ClusterId

@@ -4,7 +4,7 @@ import { type Disk, listFiles, readPieces, removeDraft, removeDurably, writeDraf
 import { SnapshotDamagedError, SnapshotVersionError } from './errors.ts'
 import { Slices } from './slices.ts'
 import type { SnapshotHeader } from './snapshot-format.ts'
-import { decodeFooter, FOOTER_BYTES, snapshotIdOf } from './snapshot-format.ts'
+import { BEFORE_ALL, decodeFooter, FOOTER_BYTES, snapshotIdOf } from './snapshot-format.ts'
 import { parseSnapshotName, receivedName, takenName } from './snapshot-names.ts'
 import { SnapshotParser } from './snapshot-parser.ts'
 import { encodeSnapshot, type PieceSource } from './snapshot-writer.ts'
@@ -23,7 +23,8 @@ export interface SnapshotStoreOptions {
   readonly directory: string
   readonly clusterId: ClusterId
   readonly clock: Clock
-  readonly later: (task: () => void) => void
+  /** Default setImmediate. */
+  readonly later?: ((task: () => void) => void) | undefined
 }
 
 /** A file with a snapshot's name that is not a valid snapshot. */
@@ -53,7 +54,7 @@ export class SnapshotStore {
 
   private constructor(options: SnapshotStoreOptions) {
     this.#options = options
-    this.#slices = new Slices(options.clock, options.later)
+    this.#slices = new Slices(options.clock, options.later ?? setImmediate)
   }
 
   /**
@@ -78,6 +79,11 @@ export class SnapshotStore {
 
   get newest(): StoredSnapshot | undefined {
     return this.#newest
+  }
+
+  /** The last entry that the newest snapshot covers. */
+  get position(): SnapshotPosition {
+    return this.#newest?.header.position ?? BEFORE_ALL
   }
 
   get disk(): Disk {
@@ -136,8 +142,7 @@ export class SnapshotStore {
 
   /** Makes a snapshot the newest one, unless a newer one came meanwhile. */
   adopt(snapshot: StoredSnapshot): StoredSnapshot {
-    const index = this.#newest?.header.position.index ?? 0
-    if (snapshot.header.position.index >= index) this.#newest = snapshot
+    if (snapshot.header.position.index >= this.position.index) this.#newest = snapshot
     return snapshot
   }
 
@@ -237,4 +242,9 @@ export class SnapshotStore {
     if (index !== position.index || term !== position.term)
       throw new SnapshotDamagedError(path, `it covers entry ${index} of term ${term}, which its name denies`)
   }
+}
+
+/** Opens the snapshots of a node's data directory. */
+export function openSnapshots(options: SnapshotStoreOptions): Promise<SnapshotStore> {
+  return SnapshotStore.open({ ...options, directory: `${options.directory}/snapshots` })
 }

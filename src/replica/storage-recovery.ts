@@ -1,14 +1,4 @@
-import type { NodeId } from '../base/index.ts'
-import {
-  type ConfigurationData,
-  type HardState,
-  NO_INDEX,
-  NO_TERM,
-  type RecoveredState,
-  type SnapshotPosition,
-  type Term,
-  votersOf,
-} from '../raft/index.ts'
+import { type HardState, type RecoveredState, type SnapshotPosition, type Term, votersOf } from '../raft/index.ts'
 import {
   type Position,
   setAsideDamagedLog,
@@ -17,30 +7,19 @@ import {
   type WalRecord,
   WalSetAsideError,
 } from '../wal/index.ts'
-import { EntryIndex } from './entry-index.ts'
 import { SnapshotDamagedError } from './errors.ts'
 import { readMembers } from './readable-members.ts'
-import {
-  encodeBase,
-  encodeBootstrap,
-  encodeDoubt,
-  encodeHardState,
-  encodePeer,
-  type PeerRecord,
-  RecordType,
-} from './records.ts'
+import { encodeRecord, recordsInDoubt } from './records.ts'
 import { RecoveredLog } from './recovered-log.ts'
 import { takenName } from './snapshot-names.ts'
-import { SnapshotStore } from './snapshot-store.ts'
+import { openSnapshots, type SnapshotStore } from './snapshot-store.ts'
 import type { RaftStorageOptions } from './storage-options.ts'
 
 /** The recovered and consistent content of the disk. */
 export interface RecoveredStorage {
   readonly wal: Wal
-  readonly entryIndex: EntryIndex
+  readonly log: RecoveredLog
   readonly state: RecoveredState
-  readonly peers: ReadonlyMap<NodeId, PeerRecord>
-  readonly bootstrap: ConfigurationData | undefined
   readonly snapshots: SnapshotStore
   readonly damage: Error | undefined
 }
@@ -62,15 +41,15 @@ export interface RecoveredStorage {
  * node refuses to start and changes nothing.
  */
 export async function recoverStorage(options: RaftStorageOptions): Promise<RecoveredStorage> {
-  const read = new Reading()
+  const log = new RecoveredLog()
   try {
-    return await open(options, read)
+    return await open(options, log)
   } catch (error) {
     if (!(error instanceof WalDamagedError) || options.mayRebuild !== true) throw error
     const snapshots = await openSnapshots(options)
     if (!(await hasOthers(options, snapshots))) throw error
-    const movedTo = await setAside(options, read.log, snapshots, error)
-    return { ...(await open(options, new Reading())), damage: new WalSetAsideError(error, movedTo) }
+    const movedTo = await setAside(options, log, snapshots, error)
+    return { ...(await open(options, new RecoveredLog())), damage: new WalSetAsideError(error, movedTo) }
   }
 }
 
@@ -87,20 +66,14 @@ async function hasOthers(options: RaftStorageOptions, snapshots: SnapshotStore):
   return votersOf(configuration).some((voter) => voter !== nodeId)
 }
 
-/** The records read so far. */
-class Reading {
-  readonly entryIndex = new EntryIndex()
-  readonly log = new RecoveredLog(this.entryIndex)
-}
-
-async function open(options: RaftStorageOptions, { entryIndex, log }: Reading): Promise<RecoveredStorage> {
+async function open(options: RaftStorageOptions, log: RecoveredLog): Promise<RecoveredStorage> {
   const wal = await openWal(options, log)
   try {
     const snapshots = await openSnapshots(options)
     const damage = await completeLog(options, wal, log, snapshots)
-    const recovery = log.finish(snapshots.newest?.header.position)
+    const recovery = log.finish(snapshots.position)
     if (recovery.kind === 'lacking') throw lost(snapshots, recovery.base)
-    return { wal, entryIndex, state: recovery.state, peers: log.peers, bootstrap: log.bootstrap, snapshots, damage }
+    return { wal, log, state: recovery.state, snapshots, damage }
   } catch (error) {
     await wal.close()
     throw error
@@ -127,10 +100,6 @@ function identityOf({ clusterId, nodeId }: RaftStorageOptions) {
   return { clusterId, nodeId }
 }
 
-function openSnapshots({ disk, directory, clusterId, clock, later = setImmediate }: RaftStorageOptions) {
-  return SnapshotStore.open({ disk, directory: `${directory}/snapshots`, clusterId, clock, later })
-}
-
 /** Writes the records that must be on disk before anything else happens, and adds them to `log`. */
 async function completeLog(
   options: RaftStorageOptions,
@@ -139,10 +108,10 @@ async function completeLog(
   snapshots: SnapshotStore,
 ): Promise<Error | undefined> {
   if (log.isBlank && options.bootstrap !== undefined) {
-    await write(wal, log, [{ type: RecordType.bootstrap, payload: encodeBootstrap(options.bootstrap) }])
+    await write(wal, log, [encodeRecord('bootstrap', options.bootstrap)])
   }
-  const position = snapshots.newest?.header.position ?? { index: NO_INDEX, term: NO_TERM }
-  const base = { type: RecordType.base, payload: encodeBase({ position, discard: true }) }
+  const { position } = snapshots
+  const base = encodeRecord('base', { position, discard: true })
   const recovery = log.finish(position)
   if (recovery.kind === 'whole') {
     if (recovery.beginsAnew) await write(wal, log, [base])
@@ -150,12 +119,12 @@ async function completeLog(
   }
   const damage = lost(snapshots, recovery.base)
   if (options.mayRebuild !== true || !(await hasOthers(options, snapshots))) throw damage
-  await write(wal, log, [{ type: RecordType.doubt, payload: encodeDoubt(true) }, base])
+  await write(wal, log, [encodeRecord('doubt', true), base])
   return damage
 }
 
 /** Durably appends records, and adds them to `log`. */
-async function write(wal: Wal, log: RecoveredLog, records: readonly (WalRecord & { payload: Uint8Array })[]) {
+async function write(wal: Wal, log: RecoveredLog, records: readonly WalRecord[]) {
   const positions = await new Promise<readonly Position[]>((resolve, reject) => {
     const appended = wal.append(records, () => resolve(appended), reject)
   })
@@ -179,17 +148,11 @@ async function setAside(
   damage: WalDamagedError,
 ): Promise<string> {
   const { disk, directory, segmentBytesMax, random } = options
-  const position = snapshots.newest?.header.position ?? { index: NO_INDEX, term: NO_TERM }
-  const bootstrap = log.bootstrap ?? options.bootstrap
-  const records = [
-    { type: RecordType.doubt, payload: encodeDoubt(true) },
-    { type: RecordType.hardState, payload: encodeHardState(atLeast(log.hardState, position.term)) },
-    { type: RecordType.base, payload: encodeBase({ position, discard: true }) },
-    ...[...log.peers.values()].map((peer) => ({ type: RecordType.peer, payload: encodePeer(peer) })),
-    ...(bootstrap === undefined ? [] : [{ type: RecordType.bootstrap, payload: encodeBootstrap(bootstrap) }]),
-  ]
+  const { position } = snapshots
+  const hardState = atLeast(log.hardState, position.term)
+  const firstRecords = recordsInDoubt(hardState, position, [...log.peers.values()], log.bootstrap ?? options.bootstrap)
   const { movedTo } = await setAsideDamagedLog(
-    { disk, directory, identity: identityOf(options), segmentBytesMax, random, firstRecords: records },
+    { disk, directory, identity: identityOf(options), segmentBytesMax, random, firstRecords },
     damage,
   )
   return movedTo

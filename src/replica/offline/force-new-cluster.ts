@@ -13,7 +13,8 @@ import { type Disk, setAsideDamagedLog, surveyLog, UNFINISHED, WalDamagedError }
 import type { EntryIndex } from '../entry-index.ts'
 import { EntryLoad } from '../entry-load.ts'
 import { RaftStorage } from '../raft-storage.ts'
-import { encodeBase, encodeBootstrap, encodeDoubt, encodeHardState, type PeerRecord, RecordType } from '../records.ts'
+import { type PeerRecord, recordsInDoubt } from '../records.ts'
+import { BEFORE_ALL } from '../snapshot-format.ts'
 import { beginRecovery, begunFrom, endRecovery } from './begun-recovery.ts'
 import { copyBeside } from './copy-directory.ts'
 import { RecoveryRefusedError } from './errors.ts'
@@ -117,11 +118,11 @@ function configurationFor(report: DirectoryReport, { endpoint, reason }: ForceOp
 /** @param copy the copy from which a damaged log is replaced; undefined if the log is intact and continues */
 async function rewrite(
   options: ForceOptions,
-  { report, findings }: Inspection,
+  { report, log }: Inspection,
   configuration: ConfigurationData,
   copy: string | undefined,
 ): Promise<void> {
-  if (copy !== undefined) await setAside(options, report, findings)
+  if (copy !== undefined) await setAside(options, report, log.bootstrap)
   const { clusterId, nodeId, last } = report
   const { promise: failed, reject: fail } = deferred<never>()
   failed.catch(() => undefined)
@@ -141,7 +142,7 @@ async function rewrite(
     const append = (write: Pick<WriteEffect, 'hardState' | 'entries'>, peers: readonly PeerRecord[] = []) =>
       storage.append([{ kind: 'write', writeId: 1 as WriteId, term: NO_TERM, unlocks: [], ...write }], peers, () => {})
     if (copy !== undefined) {
-      const read = await readAgain(disk, copy, findings.entryIndex, storage.base.index, last.index, (entries) =>
+      const read = await readAgain(disk, copy, log.entryIndex, storage.base.index, last.index, (entries) =>
         append({ hardState: undefined, entries }),
       )
       assert(read === last.index, 'the copy still has all entries that were readable at first')
@@ -169,19 +170,12 @@ function boundedPeers({ peers }: RaftStorage, last: LogIndex): readonly PeerReco
 async function setAside(
   { disk, directory, segmentBytesMax }: ForceOptions,
   { clusterId, nodeId, snapshot, last, term }: DirectoryReport,
-  { log }: Inspection['findings'],
+  bootstrap: ConfigurationData | undefined,
 ): Promise<void> {
-  const position = snapshot?.header.position ?? { index: NO_INDEX, term: NO_TERM }
+  const position = snapshot?.header.position ?? BEFORE_ALL
   const currentTerm = last.term > term ? last.term : term
   const hardState = { currentTerm, votedFor: undefined, commitIndex: position.index }
-  const { bootstrap } = log
-  const firstRecords = [
-    { type: RecordType.doubt, payload: encodeDoubt(true) },
-    { type: RecordType.hardState, payload: encodeHardState(hardState) },
-    { type: RecordType.base, payload: encodeBase({ position, discard: true }) },
-    ...(bootstrap === undefined ? [] : [{ type: RecordType.bootstrap, payload: encodeBootstrap(bootstrap) }]),
-  ]
-
+  const firstRecords = recordsInDoubt(hardState, position, [], bootstrap)
   const damage = new WalDamagedError(`${directory}/${UNFINISHED}`, 0, 'its log is being replaced')
   await setAsideDamagedLog({ disk, directory, identity: { clusterId, nodeId }, firstRecords, segmentBytesMax }, damage)
 }

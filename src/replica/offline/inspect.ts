@@ -1,11 +1,13 @@
 import { type Clock, type ClusterId, type ConcordatError, type NodeId, systemClock } from '../../base/index.ts'
-import { type LogIndex, NO_INDEX, NO_TERM, type SnapshotPosition, type Term } from '../../raft/index.ts'
+import type { LogIndex, RecoveredState, SnapshotPosition, Term } from '../../raft/index.ts'
 import { type Disk, surveyLog, type WalDamagedError } from '../../wal/index.ts'
-import type { MemberList } from '../member-list.ts'
-import { SnapshotStore, type StoredSnapshot } from '../snapshot-store.ts'
+import { LoggedConfigurations } from '../logged-configurations.ts'
+import { MemberList } from '../member-list.ts'
+import { RecoveredLog } from '../recovered-log.ts'
+import { BEFORE_ALL } from '../snapshot-format.ts'
+import { openSnapshots, type StoredSnapshot } from '../snapshot-store.ts'
 import { begunFrom } from './begun-recovery.ts'
 import { RecoveryRefusedError } from './errors.ts'
-import { LogSummary } from './log-summary.ts'
 import { readOnlyDisk } from './read-only-disk.ts'
 
 /** The content of a stopped node's directory. */
@@ -47,7 +49,7 @@ export interface DirectoryReport {
 /** A report with the data from which it was made. */
 export interface Inspection {
   readonly report: DirectoryReport
-  readonly findings: LogSummary
+  readonly log: RecoveredLog
 }
 
 /**
@@ -58,23 +60,24 @@ export interface Inspection {
  */
 export async function inspect(disk: Disk, directory: string, clock: Clock = systemClock): Promise<Inspection> {
   const readOnly = readOnlyDisk(disk)
-  const findings = new LogSummary()
-  const survey = await surveyLog(readOnly, directory, (record) => findings.add(record))
+  const log = new RecoveredLog()
+  const configurations = new LoggedConfigurations()
+  const survey = await surveyLog(readOnly, directory, (record) => {
+    log.add(record)
+    configurations.add(record)
+  })
   if (survey === undefined) throw new RecoveryRefusedError(`${directory} contains no log with a readable owner.`)
   const { clusterId, nodeId } = survey.identity
-  const store = await SnapshotStore.open({
-    disk: readOnly,
-    directory: `${directory}/snapshots`,
-    clusterId,
-    clock,
-    later: setImmediate,
-  })
-  const { newest: snapshot } = store
-  const position = snapshot?.header.position
-  const { log } = findings
+  const store = await openSnapshots({ disk: readOnly, directory, clusterId, clock })
+  const { newest: snapshot, position } = store
   const recovery = log.finish(position, survey.damage !== undefined)
   const isWhole = recovery.kind === 'whole'
-  const last = isWhole ? lastOf(recovery.state) : { index: NO_INDEX, term: NO_TERM }
+  const last = isWhole ? lastOf(recovery.state) : BEFORE_ALL
+  const began = snapshot?.header.configuration ?? log.bootstrap
+  const first = began === undefined ? MemberList.empty() : MemberList.from({ ...began, index: position.index })
+  const changes = configurations.after(position.index).filter(({ index }) => index <= last.index)
+  // A node that lost a part of its log still knows what others acknowledged.
+  const acknowledged = [...log.peers.values()].map((peer) => peer.acknowledged)
   const report: DirectoryReport = {
     clusterId,
     nodeId,
@@ -82,9 +85,9 @@ export async function inspect(disk: Disk, directory: string, clock: Clock = syst
     // The record of its newest term may be after the damage.
     term: Math.max(log.hardState.currentTerm, last.term) as Term,
     last,
-    committed: findings.committed(position),
+    committed: Math.max(position.index, log.hardState.commitIndex, ...acknowledged) as LogIndex,
     snapshot,
-    members: findings.members(position, snapshot?.header.configuration ?? log.bootstrap, last.index),
+    members: changes.reduce((members, change) => members.next(change), first),
     peers: [...log.peers.keys()],
     doubtful: log.isDoubtful,
     logDamage: survey.damage,
@@ -92,12 +95,10 @@ export async function inspect(disk: Disk, directory: string, clock: Clock = syst
     lacks: isWhole ? undefined : recovery.base,
     begunFrom: undefined,
   }
-  return { report, findings }
+  return { report, log }
 }
 
-type WholeState = Extract<ReturnType<LogSummary['log']['finish']>, { kind: 'whole' }>['state']
-
-function lastOf({ termRuns, lastIndex, baseTerm }: WholeState): SnapshotPosition {
+function lastOf({ termRuns, lastIndex, baseTerm }: RecoveredState): SnapshotPosition {
   return { index: lastIndex, term: termRuns.at(-1)?.term ?? baseTerm }
 }
 

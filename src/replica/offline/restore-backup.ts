@@ -3,9 +3,9 @@ import { NO_TERM, type SnapshotPosition } from '../../raft/index.ts'
 import type { Endpoint } from '../../transport/index.ts'
 import { type Disk, makeLog, WalNotEmptyError } from '../../wal/index.ts'
 import { MemberList } from '../member-list.ts'
-import { encodeBase, encodeEntries, encodeHardState, RecordType } from '../records.ts'
+import { encodeEntries, encodeRecord, RecordType } from '../records.ts'
 import type { SnapshotHeader } from '../snapshot-format.ts'
-import { SnapshotStore } from '../snapshot-store.ts'
+import { openSnapshots } from '../snapshot-store.ts'
 import { BackupReading } from './backup-file.ts'
 import { RecoveryRefusedError } from './errors.ts'
 import { aloneConfiguration, forcedWrite, idsOf } from './forced-entries.ts'
@@ -85,15 +85,9 @@ async function refuseUnlessEmpty(disk: Disk, directory: string): Promise<void> {
 async function write(options: RestoreOptions, reading: BackupReading, retired: readonly NodeId[]): Promise<void> {
   const { disk, directory, nodeId, endpoint, clock = systemClock, payloads, reason } = options
   const { clusterId, position } = reading.header
-  const store = await SnapshotStore.open({
-    disk,
-    directory: `${directory}/snapshots`,
-    clusterId,
-    clock,
-    later: setImmediate,
-  })
+  const store = await openSnapshots({ disk, directory, clusterId, clock })
   const header = { ...reading.header, configuration: aloneConfiguration(nodeId, endpoint, retired, reason) }
-  await store.take(header, { next: () => reading.next() }, async () => {})
+  await store.take(header, reading, async () => {})
   await makeLog({
     disk,
     directory,
@@ -105,8 +99,8 @@ async function write(options: RestoreOptions, reading: BackupReading, retired: r
 function recordsFor(nodeId: NodeId, position: SnapshotPosition, payloads: readonly Uint8Array[]) {
   const { hardState, entries } = forcedWrite(nodeId, position, NO_TERM, undefined, payloads)
   return [
-    { type: RecordType.base, payload: encodeBase({ position, discard: true }) },
-    { type: RecordType.hardState, payload: encodeHardState(hardState) },
+    encodeRecord('base', { position, discard: true }),
+    encodeRecord('hardState', hardState),
     ...(entries.length === 0 ? [] : [{ type: RecordType.entries, payload: encodeEntries(entries, 0, entries.length) }]),
   ]
 }

@@ -1,0 +1,26 @@
+import { type ConfigurationData, decodeConfiguration, EntryKind, type LogIndex } from '../raft/index.ts'
+import type { WalRecord } from '../wal/index.ts'
+import { decodeEntries, decodeRecord, RecordType } from './records.ts'
+
+/** Collects the configurations among the entries of a log, without those that later records replace. */
+export class LoggedConfigurations {
+  readonly #byIndex = new Map<LogIndex, ConfigurationData>()
+
+  /** Adds the next record. @throws ReplicaLogMalformedError */
+  add({ type, payload }: WalRecord): void {
+    if (type === RecordType.base && decodeRecord('base', payload).discard) this.#byIndex.clear()
+    if (type !== RecordType.entries) return
+    let isFirst = true
+    decodeEntries(payload, ({ kind, index, data }) => {
+      // Raft §5.3: a record replaces the entries from its first index on.
+      if (isFirst) for (const known of this.#byIndex.keys()) if (known >= index) this.#byIndex.delete(known)
+      isFirst = false
+      if (kind === EntryKind.configuration) this.#byIndex.set(index, decodeConfiguration(data))
+    })
+  }
+
+  /** Those after entry `index`, in the order of the log. */
+  after(index: number): readonly (ConfigurationData & { readonly index: LogIndex })[] {
+    return [...this.#byIndex].filter(([at]) => at > index).map(([at, data]) => ({ ...data, index: at }))
+  }
+}
