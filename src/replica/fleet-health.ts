@@ -1,4 +1,4 @@
-import type { Clock, Logger, NodeId, Timer } from '../base/index.ts'
+import type { NodeId, Timer } from '../base/index.ts'
 import type { RaftStatus } from '../raft/index.ts'
 import {
   betterLeader,
@@ -14,24 +14,19 @@ import {
   NO_HISTORY,
   reviewLeader,
 } from './health/index.ts'
+import type { NodeContext } from './node-context.ts'
+import type { PeerLinks } from './peer-links.ts'
 
 /** The interval at which members report their health to each other. */
 const REPORT_EVERY_MS = 1_000
 /** An older report is ignored: its member is down or isolated, which Raft detects itself. */
 const REPORT_VALID_MS = 5_000
 
-export interface FleetHealthOptions {
-  readonly nodeId: NodeId
-  readonly clock: Clock
-  readonly logger: Logger
+export interface FleetHealthOptions extends NodeContext {
   /** This node's own facts, as of now. */
   readonly facts: () => HealthFacts
-  readonly status: () => RaftStatus
   readonly addressOf: (nodeId: NodeId) => string | undefined
-  /** Sends this node's facts to every member that it has a connection with. */
-  readonly broadcast: (facts: string) => void
-  /** Whether other voters would lead better, so that this node should campaign after them. */
-  readonly deferCampaign: (isBehind: boolean) => void
+  readonly links: Pick<PeerLinks, 'broadcastHealth'>
   readonly handOver: (to: NodeId) => Promise<NodeId>
   /** A member reported. `isNews`: it wants to stop, or no longer wants to. */
   readonly onReport: (isNews: boolean) => void
@@ -80,9 +75,9 @@ export class FleetHealth {
 
   /** Reports this node's health now, without waiting for the next second. */
   announce(): void {
-    const { nodeId, facts, broadcast } = this.#options
+    const { nodeId, facts, links } = this.#options
     const own = facts()
-    broadcast(encodeFacts(own))
+    links.broadcastHealth(encodeFacts(own))
     this.#note(nodeId, own)
   }
 
@@ -139,12 +134,13 @@ export class FleetHealth {
    * gone.
    */
   #compareWithOthers({ configuration, leader }: RaftStatus): void {
-    const { nodeId: self, deferCampaign } = this.#options
+    const { nodeId: self, enqueue } = this.#options
     const successors = configuration.voters.filter((voter) => voter !== leader && this.#reports.has(voter))
     const isBehind = betterLeader({ self, diagnosis: this.#diagnosis, successors }) !== undefined
     if (isBehind === this.#isBehind) return
     this.#isBehind = isBehind
-    deferCampaign(isBehind)
+    // If other voters would lead better, this node campaigns after them.
+    enqueue({ kind: 'deferCampaign', isBehind })
   }
 
   #logOwnProblems(): void {
@@ -159,7 +155,7 @@ export class FleetHealth {
 }
 
 /** The voters that can take over now, the most up-to-date first. */
-function successorsOf({ configuration, followers }: RaftStatus): readonly NodeId[] {
+export function successorsOf({ configuration, followers }: RaftStatus): readonly NodeId[] {
   return followers
     .filter(
       ({ nodeId, recentlyActive, doubtful }) => recentlyActive && !doubtful && configuration.voters.includes(nodeId),

@@ -37,9 +37,8 @@ function leading() {
     clock,
     patienceMs: PATIENCE_MS,
     status,
-    minorOf: () => 1,
-    failureOf: () => undefined,
-    health: () => ({ compare: () => 0, problemsOf: () => [] }),
+    links: { minorOf: () => 1, failureOf: () => undefined },
+    health: { compare: () => 0, problemsOf: () => [] },
     enqueue: (event) => events.push(event),
   })
   return {

@@ -1,22 +1,18 @@
-import { type Clock, type Deferred, deferred, type NodeId, type Timer, waitAtMost } from '../base/index.ts'
-import type { RaftEffect, RaftEvent, RaftStatus } from '../raft/index.ts'
+import { type Deferred, deferred, type NodeId, type Timer, waitAtMost } from '../base/index.ts'
+import type { RaftEffect } from '../raft/index.ts'
 import { NotLeaderError } from './errors.ts'
 import type { FleetHealth } from './fleet-health.ts'
+import { successorsOf } from './fleet-health.ts'
 import { TransferFailedError } from './member-errors.ts'
+import type { NodeContext } from './node-context.ts'
+import type { PeerLinks } from './peer-links.ts'
 
-export interface LeadershipTransferOptions {
-  readonly nodeId: NodeId
-  readonly clock: Clock
+export interface LeadershipTransferOptions extends Pick<NodeContext, 'nodeId' | 'clock' | 'status' | 'enqueue'> {
   /** How long a former leader waits for a message of the new leader. */
   readonly patienceMs: number
-  readonly status: () => RaftStatus
-  /** The minor version of the protocol that a node last used. */
-  readonly minorOf: (nodeId: NodeId) => number | undefined
-  /** Why this node cannot connect to a member. */
-  readonly failureOf: (nodeId: NodeId) => string | undefined
+  readonly links: Pick<PeerLinks, 'minorOf' | 'failureOf'>
   /** The members' fitness to lead. */
-  readonly health: () => Pick<FleetHealth, 'compare' | 'problemsOf'>
-  readonly enqueue: (event: RaftEvent) => void
+  readonly health: Pick<FleetHealth, 'compare' | 'problemsOf'>
 }
 
 /** A transfer in progress, and the callers that wait for its end. */
@@ -107,28 +103,29 @@ export class LeadershipTransfer {
    * nor a member that would have to transfer the leadership back at once (health/).
    */
   #targetOf(to: NodeId | undefined): NodeId | undefined {
-    const { nodeId, status, minorOf } = this.#options
-    const isOld = (node: NodeId) => minorOf(node) === 0
+    const { nodeId, status, links, health } = this.#options
+    const isOld = (node: NodeId) => links.minorOf(node) === 0
     if (isOld(nodeId) || (to !== undefined && isOld(to))) throw this.#failure('noTarget', to)
-    const health = this.#options.health()
     if (to !== undefined) {
       if (health.compare(to, nodeId) > 0) throw new TransferFailedError('unfit', to, health.problemsOf(to)[0]?.message)
       return to
     }
-    const { configuration, followers } = status()
+    const raft = status()
     // Without such members, the core chooses the most up-to-date voter itself.
-    if (!configuration.voters.some((voter) => isOld(voter) || health.problemsOf(voter).length > 0)) return undefined
-    const successors = followers.filter(
-      ({ nodeId: successor, recentlyActive, doubtful }) =>
-        configuration.voters.includes(successor) && !isOld(successor) && recentlyActive && !doubtful,
-    )
-    const [best] = successors.sort((a, b) => health.compare(a.nodeId, b.nodeId) || b.matchIndex - a.matchIndex)
+    if (!raft.configuration.voters.some((voter) => isOld(voter) || health.problemsOf(voter).length > 0))
+      return undefined
+    const successors = successorsOf(raft).filter((successor) => !isOld(successor))
+    const [best] = successors.sort((a, b) => health.compare(a, b))
     if (best === undefined) throw new TransferFailedError('noTarget')
-    return best.nodeId
+    return best
   }
 
   #failure(reason: 'busy' | 'noTarget' | 'timeout', target: NodeId | undefined): TransferFailedError {
-    return new TransferFailedError(reason, target, target === undefined ? undefined : this.#options.failureOf(target))
+    return new TransferFailedError(
+      reason,
+      target,
+      target === undefined ? undefined : this.#options.links.failureOf(target),
+    )
   }
 
   #rejectAll(error: Error): void {

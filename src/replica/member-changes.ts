@@ -5,7 +5,6 @@ import {
   type LogIndex,
   membersOf,
   type RaftEffect,
-  type RaftEvent,
   type RaftStatus,
   votersOf,
 } from '../raft/index.ts'
@@ -14,6 +13,8 @@ import { encodeMemberContext } from './member-context.ts'
 import { MembersOutcomeUnknownError, MembersRefusedError } from './member-errors.ts'
 import type { MemberList } from './member-list.ts'
 import { type MembersPlan, type MembersRequest, planMembers } from './members-request.ts'
+import type { NodeContext } from './node-context.ts'
+import type { PeerLinks } from './peer-links.ts'
 
 export interface ChangeOptions {
   /**
@@ -23,20 +24,12 @@ export interface ChangeOptions {
   readonly force?: { readonly reason: string }
 }
 
-export interface MemberChangesOptions {
-  readonly nodeId: NodeId
+export interface MemberChangesOptions extends NodeContext {
   readonly hasNetwork: boolean
   readonly members: () => MemberList
-  readonly status: () => RaftStatus
-  /** The minor version of the protocol that a node last used. */
-  readonly minorOf: (nodeId: NodeId) => number | undefined
-  /** Whether this node has a connection to the given one. */
-  readonly isConnected: (nodeId: NodeId) => boolean
-  /** Why this node has failed to connect to another one for a while; undefined if it has not. */
-  readonly whyMissed: (nodeId: NodeId) => string | undefined
+  readonly links: Pick<PeerLinks, 'minorOf' | 'isConnected' | 'missed' | 'failureOf'>
   /** The store id to which a node id is bound, while the node is connected. */
   readonly storeIdOf: (nodeId: NodeId) => string | undefined
-  readonly enqueue: (event: RaftEvent) => void
 }
 
 interface Pending {
@@ -67,14 +60,14 @@ export class MemberChanges {
    */
   async change(request: MembersRequest, { force }: ChangeOptions = {}): Promise<void> {
     const { members, status, enqueue } = this.#options
-    const { role, leader, ...raft } = status()
-    if (role !== 'leader') throw new NotLeaderError(leader)
+    const raft = status()
+    if (raft.role !== 'leader') throw new NotLeaderError(raft.leader)
     if (this.#pending !== undefined) throw new MembersRefusedError('changePending')
     const plan = planMembers(members(), request)
     this.#checkVersions()
     if (force === undefined) {
       if (request.kind === 'promote') this.#checkAnswers(request.nodeId)
-      this.#checkQuorum(plan.target, { role, leader, ...raft })
+      this.#checkQuorum(plan.target, raft)
     }
     const context = encodeMemberContext({
       details: this.#detailsOf(plan),
@@ -128,11 +121,11 @@ export class MemberChanges {
 
   /** A node with protocol 1.0 reads the members from its configuration file and ignores those in the log. */
   #checkVersions(): void {
-    const { nodeId, hasNetwork, members, minorOf } = this.#options
+    const { nodeId, hasNetwork, members, links } = this.#options
     if (!hasNetwork) throw new MembersRefusedError('alone')
     // The version of an unavailable node is unknown; it may be the one that should be removed.
-    const old = members().nodeIds.filter((member) => minorOf(member) === 0)
-    if (minorOf(nodeId) === 0 || old.length > 0) throw new MembersRefusedError('mixedVersions', old)
+    const old = members().nodeIds.filter((member) => links.minorOf(member) === 0)
+    if (links.minorOf(nodeId) === 0 || old.length > 0) throw new MembersRefusedError('mixedVersions', old)
   }
 
   /**
@@ -140,15 +133,16 @@ export class MemberChanges {
    * could not find it.
    */
   #checkAnswers(nodeId: NodeId): void {
-    const why = this.#options.whyMissed(nodeId)
+    const { links } = this.#options
+    const why = links.missed.includes(nodeId) ? links.failureOf(nodeId) : undefined
     if (why !== undefined) throw new MembersRefusedError('noAnswer', [nodeId], why)
   }
 
   /** A change must not leave fewer live voters than a majority. */
   #checkQuorum({ voters }: ConfigurationTarget, status: RaftStatus): void {
     // The connection of a dead process ends at once, while its last answer counts for an election timeout.
-    const { nodeId: self, isConnected, members } = this.#options
-    const dead = voters.filter((voter) => !isAlive(voter, status) || (voter !== self && !isConnected(voter)))
+    const { nodeId: self, links, members } = this.#options
+    const dead = voters.filter((voter) => !isAlive(voter, status) || (voter !== self && !links.isConnected(voter)))
     // A node that has just been started counts as one that has not caught up yet: waiting helps.
     const silent = dead.filter((voter) => !votersOf(members().configuration).includes(voter))
     if (silent.length > 0 && isMajority(voters.length - dead.length + silent.length, voters.length))

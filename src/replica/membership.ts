@@ -1,44 +1,31 @@
-import { assert, type NodeId } from '../base/index.ts'
-import type { RaftEffect, RaftEvent, RaftMessage, RaftStatus } from '../raft/index.ts'
-import {
-  type Connection,
-  type Endpoint,
-  type HandshakeRejectedError,
-  type Hello,
-  type NodeIdentity,
-  PROTOCOL_MINOR,
-  type Rejected,
-} from '../transport/index.ts'
+import type { NodeId } from '../base/index.ts'
+import type { RaftEffect, RaftStatus } from '../raft/index.ts'
+import type { Endpoint, HandshakeRejectedError, Hello, NodeIdentity, Rejected } from '../transport/index.ts'
 import { Admission } from './admission.ts'
 import { FleetSplitError, NodeNotMemberError } from './errors.ts'
-import { type ChangeOptions, MemberChanges } from './member-changes.ts'
+import { MemberChanges } from './member-changes.ts'
 import { isSameEndpoint, MemberList } from './member-list.ts'
-import type { MembersRequest } from './members-request.ts'
-import { type MembersView, viewMembers } from './members-view.ts'
 import { MovedMembers } from './moved-members.ts'
+import type { NodeContext } from './node-context.ts'
 import type { ReplicaOptions } from './options.ts'
 import { PeerIdentities } from './peer-identities.ts'
-import { PeerLinks, type PeerState } from './peer-links.ts'
+import { PeerLinks } from './peer-links.ts'
 import type { ConfigurationEffect } from './raft-driver.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import { randomName } from './randomness.ts'
 import type { PeerRecord } from './records.ts'
 import { StoreRefusals } from './store-refusals.ts'
 
-export interface MembershipOptions {
+export interface MembershipOptions extends NodeContext {
   readonly replica: ReplicaOptions
   readonly storage: RaftStorage
-  readonly status: () => RaftStatus
   readonly isDoubtful: () => boolean
-  readonly enqueue: (event: RaftEvent) => void
   /** A member reported its health. */
   readonly onHealth: (from: NodeId, facts: string) => void
   /** Called when there may be something to write. */
   readonly schedule: () => void
   /** Called when this node was removed from the group. */
   readonly onRemoved: () => void
-  /** Called when this node's directory is not the one that the other members know. */
-  readonly onFatal: (error: Error) => void
 }
 
 /**
@@ -46,15 +33,13 @@ export interface MembershipOptions {
  * which changes are possible.
  */
 export class Membership {
-  /** The protocol's minor version that this node sends in hello and welcome. */
-  readonly protocolMinor: number
+  readonly links: PeerLinks
+  readonly changes: MemberChanges
   readonly #options: MembershipOptions
   readonly #nodeId: NodeId
   readonly #identities: PeerIdentities
-  readonly #links: PeerLinks
   readonly #admission: Admission
   readonly #refusals = new StoreRefusals()
-  readonly #changes: MemberChanges
   readonly #moved: MovedMembers
   /** The random number that identifies this run (NodeRun). */
   readonly #incarnation: number
@@ -64,15 +49,13 @@ export class Membership {
 
   constructor(options: MembershipOptions) {
     const { replica, storage, status, enqueue, onHealth } = options
-    this.protocolMinor = replica.protocolMinor ?? PROTOCOL_MINOR
     this.#options = options
     this.#nodeId = replica.nodeId
     this.#incarnation = randomName(replica)
     this.#members = initialMembers(replica, storage)
     this.#identities = new PeerIdentities(storage.peers)
-    this.#links = new PeerLinks({
+    this.links = new PeerLinks({
       replica,
-      protocolMinor: this.protocolMinor,
       identities: this.#identities,
       identity: () => this.identity(),
       onMessage: (message) => enqueue({ kind: 'receive', message }),
@@ -88,26 +71,21 @@ export class Membership {
       self: () => this.identity(),
       isDoubtful: options.isDoubtful,
       appliedIndex: () => status().lastApplied,
-      conflictWith: (node) => this.#links.conflictWith(node),
+      conflictWith: (node) => this.links.conflictWith(node),
     })
-    this.#changes = new MemberChanges({
-      nodeId: replica.nodeId,
+    this.changes = new MemberChanges({
+      ...options,
       hasNetwork: replica.network !== undefined,
       members: () => this.#members,
-      status,
-      minorOf: (nodeId) => this.minorOf(nodeId),
-      isConnected: (nodeId) => this.#links.isConnected(nodeId),
-      whyMissed: (nodeId) => (this.missed.includes(nodeId) ? this.failureOf(nodeId) : undefined),
+      links: this.links,
       storeIdOf: (nodeId) => this.#storeIdOf(nodeId),
-      enqueue,
     })
     this.#moved = new MovedMembers({
       replica,
-      protocolMinor: this.protocolMinor,
       members: () => this.#members,
-      endpointOf: (nodeId) => this.#links.endpointOf(nodeId),
+      endpointOf: (nodeId) => this.links.endpointOf(nodeId),
       storeIdOf: (nodeId) => this.#storeIdOf(nodeId),
-      change: (request) => this.#changes.change(request),
+      change: (request) => this.changes.change(request),
     })
   }
 
@@ -121,11 +99,6 @@ export class Membership {
     return voters.length === 1 && voters[0] === this.#nodeId && votersOutgoing.length === 0
   }
 
-  /** The addresses of the other members and the state of their connections. */
-  get peers(): readonly PeerState[] {
-    return this.#links.states
-  }
-
   /** The identity that this node sends in hello and welcome. */
   identity(): NodeIdentity {
     const { storage, isDoubtful } = this.#options
@@ -134,18 +107,9 @@ export class Membership {
     return { nodeId: this.#nodeId, storeId, durableIndex, run }
   }
 
-  view(): MembersView {
-    return viewMembers(this.#members, this.#options.status(), this.#links)
-  }
-
-  /** Members that this node has failed to connect to for a while. */
-  get missed(): readonly NodeId[] {
-    return this.#links.missed
-  }
-
   /** Whether every other member has accepted this node. */
   get hasMetAll(): boolean {
-    return this.#members.nodeIds.every((nodeId) => nodeId === this.#nodeId || this.#links.isConnected(nodeId))
+    return this.#members.nodeIds.every((nodeId) => nodeId === this.#nodeId || this.links.isConnected(nodeId))
   }
 
   /**
@@ -169,21 +133,6 @@ export class Membership {
     return hasBeenAlone && this.#members.dismissed.length === 0 && this.strangers.length > 0
   }
 
-  /** Why this node can't connect to a member. */
-  failureOf(nodeId: NodeId): string | undefined {
-    return this.#links.failureOf(nodeId)
-  }
-
-  /** Sends this node's health to the other members. */
-  broadcastHealth(facts: string): void {
-    this.#links.broadcastHealth(facts)
-  }
-
-  /** The minor version that a node last used; undefined if it has not connected in this run. */
-  minorOf(nodeId: NodeId): number | undefined {
-    return nodeId === this.#nodeId ? this.protocolMinor : this.#links.minorOf(nodeId)
-  }
-
   /** Begins to dial the other members. Stops at once if the directory says that this node was removed. */
   open(): void {
     this.#state = 'open'
@@ -194,18 +143,8 @@ export class Membership {
   /** Ends all connections and the change in progress. */
   close(): void {
     this.#state = 'closed'
-    this.#links.close()
-    this.#changes.close()
-  }
-
-  /** @returns false when the message was not queued */
-  send(message: RaftMessage): boolean {
-    return this.#links.send(message)
-  }
-
-  /** Resolves when the change is in force here. See `Replica.changeMembers`. */
-  change(request: MembersRequest, options?: ChangeOptions): Promise<void> {
-    return this.#changes.change(request, options)
+    this.links.close()
+    this.changes.close()
   }
 
   /** Checks the hello of a peer. Returns undefined to accept it. */
@@ -216,16 +155,9 @@ export class Membership {
     return objection
   }
 
-  /** Takes over an accepted connection. */
-  accept(connection: Connection): void {
-    const { node } = connection.remote
-    assert(node !== undefined, 'an accepted peer has an identity')
-    this.#links.accept(connection, node.nodeId)
-  }
-
   configuration(effect: ConfigurationEffect): void {
-    if (effect.kind === 'configurationProposed') this.#changes.proposed(effect)
-    else if (effect.kind === 'configurationRefused') this.#changes.refused(effect)
+    if (effect.kind === 'configurationProposed') this.changes.proposed(effect)
+    else if (effect.kind === 'configurationRefused') this.changes.refused(effect)
     else this.inForce(this.#members.next(effect))
   }
 
@@ -239,9 +171,9 @@ export class Membership {
     if (isNew) logger.info({ ...configuration, index, forcedBecause }, `the members are ${members.nodeIds.join(', ')}`)
     for (const [member, { storeId }] of members.details)
       if (storeId !== undefined && member !== this.#nodeId) this.#identities.bind(member, storeId)
-    this.#changes.inForce(members)
+    this.changes.inForce(members)
     if (this.#state !== 'open') return
-    for (const gone of members.dismissed) this.#links.expel(gone)
+    for (const gone of members.dismissed) this.links.expel(gone)
     this.#dial()
     this.#leaveIfRetired()
   }
@@ -249,7 +181,7 @@ export class Membership {
   roleChanged({ role, leader }: Extract<RaftEffect, { kind: 'roleChanged' }>): void {
     this.#role = role
     if (role === 'leader') return
-    this.#changes.leadershipLost(leader)
+    this.changes.leadershipLost(leader)
     if (this.#state === 'open') this.#leaveIfRetired()
   }
 
@@ -287,7 +219,7 @@ export class Membership {
       endpoints.set(nodeId, isMember ? [...listed, { host, port }] : [{ host, port }, ...listed])
     }
     endpoints.delete(this.#nodeId)
-    this.#links.dial(endpoints)
+    this.links.dial(endpoints)
   }
 
   #acceptedBy(peer: NodeId): void {
@@ -330,7 +262,7 @@ export class Membership {
 
   #storeIdOf(nodeId: NodeId): string | undefined {
     if (nodeId === this.#nodeId) return this.#options.storage.storeId
-    return this.#links.isConnected(nodeId) ? this.#identities.storeIdOf(nodeId) : undefined
+    return this.links.isConnected(nodeId) ? this.#identities.storeIdOf(nodeId) : undefined
   }
 }
 

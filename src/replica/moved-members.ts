@@ -1,5 +1,5 @@
-import type { Clock, NodeId } from '../base/index.ts'
-import { dial, type Endpoint, helloOf, type NodeIdentity } from '../transport/index.ts'
+import type { NodeId } from '../base/index.ts'
+import { dial, type Endpoint, helloOf } from '../transport/index.ts'
 import { formatEndpoint, isSameEndpoint, type MemberList } from './member-list.ts'
 import type { MembersRequest } from './members-request.ts'
 import type { Member, ReplicaOptions } from './options.ts'
@@ -11,7 +11,6 @@ const REVIEW_MS = 1000
 
 export interface MovedMembersOptions {
   readonly replica: ReplicaOptions
-  readonly protocolMinor: number
   readonly members: () => MemberList
   /** The address of the connection to a member. */
   readonly endpointOf: (nodeId: NodeId) => Endpoint | undefined
@@ -37,7 +36,6 @@ interface Move {
  */
 export class MovedMembers {
   readonly #options: MovedMembersOptions
-  readonly #clock: Clock
   /** Members whose listed address changed since this process started. */
   readonly #announced = new Set<NodeId>()
   #reviewedAtMs = Number.NEGATIVE_INFINITY
@@ -45,7 +43,6 @@ export class MovedMembers {
 
   constructor(options: MovedMembersOptions) {
     this.#options = options
-    this.#clock = options.replica.clock
   }
 
   /** Called when a configuration takes effect that is newer than this process. */
@@ -58,7 +55,7 @@ export class MovedMembers {
 
   /** Called regularly on the leader. Returns at once; corrections are made in the background. */
   review(): void {
-    const nowMs = this.#clock.monotonicMs()
+    const nowMs = this.#options.replica.clock.monotonicMs()
     if (this.#isReviewing || nowMs - this.#reviewedAtMs < REVIEW_MS) return
     this.#reviewedAtMs = nowMs
     const moves = this.#moves()
@@ -103,14 +100,14 @@ export class MovedMembers {
 
   /** Connects as a client, because this node could not connect to itself as a peer. */
   async #leadsTo({ host, port }: Endpoint, nodeId: NodeId): Promise<boolean> {
-    const { replica, protocolMinor, storeIdOf } = this.#options
-    const { network, tls, clock, clusterId } = replica
+    const { replica, storeIdOf } = this.#options
+    const { network, tls, clock, clusterId, protocolMinor } = replica
     if (network === undefined) return false
     const hello = helloOf({ role: 'client', name: `node-${replica.nodeId}`, clusterId, protocolMinor })
     try {
       const connection = await dial({ network, host, port, tls, clock, hello })
       connection.close('this connection only checked the address')
-      const { node } = connection.remote as { readonly node?: NodeIdentity }
+      const { node } = connection.remote
       return node?.nodeId === nodeId && node.storeId === storeIdOf(nodeId)
     } catch {
       return false

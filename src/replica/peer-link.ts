@@ -17,7 +17,6 @@ import type { PeerIdentities } from './peer-identities.ts'
 
 export interface PeerLinkOptions {
   readonly replica: ReplicaOptions
-  readonly protocolMinor: number
   readonly identities: PeerIdentities
   /** This node's current identity. */
   readonly identity: () => NodeIdentity
@@ -124,9 +123,9 @@ export class PeerLink {
   }
 
   #hello(): Hello {
-    const { replica, protocolMinor, identities, identity } = this.#options
+    const { replica, identities, identity } = this.#options
     this.#floor = identities.floorOf(this.nodeId)
-    const { clusterId, nodeId } = replica
+    const { clusterId, nodeId, protocolMinor } = replica
     return helloOf({ role: 'peer', name: `node-${nodeId}`, clusterId, node: identity(), protocolMinor })
   }
 

@@ -47,7 +47,6 @@ beforeEach(async () => {
   )
   links = new PeerLinks({
     replica,
-    protocolMinor: PROTOCOL_MINOR,
     identities: new PeerIdentities(new Map()),
     identity: () => identityOf(US),
     onMessage: ({ kind }) => told.push(kind),

@@ -7,20 +7,13 @@ import {
   type Message,
   minorOf,
   type NodeIdentity,
+  PROTOCOL_MINOR,
 } from '../transport/index.ts'
 import { NodeRunsTwiceError } from './member-errors.ts'
 import { formatEndpoint } from './member-list.ts'
-import type { ReplicaOptions } from './options.ts'
-import type { PeerIdentities } from './peer-identities.ts'
-import { PeerLink } from './peer-link.ts'
+import { PeerLink, type PeerLinkOptions } from './peer-link.ts'
 
-export interface PeerLinksOptions {
-  readonly replica: ReplicaOptions
-  /** This node's minor version of the protocol. */
-  readonly protocolMinor: number
-  readonly identities: PeerIdentities
-  /** This node's current identity. */
-  readonly identity: () => NodeIdentity
+export interface PeerLinksOptions extends Pick<PeerLinkOptions, 'replica' | 'identities' | 'identity'> {
   readonly onMessage: (message: RaftMessage) => void
   /** A peer reported its health (fleet-health.ts). */
   readonly onHealth: (from: NodeId, facts: string) => void
@@ -51,6 +44,8 @@ export interface PeerState {
  * The nodes to dial change with the members. admission.ts decides which nodes to accept.
  */
 export class PeerLinks {
+  /** The minor version of the protocol that this node speaks. */
+  readonly protocolMinor: number
   readonly #options: PeerLinksOptions
   readonly #links = new Map<NodeId, PeerLink>()
   readonly #inbound = new Map<NodeId, Set<Connection>>()
@@ -58,6 +53,7 @@ export class PeerLinks {
   #closed = false
 
   constructor(options: PeerLinksOptions) {
+    this.protocolMinor = options.replica.protocolMinor ?? PROTOCOL_MINOR
     this.#options = options
   }
 
@@ -84,7 +80,7 @@ export class PeerLinks {
     }
   }
 
-  /** Ends the connections that this node dialled. At its next hello it learns the reason. */
+  /** Ends the connections that a removed node dialled. At its next hello it learns the reason. */
   expel(nodeId: NodeId): void {
     for (const connection of this.#inbound.get(nodeId) ?? []) connection.close('this node was removed')
   }
@@ -110,14 +106,14 @@ export class PeerLinks {
     return this.#links.get(nodeId)?.failure
   }
 
-  /** The minor version that a peer last used; undefined if it has not connected in this run. */
+  /** The minor version that a node last used; undefined if it has not connected in this run. */
   minorOf(nodeId: NodeId): number | undefined {
-    return this.#minors.get(nodeId)
+    return nodeId === this.#options.replica.nodeId ? this.protocolMinor : this.#minors.get(nodeId)
   }
 
   /** @returns false when the message was not queued */
   send(message: RaftMessage): boolean {
-    return minorOf(message) <= this.#options.protocolMinor && this.#sendTo(message.to, message)
+    return minorOf(message) <= this.protocolMinor && this.#sendTo(message.to, message)
   }
 
   /** Sends this node's health to every peer that is connected in either direction. */
@@ -130,7 +126,7 @@ export class PeerLinks {
     const dialled = this.#links.get(nodeId)?.connection
     if (dialled !== undefined) return dialled.send(message)
     // Protocol 1.0 answers only on the connection that it dialled. During an upgrade, all nodes must behave like that.
-    if (this.#options.protocolMinor === 0) return false
+    if (this.protocolMinor === 0) return false
     for (const connection of this.#inbound.get(nodeId) ?? []) if (connection.send(message)) return true
     return false
   }
@@ -177,12 +173,8 @@ export class PeerLinks {
   }
 
   #open(nodeId: NodeId, endpoints: readonly Endpoint[]): PeerLink {
-    const { replica, protocolMinor, identities, identity } = this.#options
     return new PeerLink(nodeId, endpoints, {
-      replica,
-      protocolMinor,
-      identities,
-      identity,
+      ...this.#options,
       objectionTo: (node) => this.conflictWith(node),
       onUp: (connection) => {
         this.#minors.set(nodeId, connection.protocolMinor)
@@ -204,7 +196,7 @@ export class PeerLinks {
     if (!isRaftMessage(message)) return
     // The core stops the process at an impossible message; a wrongly configured peer must not cause that.
     if (message.from !== from || message.to !== this.#options.replica.nodeId) return
-    if (minorOf(message) <= this.#options.protocolMinor) this.#options.onMessage(message)
+    if (minorOf(message) <= this.protocolMinor) this.#options.onMessage(message)
   }
 
   *#openConnections(nodeId: NodeId): Iterable<Connection> {

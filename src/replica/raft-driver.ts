@@ -6,10 +6,10 @@ import {
   type RaftEffect,
   type RaftEvent,
   type RaftMessage,
-  type RaftStatus,
   type WriteEffect,
 } from '../raft/index.ts'
 import type { Applier } from './applier.ts'
+import type { RaftTap } from './options.ts'
 import { hitWrites, MESSAGE_POINTS } from './raft-points.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import type { ReadBarriers } from './read-barriers.ts'
@@ -44,10 +44,7 @@ export interface RaftDriverOptions {
   /** The new records about peers that should be written now. `writes`: whether this turn writes to the log anyway. */
   readonly takePeerRecords: (writes: boolean) => readonly PeerRecord[]
   readonly onFatal: (error: Error) => void
-  /** Called with the effects of each turn before they are carried out. */
-  readonly onStepped?: ((effects: readonly RaftEffect[]) => void) | undefined
-  /** Called with each message that is sent. */
-  readonly onSent?: ((message: RaftMessage) => void) | undefined
+  readonly tap: RaftTap | undefined
 }
 
 /**
@@ -74,15 +71,6 @@ export class RaftDriver {
   constructor(options: RaftDriverOptions) {
     this.#options = withPoints(options, MESSAGE_POINTS)
     this.#raft = options.raft
-  }
-
-  status(): RaftStatus {
-    return this.#raft.status()
-  }
-
-  /** True when this node lost a part of its log or its votes. */
-  get isDoubtful(): boolean {
-    return this.#raft.isDoubtful
   }
 
   /** Queues an event for the end of this turn. */
@@ -194,7 +182,7 @@ export class RaftDriver {
   }
 
   #carryOut(effects: readonly RaftEffect[]): void {
-    this.#options.onStepped?.(effects)
+    this.#options.tap?.stepped(effects)
     // Messages are sent before the writes: a follower needs two network hops more than this node until its write is
     // durable. They assert nothing about this node's writes, because a write in progress proves nothing (rule 2).
     const writes: WriteEffect[] = []
@@ -305,7 +293,7 @@ export class RaftDriver {
   }
 
   #send(message: RaftMessage): void {
-    this.#options.onSent?.(message)
+    this.#options.tap?.sent(message)
     const isQueued = this.#options.send(message)
     if (isQueued) return
     // Only the leader's stream of entries has a position that must be reset. The senders of all other messages repeat

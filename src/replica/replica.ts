@@ -9,7 +9,7 @@ import type {
   ProposeOptions,
   ProposeResult,
 } from './decision-log.ts'
-import { DiskFailover } from './disk-failover.ts'
+import { DiskMonitor } from './disk-monitor.ts'
 import { NotLeaderError, ProposalTooLargeError } from './errors.ts'
 import { FleetHealth } from './fleet-health.ts'
 import type { HealthFacts } from './health/index.ts'
@@ -18,7 +18,9 @@ import type { ChangeOptions } from './member-changes.ts'
 import { NodeRemovedError } from './member-errors.ts'
 import type { MembersRequest } from './members-request.ts'
 import type { MembersView } from './members-view.ts'
+import { viewMembers } from './members-view.ts'
 import { bootstrapMembers, Membership } from './membership.ts'
+import type { NodeContext } from './node-context.ts'
 import {
   completeTuning,
   electionTimeoutTicksOf,
@@ -28,6 +30,7 @@ import {
   raftOptionsOf,
   tickMsOf,
 } from './options.ts'
+import type { PeerLinks } from './peer-links.ts'
 import { RaftDriver } from './raft-driver.ts'
 import { RaftStorage } from './raft-storage.ts'
 import { randomBytes } from './randomness.ts'
@@ -71,12 +74,14 @@ export class Replica implements DecisionLog {
   readonly #tuning: ReplicaTuning
   readonly #storage: RaftStorage
   readonly #membership: Membership
+  readonly #links: PeerLinks
+  readonly #raft: Raft
   readonly #applier: Applier
   readonly #reads = new ReadBarriers()
   readonly #driver: RaftDriver
   readonly #snapshots: Snapshots
   readonly #transfer: LeadershipTransfer
-  readonly #diskFailover: DiskFailover
+  readonly #diskMonitor: DiskMonitor
   readonly #health: FleetHealth
   readonly #safeStop: SafeStop
   #ticker: Ticker | undefined
@@ -89,100 +94,75 @@ export class Replica implements DecisionLog {
   #state: 'opened' | 'running' | 'stopped' = 'opened'
 
   private constructor(options: ReplicaOptions, tuning: ReplicaTuning, storage: RaftStorage) {
-    const { clock, later = setImmediate } = options
-    const onFatal = (error: Error) => this.#fail(error)
+    const { nodeId, clock, logger, tap, later = setImmediate } = options
+    const node: NodeContext = {
+      nodeId,
+      clock,
+      logger,
+      status: () => this.#raft.status(),
+      enqueue: (event) => this.#driver.enqueue(event),
+      onFatal: (error) => this.#fail(error),
+    }
     this.#options = options
     this.#tuning = tuning
     this.#storage = storage
     this.#membership = new Membership({
+      ...node,
       replica: options,
       storage,
-      status: () => this.#driver.status(),
-      isDoubtful: () => this.#driver.isDoubtful,
-      enqueue: (event) => this.#driver.enqueue(event),
+      isDoubtful: () => this.#raft.isDoubtful,
       onHealth: (from, facts) => this.#health.heard(from, facts),
       schedule: () => this.#driver.schedule(),
       onRemoved: () => this.#leave(),
-      onFatal,
     })
-    const { members } = this.#membership
-    this.#applier = new Applier({
-      clock,
-      later,
-      applied: storage.applied,
-      members,
-      onProgress: () => this.#snapshots.check(),
-      onFatal,
-    })
-    const raft = new Raft(raftOptionsOf(options, tuning, members.configuration), storage.recovered)
-    options.tap?.opened(raft, storage.recovered)
-    if (storage.damage !== undefined) warnOfDamage(options.logger, storage.damage)
+    const { members, links } = this.#membership
+    this.#links = links
+    const onProgress = () => this.#snapshots.check()
+    this.#applier = new Applier({ ...node, later, applied: storage.applied, members, onProgress })
+    this.#raft = new Raft(raftOptionsOf(options, tuning, members.configuration), storage.recovered)
+    tap?.opened(this.#raft, storage.recovered)
+    if (storage.damage !== undefined) warnOfDamage(logger, storage.damage)
     this.#driver = new RaftDriver({
-      raft,
+      raft: this.#raft,
       storage,
       applier: this.#applier,
       reads: this.#reads,
       uncommittedBytesMax: tuning.uncommittedBytesMax,
       ticker: () => this.#ticker,
       later,
-      send: (message) => this.#membership.send(message),
+      send: (message) => links.send(message),
       onRoleChanged: (effect) => this.#roleChanged(effect),
       onConfiguration: (effect) => this.#membership.configuration(effect),
       onSnapshot: (effect) => this.#snapshots.carryOut(effect),
       onTransferFailed: (effect) => this.#transfer.failed(effect),
       takePeerRecords: (writes) => this.#membership.takePeerRecords(writes),
-      onFatal,
-      onStepped: options.tap && ((effects) => options.tap?.stepped(effects)),
-      onSent: options.tap && ((message) => options.tap?.sent(message)),
+      onFatal: node.onFatal,
+      tap,
     })
     this.#snapshots = new Snapshots({
-      nodeId: options.nodeId,
+      ...node,
       storage,
       applier: this.#applier,
       tuning,
-      clock,
-      logger: options.logger,
-      enqueue: (event) => this.#driver.enqueue(event),
       send: (message) => this.#driver.send(message),
-      status: () => raft.status(),
       mayCompact: () => this.#mayCompact(),
       onMembers: (installed) => this.#membership.inForce(installed),
-      onFatal,
-    })
-    this.#transfer = new LeadershipTransfer({
-      nodeId: options.nodeId,
-      clock,
-      patienceMs: SUCCESSOR_TIMEOUTS * tuning.electionTimeoutMs,
-      status: () => raft.status(),
-      minorOf: (nodeId) => this.#membership.minorOf(nodeId),
-      failureOf: (nodeId) => this.#membership.failureOf(nodeId),
-      health: () => this.#health,
-      enqueue: (event) => this.#driver.enqueue(event),
     })
     this.#health = new FleetHealth({
-      nodeId: options.nodeId,
-      clock,
-      logger: options.logger,
+      ...node,
       facts: () => this.#healthFacts(),
-      status: () => raft.status(),
-      addressOf: (nodeId) => this.addressOf(nodeId),
-      broadcast: (facts) => this.#membership.broadcastHealth(facts),
-      deferCampaign: (isBehind) => this.#driver.enqueue({ kind: 'deferCampaign', isBehind }),
+      addressOf: (member) => this.addressOf(member),
+      links,
       handOver: (to) => this.#transfer.transfer(to),
       onReport: (isNews) => this.#safeStop.heard(isNews),
     })
-    this.#safeStop = new SafeStop({
-      clock,
-      status: () => raft.status(),
-      isConnected: (nodeId) => this.#membership.peers.some((peer) => peer.nodeId === nodeId && peer.connected),
-      health: () => this.#health,
-    })
-    this.#diskFailover = new DiskFailover({
-      storage,
-      logger: options.logger,
+    const patienceMs = SUCCESSOR_TIMEOUTS * tuning.electionTimeoutMs
+    this.#transfer = new LeadershipTransfer({ ...node, patienceMs, links, health: this.#health })
+    this.#safeStop = new SafeStop({ ...node, links, health: this.#health })
+    this.#diskMonitor = new DiskMonitor({
       tickMs: tickMsOf(tuning),
       patienceTicks: SLOW_DISK_TIMEOUTS * electionTimeoutTicksOf(tuning),
-      handOver: () => this.#transfer.transfer(),
+      oldestWriteMs: () => storage.oldestWriteAgeMs,
     })
   }
 
@@ -233,7 +213,7 @@ export class Replica implements DecisionLog {
     if (this.#options.network !== undefined) this.#meetOthers(this.#options.clock.monotonicMs())
     // The core requests the committed entries in its first step.
     this.#driver.tick(1)
-    this.#applier.whenApplied(this.#driver.status().commitIndex, () => this.#leadAlone())
+    this.#applier.whenApplied(this.#raft.status().commitIndex, () => this.#leadAlone())
   }
 
   propose(payload: Uint8Array, options: ProposeOptions = {}): ProposeResult {
@@ -270,7 +250,7 @@ export class Replica implements DecisionLog {
 
   /** The protocol's minor version that this node sends in hello and welcome. */
   get protocolMinor(): number {
-    return this.#membership.protocolMinor
+    return this.#links.protocolMinor
   }
 
   /** The leader, if known. */
@@ -280,7 +260,7 @@ export class Replica implements DecisionLog {
 
   /** The members, as far as this node knows. */
   members(): MembersView {
-    const view = this.#membership.view()
+    const view = viewMembers(this.#membership.members, this.#raft.status(), this.#links)
     const members = view.members.map((each) => ({ ...each, problems: this.#health.problemsOf(each.nodeId) }))
     // This node's own log may not contain its removal; then the other members reported it.
     return { ...view, members, removed: view.removed || this.#removed }
@@ -309,7 +289,7 @@ export class Replica implements DecisionLog {
    * @throws NotLeaderError, MembersRefusedError (nothing was done), MembersOutcomeUnknownError
    */
   async changeMembers(request: MembersRequest, options?: ChangeOptions): Promise<MembersView> {
-    await this.#membership.change(request, options)
+    await this.#membership.changes.change(request, options)
     return this.members()
   }
 
@@ -357,7 +337,9 @@ export class Replica implements DecisionLog {
 
   /** Takes over a connection that `acceptPeer` accepted; its messages go to Raft. */
   addPeerConnection(connection: Connection): void {
-    this.#membership.accept(connection)
+    const { node } = connection.remote
+    assert(node !== undefined, 'an accepted peer has an identity')
+    this.#links.accept(connection, node.nodeId)
   }
 
   /** The last entry that the state machine has applied. `status` returns the last one that was passed to it. */
@@ -367,9 +349,9 @@ export class Replica implements DecisionLog {
 
   status(): DecisionLogStatus {
     const { storeId, bytesOnDisk, spaceLow } = this.#storage
-    const { peers } = this.#membership
+    const { states: peers } = this.#links
     const { status: snapshot } = this.#snapshots
-    return { raft: this.#driver.status(), storeId, bytesOnDisk, spaceLow, snapshot, peers, removed: this.#removed }
+    return { raft: this.#raft.status(), storeId, bytesOnDisk, spaceLow, snapshot, peers, removed: this.#removed }
   }
 
   async close(): Promise<void> {
@@ -385,8 +367,8 @@ export class Replica implements DecisionLog {
    */
   #mayCompact(): boolean {
     const { nodeIds } = this.#membership.members
-    if (nodeIds.some((nodeId) => this.#membership.minorOf(nodeId) === 0)) return false
-    const unmet = nodeIds.filter((nodeId) => this.#membership.minorOf(nodeId) === undefined)
+    if (nodeIds.some((nodeId) => this.#links.minorOf(nodeId) === 0)) return false
+    const unmet = nodeIds.filter((nodeId) => this.#links.minorOf(nodeId) === undefined)
     if (unmet.length === 0 || this.#storage.base.index > 0) return true
     if (!this.#warnedUnmet) {
       const what = `the log cannot be compacted, and grows, until this node has connected to node ${unmet.join(', ')}`
@@ -429,7 +411,7 @@ export class Replica implements DecisionLog {
   #healthFacts(): HealthFacts {
     const { clock, outside } = this.#options
     return {
-      missed: this.#membership.missed,
+      missed: this.#links.missed,
       diskFull: this.#storage.spaceLow,
       wallMs: clock.wallMs(),
       ...(outside?.() ?? { answers: new Map(), clients: 0, clientsMiss: new Map() }),
@@ -445,7 +427,7 @@ export class Replica implements DecisionLog {
   #meetOthers(sinceMs: number): void {
     if (this.#state !== 'running' || this.#removed) return
     const { clock, join } = this.#options
-    const isNew = join !== true && this.#driver.status().lastIndex === 0
+    const isNew = join !== true && this.#raft.status().lastIndex === 0
     const waitedMs = clock.monotonicMs() - sinceMs
     const awaitsMembers = isNew && !this.#membership.hasMetAll && waitedMs < FIRST_MEETING_MS
     const awaitsStrangers = this.#membership.isAloneAmongStrangers && waitedMs < STRANGERS_MEETING_MS
@@ -490,16 +472,28 @@ export class Replica implements DecisionLog {
   #wake(ticks: number): void {
     this.#driver.schedule()
     if (this.#role !== 'leader') return
-    this.#membership.tickLeader(this.#driver.status())
+    this.#membership.tickLeader(this.#raft.status())
     this.#permitRest()
-    if (!this.#membership.isAlone) this.#diskFailover.tick(ticks)
+    if (!this.#membership.isAlone && this.#diskMonitor.tick(ticks)) this.#handOverFromStuckDisk()
+  }
+
+  /** A full disk is a matter of health/; this is for one that hangs. */
+  #handOverFromStuckDisk(): void {
+    const { logger } = this.#options
+    const { oldestWriteAgeMs, bytesOnDisk } = this.#storage
+    const details = { oldestWriteMs: Math.round(oldestWriteAgeMs), bytesOnDisk }
+    logger.warn(details, 'the disk stands still: transferring the leadership to another node')
+    this.#transfer.transfer().then(
+      (leader) => logger.info({ leader }, `node ${leader} leads now, because the disk of this node hangs`),
+      (error: Error) => logger.warn({ err: error }, `this node still leads, although its disk hangs: ${error.message}`),
+    )
   }
 
   /** Members with older releases would take the silence of a resting leader for its death. */
   #permitRest(): void {
     const { nodeId, isBusy = () => false } = this.#options
     const others = this.#membership.members.nodeIds.filter((member) => member !== nodeId)
-    const isPermitted = !isBusy() && others.every((member) => (this.#membership.minorOf(member) ?? 0) >= REST_MINOR)
+    const isPermitted = !isBusy() && others.every((member) => (this.#links.minorOf(member) ?? 0) >= REST_MINOR)
     if (isPermitted === this.#mayRest) return
     this.#mayRest = isPermitted
     this.#driver.enqueue({ kind: 'permitRest', isPermitted })

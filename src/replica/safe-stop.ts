@@ -1,7 +1,9 @@
-import { type Clock, type NodeId, waitAtMost } from '../base/index.ts'
+import { type NodeId, waitAtMost } from '../base/index.ts'
 import { hasQuorum, type RaftStatus } from '../raft/index.ts'
 import type { FleetHealth } from './fleet-health.ts'
 import { reviewStop, type StopFacts, stampOf } from './health/index.ts'
+import type { NodeContext } from './node-context.ts'
+import type { PeerLinks } from './peer-links.ts'
 
 /** How long a member may take to answer that it has heard of this node's wish. Normally one round trip. */
 const ANSWER_MS = 1_500
@@ -15,11 +17,9 @@ const REVIEW_MS = 250
 /** Why a member stops now. */
 export type StopReason = 'safe' | 'pointless' | 'timeout'
 
-interface SafeStopParts {
-  readonly clock: Clock
-  readonly status: () => RaftStatus
-  readonly isConnected: (member: NodeId) => boolean
-  readonly health: () => FleetHealth
+interface SafeStopParts extends NodeContext {
+  readonly links: Pick<PeerLinks, 'isConnected'>
+  readonly health: FleetHealth
 }
 
 /** Lets a member that is told to stop wait until the others are a majority without it. health/stopping.ts decides. */
@@ -36,7 +36,7 @@ export class SafeStop {
 
   /** What this node reports to the others. */
   facts(): StopFacts {
-    const heard = [...this.#parts.health().reports].flatMap(([member, { stop }]) =>
+    const heard = [...this.#parts.health.reports].flatMap(([member, { stop }]) =>
       stop === undefined || stop.wish === 'stays' ? [] : [[member, stop.askedMs] as const],
     )
     return { wish: this.#wish, askedMs: this.#askedMs, heard, behind: behindOf(this.#parts.status()) }
@@ -44,7 +44,7 @@ export class SafeStop {
 
   /** Another member has reported. @param isNews its wish has changed, and it waits for an answer */
   heard(isNews: boolean): void {
-    if (isNews) this.#parts.health().announce()
+    if (isNews) this.#parts.health.announce()
     this.#review()
   }
 
@@ -54,7 +54,7 @@ export class SafeStop {
     this.#wish = 'asks'
     this.#askedMs = stampOf(clock.wallMs(), this.facts().heard)
     this.#answersDueMs = clock.monotonicMs() + ANSWER_MS
-    health().announce()
+    health.announce()
     const decided = new Promise<StopReason>((resolve) => {
       this.#review = () => {
         const advice = this.#advice()
@@ -68,12 +68,12 @@ export class SafeStop {
     clock.cancel(timer)
     this.#review = () => {}
     this.#wish = 'leaves'
-    health().announce()
+    health.announce()
     return reason
   }
 
   #advice(): ReturnType<typeof reviewStop> {
-    const { clock, status, isConnected, health } = this.#parts
+    const { clock, status, links, health } = this.#parts
     const { nodeId, configuration } = status()
     const oldestMs = clock.monotonicMs() - LEAVES_VALID_MS
     return reviewStop({
@@ -81,9 +81,9 @@ export class SafeStop {
       askedMs: this.#askedMs,
       voters: [...configuration.voters, ...configuration.votersOutgoing],
       hasQuorum: (holds) => hasQuorum(configuration, holds),
-      isConnected,
+      isConnected: (member) => links.isConnected(member),
       reports: new Map(
-        [...health().reports].filter(([, { stop, heardMs }]) => stop?.wish !== 'leaves' || heardMs > oldestMs),
+        [...health.reports].filter(([, { stop, heardMs }]) => stop?.wish !== 'leaves' || heardMs > oldestMs),
       ),
       isPatient: clock.monotonicMs() >= this.#answersDueMs,
     })

@@ -1,8 +1,9 @@
 import { crc32 } from 'node:zlib'
-import { type Logger, toError } from '../base/index.ts'
-import type { InstallSnapshot, RaftEvent } from '../raft/index.ts'
+import { toError } from '../base/index.ts'
+import type { InstallSnapshot } from '../raft/index.ts'
 import { isOutOfSpace } from '../wal/index.ts'
 import { IncomingSnapshot } from './incoming-snapshot.ts'
+import type { NodeContext } from './node-context.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 
 /**
@@ -11,13 +12,10 @@ import type { SnapshotStore } from './snapshot-store.ts'
  */
 const WAITING_BYTES_MAX = 8 * 1024 * 1024
 
-export interface SnapshotReceiverOptions {
+export interface SnapshotReceiverOptions extends Pick<NodeContext, 'logger' | 'enqueue' | 'onFatal'> {
   readonly store: SnapshotStore
-  readonly logger: Logger
   /** Resolves when everything written to the log so far is durable. */
   readonly flushed: () => Promise<void>
-  readonly enqueue: (event: RaftEvent) => void
-  readonly onFatal: (error: Error) => void
 }
 
 /**

@@ -1,24 +1,21 @@
-import { type Clock, type Logger, type NodeId, type Timer, toError } from '../base/index.ts'
-import type { InstallSnapshot, InstallSnapshotResponse, LogIndex, RaftEvent, Term } from '../raft/index.ts'
+import { type NodeId, type Timer, toError } from '../base/index.ts'
+import type { InstallSnapshot, InstallSnapshotResponse, LogIndex, Term } from '../raft/index.ts'
 import { SnapshotDamagedError } from './errors.ts'
+import type { NodeContext } from './node-context.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 import { SnapshotTransfer } from './snapshot-transfer.ts'
 
-export interface SnapshotSenderOptions {
+export interface SnapshotSenderOptions
+  extends Pick<NodeContext, 'nodeId' | 'clock' | 'logger' | 'enqueue' | 'onFatal'> {
   readonly store: SnapshotStore
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly nodeId: NodeId
   readonly chunkBytes: number
   /** After this time without an answer, the sender asks the receiver how much it has. */
   readonly askAgainMs: number
   readonly send: (message: InstallSnapshot) => void
-  readonly enqueue: (event: RaftEvent) => void
   /** Whether this follower still needs a snapshot. */
   readonly isWanted: (to: NodeId) => boolean
   /** The newest snapshot is damaged. */
   readonly onDamaged: (error: SnapshotDamagedError) => void
-  readonly onFatal: (error: Error) => void
 }
 
 interface Job {

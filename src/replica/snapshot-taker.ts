@@ -1,7 +1,8 @@
-import { type Clock, hit, type Logger, type Timer, toError } from '../base/index.ts'
+import { hit, type Timer, toError } from '../base/index.ts'
 import type { LogIndex } from '../raft/index.ts'
 import { isOutOfSpace } from '../wal/index.ts'
 import type { Applier, FrozenAt } from './applier.ts'
+import type { NodeContext } from './node-context.ts'
 import type { ReplicaTuning } from './options.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import type { SnapshotHeader } from './snapshot-format.ts'
@@ -12,17 +13,14 @@ const RETRY_MS = 10_000
 /** A new snapshot is worthwhile when the log since the last one has at least this fraction of the last one's size. */
 const WORTH_PART = 0.5
 
-export interface SnapshotTakerOptions {
+export interface SnapshotTakerOptions extends Pick<NodeContext, 'clock' | 'logger' | 'onFatal'> {
   readonly storage: RaftStorage
   readonly applier: Applier
   readonly tuning: Pick<ReplicaTuning, 'snapshotBytes' | 'snapshotEntries'>
-  readonly clock: Clock
-  readonly logger: Logger
   /** For the header; its other fields come from the applier. */
   readonly clusterId: SnapshotHeader['clusterId']
   /** A new snapshot is durable. */
   readonly onTaken: (snapshot: StoredSnapshot) => Promise<void>
-  readonly onFatal: (error: Error) => void
 }
 
 /**

@@ -1,11 +1,12 @@
-import { type Clock, CodecError, hit, type Logger, type NodeId, toError } from '../base/index.ts'
-import type { InstallSnapshot, RaftEffect, RaftEvent, RaftStatus, SnapshotPosition, Term } from '../raft/index.ts'
+import { CodecError, hit, toError } from '../base/index.ts'
+import type { InstallSnapshot, RaftEffect, SnapshotPosition, Term } from '../raft/index.ts'
 import { removeDurably, WalClosedError } from '../wal/index.ts'
 import type { Applier } from './applier.ts'
 import { compactionPoint } from './compaction.ts'
 import type { DecisionLogHandler, SnapshotStatus, StateRestore } from './decision-log.ts'
 import { ReplicaLogMalformedError, SnapshotDamagedError, SnapshotVersionError } from './errors.ts'
 import { MemberList } from './member-list.ts'
+import type { NodeContext } from './node-context.ts'
 import type { ReplicaTuning } from './options.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import { receivedName } from './snapshot-names.ts'
@@ -23,23 +24,17 @@ export type SnapshotEffect = Extract<
 /** With these errors a received snapshot is at fault, not this node. */
 const UNUSABLE = [SnapshotDamagedError, SnapshotVersionError, ReplicaLogMalformedError, CodecError]
 
-export interface SnapshotsOptions {
-  readonly nodeId: NodeId
+export interface SnapshotsOptions extends NodeContext {
   readonly storage: RaftStorage
   readonly applier: Applier
   readonly tuning: ReplicaTuning
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly enqueue: (event: RaftEvent) => void
   readonly send: (message: InstallSnapshot) => void
-  readonly status: () => RaftStatus
   /**
    * False while a member uses a protocol version without snapshots, because it could never get the compacted entries.
    */
   readonly mayCompact: () => boolean
   /** Called when the members of an installed snapshot take effect. */
   readonly onMembers: (members: MemberList) => void
-  readonly onFatal: (error: Error) => void
 }
 
 /**
@@ -65,26 +60,21 @@ export class Snapshots {
   #stopped = false
 
   constructor(options: SnapshotsOptions) {
-    const { storage, clock, logger, tuning, enqueue, onFatal, nodeId, send } = options
+    const { storage, tuning } = options
     const { snapshots: store } = storage
     const { clusterId } = store
     this.#options = options
     const onTaken = (snapshot: StoredSnapshot) => this.#compact(snapshot)
     this.#taker = new SnapshotTaker({ ...options, clusterId, onTaken })
     this.#sender = new SnapshotSender({
+      ...options,
       store,
-      clock,
-      logger,
-      nodeId,
       chunkBytes: tuning.snapshotChunkBytes,
       askAgainMs: tuning.electionTimeoutMs,
-      send,
-      enqueue,
       isWanted: (to) => options.status().followers.some((each) => each.nodeId === to && each.state === 'snapshot'),
       onDamaged: (error) => this.#damaged(error),
-      onFatal,
     })
-    this.#receiver = new SnapshotReceiver({ store, logger, flushed: () => storage.flushed(), enqueue, onFatal })
+    this.#receiver = new SnapshotReceiver({ ...options, store, flushed: () => storage.flushed() })
   }
 
   /** Restores the state machine from the newest snapshot, before any entry is applied. @throws SnapshotDamagedError */
