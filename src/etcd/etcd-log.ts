@@ -5,6 +5,7 @@ import {
   type DecisionLogHandler,
   type DecisionLogStatus,
   type FleetLog,
+  isHandedOver,
   MemberList,
   type MembersView,
   NodeRunsTwiceError,
@@ -239,13 +240,8 @@ export class EtcdLog implements FleetLog {
   }
 
   /** Gives up the leadership before a planned stop, so that no caller has to wait for the lease. Never throws. */
-  async handOver(timeoutMs: number): Promise<boolean> {
-    const { clock } = this.#options
-    const done = this.transferLeadership().then(
-      () => true,
-      (error: unknown) => error instanceof NotLeaderError,
-    )
-    return await Promise.race([done, sleep(clock, timeoutMs).then(() => false)])
+  handOver(timeoutMs: number): Promise<boolean> {
+    return isHandedOver(this.transferLeadership(), this.#options.clock, timeoutMs)
   }
 
   /** One coordinator is enough to decide, so this one may stop at once. It is `pointless` to wait when it is alone. */

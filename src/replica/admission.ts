@@ -1,5 +1,6 @@
 import type { NodeId } from '../base/index.ts'
 import type { Hello, NodeIdentity, Rejected } from '../transport/index.ts'
+import { rejectionOf } from '../transport/index.ts'
 import { NodeNotMemberError, type NodeStoreChangedError } from './errors.ts'
 import { NodeRemovedError, NodeRunsTwiceError } from './member-errors.ts'
 import type { MemberList } from './member-list.ts'
@@ -44,7 +45,7 @@ export class Admission {
   judge({ clusterId, node }: Hello, from: string): Rejected | undefined {
     const { replica } = this.#options
     if (clusterId !== replica.clusterId)
-      return rejected('WRONG_CLUSTER', `this node belongs to cluster "${replica.clusterId}"`)
+      return rejectionOf('WRONG_CLUSTER', `this node belongs to cluster "${replica.clusterId}"`)
     const error =
       node === undefined ? new NodeNotMemberError('a peer must say which node it is') : this.#objectionTo(node)
     if (error === undefined) {
@@ -56,7 +57,7 @@ export class Admission {
       const details = { peer: node?.nodeId, code: error.code, remoteAddress: from }
       replica.logger.error(details, `refused a peer at ${from}: ${error.message}`)
     }
-    return rejected(error.code, 'fact' in error ? error.fact : error.message)
+    return rejectionOf(error.code, 'fact' in error ? error.fact : error.message)
   }
 
   #objectionTo(node: NodeIdentity): Objection | undefined {
@@ -92,8 +93,4 @@ function objectionToOwnId(
   if (node.run !== undefined && node.run.incarnation !== self.run?.incarnation)
     return new NodeRunsTwiceError(node.nodeId)
   return new NodeNotMemberError(`node ${node.nodeId} dialled itself: correct the members' addresses`)
-}
-
-function rejected(code: string, message: string): Rejected {
-  return { kind: 'rejected', code, message }
 }

@@ -19,6 +19,7 @@ export {
 } from './errors.ts'
 export type { FleetLog } from './fleet-log.ts'
 export type { MemberProblem } from './health/index.ts'
+export { isHandedOver } from './leadership-transfer.ts'
 export type { ChangeOptions } from './member-changes.ts'
 export {
   type MemberRefusal,

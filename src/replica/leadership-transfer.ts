@@ -1,4 +1,4 @@
-import { type Deferred, deferred, type NodeId, type Timer, waitAtMost } from '../base/index.ts'
+import { type Clock, type Deferred, deferred, type NodeId, type Timer, waitAtMost } from '../base/index.ts'
 import type { RaftEffect } from '../raft/index.ts'
 import { NotLeaderError } from './errors.ts'
 import type { FleetHealth } from './fleet-health.ts'
@@ -58,17 +58,6 @@ export class LeadershipTransfer {
     this.#pending = begun
     enqueue({ kind: 'transferLeadership', to: target })
     return await begun.leader.promise
-  }
-
-  /**
-   * Transfers the leadership to any suitable voter. @returns true when this node no longer leads, within `timeoutMs`
-   */
-  async handOver(timeoutMs: number): Promise<boolean> {
-    const handedOver = this.transfer().then(
-      () => true,
-      (error: unknown) => error instanceof NotLeaderError,
-    )
-    return (await waitAtMost(this.#options.clock, timeoutMs, handedOver)) ?? false
   }
 
   failed({ reason }: Extract<RaftEffect, { kind: 'transferFailed' }>): void {
@@ -138,4 +127,13 @@ export class LeadershipTransfer {
     if (pending?.patience !== undefined) this.#options.clock.cancel(pending.patience)
     return pending?.leader
   }
+}
+
+/** Whether this node no longer leads after `transfer`, within `timeoutMs`. Never throws. */
+export async function isHandedOver(transfer: Promise<NodeId>, clock: Clock, timeoutMs: number): Promise<boolean> {
+  const handedOver = transfer.then(
+    () => true,
+    (error: unknown) => error instanceof NotLeaderError,
+  )
+  return (await waitAtMost(clock, timeoutMs, handedOver)) ?? false
 }

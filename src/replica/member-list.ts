@@ -18,17 +18,10 @@ export interface ConfigurationInForce extends ConfigurationData {
   readonly index: LogIndex
 }
 
-interface Fields {
-  readonly configuration: Configuration
-  readonly index: LogIndex
-  readonly confirmed: boolean
-  readonly dismissed: readonly NodeId[]
-  readonly details: ReadonlyMap<NodeId, MemberDetails>
-  readonly forcedBecause: string | undefined
-}
+type Fields = Pick<MemberList, 'configuration' | 'index' | 'confirmed' | 'dismissed' | 'details' | 'forcedBecause'>
 
 /** The members and their addresses at one entry of the log. Immutable. */
-export class MemberList implements Fields {
+export class MemberList {
   readonly configuration: Configuration
   /** The entry with this configuration; 0 for the group's first one. */
   readonly index: LogIndex
@@ -48,7 +41,7 @@ export class MemberList implements Fields {
     this.index = index
     this.confirmed = confirmed
     this.dismissed = dismissed
-    this.details = detailsOf(membersOf(configuration), details)
+    this.details = new Map(this.nodeIds.flatMap((id) => (details.has(id) ? [[id, details.get(id)!]] : [])))
     this.forcedBecause = forcedBecause
   }
 
@@ -70,14 +63,8 @@ export class MemberList implements Fields {
 
   static #confirmed(configuration: Configuration, index: LogIndex, context: Partial<MemberContext> = {}): MemberList {
     const { details = new Map(), forcedBecause } = context
-    return new MemberList({
-      configuration,
-      index,
-      confirmed: true,
-      dismissed: configuration.retired,
-      details,
-      forcedBecause,
-    })
+    const dismissed = configuration.retired
+    return new MemberList({ configuration, index, confirmed: true, dismissed, details, forcedBecause })
   }
 
   /** The list after `change` takes effect. @throws ReplicaLogMalformedError */
@@ -137,16 +124,4 @@ export function formatEndpoint({ host, port }: Endpoint): string {
 
 export function isSameEndpoint(a: Endpoint, b: Endpoint): boolean {
   return a.host === b.host && a.port === b.port
-}
-
-function detailsOf(
-  nodeIds: readonly NodeId[],
-  details: ReadonlyMap<NodeId, MemberDetails>,
-): ReadonlyMap<NodeId, MemberDetails> {
-  return new Map(
-    nodeIds.flatMap((nodeId) => {
-      const known = details.get(nodeId)
-      return known === undefined ? [] : [[nodeId, known]]
-    }),
-  )
 }

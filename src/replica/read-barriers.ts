@@ -1,51 +1,43 @@
-import type { NodeId } from '../base/index.ts'
+import { type Deferred, deferred, type NodeId } from '../base/index.ts'
 import type { ReadId } from '../raft/index.ts'
 import { NotLeaderError } from './errors.ts'
 
-interface Waiter {
-  readonly resolve: () => void
-  readonly reject: (error: Error) => void
-}
-
-/** Waiting linearizable reads. Those of one turn share one ReadIndex request. */
+/** Waiting linearizable reads. Those of one turn share one ReadIndex request, and one promise. */
 export class ReadBarriers {
-  #arriving: Waiter[] = []
-  readonly #asked = new Map<ReadId, readonly Waiter[]>()
+  #arriving: Deferred<void> | undefined
+  readonly #asked = new Map<ReadId, Deferred<void>>()
   #lastReadId = 0
 
   /** Joins the next batch. */
   add(): Promise<void> {
-    return new Promise((resolve, reject) => this.#arriving.push({ resolve, reject }))
+    this.#arriving ??= deferred()
+    return this.#arriving.promise
   }
 
   /** Returns the id of a batch with all reads since the last call; undefined when there are none. */
   takeBatch(): ReadId | undefined {
-    if (this.#arriving.length === 0) return undefined
+    if (this.#arriving === undefined) return undefined
     this.#lastReadId++
     const readId = this.#lastReadId as ReadId
     this.#asked.set(readId, this.#arriving)
-    this.#arriving = []
+    this.#arriving = undefined
     return readId
   }
 
   /** Raft's index for this batch is applied. */
   resolve(readId: ReadId): void {
-    for (const waiter of this.#take(readId)) waiter.resolve()
+    this.#asked.get(readId)?.resolve()
+    this.#asked.delete(readId)
   }
 
   refuse(readId: ReadId, leader: NodeId | undefined): void {
-    for (const waiter of this.#take(readId)) waiter.reject(new NotLeaderError(leader))
+    this.#asked.get(readId)?.reject(new NotLeaderError(leader))
+    this.#asked.delete(readId)
   }
 
   /** Refuses all reads. */
   refuseAll(): void {
     this.takeBatch()
-    for (const readId of [...this.#asked.keys()]) this.refuse(readId, undefined)
-  }
-
-  #take(readId: ReadId): readonly Waiter[] {
-    const waiters = this.#asked.get(readId) ?? []
-    this.#asked.delete(readId)
-    return waiters
+    for (const readId of this.#asked.keys()) this.refuse(readId, undefined)
   }
 }

@@ -1,6 +1,7 @@
 import { assert, hit, InvariantError, type Logger, type NodeId } from '../base/index.ts'
 import { Raft, type RaftEffect } from '../raft/index.ts'
 import type { Connection, Hello, NodeIdentity, Rejected } from '../transport/index.ts'
+import { rejectionOf } from '../transport/index.ts'
 import { Applier } from './applier.ts'
 import type {
   DecisionLog,
@@ -13,7 +14,7 @@ import { DiskMonitor } from './disk-monitor.ts'
 import { NotLeaderError, ProposalTooLargeError } from './errors.ts'
 import { FleetHealth } from './fleet-health.ts'
 import type { HealthFacts } from './health/index.ts'
-import { LeadershipTransfer } from './leadership-transfer.ts'
+import { isHandedOver, LeadershipTransfer } from './leadership-transfer.ts'
 import type { ChangeOptions } from './member-changes.ts'
 import { NodeRemovedError } from './member-errors.ts'
 import type { MembersRequest } from './members-request.ts'
@@ -314,7 +315,7 @@ export class Replica implements DecisionLog {
   /** Transfers the leadership before a planned stop, so that no caller has to wait for an election. Never throws. */
   async handOver(timeoutMs: number): Promise<boolean> {
     if (this.#state !== 'running') return true
-    return await this.#transfer.handOver(timeoutMs)
+    return await isHandedOver(this.#transfer.transfer(), this.#options.clock, timeoutMs)
   }
 
   /**
@@ -327,11 +328,7 @@ export class Replica implements DecisionLog {
    */
   acceptPeer(hello: Hello, from = 'an address unknown'): undefined | Rejected {
     if (this.#state === 'stopped' || this.#removed)
-      return {
-        kind: 'rejected',
-        code: 'SHUTTING_DOWN',
-        message: 'this node is shutting down or was removed; try again later',
-      }
+      return rejectionOf('SHUTTING_DOWN', 'this node is shutting down or was removed; try again later')
     return this.#membership.judge(hello, from)
   }
 

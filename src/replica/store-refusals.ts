@@ -1,5 +1,5 @@
 import type { NodeId } from '../base/index.ts'
-import { type Configuration, votersOf } from '../raft/index.ts'
+import { type Configuration, hasQuorum, votersOf } from '../raft/index.ts'
 import type { HandshakeRejectedError } from '../transport/index.ts'
 import { NodeStoreChangedError, NodeStoreOldError } from './errors.ts'
 import type { IdentityError } from './peer-identities.ts'
@@ -36,14 +36,9 @@ export class StoreRefusals {
     return new NodeStoreChangedError(error.message, { cause: error })
   }
 
-  #restIsQuorum({ voters, votersOutgoing, ...others }: Configuration, contacts: readonly NodeId[]): boolean {
-    const isEmpty = votersOf({ voters, votersOutgoing, ...others }).length === 0
+  #restIsQuorum(configuration: Configuration, contacts: readonly NodeId[]): boolean {
     // A node that waits to be added knows only the nodes in its configuration file.
-    const halves = isEmpty ? [contacts] : [voters, votersOutgoing]
-    return halves.every((half) => half.length === 0 || this.#accepting(half) * 2 > half.length)
-  }
-
-  #accepting(voters: readonly NodeId[]): number {
-    return voters.filter((voter) => !this.#by.has(voter)).length
+    const known = votersOf(configuration).length > 0 ? configuration : { voters: contacts, votersOutgoing: [] }
+    return known.voters.length === 0 || hasQuorum(known, (voter) => !this.#by.has(voter))
   }
 }

@@ -1,4 +1,4 @@
-import { ByteReader, type ByteWriter, CodecError, type Field } from '../base/index.ts'
+import { ByteReader, ByteWriter, CodecError, type Field } from '../base/index.ts'
 import { FrameTooLargeError } from './errors.ts'
 import { FRAME_BODY_BYTES_MAX, FRAME_HEADER_BYTES, FrameKind } from './frame.ts'
 import { LAYOUTS } from './layouts.ts'
@@ -25,6 +25,13 @@ export function encodeFrame(message: Message, into: ByteWriter): void {
     )
   }
   into.patchU32(start, bodyBytes + 1)
+}
+
+/** One frame in a buffer of its own. */
+export function frameOf(message: Message): Buffer {
+  const writer = new ByteWriter()
+  encodeFrame(message, writer)
+  return writer.finish()
 }
 
 /**

@@ -1,5 +1,5 @@
-import { ByteWriter, type Clock, toError } from '../base/index.ts'
-import { encodeFrame } from './codec.ts'
+import { type Clock, toError } from '../base/index.ts'
+import { frameOf } from './codec.ts'
 import { acceptedGroups, Connection } from './connection.ts'
 import { ConnectTimeoutError, HandshakeRejectedError, ProtocolError, RejectionCode, TlsFailedError } from './errors.ts'
 import { awaitFirstFrame } from './first-frame.ts'
@@ -87,9 +87,7 @@ async function greet(stream: ByteStream, options: DialOptions, limits: Connectio
       resolve(new Connection({ stream, reader, remote, accepts: acceptedGroups(hello.role, 'dialer'), limits, clock }))
     }
     signal?.addEventListener('abort', onAbort, { once: true })
-    const writer = new ByteWriter()
-    encodeFrame(hello, writer)
-    stream.write(writer.finish())
+    stream.write(frameOf(hello))
   })
 }
 

@@ -10,7 +10,7 @@ import {
 } from './errors.ts'
 import { FRAME_HEADER_BYTES, FrameKind, HANDSHAKE_BODY_BYTES_MAX } from './frame.ts'
 import { FrameReader, frameKindAt } from './frame-reader.ts'
-import { readVersion } from './handshake-codec.ts'
+import { version } from './handshake-codec.ts'
 import { type Message, PROTOCOL_MAJOR, PROTOCOL_MINOR } from './messages.ts'
 import type { ByteStream } from './network.ts'
 import { detectStranger, OPENING_BYTES } from './stranger.ts'
@@ -80,11 +80,11 @@ function readFirst(reader: FrameReader, chunk: Buffer): Message | Error | undefi
 /** Another major version may have a different layout, so only the frozen head is read. */
 function otherMajor(reader: FrameReader): Error | undefined {
   if (frameKindAt(reader.buffer, reader.start) === FrameKind.rejected) return undefined
-  const version = readVersion(new ByteReader(reader.buffer, reader.start + FRAME_HEADER_BYTES, reader.end))
-  if (version.protocolMajor === PROTOCOL_MAJOR) return undefined
+  const theirs = version.read(new ByteReader(reader.buffer, reader.start + FRAME_HEADER_BYTES, reader.end))
+  if (theirs.protocolMajor === PROTOCOL_MAJOR) return undefined
   return new HandshakeRejectedError(
     RejectionCode.protocolVersion,
-    `the other side speaks protocol ${version.protocolMajor}.${version.protocolMinor}, this one ${PROTOCOL_MAJOR}.${PROTOCOL_MINOR}; run releases with the same major`,
+    `the other side speaks protocol ${theirs.protocolMajor}.${theirs.protocolMinor}, this one ${PROTOCOL_MAJOR}.${PROTOCOL_MINOR}; run releases with the same major`,
   )
 }
 

@@ -1,4 +1,4 @@
-import { type Hello, PROTOCOL_MAJOR, PROTOCOL_MINOR, type Welcome } from './messages.ts'
+import { type Hello, PROTOCOL_MAJOR, PROTOCOL_MINOR, type Rejected, type Welcome } from './messages.ts'
 
 type Given<Message, Needed extends keyof Message, Optional extends keyof Message> = Pick<Message, Needed> & {
   readonly [Key in Optional]?: Message[Key] | undefined
@@ -15,4 +15,8 @@ export function helloOf(given: Given<Hello, 'role' | 'name', 'clusterId' | 'node
 export function welcomeOf(given: Given<Welcome, 'clusterId' | 'node', 'leader' | 'protocolMinor'>): Welcome {
   const { clusterId, node, leader, protocolMinor = PROTOCOL_MINOR } = given
   return { kind: 'welcome', protocolMajor: PROTOCOL_MAJOR, protocolMinor, clusterId, node, leader }
+}
+
+export function rejectionOf(code: string, message: string): Rejected {
+  return { kind: 'rejected', code, message }
 }

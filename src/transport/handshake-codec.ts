@@ -32,7 +32,8 @@ interface Version {
   readonly protocolMinor: number
 }
 
-const version: Field<Version> = {
+/** The beginning of a hello's or welcome's body. Readable for every major version. */
+export const version: Field<Version> = {
   write: (writer, { protocolMajor, protocolMinor }) => {
     writer.u32(MAGIC)
     writer.u16(protocolMajor)
@@ -107,11 +108,6 @@ export const rejected: Field<Rejected> = {
     reader.take(reader.remaining)
     return message
   },
-}
-
-/** The version at the beginning of a hello's or welcome's body. Readable for every major version. */
-export function readVersion(reader: ByteReader): Version {
-  return version.read(reader)
 }
 
 function readMagic(reader: ByteReader): void {

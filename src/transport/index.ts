@@ -13,7 +13,7 @@ export {
   TlsFailedError,
 } from './errors.ts'
 export { FRAME_BODY_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX } from './frame.ts'
-export { helloOf, welcomeOf } from './greetings.ts'
+export { helloOf, rejectionOf, welcomeOf } from './greetings.ts'
 export {
   type ConnectionLimits,
   DEFAULT_CONNECTION_LIMITS,

@@ -1,13 +1,14 @@
 import type { X509Certificate } from 'node:crypto'
-import { ByteWriter, type Clock, type ClusterId } from '../base/index.ts'
-import { encodeFrame } from './codec.ts'
+import type { Clock, ClusterId } from '../base/index.ts'
+import { frameOf } from './codec.ts'
 import { acceptedGroups, Connection } from './connection.ts'
 import { ConnectionClosedError, HandshakeRejectedError, RejectionCode } from './errors.ts'
 import { awaitFirstFrame } from './first-frame.ts'
 import { FrameKind } from './frame.ts'
 import type { FrameReader } from './frame-reader.ts'
+import { rejectionOf } from './greetings.ts'
 import { DEFAULT_LISTENER_LIMITS, type ListenerLimits } from './limits.ts'
-import type { Hello, Message, Rejected, Welcome } from './messages.ts'
+import type { Hello, Rejected, Welcome } from './messages.ts'
 import type { ByteStream, Network, NetworkListener, TlsOptions } from './network.ts'
 import { RefusalLog, type TransportLogger } from './refusal-log.ts'
 
@@ -16,9 +17,9 @@ export interface RemoteParty {
   /** `address:port`. */
   readonly address: string
   /** The common name of its certificate under mutual TLS. */
-  readonly certificateName?: string
+  readonly certificateName?: string | undefined
   /** That certificate. */
-  readonly certificate?: X509Certificate
+  readonly certificate?: X509Certificate | undefined
 }
 
 export interface ListenerOptions {
@@ -147,7 +148,8 @@ class StreamListener implements Listener {
 
   #answerHello(stream: ByteStream, hello: Hello, reader: FrameReader): void {
     this.#handshaking.delete(stream)
-    const answer = this.#objection(hello) ?? this.#options.accept(hello, party(stream))
+    const { remoteAddress: address, certificateName, certificate } = stream
+    const answer = this.#objection(hello) ?? this.#options.accept(hello, { address, certificateName, certificate })
     if (answer.kind === 'rejected') {
       this.#reject(stream, answer, hello)
       return
@@ -173,18 +175,18 @@ class StreamListener implements Listener {
   #objection(hello: Hello): Rejected | undefined {
     const ours = this.#options.clusterId
     if (ours !== undefined && hello.clusterId !== ours && (hello.clusterId !== undefined || hello.role === 'peer')) {
-      return rejection(
+      return rejectionOf(
         RejectionCode.wrongCluster,
         `this is cluster "${ours}", the hello names ${hello.clusterId ?? 'none'}; check the addresses`,
       )
     }
     if (hello.role === 'peer' && hello.node === undefined) {
-      return rejection(RejectionCode.nodeIdentityMissing, 'a peer must say which node it is')
+      return rejectionOf(RejectionCode.nodeIdentityMissing, 'a peer must say which node it is')
     }
     const full =
       hello.role === 'peer' ? this.#peers >= this.#limits.peersMax : this.#guests >= this.#limits.connectionsMax
     return full
-      ? rejection(RejectionCode.tooManyConnections, 'the cap on connections is reached; try again later')
+      ? rejectionOf(RejectionCode.tooManyConnections, 'the cap on connections is reached; try again later')
       : undefined
   }
 
@@ -195,7 +197,7 @@ class StreamListener implements Listener {
   #refuse(stream: ByteStream, error: Error): void {
     this.#handshaking.delete(stream)
     if (error instanceof HandshakeRejectedError) {
-      this.#reject(stream, rejection(error.peerCode, error.message))
+      this.#reject(stream, rejectionOf(error.peerCode, error.message))
       return
     }
     this.refused(error, stream.remoteAddress)
@@ -219,23 +221,4 @@ class StreamListener implements Listener {
     this.#handshaking.set(stream, { cancel })
     stream.receive({ onData: () => {}, onClose: cancel })
   }
-}
-
-function rejection(code: string, message: string): Rejected {
-  return { kind: 'rejected', code, message }
-}
-
-function party(stream: ByteStream): RemoteParty {
-  const { certificateName, certificate } = stream
-  return {
-    address: stream.remoteAddress,
-    ...(certificateName !== undefined && { certificateName }),
-    ...(certificate !== undefined && { certificate }),
-  }
-}
-
-function frameOf(message: Message): Buffer {
-  const writer = new ByteWriter()
-  encodeFrame(message, writer)
-  return writer.finish()
 }

@@ -277,10 +277,6 @@ export type ServerMessage =
    */
   | { readonly kind: 'unconfigured'; readonly databases: readonly string[]; readonly configured: readonly string[] }
 
-/** The messages of these kinds. */
-export type ClientMessageOf<Kind extends ClientMessage['kind']> = Extract<ClientMessage, { kind: Kind }>
-export type ServerMessageOf<Kind extends ServerMessage['kind']> = Extract<ServerMessage, { kind: Kind }>
-
 /** Limit of the names in each list of `unconfigured`. */
 export const UNCONFIGURED_MAX = 100
 

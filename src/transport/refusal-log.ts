@@ -1,4 +1,5 @@
 import type { Clock, Logger } from '../base/index.ts'
+import { RecentMap } from '../base/index.ts'
 
 /** How long further refusals of the same kind from the same host are only counted. */
 const COUNTED_MS = 10 * 60_000
@@ -27,7 +28,7 @@ export class RefusalLog {
   readonly #logger: TransportLogger | undefined
   readonly #clock: Clock
   /** The last logged refusals, by host and kind, oldest first. */
-  readonly #kinds = new Map<string, { readonly sinceMs: number; more: number }>()
+  readonly #kinds = new RecentMap<string, { readonly sinceMs: number; more: number }>(KINDS_MAX)
 
   constructor(logger: TransportLogger | undefined, clock: Clock) {
     this.#logger = logger
@@ -44,8 +45,6 @@ export class RefusalLog {
     }
     this.#kinds.delete(key)
     this.#kinds.set(key, { sinceMs: nowMs, more: 0 })
-    const [oldest] = this.#kinds.keys()
-    if (this.#kinds.size > KINDS_MAX && oldest !== undefined) this.#kinds.delete(oldest)
     const more =
       last === undefined || last.more === 0 ? '' : ` (and ${last.more} more like it since the last such line)`
     this.#logger?.[level](
