@@ -36,13 +36,13 @@ export class LogMembers {
   /** Adds a node; when it has the log, makes it a voter. @throws LogMembersError */
   async add(member: Member, timeoutMs: number): Promise<void> {
     const deadlineMs = this.#options.clock.monotonicMs() + timeoutMs
-    await this.#change({ kind: 'add', ...member }, deadlineMs)
-    await this.#change({ kind: 'promote', nodeId: member.nodeId }, deadlineMs)
+    await this.#request('change', { kind: 'add', ...member }, deadlineMs)
+    await this.#request('change', { kind: 'promote', nodeId: member.nodeId }, deadlineMs)
   }
 
   /** @throws LogMembersError */
   async remove(nodeId: NodeId, timeoutMs: number): Promise<void> {
-    await this.#change({ kind: 'remove', nodeId }, this.#options.clock.monotonicMs() + timeoutMs)
+    await this.#request('change', { kind: 'remove', nodeId }, this.#options.clock.monotonicMs() + timeoutMs)
   }
 
   /** @param to undefined: the node with the most complete log @throws LogMembersError */
@@ -65,11 +65,11 @@ export class LogMembers {
     if (to === undefined || to !== replica.leader || !isLeading()) await replica.transferLeadership(to)
   }
 
-  async #change(request: MembersRequest, deadlineMs: number): Promise<void> {
-    await this.#request('change', request, deadlineMs)
-  }
-
-  async #request(method: string, question: object, deadlineMs: number): Promise<void> {
+  async #request(
+    method: 'change' | 'transfer',
+    question: MembersRequest | { readonly to: NodeId | undefined },
+    deadlineMs: number,
+  ): Promise<void> {
     const { clock, isLeading, ask } = this.#options
     const json = JSON.stringify(question)
     for (;;) {
@@ -87,7 +87,8 @@ export class LogMembers {
   }
 }
 
-interface Refusal extends Error {
+/** Any error, as a refusal. */
+export interface Refusal extends Error {
   readonly code?: string
   readonly retryable?: boolean
 }

@@ -14,6 +14,7 @@ import {
   type Welcome,
   welcomeOf,
 } from '../transport/index.ts'
+import type { Refusal } from './log-members.ts'
 import { decodeEntry } from './proposals/index.ts'
 
 /** The name in the hello of a node that has commands for the leader. */
@@ -123,11 +124,6 @@ export class LogPort {
       connection.send({ kind: 'refused', requestId, code, message, retryable, leader: undefined })
     }
   }
-}
-
-interface Refusal extends Error {
-  readonly code?: string
-  readonly retryable?: boolean
 }
 
 const NOT_LEADER = { kind: 'refused', reason: 'notLeader' } as const
