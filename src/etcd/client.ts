@@ -1,6 +1,6 @@
 import type { Clock } from '../base/index.ts'
 import type { TlsOptions } from '../transport/index.ts'
-import { GrpcConnection, type StreamHandlers } from './grpc-connection.ts'
+import { type AnswerStream, GrpcConnection } from './grpc-connection.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
 import {
   decodeLeaseTtl,
@@ -40,18 +40,6 @@ export interface EtcdPlace {
   readonly tls?: TlsOptions | undefined
 }
 
-export interface WatchHandlers {
-  readonly onResponse: (response: WatchResponse) => void
-  /** The watch is over. Called once, unless the caller closed it. */
-  readonly onEnd: (error: Error) => void
-}
-
-export interface Watch {
-  pause(): void
-  resume(): void
-  close(): void
-}
-
 /**
  * A client of one etcd cluster. All calls use one connection, to one member. When that member is silent or unreachable,
  * the client drops the connection, which also ends the watches on it, and turns to the next member.
@@ -83,10 +71,10 @@ export class EtcdClient {
     return decodeTransactionResult(await this.#call(KV_TXN, request, PAGE_MS_MAX)).results[0]?.keyValues ?? []
   }
 
-  /** Watches a range of keys. */
-  watch(range: WatchRange, { onResponse, onEnd }: WatchHandlers): Watch {
-    const handlers: StreamHandlers = { onMessage: (message) => onResponse(decodeWatchResponse(message)), onEnd }
-    return this.#connected().stream(WATCH, encodeWatch(range), handlers)
+  /** Watches a range of keys. @param onEnd called once when the watch is over, unless the caller closed it */
+  watch(range: WatchRange, onResponse: (response: WatchResponse) => void, onEnd: (error: Error) => void): AnswerStream {
+    const onMessage = (message: Buffer) => onResponse(decodeWatchResponse(message))
+    return this.#connected().stream(WATCH, encodeWatch(range), { onMessage, onEnd })
   }
 
   /** @returns the granted time to live in seconds, which may be longer than requested */

@@ -27,7 +27,7 @@ import { identify } from './identity.ts'
 import { Keys } from './keys.ts'
 import { LeaderLink } from './leader-link.ts'
 import { Leadership } from './leadership.ts'
-import { LogReader } from './log-reader.ts'
+import { LogReader, type LogView } from './log-reader.ts'
 import { BATCH_BYTES_MAX, LogWriter } from './log-writer.ts'
 import type { EtcdLogOptions } from './options.ts'
 import { Session } from './session.ts'
@@ -334,7 +334,7 @@ export class EtcdLog implements FleetLog {
     }
   }
 
-  async #watch(view: Parameters<LogReader['follow']>[0]): Promise<void> {
+  async #watch(view: LogView): Promise<void> {
     // Without a lease this coordinator could not take over.
     if (this.#session.lease === undefined) return
     this.#following = new AbortController()
@@ -356,7 +356,7 @@ export class EtcdLog implements FleetLog {
       ...victory,
       leadership,
       keys: this.#keys,
-      onCommitted: (entries, bytes) => this.#reader.appended(entries, bytes),
+      onCommitted: (entries, bytes) => this.#reader.pass(entries, bytes),
       onSpace: (isFull) => this.#noteSpace(isFull),
     })
     const taker = new SnapshotTaker({
@@ -366,7 +366,6 @@ export class EtcdLog implements FleetLog {
       keys: this.#keys,
       applier: this.#applier,
       live: this.#reader.live,
-      limits: { bytes: this.#options.snapshotBytes, batches: this.#options.snapshotBatches },
       newest: victory.newest,
     })
     await this.#lead({ leadership, writer, taker })

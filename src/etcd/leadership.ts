@@ -1,8 +1,8 @@
-import { type Clock, sleep } from '../base/index.ts'
+import { type Clock, deferred, sleep } from '../base/index.ts'
 import type { EtcdClient } from './client.ts'
 import { GrpcError } from './grpc-error.ts'
 import type { Keys } from './keys.ts'
-import type { Transaction, TransactionResult } from './messages.ts'
+import type { Operation, Transaction, TransactionResult } from './messages.ts'
 
 /** The pause before a write without an answer is repeated. */
 const RETRY_MS = 20
@@ -26,18 +26,15 @@ interface LeadershipParts {
  */
 export class Leadership {
   readonly term: number
-  /** Resolves with the reason when the leadership ends. */
-  readonly ended: Promise<string>
   readonly #parts: LeadershipParts
-  #end: (why: string) => void = () => {}
+  readonly #end = deferred<string>()
+  /** Resolves with the reason when the leadership ends. */
+  readonly ended = this.#end.promise
   #isOver = false
 
   constructor(parts: LeadershipParts) {
     this.#parts = parts
     this.term = parts.term
-    this.ended = new Promise((resolve) => {
-      this.#end = resolve
-    })
   }
 
   get isOver(): boolean {
@@ -46,7 +43,29 @@ export class Leadership {
 
   end(why: string): void {
     this.#isOver = true
-    this.#end(why)
+    this.#end.resolve(why)
+  }
+
+  /**
+   * Rewrites a key that only the leader writes, and does `before` in the same transaction. It compares the key's revision.
+   * So a write whose answer was lost can be repeated, and one that arrives late is refused.
+   *
+   * @param value differs from all earlier values of the key
+   * @returns the key's new revision
+   * @throws as `write`; the leadership ends if another program has written the key
+   */
+  async replace(key: string, revision: number, value: string, before: readonly Operation[] = []): Promise<number> {
+    const result = await this.write({
+      compare: [{ key, target: 'modRevision', equals: revision }],
+      success: [...before, { kind: 'put', key, value }],
+      failure: [{ kind: 'range', key }],
+    })
+    if (result.succeeded) return result.revision
+    const found = result.results[0]?.keyValues[0]
+    // An earlier attempt arrived.
+    if (found?.value.toString() === value) return found.modRevision
+    this.end(`${key} in etcd is not what this leader wrote`)
+    throw new LeadershipOverError(`another program wrote ${key}`)
   }
 
   /**

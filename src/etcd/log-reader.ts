@@ -1,10 +1,10 @@
-import { assert, CodecError } from '../base/index.ts'
+import { assert, CodecError, deferred, toError } from '../base/index.ts'
 import type { Entry } from '../raft/index.ts'
-import type { EtcdClient, Watch } from './client.ts'
+import type { EtcdClient } from './client.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
 import type { Keys } from './keys.ts'
 import { LiveLog } from './live-log.ts'
-import type { KeyValue, WatchEvent } from './messages.ts'
+import type { KeyValue, WatchResponse } from './messages.ts'
 import {
   decodeBatch,
   type Head,
@@ -69,10 +69,7 @@ export class LogReader {
     this.#newest = place
     if (place !== undefined && place.index > this.#lastIndex) await this.#install(place, revision)
     await this.#readTo(readHead(head?.value), revision)
-    return {
-      revision,
-      leader: leader && readLeader(leader),
-    }
+    return { revision, leader: leader && readLeader(leader) }
   }
 
   /**
@@ -81,50 +78,44 @@ export class LogReader {
    * @param onLeader a new leader was elected
    * @throws GrpcError when the watch breaks; then the caller reads the log again
    */
-  follow(from: LogView, onLeader: (leader: KnownLeader) => void, signal: AbortSignal): Promise<void> {
+  async follow(from: LogView, onLeader: (leader: KnownLeader) => void, signal: AbortSignal): Promise<void> {
     const { client, keys, whenRoom } = this.#parts
-    return new Promise((resolve, reject) => {
-      const end = (finish: () => void): void => {
-        watch.close()
-        signal.removeEventListener('abort', stop)
-        finish()
+    const { promise, resolve, reject } = deferred()
+    const end = (error?: Error): void => {
+      watch.close()
+      signal.removeEventListener('abort', stop)
+      if (error === undefined) resolve()
+      else reject(error)
+    }
+    const stop = (): void => end()
+    const take = (response: WatchResponse): void => {
+      try {
+        if (!this.#takeResponse(response, onLeader)) return end()
+      } catch (error) {
+        return end(toError(error))
       }
-      const stop = (): void => end(resolve)
-      const range = { key: keys.leader, end: keys.batchesEnd, fromRevision: from.revision + 1 }
-      let isOver = false
-      const watch: Watch = client.watch(range, {
-        onResponse: ({ events, canceled }) => {
-          if (isOver) return
-          try {
-            if (canceled !== undefined) throw new GrpcError(GrpcStatus.outOfRange, `etcd ended the watch: ${canceled}`)
-            for (const event of events) {
-              if (event.keyValue.key !== keys.leader) this.#takeEvent(event)
-              else if (event.kind === 'put') onLeader(readLeader(event.keyValue))
-              else isOver = true
-            }
-          } catch (error) {
-            isOver = true
-            return end(() => reject(error))
-          }
-          if (isOver) return end(resolve)
-          watch.pause()
-          void whenRoom().then(() => watch.resume())
-        },
-        onEnd: (error) => end(() => reject(error)),
-      })
-      signal.addEventListener('abort', stop)
-      if (signal.aborted) stop()
-    })
+      watch.pause()
+      void whenRoom().then(() => watch.resume())
+    }
+    const watch = client.watch({ key: keys.leader, end: keys.batchesEnd, fromRevision: from.revision + 1 }, take, end)
+    signal.addEventListener('abort', stop)
+    if (signal.aborted) stop()
+    await promise
   }
 
-  /** Takes entries that this coordinator appended itself. */
-  appended(entries: readonly Entry[], bytes: number): void {
-    this.#pass(entries, bytes)
-  }
-
-  #takeEvent({ kind, keyValue }: WatchEvent): void {
-    if (kind === 'put') this.#takeBatch(keyValue)
-    else this.live.dropUpTo(this.#parts.keys.indexOf(keyValue.key))
+  /** @returns false when the leader's key was deleted */
+  #takeResponse({ events, canceled }: WatchResponse, onLeader: (leader: KnownLeader) => void): boolean {
+    if (canceled !== undefined) throw new GrpcError(GrpcStatus.outOfRange, `etcd ended the watch: ${canceled}`)
+    const { keys } = this.#parts
+    let hasLeader = true
+    for (const { kind, keyValue } of events) {
+      if (keyValue.key === keys.leader) {
+        if (kind === 'put') onLeader(readLeader(keyValue))
+        else hasLeader = false
+      } else if (kind === 'put') this.#takeBatch(keyValue)
+      else this.live.dropUpTo(keys.indexOf(keyValue.key))
+    }
+    return hasLeader
   }
 
   async #install(place: SnapshotPlace, revision: number): Promise<void> {
@@ -151,10 +142,11 @@ export class LogReader {
   }
 
   #takeBatch({ value }: KeyValue): void {
-    this.#pass(decodeBatch(value), value.length)
+    this.pass(decodeBatch(value), value.length)
   }
 
-  #pass(entries: readonly Entry[], bytes: number): void {
+  /** Passes on the new entries of a batch: one that was read, or that this coordinator appended itself. */
+  pass(entries: readonly Entry[], bytes: number): void {
     const last = entries.at(-1)
     assert(last !== undefined, 'a batch has entries')
     const fresh = entries.filter(({ index }) => index > this.#lastIndex)

@@ -1,8 +1,9 @@
-import { type Clock, sleep, toError } from '../base/index.ts'
+import { sleep, toError } from '../base/index.ts'
 import { type Entry, EntryKind, type LogIndex, type Term } from '../raft/index.ts'
 import { GrpcError } from './grpc-error.ts'
 import type { Keys } from './keys.ts'
 import { type Leadership, LeadershipOverError } from './leadership.ts'
+import type { EtcdLogOptions } from './options.ts'
 import { encodeBatch, type Head, PAYLOAD_OVERHEAD_BYTES } from './values.ts'
 
 /**
@@ -16,27 +17,20 @@ const WAITING_BYTES_MAX = 16 * 1024 * 1024
 const FULL_RETRY_MS = 1_000
 const DRAIN_POLL_MS = 5
 
-export interface LogWriterParts {
+export interface LogWriterParts extends Pick<EtcdLogOptions, 'clock' | 'later' | 'onWritten'> {
   readonly leadership: Leadership
   readonly keys: Keys
-  readonly clock: Clock
-  /** Runs a task at the end of this turn of the event loop. */
-  readonly later: (task: () => void) => void
   /** The end of the log when this coordinator became the leader. Since then only this writer appends. */
   readonly head: Head
   readonly headRevision: number
   /** The entries are in the log, on the disks of a majority of etcd's members. */
   readonly onCommitted: (entries: readonly Entry[], bytes: number) => void
   readonly onSpace: (isFull: boolean) => void
-  readonly onWritten?: ((durationMs: number) => void) | undefined
 }
 
 /**
  * Appends payloads to the log: one transaction at a time, with everything that waits. So many callers share the cost of
  * one, and the order of the log is the order of the proposals.
- *
- * A transaction compares the revision of `head` and rewrites it. So an append whose answer was lost can be repeated, and
- * one that arrives late is refused.
  */
 export class LogWriter {
   readonly #parts: LogWriterParts
@@ -101,23 +95,10 @@ export class LogWriter {
     const firstIndex = this.#head.index + 1
     const head: Head = { index: this.#head.index + payloads.length, term }
     const value = encodeBatch(firstIndex, term, payloads)
-    const headValue = JSON.stringify(head)
+    const batch = { kind: 'put', key: keys.batch(head.index), value } as const
     const sentAtMs = clock.monotonicMs()
-    const result = await leadership.write({
-      compare: [{ key: keys.head, target: 'modRevision', equals: this.#headRevision }],
-      success: [
-        { kind: 'put', key: keys.batch(head.index), value },
-        { kind: 'put', key: keys.head, value: headValue },
-      ],
-      failure: [{ kind: 'range', key: keys.head }],
-    })
+    this.#headRevision = await leadership.replace(keys.head, this.#headRevision, JSON.stringify(head), [batch])
     onWritten?.(clock.monotonicMs() - sentAtMs)
-    const found = result.results[0]?.keyValues[0]
-    // Only this writer appends in this term, one batch at a time. So this head means that an earlier attempt arrived.
-    if (!result.succeeded && found?.value.toString() !== headValue) {
-      return leadership.end('the end of the log in etcd is not what this leader wrote')
-    }
-    this.#headRevision = result.succeeded ? result.revision : found!.modRevision
     this.#head = head
     this.#waiting = this.#waiting.slice(payloads.length)
     for (const payload of payloads) this.#waitingBytes -= payload.length

@@ -44,8 +44,6 @@ export interface Transaction {
 export interface OperationResult {
   /** Of a range. */
   readonly keyValues: readonly KeyValue[]
-  /** More keys are in the range than the limit allowed. */
-  readonly more: boolean
 }
 
 export interface TransactionResult {
@@ -91,10 +89,7 @@ export function decodeTransactionResult(bytes: Buffer): TransactionResult {
   return {
     succeeded: reader.flag(2),
     revision: reader.message(1).int(3),
-    results: reader.messages(3).map((result) => {
-      const range = result.message(1)
-      return { keyValues: range.messages(2).map(keyValueOf), more: range.flag(3) }
-    }),
+    results: reader.messages(3).map((result) => ({ keyValues: result.message(1).messages(2).map(keyValueOf) })),
   }
 }
 

@@ -1,4 +1,4 @@
-import { type Clock, type ClusterId, type Logger, sleep, toError } from '../base/index.ts'
+import { sleep, toError } from '../base/index.ts'
 import { type Applier, SnapshotStream } from '../replica/index.ts'
 import type { EtcdClient } from './client.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
@@ -6,6 +6,7 @@ import type { Keys } from './keys.ts'
 import { type Leadership, LeadershipOverError } from './leadership.ts'
 import type { LiveLog } from './live-log.ts'
 import type { Operation } from './messages.ts'
+import type { EtcdLogOptions } from './options.ts'
 import type { SnapshotPlace } from './values.ts'
 
 /** One transaction deletes the batches of at most this many entries, because etcd does nothing else meanwhile. */
@@ -15,31 +16,18 @@ const WORTH_PART = 0.5
 /** The pause after a snapshot failed. */
 const RETRY_MS = 10_000
 
-export interface SnapshotLimits {
-  /** A snapshot is due when the log in etcd has this many bytes, or this many batches. */
-  readonly bytes: number
-  readonly batches: number
-}
-
 /** The newest snapshot, and the revision at which it was completed. */
 export interface NewestSnapshot {
   readonly place: SnapshotPlace
   readonly revision: number
 }
 
-interface SnapshotTakerParts {
+interface SnapshotTakerParts extends EtcdLogOptions {
   readonly leadership: Leadership
   readonly client: EtcdClient
   readonly keys: Keys
-  readonly clock: Clock
-  readonly later: (task: () => void) => void
-  readonly logger: Logger
-  readonly clusterId: ClusterId
   readonly applier: Applier
   readonly live: LiveLog
-  readonly limits: SnapshotLimits
-  /** Whether to drop etcd's history, which it keeps for ever otherwise. */
-  readonly compacts: boolean
   readonly newest: NewestSnapshot | undefined
 }
 
@@ -67,9 +55,9 @@ export class SnapshotTaker {
 
   /** Called when entries were applied: takes a snapshot if it is due. */
   check(): void {
-    const { live, limits, leadership } = this.#parts
+    const { live, snapshotBytes, snapshotBatches, leadership } = this.#parts
     if (this.#isRunning || leadership.isOver) return
-    if (live.bytes < limits.bytes && live.count < limits.batches) return
+    if (live.bytes < snapshotBytes && live.count < snapshotBatches) return
     if (live.bytes < (this.#newest?.place.bytes ?? 0) * WORTH_PART) return
     this.#isRunning = true
     void this.#take()
@@ -80,11 +68,12 @@ export class SnapshotTaker {
   }
 
   async #take(): Promise<void> {
-    const { clock, logger, live } = this.#parts
+    const { clock, logger, live, leadership, keys } = this.#parts
     const startedAtMs = clock.monotonicMs()
     const place = await this.#writePieces()
     const previous = this.#newest
-    this.#newest = { place, revision: await this.#publish(place) }
+    const revision = await leadership.replace(keys.snapshot, previous?.revision ?? 0, JSON.stringify(place))
+    this.#newest = { place, revision }
     await this.#removeBefore(place, previous?.place.index ?? 0)
     live.dropUpTo(place.index)
     if (previous !== undefined) await this.#compact(previous.revision)
@@ -111,23 +100,6 @@ export class SnapshotTaker {
       await stream.close()
     }
     return { name, ...position, pieces, bytes, takenAtMs }
-  }
-
-  /** Makes the snapshot the newest one. @returns the revision of etcd */
-  async #publish(place: SnapshotPlace): Promise<number> {
-    const { leadership, keys } = this.#parts
-    const value = JSON.stringify(place)
-    // An attempt without an answer may arrive much later. It must not bring back this snapshot in place of a newer one.
-    const result = await leadership.write({
-      compare: [{ key: keys.snapshot, target: 'modRevision', equals: this.#newest?.revision ?? 0 }],
-      success: [{ kind: 'put', key: keys.snapshot, value }],
-      failure: [{ kind: 'range', key: keys.snapshot }],
-    })
-    if (result.succeeded) return result.revision
-    const found = result.results[0]?.keyValues[0]
-    if (found?.value.toString() === value) return found.modRevision
-    leadership.end('the newest snapshot in etcd is not the one that this leader knows')
-    throw new LeadershipOverError('another program wrote a snapshot')
   }
 
   /** Deletes the log before a snapshot, and all other snapshots. To do this twice does no harm. */
