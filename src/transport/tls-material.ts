@@ -67,12 +67,17 @@ export class TlsMaterial {
   }
 
   #look(): string {
-    return this.#files
-      .map((file) => {
-        const found = statSync(file, { bigint: true, throwIfNoEntry: false })
-        return found === undefined ? '-' : `${found.dev}:${found.ino}:${found.size}:${found.mtimeNs}`
-      })
-      .join(' ')
+    return this.#files.map(stampOf).join(' ')
+  }
+}
+
+/** Never throws: `read` reports what is wrong with a file. */
+function stampOf(file: string): string {
+  try {
+    const { dev, ino, size, mtimeNs } = statSync(file, { bigint: true })
+    return `${dev}:${ino}:${size}:${mtimeNs}`
+  } catch {
+    return '-'
   }
 }
 

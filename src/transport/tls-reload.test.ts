@@ -97,3 +97,13 @@ test('a PEM text may come from a variable with its line breaks as \\n, and a sec
   await expect(broken).rejects.toThrow(/`key` is neither a PEM text nor a file/)
   await expect(broken).rejects.not.toThrow(/MIGH/)
 })
+
+test('a listener keeps its certificate while a file cannot even be looked at', async () => {
+  put('node.pem', 'cert.pem')
+  put('node-key.pem', 'key.pem')
+  await world.listen({ tls: files(['key', 'cert']) })
+  rmSync(join(folder, 'cert.pem'))
+  symlinkSync('cert.pem', join(folder, 'cert.pem'))
+  expect(await served()).toBe('node-1')
+  expect(world.log.join('\n')).toMatch(/are unusable, so the old ones remain in use.*ELOOP/)
+})
