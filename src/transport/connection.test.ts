@@ -308,6 +308,17 @@ describe('closing', () => {
     expect(reasons.every((each) => each instanceof ConnectionClosedError)).toBe(true)
   })
 
+  test('onClose that is set in the turn of the end is called once', async () => {
+    await world.listen()
+    const near = await world.dial()
+    const reasons: Error[] = []
+    near.close()
+    near.onClose = (reason) => reasons.push(reason)
+    await until(() => reasons.length > 0)
+    await new Promise((resolve) => setImmediate(resolve))
+    expect(reasons).toHaveLength(1)
+  })
+
   test('onClose that is set after the end is still called', async () => {
     await world.listen()
     const [near] = await both()

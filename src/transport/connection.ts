@@ -67,9 +67,10 @@ export class Connection {
   readonly #onEnd: (() => void) | undefined
   #closeTimer: Timer | undefined
   #state: 'open' | 'closing' | 'closed' = 'open'
-  #reason: Error | undefined
   #onMessage: ((message: Message) => void) | undefined
   #onClose: ((reason: Error) => void) | undefined
+  /** The reason for the end, once `onClose` was due. */
+  #reported: Error | undefined
   #delivering = false
   #silentTicks = 0
   #batch: ByteWriter | undefined
@@ -138,7 +139,7 @@ export class Connection {
 
   set onClose(handler: ((reason: Error) => void) | undefined) {
     this.#onClose = handler
-    const reason = this.#reason
+    const reason = this.#reported
     if (reason !== undefined && handler !== undefined) queueMicrotask(() => handler(reason))
   }
 
@@ -271,14 +272,17 @@ export class Connection {
   }
 
   #end(state: 'closing' | 'closed', reason: Error): void {
+    const wasOpen = this.isOpen
     this.#state = state
-    if (this.#reason !== undefined) return
-    this.#reason = reason
+    if (!wasOpen) return
     this.#batch = undefined
     this.#clock.cancel(this.#heartbeat)
     this.#onEnd?.()
     // In a microtask, so that the caller's state does not change during its call.
-    queueMicrotask(() => this.#onClose?.(reason))
+    queueMicrotask(() => {
+      this.#reported = reason
+      this.#onClose?.(reason)
+    })
   }
 }
 
