@@ -21,6 +21,7 @@ export interface LogMembersOptions {
   readonly replica: Pick<Replica, 'changeMembers' | 'transferLeadership' | 'leader'>
   readonly clock: Clock
   readonly isLeading: () => boolean
+  readonly isStopped: () => boolean
   /** Asks the leader in another process. */
   readonly ask: (method: string, json: string) => Promise<string>
 }
@@ -70,7 +71,7 @@ export class LogMembers {
     question: MembersRequest | { readonly to: NodeId | undefined },
     deadlineMs: number,
   ): Promise<void> {
-    const { clock, isLeading, ask } = this.#options
+    const { clock, isLeading, isStopped, ask } = this.#options
     const json = JSON.stringify(question)
     for (;;) {
       try {
@@ -79,7 +80,7 @@ export class LogMembers {
       } catch (thrown) {
         const { code = '', message, retryable = false } = toError(thrown) as Refusal
         if (code === 'MEMBERS_UNCHANGED') return
-        const isLate = clock.monotonicMs() >= deadlineMs
+        const isLate = clock.monotonicMs() >= deadlineMs || isStopped()
         if (!PASSING.has(code) || isLate) throw new LogMembersError(code, wording(code, message, isLate), retryable)
       }
       await sleep(clock, RETRY_MS)

@@ -129,6 +129,7 @@ export class LogNode {
       replica,
       clock: systemClock,
       isLeading: () => this.isLeading,
+      isStopped: () => this.#stopped !== undefined,
       ask: (method, json) => this.#link.ask(method, json),
     })
     void failed.then((error) =>

@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
-import { InvalidOptionsError, silentLogger } from '../base/index.ts'
+import { InvalidOptionsError, silentLogger, systemClock, waitAtMost } from '../base/index.ts'
 import { isLongRun } from '../base/testing/extent.ts'
 import { freePorts } from '../localdb/free-ports.ts'
 import { LogMembersError, type LogOptions, LogStoppedError, LogUnavailableError, ReplicatedLog } from './index.ts'
@@ -137,6 +137,15 @@ test('a new node gets the state and votes; a removed one stops', async () => {
   await expect(nodes[0]!.log.propose({ push: 'x' })).rejects.toThrow(LogStoppedError)
   expect((await fourth.log.propose({ push: 'last' })).length).toBe(31)
   await expect(fourth.log.removeMember(9)).rejects.toThrow(LogMembersError)
+})
+
+test('a change of the members that is still tried ends when the log is closed', async () => {
+  const [node] = await open(1)
+  const [port] = await freePorts(1)
+  const adding = node!.log.addMember(2, `127.0.0.1:${port}`, { timeoutMs: 3_600_000 }).catch((error: unknown) => error)
+  await expect.poll(() => node!.log.status().members, { timeout: 30_000 }).toHaveLength(2)
+  await stop(1)
+  expect(await waitAtMost(systemClock, 10_000, adding)).toBeInstanceOf(LogMembersError)
 })
 
 test('a longer list of members does not make a second log beside that of a single node', async () => {
