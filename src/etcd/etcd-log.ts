@@ -96,10 +96,7 @@ export class EtcdLog implements FleetLog {
       drawLease: () => randomName(options),
       onLost: (why) => this.#interrupt(`its lease is lost: ${why}`),
       onTwin: () => this.#fail(new NodeRunsTwiceError(nodeId)),
-      onLeader: (createRevision) => {
-        const leadership = this.#office?.leadership
-        if (leadership !== undefined && createRevision !== leadership.term) leadership.end('its key in etcd is gone')
-      },
+      onLeader: (key, revision) => this.#office?.leadership.noteKey(key, revision),
     })
     this.#link = new LeaderLink({
       network: options.network,
@@ -421,15 +418,13 @@ export class EtcdLog implements FleetLog {
     for (let read = this.#reads.takeBatch(); read !== undefined; read = this.#reads.takeBatch()) {
       const id = read
       try {
-        const { results } = await this.#client.transact({
+        const { results, revision } = await this.#client.transact({
           success: [this.#keys.head, this.#keys.leader].map((key) => ({ kind: 'range', key })),
         })
         const [head, leader] = results.map(({ keyValues }) => keyValues[0])
         const leadership = this.#office?.leadership
-        if (leadership !== undefined && leader?.createRevision !== leadership.term) {
-          leadership.end('its key in etcd is gone')
-          throw new NotLeaderError(undefined)
-        }
+        leadership?.noteKey(leader, revision)
+        if (leadership?.isOver === true) throw new NotLeaderError(undefined)
         const { index } = readHead(head?.value)
         this.#applier.whenApplied(index as LogIndex, () => this.#reads.resolve(id))
       } catch {

@@ -2,7 +2,7 @@ import { type Clock, deferred, sleep } from '../base/index.ts'
 import type { EtcdClient } from './client.ts'
 import { GrpcError } from './grpc-error.ts'
 import type { Keys } from './keys.ts'
-import type { Operation, Transaction, TransactionResult } from './messages.ts'
+import type { KeyValue, Operation, Transaction, TransactionResult } from './messages.ts'
 
 /** The pause before a write without an answer is repeated. */
 const RETRY_MS = 20
@@ -44,6 +44,16 @@ export class Leadership {
   end(why: string): void {
     this.#isOver = true
     this.#end.resolve(why)
+  }
+
+  /**
+   * Ends the leadership if a read did not find its key. The answer to a read from before the election may arrive after
+   * that of the election, and proves nothing.
+   *
+   * @param key the leader's key at `revision`
+   */
+  noteKey(key: KeyValue | undefined, revision: number): void {
+    if (revision >= this.term && key?.createRevision !== this.term) this.end('its key in etcd is gone')
   }
 
   /**

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
-import { Prng, sleep, systemClock } from '../base/index.ts'
+import { deferred, Prng, sleep, systemClock } from '../base/index.ts'
 import { isLongRun } from '../base/testing/extent.ts'
 import { Recorder } from '../replica/recorder.support.ts'
 import { eventually } from '../replica/replica-group.support.ts'
@@ -119,5 +119,33 @@ test.skipIf(etcdObstacle !== undefined)(
     await log.start(new Recorder())
     await closed
     expect(log.leader).toBeUndefined()
+  },
+)
+
+test.skipIf(etcdObstacle !== undefined)(
+  'a late answer from before an election does not end the leadership',
+  async () => {
+    const { endpoints } = await etcd.get()
+    const prefix = etcd.newPrefix()
+    const keys = new Keys(prefix)
+    const log = openLog(1, { endpoints, prefix })
+    const recorder = new Recorder()
+    const { transact } = EtcdClient.prototype
+    const looked = deferred()
+    onTestFinished(() => void vi.restoreAllMocks())
+    onTestFinished(() => log.close())
+    vi.spyOn(EtcdClient.prototype, 'transact').mockImplementation(async function (this: EtcdClient, transaction) {
+      const { kind, key } = transaction.success[0]!
+      if (kind === 'put' && key === keys.leader) await looked.promise
+      const result = await transact.call(this, transaction)
+      if (key !== keys.nodes.key) return result
+      looked.resolve()
+      await eventually('it has led', () => recorder.terms.length > 0)
+      return result
+    })
+    await log.start(recorder)
+    await eventually('it has led', () => recorder.terms.length > 0)
+    await sleep(systemClock, 100)
+    expect([recorder.leads, recorder.terms.length]).toEqual([true, 1])
   },
 )

@@ -1,6 +1,7 @@
 import { type Clock, sleep, type Timer } from '../base/index.ts'
 import type { EtcdClient } from './client.ts'
 import type { Keys } from './keys.ts'
+import type { KeyValue } from './messages.ts'
 import { type RunningNode, readNode } from './values.ts'
 
 /** The session renews its lease this many times within the lease's time to live. */
@@ -22,8 +23,8 @@ interface SessionParts {
   readonly onLost: (why: string) => void
   /** Another process registered under this node's id. */
   readonly onTwin: (other: RunningNode) => void
-  /** The leader's key as of a moment ago; undefined without a leader. */
-  readonly onLeader: (createRevision: number | undefined) => void
+  /** The leader's key at a recent revision; undefined without a leader. */
+  readonly onLeader: (key: KeyValue | undefined, revision: number) => void
 }
 
 /**
@@ -99,7 +100,7 @@ export class Session {
   async #look(lease: number): Promise<void> {
     const { client, keys, self, onTwin, onLeader } = this.#parts
     const { key, end } = keys.nodes
-    const { results } = await client.transact({
+    const { results, revision } = await client.transact({
       success: [
         { kind: 'range', key, end },
         { kind: 'range', key: keys.leader },
@@ -109,7 +110,7 @@ export class Session {
     this.#nodes = (results[0]?.keyValues ?? []).map(({ value }) => readNode(value))
     const twin = this.#nodes.find(({ node, run }) => node === self.node && run !== self.run)
     if (twin !== undefined) onTwin(twin)
-    onLeader(results[1]?.keyValues[0]?.createRevision)
+    onLeader(results[1]?.keyValues[0], revision)
   }
 
   #extend(sentAtMs: number, seconds: number): void {
