@@ -372,6 +372,8 @@ export class EtcdLog implements FleetLog {
     const { leadership } = office
     const { clock, logger, nodeId } = this.#options
     this.#office = office
+    // An election is a write, so there is room again. No append could tell, because proposals are refused meanwhile.
+    this.#isFull = false
     try {
       // From now on only this coordinator appends. So this reads everything before its term.
       await this.#reader.catchUp()
@@ -401,6 +403,7 @@ export class EtcdLog implements FleetLog {
     if (this.#isClosed) return
     this.#leader = leader?.node
     this.#term = leader?.createRevision ?? this.#term
+    if (this.#otherLeader !== undefined) this.#isFull = false
     this.#link.watch(this.#otherLeader === undefined ? undefined : leader)
     this.#applier.following(this.#otherLeader)
   }

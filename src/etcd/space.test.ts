@@ -1,4 +1,4 @@
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { systemClock } from '../base/index.ts'
 import { LocalEtcd } from '../localdb/index.ts'
 import { Recorder } from '../replica/recorder.support.ts'
@@ -7,6 +7,7 @@ import { EtcdClient } from './client.ts'
 import { etcdObstacle, openLog, SharedEtcd } from './etcd-group.support.ts'
 import type { EtcdLog } from './etcd-log.ts'
 import { GrpcConnection } from './grpc-connection.ts'
+import { GrpcError, GrpcStatus } from './grpc-error.ts'
 import { Keys } from './keys.ts'
 import type { EtcdLogOptions } from './options.ts'
 import { ProtoReader, ProtoWriter } from './protobuf.ts'
@@ -124,6 +125,31 @@ describe.skipIf(etcdObstacle !== undefined)('the store of etcd', () => {
     await eventually('it goes on', () => leader.recorder.applied.includes('waits for room'))
     await append(leader, 1)
     expect(leader.recorder.terms).toHaveLength(1)
+  })
+
+  test('may be full until a leadership ends: the next leadership accepts proposals again', async () => {
+    const { endpoints } = await etcd.get()
+    const prefix = etcd.newPrefix()
+    const keys = new Keys(prefix)
+    const leader = await run(1, { endpoints, prefix })
+    await leads(leader)
+    const { transact } = EtcdClient.prototype
+    onTestFinished(() => void vi.restoreAllMocks())
+    vi.spyOn(EtcdClient.prototype, 'transact').mockImplementation(async function (this: EtcdClient, transaction) {
+      const isAppend = transaction.success.some(({ kind, key }) => kind === 'put' && key === keys.head)
+      if (isAppend) throw new GrpcError(GrpcStatus.resourceExhausted, 'mvcc: database space exceeded')
+      return await transact.call(this, transaction)
+    })
+    leader.log.propose(Buffer.from('finds no room'))
+    await eventually('it notices', () => leader.log.status().spaceLow)
+    // As when its lease ends while an operator defragments the store.
+    const client = new EtcdClient({ endpoints }, systemClock)
+    onTestFinished(() => client.close())
+    await client.transact({ success: [{ kind: 'delete', key: keys.leader }] })
+    await eventually('it leads again', () => leader.recorder.terms.length > 1 && leader.recorder.leads)
+    vi.restoreAllMocks()
+    expect(leader.log.status().spaceLow).toBe(false)
+    await append(leader, 1)
   })
 
   test('may take smaller requests than usual: a batch is divided', async () => {
