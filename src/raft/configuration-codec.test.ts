@@ -50,8 +50,8 @@ test('a truncated configuration is refused, and so is one with an extra byte', (
 
 test('another version, the node id 0, and members that contradict each other are refused', () => {
   const bytes = encodeConfiguration({ configuration: simpleConfiguration(ids(1, 2)), context: NO_CONTEXT })
-  expect(() => decodeConfiguration(bytes.map((byte, at) => (at === 0 ? 2 : byte)))).toThrow('version 2')
-  expect(() => decodeConfiguration(bytes.map((byte, at) => (at === 4 ? 0 : byte)))).toThrow('0 is not a node id')
+  expect(() => decodeConfiguration(bytes.map((byte, at) => (at === 0 ? 2 : byte)))).toThrow('format 2')
+  expect(() => decodeConfiguration(bytes.map((byte, at) => (at === 4 ? 0 : byte)))).toThrow('node id 0')
   expect(() => decodeConfiguration(bytes.map((byte, at) => (at === 6 ? 1 : byte)))).toThrow('named twice')
 })
 

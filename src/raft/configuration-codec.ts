@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, CodecError, type NodeId, parseNodeId } from '../base/index.ts'
+import { bytes, CodecError, decodeField, encodeField, inFormat, list, nodeIdField, record, u16 } from '../base/index.ts'
 import { configurationFault } from './configuration.ts'
 import type { Configuration } from './types.ts'
 
@@ -9,8 +9,6 @@ export interface ConfigurationData {
   readonly context: Uint8Array
 }
 
-const VERSION = 1
-
 // The format of a configuration in an entry's data and in the headers of snapshots. Big-endian:
 //
 //   version u8 = 1
@@ -20,17 +18,22 @@ const VERSION = 1
 //
 // Nothing may follow. A node must stop at a version that it does not know, because it cannot know the voters.
 
-export function encodeConfiguration({ configuration, context }: ConfigurationData): Uint8Array {
-  const writer = new ByteWriter(64 + context.length)
-  writer.u8(VERSION)
-  nodes(writer, configuration.voters)
-  nodes(writer, configuration.votersOutgoing)
-  nodes(writer, configuration.learners)
-  nodes(writer, configuration.learnersNext)
-  nodes(writer, configuration.rebuilding)
-  nodes(writer, configuration.retired)
-  writer.bytes(context)
-  return writer.finish()
+const nodes = list(u16, nodeIdField)
+const configuration = record<Configuration>((read) => ({
+  voters: read(nodes),
+  votersOutgoing: read(nodes),
+  learners: read(nodes),
+  learnersNext: read(nodes),
+  rebuilding: read(nodes),
+  retired: read(nodes),
+}))
+const layout = inFormat(
+  1,
+  record<ConfigurationData>((read) => ({ configuration: read(configuration), context: read(bytes) })),
+)
+
+export function encodeConfiguration(data: ConfigurationData): Uint8Array {
+  return encodeField(layout, data)
 }
 
 /**
@@ -39,37 +42,8 @@ export function encodeConfiguration({ configuration, context }: ConfigurationDat
  * @throws CodecError for anything else, including an invalid configuration
  */
 export function decodeConfiguration(data: Uint8Array): ConfigurationData {
-  const reader = new ByteReader(Buffer.from(data.buffer, data.byteOffset, data.byteLength))
-  const version = reader.u8()
-  if (version !== VERSION)
-    throw new CodecError(`the configuration has format version ${version}; this release reads version ${VERSION}`)
-  const configuration: Configuration = {
-    voters: readNodes(reader),
-    votersOutgoing: readNodes(reader),
-    learners: readNodes(reader),
-    learnersNext: readNodes(reader),
-    rebuilding: readNodes(reader),
-    retired: readNodes(reader),
-  }
-  const context = Uint8Array.from(reader.bytes())
-  reader.finish()
+  const { configuration, context } = decodeField(layout, data)
   const fault = configurationFault(configuration)
   if (fault !== undefined) throw new CodecError(`the configuration is invalid: ${fault}`)
-  return { configuration, context }
-}
-
-function nodes(writer: ByteWriter, list: readonly NodeId[]): void {
-  writer.u16(list.length)
-  for (const node of list) writer.u16(node)
-}
-
-function readNodes(reader: ByteReader): NodeId[] {
-  const list: NodeId[] = []
-  for (let left = reader.u16(); left > 0; left--) list.push(readNode(reader.u16()))
-  return list
-}
-
-function readNode(value: number): NodeId {
-  if (value === 0) throw new CodecError('0 is not a node id')
-  return parseNodeId(value)
+  return { configuration, context: Uint8Array.from(context) }
 }
