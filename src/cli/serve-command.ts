@@ -40,10 +40,13 @@ async function serve(config: ServerConfig): Promise<void> {
     ...(metrics && { disk: metrics.disk, logWritten: metrics.logWritten }),
   }
   // At once, because a coordinator that starts again must not wait for its gateway.
-  const [server, gateway] = await Promise.all([
-    CoordinatorServer.start(config, logger, seams),
-    startGateway?.(config, logger, (requests) => metrics?.gatewayAnswered(requests)),
-  ])
+  const starting = CoordinatorServer.start(config, logger, seams)
+  const opening = startGateway?.(config, logger, (requests) => metrics?.gatewayAnswered(requests))
+  const [server, gateway] = await Promise.all([starting, opening]).catch(async (error: unknown) => {
+    // Otherwise the coordinator would go on, and the process would end neither on a signal nor on a fatal error.
+    await (await starting).stop()
+    throw error
+  })
   metrics?.show(server)
   if (config.resources.length + config.participants.length === 0) logger.warn(NO_RESOURCES)
   const asked = requests.first.then(async (why) => {
