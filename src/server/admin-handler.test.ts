@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import { silentLogger } from '../base/index.ts'
 import { AdminHandler } from './admin-handler.ts'
-import { InboundAccess } from './inbound-access.ts'
+import { type Caller, InboundAccess } from './inbound-access.ts'
+import { receiveOrder } from './order-giver.ts'
 
 function ask(method: string, json: string) {
   const access = new InboundAccess({})
@@ -20,4 +21,16 @@ test.each([
   ['status', 'no JSON'],
 ])('%s with %s is refused before anything is done', async (method, json) => {
   expect(await ask(method, json)).toMatchObject({ kind: 'refused', code: 'ADMIN_BAD_QUESTION' })
+})
+
+test('the key of a coordinator replaces the second person, and gives no other right of operators', () => {
+  const roles = new Set(['coordinator'] as const)
+  const sender: Caller = { address: 'here:1', name: 'node-1', roles, isCoordinator: true }
+  const receive = (method: string, question: object) =>
+    receiveOrder(new InboundAccess({}), { isNeeded: true }, sender, method, { ...question, alone: true })
+  const force = { reason: 'its machine is gone' }
+  expect(receive('members.remove', { node: 2, force })).toMatchObject({ isAlone: true })
+  expect(receive('settle.force', { mean: 'againstDecision' })).toMatchObject({ isAlone: true })
+  expect(receive('members.remove', { node: 2 })).toMatchObject({ code: 'ACCESS_DENIED' })
+  expect(receive('backup.begin', { force })).toMatchObject({ code: 'ACCESS_DENIED' })
 })

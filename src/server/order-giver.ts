@@ -49,17 +49,11 @@ export function receiveOrder(
     return access.denialOf(operator, actionOf(method, parameters)) ?? { parameters, caller: operator, isAlone: false }
   }
   // The key of a coordinator replaces the second person, and gives no other right of operators.
-  const isAlone = alone === true && approvals.isNeeded && mayNeedApproval(parameters)
+  const isAlone = alone === true && approvals.isNeeded && mayNeedApproval(method, parameters)
   const denial = isAlone ? undefined : access.denialOf(sender, actionOf(method, parameters))
   return denial ?? { parameters, caller: sender, isAlone }
 }
 
-function mayNeedApproval({
-  mean = 'asDecided',
-  force,
-}: {
-  readonly mean?: unknown
-  readonly force?: unknown
-}): boolean {
-  return mean !== 'asDecided' || force !== undefined
+function mayNeedApproval(method: string, { mean = 'asDecided', force }: Readonly<Record<string, unknown>>): boolean {
+  return method === 'settle.force' ? mean !== 'asDecided' : method.startsWith('members.') && force !== undefined
 }
