@@ -2,6 +2,7 @@
 
 // Names marked as deprecated are parts of Concordat itself. Earlier releases exported them by accident, so programs may import them.
 
+export type { Logger as ServerLogger } from '../base/index.ts'
 export {
   /** @deprecated a part of the `concordat` command */
   AdminRefusedError,
@@ -91,7 +92,6 @@ export {
   restoreData,
   type ServerConfig,
   type ServerConfigInput,
-  type ServerLogger,
   /** @deprecated for Concordat's own tests */
   type ServerSeams,
   /** @deprecated a part of the `concordat` command */

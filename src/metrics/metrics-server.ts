@@ -1,4 +1,5 @@
 import { statfs } from 'node:fs/promises'
+import type { Logger } from '../base/index.ts'
 import type { CoordinatorObserver } from '../coordinator/index.ts'
 import {
   type CoordinatorServer,
@@ -7,7 +8,6 @@ import {
   type NodeStatus,
   parseAddress,
   type ServerConfig,
-  type ServerLogger,
 } from '../server/index.ts'
 import { type Disk, nodeDisk } from '../wal/index.ts'
 import { DatabaseLooks } from './database-looks.ts'
@@ -54,7 +54,7 @@ export class MetricsServer {
   }
 
   /** @throws ConfigError when the address can't be used */
-  async listen(logger: ServerLogger): Promise<void> {
+  async listen(logger: Logger): Promise<void> {
     const { listen } = this.#config.metrics!
     // The built program: this module may run from another folder.
     const program = new URL('../../bin/metrics/worker.js', import.meta.url)

@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { systemClock, type Timer, toError } from '../base/index.ts'
-import type { ServerLogger } from '../server/index.ts'
+import { type Logger, systemClock, type Timer, toError } from '../base/index.ts'
 
 /** A finished span. Ids are hexadecimal, times ms since 1970. */
 export interface Span {
@@ -30,14 +29,14 @@ const INTERNAL = 1
 /** Sends spans to an OpenTelemetry collector: OTLP over HTTP, as JSON. A collector that is away costs spans and nothing else. */
 export class SpanExporter {
   readonly #url: string
-  readonly #logger: ServerLogger
+  readonly #logger: Logger
   readonly #resource: object
   readonly #timer: Timer
   #waiting: Span[] = []
-  #isSending = false
+  #sending: Promise<void> | undefined
   #isFailing = false
 
-  constructor(url: string, { name = 'concordat', cluster, node }: SpanSource, logger: ServerLogger) {
+  constructor(url: string, { name = 'concordat', cluster, node }: SpanSource, logger: Logger) {
     this.#url = url
     this.#logger = logger
     const attributes = {
@@ -46,7 +45,7 @@ export class SpanExporter {
       'service.instance.id': String(node ?? name),
     }
     this.#resource = { attributes: attributesOf(attributes) }
-    this.#timer = systemClock.every(SEND_MS, () => void this.#send())
+    this.#timer = systemClock.every(SEND_MS, () => void this.#flush())
   }
 
   readonly write = (span: Span): void => {
@@ -56,12 +55,19 @@ export class SpanExporter {
   /** Sends what is left. */
   async close(): Promise<void> {
     systemClock.cancel(this.#timer)
-    await this.#send()
+    await this.#sending
+    await this.#flush()
+  }
+
+  /** One request at a time. */
+  async #flush(): Promise<void> {
+    if (this.#sending !== undefined || this.#waiting.length === 0) return
+    this.#sending = this.#send()
+    await this.#sending
+    this.#sending = undefined
   }
 
   async #send(): Promise<void> {
-    if (this.#isSending || this.#waiting.length === 0) return
-    this.#isSending = true
     const spans = this.#waiting
     this.#waiting = []
     const scopeSpans = [{ scope: { name: 'concordat' }, spans: spans.map(asOtlp) }]
@@ -75,7 +81,6 @@ export class SpanExporter {
       },
       (error: unknown) => this.#note(toError(error).message),
     )
-    this.#isSending = false
   }
 
   /** Says once that spans are lost, and once that they are not any more. */

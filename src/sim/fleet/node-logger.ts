@@ -1,4 +1,4 @@
-import type { ServerLogger } from '../../server/index.ts'
+import type { Logger } from '../../base/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { SimWorld } from '../kernel/world.ts'
 
@@ -11,7 +11,7 @@ const MARKS: Readonly<Record<string, string>> = {
 }
 
 /** Adds the log lines of coordinators to the trace. Lines of a dead process are dropped. */
-export function nodeLogger(world: SimWorld, process: Process): ServerLogger {
+export function nodeLogger(world: SimWorld, process: Process): Logger {
   const say = (_details: object, message: string): void => {
     if (!process.alive) return
     world.note(process.name, message)
