@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { decodeText, toError } from '../base/index.ts'
-import type { ServerConfig } from '../server/index.ts'
+import { isReserved, type ServerConfig } from '../server/index.ts'
 import { judgeValidity } from './certificate-checks.ts'
 import { timeDurableWrites, type WriteTimes } from './disk-probe.ts'
 import { type Finding, Findings } from './finding.ts'
@@ -127,8 +127,7 @@ export function checkTls({ tls }: Pick<ServerConfig, 'tls'>, danger: string, now
 export function checkAccess({ tls, access }: Pick<ServerConfig, 'tls' | 'access'>): readonly Finding[] {
   const findings = new Findings('access')
   if (tls?.ca === undefined) return findings.found
-  const isNamed = access?.operator !== undefined || access?.tokens.some(({ role }) => role === 'operator') === true
-  if (isNamed)
+  if (isReserved(access, 'operator'))
     findings.ok('operators', 'Only the operators named in access may settle branches, change members and take backups.')
   else
     findings.warning(

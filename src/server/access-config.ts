@@ -1,13 +1,11 @@
 import * as z from 'zod'
+import { type Mistake, oneOrMore } from './config-parts.ts'
 
 /** The roles of callers. */
 export const ROLES = ['coordinator', 'application', 'participant', 'viewer', 'operator'] as const
 export type CallerRole = (typeof ROLES)[number]
 
-const names = z.preprocess(
-  (given: readonly string[] | string) => (typeof given === 'string' ? [given] : given),
-  z.array(z.string().min(1)),
-)
+const names = oneOrMore(z.array(z.string().min(1)))
 
 const token = z.strictObject({
   name: z.string().min(1),
@@ -31,10 +29,25 @@ export const accessSchema = z.strictObject({
 
 export type AccessConfig = z.output<typeof accessSchema>
 
-/** Without names of operators, every certificate could be the second person. */
-export function checkApprovals(access: AccessConfig | undefined, context: z.RefinementCtx): void {
-  if (access?.approvals !== 'againstDecision') return
-  if (access.operator !== undefined || access.tokens.some(({ role }) => role === 'operator')) return
-  const message = 'needs operators with names: list their certificates in access.operator, or their tokens'
-  context.addIssue({ code: 'custom', path: ['access', 'approvals'], message })
+/** The keys that say which callers are let in. */
+export interface AccessKeys {
+  readonly access?: AccessConfig | undefined
+  readonly tls?: { readonly ca?: string | undefined } | undefined
+}
+
+/** Whether only some callers have a role, because the configuration lists names or tokens for it. */
+export function isReserved(access: AccessConfig | undefined, role: CallerRole): boolean {
+  return access?.[role] !== undefined || access?.tokens.some((token) => token.role === role) === true
+}
+
+export function checkAccess({ access, tls }: AccessKeys, mistake: Mistake): void {
+  for (const role of ROLES)
+    if (access?.[role] !== undefined && tls?.ca === undefined)
+      mistake(`access.${role}`, 'lists certificate names, which need mutual TLS; set tls.ca, or use tokens')
+  // Without names of operators, every certificate could be the second person.
+  if (access?.approvals === 'againstDecision' && !isReserved(access, 'operator'))
+    mistake(
+      'access.approvals',
+      'needs operators with names: list their certificates in access.operator, or their tokens',
+    )
 }

@@ -191,3 +191,9 @@ test('a log in etcd needs its endpoints, and no data directory; its keys mean no
   const tls = loadConfig(file(`${onEtcd}${log.replaceAll('http:', 'https:')}  tls: { ca: ./etcd.crt }\n`)).log.tls
   expect(tls?.ca).toBe(join(directory, 'etcd.crt'))
 })
+
+test('a malformed address of the gateway is named with its line, beside the other mistakes', () => {
+  const message = mistakeIn(`${good}http: { listen: '7480' }\nresolver: { scanMs: 0 }\n`)
+  expect(message).toMatch(/:6:9: http\.listen: expected host:port/)
+  expect(message).toContain('resolver.scanMs')
+})

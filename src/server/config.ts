@@ -1,37 +1,13 @@
 import { hostname } from 'node:os'
 import * as z from 'zod'
-import {
-  isParticipantName,
-  MalformedIdError,
-  PARTICIPANT_NAME_RULE,
-  parseClusterId,
-  parseNodeId,
-} from '../base/index.ts'
-import { accessSchema, checkApprovals, ROLES } from './access-config.ts'
+import { isParticipantName, PARTICIPANT_NAME_RULE, parseClusterId, parseNodeId } from '../base/index.ts'
+import { accessSchema, checkAccess } from './access-config.ts'
+import { acrossKeys, address, checkedBy, type Mistake, oneOrMore } from './config-parts.ts'
 import { switchOf } from './config-values.ts'
 import { readDatabaseUrl } from './database-url.ts'
 import { checkGateway, gatewaySchema } from './gateway-config.ts'
 import { checkLog, lacksData, logSchema, NO_DATA } from './log-config.ts'
 import { checkHttp, serviceUrl } from './services/config-checks.ts'
-
-/** `host:port`, with IPv6 hosts in brackets. */
-export const address = z
-  .string()
-  .regex(/^(\[[0-9A-Fa-f:]+\]|[^:\s]+):\d{1,5}$/, 'expected host:port, for example 10.0.0.1:7400')
-  .refine((text) => Number(text.slice(text.lastIndexOf(':') + 1)) <= 65_535, 'a port is at most 65535')
-
-/** Runs an id parser and reports its error at the key. */
-export function checkedBy<In, Out>(schema: z.ZodType<In>, parse: (value: In) => Out) {
-  return schema.transform((value, context): Out => {
-    try {
-      return parse(value)
-    } catch (error) {
-      if (!(error instanceof MalformedIdError)) throw error
-      context.addIssue({ code: 'custom', message: error.message })
-      return z.NEVER
-    }
-  })
-}
 
 /** The default interval of the leader's heartbeats. */
 const HEARTBEAT_MS = 100
@@ -94,13 +70,11 @@ const participant = z.preprocess(
     .strictObject({
       name: participantName,
       /** Under mutual TLS: common names of certificates that may connect as this participant. Default: any. */
-      certificateNames: z
-        .preprocess((given) => (typeof given === 'string' ? [given] : given), z.array(z.string().min(1)).min(1))
-        .optional(),
+      certificateNames: oneOrMore(z.array(z.string().min(1)).min(1)).optional(),
       /**
        * One URL for each instance that the coordinators call. Without URLs the service connects to the coordinators.
        */
-      url: z.preprocess((given) => (typeof given === 'string' ? [given] : given), z.array(serviceUrl)).default([]),
+      url: oneOrMore(z.array(serviceUrl)).default([]),
       /** Signs the coordinators' requests; take it from the environment: `secret: ${PAYMENTS_SECRET}`. */
       secret: z.string().min(16, 'a secret has at least 16 characters').optional(),
       /** A bearer token, instead of a secret. */
@@ -115,7 +89,7 @@ const participant = z.preprocess(
       timeoutMs: milliseconds.max(60_000).default(5_000),
       concurrency: count.max(1_000).default(32),
     })
-    .superRefine(checkHttp),
+    .superRefine(acrossKeys(checkHttp)),
 )
 
 const tls = z.strictObject({
@@ -189,7 +163,7 @@ export const configSchema = z
       })
       .optional(),
     /** Transactions and the console over HTTP; see docs/reference/http.md. */
-    http: gatewaySchema(address).optional(),
+    http: gatewaySchema.optional(),
     /** How long a coordinator that is told to stop waits until the others are a majority without it; 0: not at all. */
     stop: z
       .strictObject({ waitMs: z.int('expected whole milliseconds').min(0).max(3_600_000).default(30_000) })
@@ -202,56 +176,38 @@ export const configSchema = z
     // Also when other keys have mistakes, so that all of them are named at once.
     when: ({ value }) => typeof value === 'object',
   })
-  .superRefine((config, context) => {
-    const ids = config.members.map((each) => each.id)
-    if (!ids.includes(config.node) && !config.join) {
-      context.addIssue({
-        code: 'custom',
-        path: ['members'],
-        message: `node ${config.node} is missing; add this node to the members, or correct node`,
-      })
-    }
-    if (!ids.includes(config.node) && config.join && config.listen === undefined) {
-      const message = 'is missing; a node that joins and is not in members needs the address to listen on'
-      context.addIssue({ code: 'custom', path: ['listen'], message })
-    }
-    if (config.join && ids.every((id) => id === config.node)) {
-      const message = 'a node that joins needs the address of an existing member'
-      context.addIssue({ code: 'custom', path: ['members'], message })
-    }
-    unique(ids, 'members', 'id', context)
-    const databases = config.resources.map((each) => each.name)
-    unique(databases, 'resources', 'name', context)
-    unique(
-      config.participants.map((each) => each.name),
-      'participants',
-      'name',
-      context,
-    )
-    for (const [index, { name, certificateNames }] of config.participants.entries()) {
-      const mistake = (key: string, message: string) =>
-        context.addIssue({ code: 'custom', path: ['participants', index, key], message })
-      if (databases.includes(name)) mistake('name', `${name} is already the name of a database in resources`)
-      if (certificateNames !== undefined && config.tls?.ca === undefined) {
-        mistake('certificateNames', 'needs mutual TLS; set tls.ca, so that every client must present a certificate')
+  .superRefine(
+    acrossKeys((config, mistake) => {
+      const ids = config.members.map(({ id }) => id)
+      if (!ids.includes(config.node) && !config.join)
+        mistake('members', `node ${config.node} is missing; add this node to the members, or correct node`)
+      if (!ids.includes(config.node) && config.join && config.listen === undefined)
+        mistake('listen', 'is missing; a node that joins and is not in members needs the address to listen on')
+      if (config.join && ids.every((id) => id === config.node))
+        mistake('members', 'a node that joins needs the address of an existing member')
+      unique(config.members, 'members', 'id', mistake)
+      unique(config.resources, 'resources', 'name', mistake)
+      unique(config.participants, 'participants', 'name', mistake)
+      for (const [index, { name, certificateNames }] of config.participants.entries()) {
+        const key = `participants.${index}`
+        if (config.resources.some((each) => each.name === name))
+          mistake(`${key}.name`, `${name} is already the name of a database in resources`)
+        if (certificateNames !== undefined && config.tls?.ca === undefined)
+          mistake(
+            `${key}.certificateNames`,
+            'needs mutual TLS; set tls.ca, so that every client must present a certificate',
+          )
       }
-    }
-    for (const role of ROLES) {
-      if (config.access?.[role] === undefined || config.tls?.ca !== undefined) continue
-      const message = 'lists certificate names, which need mutual TLS; set tls.ca, or use tokens'
-      context.addIssue({ code: 'custom', path: ['access', role], message })
-    }
-    checkGateway(config, context)
-    checkApprovals(config.access, context)
-    checkLog(config, context)
-    if (config.raft.heartbeatMs * 3 > config.raft.electionTimeoutMs) {
-      context.addIssue({
-        code: 'custom',
-        path: ['raft', 'electionTimeoutMs'],
-        message: 'must be at least three times raft.heartbeatMs, or a single lost packet starts an election',
-      })
-    }
-  })
+      checkAccess(config, mistake)
+      checkGateway(config, mistake)
+      checkLog(config, mistake)
+      if (config.raft.heartbeatMs * 3 > config.raft.electionTimeoutMs)
+        mistake(
+          'raft.electionTimeoutMs',
+          'must be at least three times raft.heartbeatMs, or a single lost packet starts an election',
+        )
+    }),
+  )
 
 /** Picks this machine's number from a file that all machines share: `{ host: number, … }`. */
 function ofThisHost(given: number | Readonly<Record<string, number>>, context: z.RefinementCtx): unknown {
@@ -264,11 +220,10 @@ function ofThisHost(given: number | Readonly<Record<string, number>>, context: z
   return z.NEVER
 }
 
-function unique(values: readonly unknown[], list: string, key: string, context: z.RefinementCtx): void {
-  for (const [index, value] of values.entries()) {
-    if (values.indexOf(value) === index) continue
-    context.addIssue({ code: 'custom', path: [list, index, key], message: `${String(value)} is listed twice` })
-  }
+function unique<Item>(items: readonly Item[], list: string, key: keyof Item & string, mistake: Mistake): void {
+  const values = items.map((item) => item[key])
+  for (const [index, value] of values.entries())
+    if (values.indexOf(value) !== index) mistake(`${list}.${index}.${key}`, `${String(value)} is listed twice`)
 }
 
 /** A valid configuration with its defaults. */

@@ -2,7 +2,7 @@ import { createHash, timingSafeEqual, type X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { type NodeId, resourceOfJoined } from '../base/index.ts'
 import type { Connection, Hello, RemoteParty } from '../transport/index.ts'
-import { type AccessConfig, type CallerRole, ROLES } from './access-config.ts'
+import { type AccessConfig, type AccessKeys, type CallerRole, isReserved, ROLES } from './access-config.ts'
 import { parseAddress } from './address.ts'
 
 /** The proven identity of the other side of a connection. */
@@ -69,11 +69,6 @@ export function actionOf(method: string, question: unknown): string {
 const OPERATORS: readonly CallerRole[] = ['operator']
 const EVERY_ROLE: ReadonlySet<CallerRole> = new Set(ROLES)
 
-interface AccessParts {
-  readonly access?: AccessConfig | undefined
-  readonly tls?: { readonly ca?: string | undefined } | undefined
-}
-
 /** Checks the rights of every connection, message and admin method. */
 export class InboundAccess {
   readonly #config: AccessConfig | undefined
@@ -85,13 +80,11 @@ export class InboundAccess {
   readonly #fleet: () => readonly string[]
 
   /** @param fleet the hosts of this fleet's coordinators */
-  constructor({ access, tls }: AccessParts, fleet: () => readonly string[] = () => []) {
+  constructor({ access, tls }: AccessKeys, fleet: () => readonly string[] = () => []) {
     this.#config = access
     this.#fleet = fleet
     this.#isMutual = tls?.ca !== undefined
-    this.#given = new Set(
-      ROLES.filter((role) => access?.[role] !== undefined || access?.tokens.some((token) => token.role === role)),
-    )
+    this.#given = new Set(ROLES.filter((role) => isReserved(access, role)))
   }
 
   /** Identifies the other end of an open connection. */

@@ -1,9 +1,8 @@
-export type { Logger as ServerLogger } from '../base/index.ts'
+export { isReserved } from './access-config.ts'
 export { askEtcd, type EtcdAnswer } from './ask-etcd.ts'
 export * from './asking/index.ts'
 export { type TakenBackup, takeBackup } from './backup-client.ts'
 export type { ServerConfig, ServerConfigInput } from './config.ts'
-export { ConfigError } from './config-error.ts'
 export { configKeys, loadConfig, loadConfigAs } from './config-file.ts'
 export type { Override } from './config-source.ts'
 export { databaseParticipant } from './database-participants.ts'
@@ -26,7 +25,6 @@ export {
 } from './offline.ts'
 export type { ServerSeams } from './seams.ts'
 export { CoordinatorServer } from './server.ts'
-
 export { askServices, type ServiceAnswer } from './services/ask-services.ts'
 export { HttpStatusError } from './services/http-call.ts'
 export type { HttpExchange, HttpPlace, HttpRequest, HttpResponse } from './services/http-exchange.ts'

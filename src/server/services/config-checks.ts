@@ -1,5 +1,6 @@
 import * as z from 'zod'
 import { isLoopback } from '../../base/index.ts'
+import type { Mistake } from '../config-parts.ts'
 
 /** A service's URL: scheme, host, port and path only. */
 export const serviceUrl = z.string().transform((text, context): string => {
@@ -25,8 +26,7 @@ interface HttpKeys {
 }
 
 /** Checks the keys of one service against each other. */
-export function checkHttp({ url, secret, token, ca, plainHttp }: HttpKeys, context: z.RefinementCtx): void {
-  const mistake = (key: string, message: string) => context.addIssue({ code: 'custom', path: [key], message })
+export function checkHttp({ url, secret, token, ca, plainHttp }: HttpKeys, mistake: Mistake): void {
   if (secret !== undefined && token !== undefined) mistake('token', 'set either secret or token, not both')
   for (const [key, value] of Object.entries({ secret, token, ca })) {
     if (value !== undefined && url.length === 0)

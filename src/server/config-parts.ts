@@ -1,0 +1,41 @@
+import * as z from 'zod'
+import { MalformedIdError } from '../base/index.ts'
+
+/** `host:port`, with IPv6 hosts in brackets. A mistake ends the checks, because later ones parse the address. */
+export const address = z
+  .string()
+  .regex(/^(\[[0-9A-Fa-f:]+\]|[^:\s]+):\d{1,5}$/, {
+    error: 'expected host:port, for example 10.0.0.1:7400',
+    abort: true,
+  })
+  .refine((text) => Number(text.split(':').at(-1)) <= 65_535, { error: 'a port is at most 65535', abort: true })
+
+/** A list of texts; a single one needs no brackets. */
+export function oneOrMore<List extends z.ZodType>(list: List) {
+  return z.preprocess((given: readonly string[] | string) => (typeof given === 'string' ? [given] : given), list)
+}
+
+/** Reports a mistake at a key, such as `participants.0.name`, below the value that is being checked. */
+export type Mistake = (key: string, message: string) => void
+
+/** Makes a check of several keys against each other fit `superRefine`. */
+export function acrossKeys<T>(check: (value: T, mistake: Mistake) => void) {
+  return (value: T, context: z.RefinementCtx): void =>
+    check(value, (key, message) => {
+      const path = key.split('.').map((part) => (/^\d+$/.test(part) ? Number(part) : part))
+      context.addIssue({ code: 'custom', path, message })
+    })
+}
+
+/** Runs an id parser and reports its error at the key. */
+export function checkedBy<In, Out>(schema: z.ZodType<In>, parse: (value: In) => Out) {
+  return schema.transform((value, context): Out => {
+    try {
+      return parse(value)
+    } catch (error) {
+      if (!(error instanceof MalformedIdError)) throw error
+      context.addIssue({ code: 'custom', message: error.message })
+      return z.NEVER
+    }
+  })
+}
