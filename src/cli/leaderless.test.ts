@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import type { NodeStatus } from '../server/index.ts'
-import { explainLeaderless, type StatusAnswer } from './leaderless.ts'
+import type { NodeStatus, StatusAnswer } from '../server/index.ts'
+import { explainLeaderless } from './leaderless.ts'
 
 const addressOf = (node: number) => `127.0.0.1:${7400 + node}`
 

@@ -1,11 +1,4 @@
-import type { NodeStatus } from '../server/asking/index.ts'
-
-/** One coordinator's status, or why there is none. */
-export interface StatusAnswer {
-  readonly address: string
-  readonly status?: NodeStatus
-  readonly error?: string
-}
+import type { NodeStatus, StatusAnswer } from '../server/asking/index.ts'
 
 const CAMPAIGNING: ReadonlySet<NodeStatus['role']> = new Set(['preCandidate', 'candidate'])
 const NO_LEADER =

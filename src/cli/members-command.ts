@@ -6,6 +6,7 @@ import {
   CoordinatorUnreachableError,
   type LeaderQuestions,
   parseAddress,
+  problemsOf,
 } from '../server/asking/index.ts'
 import { stderrColors, stdoutColors } from '../terminal/index.ts'
 import { askOnce, insist } from './ask-fleet.ts'
@@ -164,16 +165,20 @@ function roleOf({ nodeId, role }: Members['members'][number], leader: number | u
 }
 
 /** Why a member should not lead and how to fix it, or why the coordinator that answered can't connect to it. */
-function printTrouble({ nodeId, problems = [], failure }: Members['members'][number]): void {
+function printTrouble(member: Members['members'][number]): void {
+  const { nodeId, failure } = member
+  const problems = problemsOf(member)
   for (const { message, advice } of problems)
     console.log(`\n${stdoutColors.red(`Node ${nodeId} ${message}.`)}\n  ${advice}`)
   if (problems.length === 0 && failure !== undefined)
     console.log(stdoutColors.red(`\nNode ${nodeId} does not answer: ${failure}`))
 }
 
-function stateOf({ alive, connected, doubtful, rebuilding, problems }: Members['members'][number]): string {
+function stateOf(member: Members['members'][number]): string {
+  const { alive, connected, doubtful, rebuilding } = member
+  const problems = problemsOf(member)
   if (doubtful === true || rebuilding) return rebuilding ? 'rebuilding' : 'lost part of its log'
-  if (alive !== false && problems?.[0] !== undefined) return problems.map(({ state }) => state).join(', ')
+  if (problems.length > 0) return problems.map(({ state }) => state).join(', ')
   if (alive === undefined) return connected ? 'connected' : 'not connected'
   return alive ? 'alive' : 'no answer'
 }

@@ -1,10 +1,9 @@
 import type { Command } from 'commander'
-import { toError } from '../base/index.ts'
-import { askStatus, type LateDecisions, type NodeStatus } from '../server/asking/index.ts'
+import { type LateDecisions, leaderOf, type NodeStatus, type StatusAnswer, tryStatus } from '../server/asking/index.ts'
 import { stdoutColors } from '../terminal/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
-import { explainLeaderless, type StatusAnswer } from './leaderless.ts'
+import { explainLeaderless } from './leaderless.ts'
 import { describeBytes, describeMs, printTable, report } from './output.ts'
 
 const NO_RESOURCES =
@@ -15,22 +14,14 @@ export function addStatusCommand(program: Command): void {
   addCoordinatorOptions(program.command('status'))
     .description('show the state of coordinators, transactions, databases and participants')
     .action(async (flags: CoordinatorFlags) => {
-      const answers = await Promise.all(flags.coordinators.map((address) => ask(address, flags)))
+      const answers = await Promise.all(flags.coordinators.map((address) => tryStatus(address, askOptions(flags))))
       report(flags, answers, print)
       if (answers.every(({ status }) => status === undefined)) process.exitCode = ExitCode.unavailable
     })
 }
 
-async function ask(address: string, flags: CoordinatorFlags): Promise<StatusAnswer> {
-  try {
-    return { address, status: await askStatus(address, askOptions(flags)) }
-  } catch (error) {
-    return { address, error: toError(error).message }
-  }
-}
-
 function print(answers: readonly StatusAnswer[]): void {
-  const leader = answers.find(({ status }) => status?.serving)?.status
+  const leader = leaderOf(answers)
   printTable(
     ['NODE', 'ADDRESS', 'ROLE', 'TERM', 'COMMIT', 'APPLIED', 'LAG', 'LOG', 'MEMORY', 'UP'],
     answers.map((answer) => row(answer, leader)),

@@ -1,12 +1,6 @@
-import { toError } from '../base/index.ts'
-import { type AskOptions, askStatus, type NodeStatus } from '../server/index.ts'
+import { type AskOptions, type NodeStatus, type StatusAnswer, tryStatus } from '../server/index.ts'
 
-/** One coordinator's status, or the reason why there is none. */
-export interface CoordinatorAnswer {
-  readonly address: string
-  readonly status: NodeStatus | undefined
-  /** Set if it did not answer. */
-  readonly error: string | undefined
+export interface CoordinatorAnswer extends StatusAnswer {
   /** This machine's clock before the question and after the answer. */
   readonly askedMs: number
   readonly answeredMs: number
@@ -34,10 +28,5 @@ function membersOf(status: NodeStatus | undefined): readonly string[] {
 
 async function askOne(address: string, options: AskOptions): Promise<CoordinatorAnswer> {
   const askedMs = Date.now()
-  try {
-    const status = await askStatus(address, options)
-    return { address, status, error: undefined, askedMs, answeredMs: Date.now() }
-  } catch (error) {
-    return { address, status: undefined, error: toError(error).message, askedMs, answeredMs: Date.now() }
-  }
+  return { ...(await tryStatus(address, options)), askedMs, answeredMs: Date.now() }
 }

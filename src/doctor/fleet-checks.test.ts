@@ -137,3 +137,15 @@ test('a member that can not lead is named with what is wrong, by the word of the
   expect(worse(findings)).toEqual(['warning unfitToLead', 'error memberUnreachable'])
   expect(findings.map(({ message }) => message)).toContain('Node 3 has a trouble: unreachable.')
 })
+
+test('the last health report of a member that has died does not count', () => {
+  const problems = [{ kind: 'unreachable', state: '', message: 'runs, but can’t be reached', advice: '' } as const]
+  const [one, two, three] = voters(1, 2, 3)
+  const members = [one!, two!, { ...three!, alive: false, problems }]
+  expect(worse(checkFleetAnswers([answerOf(1, { members }), answerOf(2)], THREE))).toEqual(['warning votersMissing'])
+})
+
+test('of two coordinators that say they lead, the one with the higher term does', () => {
+  const findings = checkFleetAnswers([answerOf(1), answerOf(2, { serving: true, term: 5 }), answerOf(3)], THREE)
+  expect(findings.map(({ message }) => message)).toContain('Node 2 is the leader, term 5.')
+})

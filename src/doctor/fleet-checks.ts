@@ -1,4 +1,4 @@
-import type { ConfiguredResource, NodeStatus, ServerConfig } from '../server/index.ts'
+import { type ConfiguredResource, type NodeStatus, problemsOf, type ServerConfig } from '../server/index.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import { type Finding, Findings } from './finding.ts'
 import { checkParticipants } from './participant-checks.ts'
@@ -18,27 +18,26 @@ export function checkFleetAnswers(answers: readonly CoordinatorAnswer[], config:
     )
     return findings.found
   }
-  checkLeader(present, findings)
+  const latest = newest(present)
+  checkLeader(latest, findings)
   checkQuorum(present, findings)
-  checkMembers(present, config, findings)
-  checkHealth(present, findings)
+  checkMembers(latest, config, findings)
+  checkHealth(latest, findings)
   checkReleases(present, findings)
   checkSameResources(present, findings)
-  const leader = present.find(({ serving }) => serving)
-  if (leader !== undefined) checkParticipants(leader, findings)
-  checkLeftovers(present, findings)
+  if (latest.serving) checkParticipants(latest, findings)
+  checkLeftovers(latest, findings)
   return findings.found
 }
 
-function checkLeader(present: readonly NodeStatus[], findings: Findings): void {
-  const leader = present.find(({ serving }) => serving)
-  if (leader === undefined)
+function checkLeader({ serving, node, term }: NodeStatus, findings: Findings): void {
+  if (!serving)
     findings.error(
       'noLeader',
       'None of the coordinators that answer is the leader, so nothing can be decided now.',
       'Run this again: an election takes less than a second. If there is still no leader, a majority is missing.',
     )
-  else findings.ok('leader', `Node ${leader.node} is the leader, term ${leader.term}.`)
+  else findings.ok('leader', `Node ${node} is the leader, term ${term}.`)
 }
 
 function checkQuorum(present: readonly NodeStatus[], findings: Findings): void {
@@ -79,8 +78,8 @@ function checkSpares(present: readonly NodeStatus[], known: number, findings: Fi
 }
 
 /** Outdated members in the file only matter when it starts a new fleet, a new node or this command. */
-function checkMembers(present: readonly NodeStatus[], { members, node }: ServerConfig, findings: Findings): void {
-  const known = newest(present).members.map((each) => `${each.node}=${each.address}`)
+function checkMembers(latest: NodeStatus, { members, node }: ServerConfig, findings: Findings): void {
+  const known = latest.members.map((each) => `${each.node}=${each.address}`)
   const written = members.map(({ id, address }) => `${id}=${address}`)
   const missing = known.filter((each) => !written.includes(each))
   const extra = written.filter((each) => !known.includes(each))
@@ -90,7 +89,7 @@ function checkMembers(present: readonly NodeStatus[], { members, node }: ServerC
       `The configuration and the fleet name different members${missing.length > 0 ? `; only the fleet: ${missing.join(', ')}` : ''}${extra.length > 0 ? `; only the configuration: ${extra.join(', ')}` : ''}.`,
       'The fleet’s own list counts (concordat members list). Copy it into the configuration files, which commands and new nodes read.',
     )
-  else if (!newest(present).members.some((each) => each.node === node))
+  else if (!latest.members.some((each) => each.node === node))
     findings.warning(
       'notMember',
       `Node ${node}, which this configuration is for, is not a member.`,
@@ -100,11 +99,11 @@ function checkMembers(present: readonly NodeStatus[], { members, node }: ServerC
 }
 
 /** Problems that the members report about each other, even about one that this machine can't reach. */
-function checkHealth(present: readonly NodeStatus[], findings: Findings): void {
-  for (const { node, problems = [] } of newest(present).members)
-    for (const { kind, message, advice } of problems)
-      if (kind === 'unreachable') findings.error('memberUnreachable', `Node ${node} ${message}.`, advice)
-      else findings.warning('unfitToLead', `Node ${node} ${message}.`, advice)
+function checkHealth({ members }: NodeStatus, findings: Findings): void {
+  for (const member of members)
+    for (const { kind, message, advice } of problemsOf(member))
+      if (kind === 'unreachable') findings.error('memberUnreachable', `Node ${member.node} ${message}.`, advice)
+      else findings.warning('unfitToLead', `Node ${member.node} ${message}.`, advice)
 }
 
 function checkReleases(present: readonly NodeStatus[], findings: Findings): void {
@@ -167,8 +166,7 @@ function byPlace(
 }
 
 /** Reports what needs an operator. */
-function checkLeftovers(present: readonly NodeStatus[], findings: Findings): void {
-  const { transactions, guard } = newest(present)
+function checkLeftovers({ transactions, guard }: NodeStatus, findings: Findings): void {
   const { settlements = 0 } = transactions
   if (transactions.heuristics > 0)
     findings.warning(
@@ -192,12 +190,7 @@ function checkLeftovers(present: readonly NodeStatus[], findings: Findings): voi
 
 /** The status of the leader, or of the most up-to-date node. */
 function newest(present: readonly NodeStatus[]): NodeStatus {
-  const [first, ...others] = present as [NodeStatus, ...NodeStatus[]]
-  const rank = ({ serving, term, lastApplied }: NodeStatus): readonly number[] => [serving ? 1 : 0, term, lastApplied]
-  return others.reduce((best, each) => (isAhead(rank(each), rank(best)) ? each : best), first)
-}
-
-function isAhead(a: readonly number[], b: readonly number[]): boolean {
-  const at = a.findIndex((value, index) => value !== b[index])
-  return at >= 0 && a[at]! > b[at]!
+  return present.toSorted(
+    (a, b) => Number(b.serving) - Number(a.serving) || b.term - a.term || b.lastApplied - a.lastApplied,
+  )[0]!
 }

@@ -4,7 +4,7 @@ import { isIP } from 'node:net'
 import { parseAddress, toError } from '../base/index.ts'
 import { askKvStatus, type KvStatus } from '../kv/index.ts'
 import type { KvConfig } from '../participant/index.ts'
-import type { AskOptions } from '../server/index.ts'
+import { type AskOptions, leaderOf } from '../server/index.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import type { WriteTimes } from './disk-probe.ts'
 import { type Finding, Findings } from './finding.ts'
@@ -73,7 +73,7 @@ function judgeStatus(status: KvStatus, { name, cluster, listen }: KvConfig, find
 /** Checks that the participant is connected to the leader, once, and acknowledges its decisions. */
 export function checkTakesPart(name: string, answers: readonly CoordinatorAnswer[]): readonly Finding[] {
   const findings = new Findings(`participant ${name}`)
-  const leader = answers.find(({ status }) => status?.serving)?.status
+  const leader = leaderOf(answers)
   const known = leader?.participants?.find((each) => each.name === name)
   if (leader === undefined)
     findings.error(

@@ -1,4 +1,5 @@
-import { type AskOptions, askStatus } from './admin-client.ts'
+import type { AskOptions } from './admin-client.ts'
+import { tryStatus } from './status-answers.ts'
 
 /** A feature in the status of coordinators that can read the records of settlements. */
 export const SETTLEMENTS = 'settlements'
@@ -13,14 +14,6 @@ export interface Release {
  * Asks coordinators whether they support settlements. Answers are not cached, because a coordinator may be upgraded.
  */
 export async function askReleases(addresses: readonly string[], options: AskOptions): Promise<readonly Release[]> {
-  return await Promise.all(
-    addresses.map(async (address) => {
-      try {
-        const { features = [] } = await askStatus(address, options)
-        return { address, knows: features.includes(SETTLEMENTS) }
-      } catch {
-        return { address, knows: undefined }
-      }
-    }),
-  )
+  const answers = await Promise.all(addresses.map((address) => tryStatus(address, options)))
+  return answers.map(({ address, status }) => ({ address, knows: status && !!status.features?.includes(SETTLEMENTS) }))
 }

@@ -186,3 +186,17 @@ test.runIf(isLongRun)('without a leader, list says what was heard last, and that
   expect(stdout).toMatch(/^NODE +ROLE/)
   expect(stderr).toMatch(/No leader answers.*out of date/)
 })
+
+test('the list of members does not say that a killed node runs', async () => {
+  const fleet = await startThree(0)
+  const { node: leader } = await fleet.leader()
+  const victim = (leader % 3) + 1
+  const member = async () => (await fleet.leader()).members.find(({ node }) => node === victim)
+  // Members report their health once a second, and the leader keeps the last report for five.
+  await until('it has reported', async () => (await fleet.leader()).uptimeMs > 2_500)
+  await fleet.kill(victim)
+  await until('its last report meets those of the others', async () => (await member())?.problems?.length === 1)
+  const { stdout } = await ask(fleet, 'members', 'list')
+  expect(stdout).toContain(`Node ${victim} does not answer`)
+  expect(stdout).not.toContain('runs, but')
+})

@@ -1,21 +1,19 @@
-import { type Clock, toError } from '../../base/index.ts'
+import type { Clock } from '../../base/index.ts'
 import {
   type ApprovableOrder,
   type AskOptions,
   askLeader,
   askOwnInDoubt,
-  askStatus,
   type InDoubtAnswer,
+  leaderOf,
   type NodeStatus,
   type ServerConfig,
+  type StatusAnswer,
+  tryStatus,
 } from '../../server/index.ts'
 
-/** A coordinator's answer, or why it did not answer. */
-export interface SeenCoordinator {
-  readonly address: string
-  readonly node: number | undefined
-  readonly status: NodeStatus | undefined
-  readonly error: string | undefined
+export interface SeenCoordinator extends StatusAnswer {
+  readonly node: number
   /** Of one that does not answer: when it last answered this gateway, which asks only while a page is open. */
   readonly lastSeenMs?: number | undefined
 }
@@ -79,13 +77,10 @@ export class FleetObserver {
   }
 
   async #ask(node: number, address: string): Promise<SeenCoordinator> {
-    try {
-      const status = await askStatus(address, { ...this.#parts.ask, timeoutMs: STATUS_MS_MAX })
-      this.#seenMs.set(node, this.#parts.clock.wallMs())
-      return { address, node: status.node, status, error: undefined }
-    } catch (thrown) {
-      return { address, node, status: undefined, error: toError(thrown).message, lastSeenMs: this.#seenMs.get(node) }
-    }
+    const answer = await tryStatus(address, { ...this.#parts.ask, timeoutMs: STATUS_MS_MAX })
+    if (answer.status === undefined) return { ...answer, node, lastSeenMs: this.#seenMs.get(node) }
+    this.#seenMs.set(node, this.#parts.clock.wallMs())
+    return { ...answer, node: answer.status.node }
   }
 
   /** The members change while the configuration file stays as it was. */
@@ -115,10 +110,4 @@ export class FleetObserver {
     const own = answering.find(({ node }) => node === this.#parts.config.node) ?? answering[0]
     return own && (await askOwnInDoubt(own.address, question, options).catch(() => undefined))
   }
-}
-
-/** The coordinator that decides. An old leader may not know yet that it lost, so the highest term counts. */
-export function leaderOf(coordinators: readonly SeenCoordinator[]): NodeStatus | undefined {
-  const serving = coordinators.flatMap(({ status }) => (status?.serving === true ? [status] : []))
-  return serving.sort((a, b) => b.term - a.term)[0]
 }

@@ -26,5 +26,6 @@ export type {
   ResourceStatus,
   TransactionCounts,
 } from '../status.ts'
+export { leaderOf, problemsOf, type StatusAnswer, tryStatus } from '../status-answers.ts'
 export type { TransactionTimesView } from '../transaction-times.ts'
 export { typedPath } from '../typed-path.ts'

@@ -1,7 +1,13 @@
 import { resourceOfJoined, txidTimeMs } from '../../../base/index.ts'
-import type { Caller, DecisionRates, SettleAnswer, SettlementsAnswer } from '../../../server/index.ts'
+import {
+  type Caller,
+  type DecisionRates,
+  leaderOf,
+  type SettleAnswer,
+  type SettlementsAnswer,
+} from '../../../server/index.ts'
 import type { Knowledge, Settlement } from '../../../txn/index.ts'
-import { leaderOf, type Observation } from '../fleet-observer.ts'
+import type { Observation } from '../fleet-observer.ts'
 import { type BranchCard, branchCard } from './branch-card.ts'
 import { type NodeRow, nodeRows, type PlaceRow, placeRows, YOUNG_MS } from './rows.ts'
 import { type Timeline, timelineOf } from './timeline.ts'

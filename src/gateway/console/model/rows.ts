@@ -1,4 +1,5 @@
-import { leaderOf, type Observation, type SeenCoordinator } from '../fleet-observer.ts'
+import { leaderOf } from '../../../server/index.ts'
+import type { Observation, SeenCoordinator } from '../fleet-observer.ts'
 
 /** Younger branches are normal: every transaction is prepared for some milliseconds. */
 export const YOUNG_MS = 1_000
@@ -16,7 +17,7 @@ export interface PlaceRow {
 }
 
 export interface NodeRow {
-  readonly node: number | undefined
+  readonly node: number
   readonly address: string
   readonly role: string
   readonly version: string | undefined

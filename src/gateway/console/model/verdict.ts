@@ -1,5 +1,11 @@
-import type { InDoubtBranch, InDoubtResource, NodeStatus } from '../../../server/index.ts'
-import { leaderOf, type Observation } from '../fleet-observer.ts'
+import {
+  type InDoubtBranch,
+  type InDoubtResource,
+  leaderOf,
+  type NodeStatus,
+  problemsOf,
+} from '../../../server/index.ts'
+import type { Observation } from '../fleet-observer.ts'
 import { obstacleOf } from './obstacle.ts'
 import { count, list } from './words.ts'
 
@@ -41,10 +47,12 @@ export function verdict(seen: Observation): readonly Finding[] {
 
 function deciding({ coordinators }: Observation, leader: NodeStatus | undefined): readonly Finding[] {
   // A node that runs at a wrong address has a finding of its own, and starting it would not help.
-  const misplaced = running(leader).filter(({ problems }) => problems?.some(({ kind }) => kind === 'unreachable'))
+  const misplaced = (leader?.members ?? []).filter((each) =>
+    problemsOf(each).some(({ kind }) => kind === 'unreachable'),
+  )
   const silent = coordinators
     .filter(({ node, status }) => status === undefined && !misplaced.some((each) => each.node === node))
-    .map(({ node }) => node ?? 0)
+    .map(({ node }) => node)
   const who = `${silent.length === 1 ? 'Node' : 'Nodes'} ${list(silent)}`
   const away = silent.length === 1 ? `${who} does not answer` : `${who} do not answer`
   const them = silent.length === 1 ? 'it' : 'them'
@@ -147,14 +155,9 @@ function places({ inDoubt }: Observation): readonly Finding[] {
   })
 }
 
-/** The leader keeps the last problems of a dead member for some seconds. */
-function running(leader: NodeStatus | undefined): NodeStatus['members'] {
-  return leader?.members.filter(({ alive }) => alive !== false) ?? []
-}
-
 function members(leader: NodeStatus | undefined): readonly Finding[] {
-  return running(leader).flatMap(({ node, problems = [] }) =>
-    problems
+  return (leader?.members ?? []).flatMap(({ node, ...member }) =>
+    problemsOf(member)
       .filter(({ kind }) => kind !== 'diskFull')
       .map(
         ({ message, advice }): Finding => ({ level: 'warn', text: `Node ${node} ${message}.`, advice, page: 'fleet' }),

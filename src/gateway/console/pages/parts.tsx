@@ -100,7 +100,7 @@ export function Nodes({ nodes, nowMs }: { readonly nodes: readonly NodeRow[] } &
     <Table caption="Coordinators" heads={['Node', 'State', 'Address', 'Behind', 'Release', 'Up', 'Memory', 'Log']}>
       {nodes.map(({ node, address, role, lag, version, upSinceMs, memoryBytes, logBytes, error, lastSeenMs }) => (
         <tr key={address}>
-          <th scope="row">{node ?? '?'}</th>
+          <th scope="row">{node}</th>
           <td class={error !== undefined ? 'bad' : role === 'leads' ? 'leader' : ''} title={error}>
             {role}
             {lastSeenMs !== undefined && `, last seen ${span(nowMs - lastSeenMs)} ago`}

@@ -1,0 +1,33 @@
+import { toError } from '../base/index.ts'
+import { type AskOptions, askStatus } from './admin-client.ts'
+import type { MemberStatus, NodeStatus } from './status.ts'
+
+/** One coordinator's status, or why there is none. */
+export interface StatusAnswer {
+  readonly address: string
+  readonly status?: NodeStatus | undefined
+  readonly error?: string | undefined
+}
+
+/** Asks one coordinator for its status. Never rejects. */
+export async function tryStatus(address: string, options: AskOptions): Promise<StatusAnswer> {
+  try {
+    return { address, status: await askStatus(address, options) }
+  } catch (thrown) {
+    return { address, error: toError(thrown).message }
+  }
+}
+
+/** The coordinator that decides. An old leader may not know yet that it lost, so the highest term counts. */
+export function leaderOf(answers: readonly Pick<StatusAnswer, 'status'>[]): NodeStatus | undefined {
+  const serving = answers.flatMap(({ status }) => (status?.serving === true ? [status] : []))
+  return serving.sort((a, b) => b.term - a.term)[0]
+}
+
+/** Why a running member should not lead. The leader keeps the last report of a dead member for some seconds. */
+export function problemsOf({
+  alive,
+  problems = [],
+}: Pick<MemberStatus, 'alive' | 'problems'>): NonNullable<MemberStatus['problems']> {
+  return alive === false ? [] : problems
+}
