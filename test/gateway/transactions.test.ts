@@ -143,12 +143,16 @@ test('a service gets a ticket, and ordinary mistakes get an answer that says wha
     ['/v1/transactions', { participants: ['north'], timeoutMs: 90_000 }, /timeoutMs: /],
     [`/v1/transactions/${txid}/commit`, {}, /branches: /],
     ['/v1/transactions/one/commit', { branches: [] }, /expected a txid/],
+    [`/v1/transactions/${txid}/branches/0/settle`, { action: 'abort', reason: ' ' }, /reason: say why/],
+    [`/v1/transactions/${txid}/acknowledge`, {}, /reason: /],
   ] as const
   for (const [path, body, words] of mistakes) {
     const answer = await post(url(path), body)
     expect(answer).toMatchObject({ status: 400, body: { code: 'HTTP_BODY_INVALID', retryable: false } })
     expect(answer.body.message).toMatch(words)
   }
+  const impatient = await get(url(`/v1/transactions/${txid}?waitMs=soon`))
+  expect(impatient).toMatchObject({ status: 400, body: { message: 'waitMs: expected a number from 0 to 30000' } })
   const large = await post(url('/v1/transactions'), { participants: ['x'.repeat(70_000)] })
   expect(large).toMatchObject({ status: 413, body: { message: 'a body has at most 65536 bytes' } })
 })

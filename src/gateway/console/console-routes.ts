@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto'
-import { type Clock, type Txid, toError } from '../../base/index.ts'
-import { type AskOptions, askLeader, CoordinatorUnreachableError, type ServerConfig } from '../../server/index.ts'
+import { type Txid, toError } from '../../base/index.ts'
+import { askLeader, CoordinatorUnreachableError } from '../../server/index.ts'
 import { assetRoutes } from '../assets.ts'
-import { type Answer, json, problem } from '../http/answer.ts'
+import { type Answer, InvalidRequestError, json } from '../http/answer.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'
 import { txidSchema } from '../transactions/schemas.ts'
-import { FleetObserver, type Observation } from './fleet-observer.ts'
+import { FleetObserver, type FleetObserverParts, type Observation } from './fleet-observer.ts'
 import {
   byHandPage,
   type Frame,
@@ -25,14 +25,8 @@ const LOOK_MS_MAX = 1_500
 /** Orders on the page about what was done by hand. */
 const LISTED_MAX = 200
 
-export interface ConsoleParts {
-  readonly config: Pick<ServerConfig, 'cluster' | 'node' | 'members' | 'access'>
-  readonly ask: Omit<AskOptions, 'timeoutMs'>
-  readonly clock: Clock
-}
-
 /** The pages for operators. A page asks its own address for JSON to stay current. */
-export function consoleRoutes(parts: ConsoleParts): readonly Route[] {
+export function consoleRoutes(parts: FleetObserverParts): readonly Route[] {
   const observer = new FleetObserver(parts)
   const page = (
     path: string,
@@ -50,7 +44,7 @@ export function consoleRoutes(parts: ConsoleParts): readonly Route[] {
   })
   const options = { ...parts.ask, timeoutMs: SETTLE_MS_MAX }
   const transaction = page('/transactions/{txid}', '../', async (seen, frame, { parameters }) => {
-    const txid = parameters.txid as Txid
+    const txid = txidIn(parameters.txid ?? '')
     const question = { method: 'settle', txid, cluster: undefined, waitMs: LOOK_MS_MAX } as const
     const answer = await askLeader(answering(seen.coordinators), question, options).catch(explain)
     return transactionPage(txid, answer, seen, frame)
@@ -69,7 +63,7 @@ export function consoleRoutes(parts: ConsoleParts): readonly Route[] {
       action: 'in-doubt',
       handle: ({ query }) => findTransaction(query.get('txid') ?? ''),
     },
-    { ...transaction, handle: (request) => refuseTxid(request.parameters.txid ?? '') ?? transaction.handle(request) },
+    transaction,
     ...operatorRoutes({
       addresses: async () => answering((await observer.look()).coordinators),
       ask: parts.ask,
@@ -103,12 +97,12 @@ function answerWith(page: Page, home: string, nowMs: number, { headers }: Gatewa
 /** Operators find a gid in their database, and a txid in a log. */
 function findTransaction(text: string): Answer {
   const txid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/.exec(text.toLowerCase())?.[0] ?? text.trim()
-  const headers = { location: `transactions/${txid}` }
-  return refuseTxid(txid) ?? { status: 303, type: 'text/plain', body: '', headers }
+  return { status: 303, type: 'text/plain', body: '', headers: { location: `transactions/${txidIn(txid)}` } }
 }
 
-function refuseTxid(text: string): Answer | undefined {
-  if (txidSchema.safeParse(text).success) return undefined
-  const message = `the text ${JSON.stringify(text.slice(0, 100))} is neither a txid nor a gid (cdt_…)`
-  return problem(400, 'HTTP_BODY_INVALID', message)
+/** @throws InvalidRequestError */
+function txidIn(text: string): Txid {
+  const { data } = txidSchema.safeParse(text)
+  if (data !== undefined) return data
+  throw new InvalidRequestError(`the text ${JSON.stringify(text.slice(0, 100))} is neither a txid nor a gid (cdt_…)`)
 }

@@ -8,7 +8,7 @@ import {
   type LeaderQuestionName,
   type LeaderQuestions,
 } from '../../server/index.ts'
-import { type Answer, json, problem } from '../http/answer.ts'
+import { type Answer, json, problem, read } from '../http/answer.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'
 import { acknowledgeRequest, settleRequest, txidSchema } from '../transactions/schemas.ts'
 import { describeResult } from './model/words.ts'
@@ -57,9 +57,9 @@ export function operatorRoutes(parts: OperatorRoutesParts): readonly Route[] {
       handle: order(
         ({ parameters, body, caller }) => ({
           method: 'settle.force',
-          txid: txidSchema.parse(parameters.txid),
-          branch: branchNumber.parse(parameters.branch),
-          ...settleRequest.parse(body),
+          txid: read(txidSchema, parameters.txid),
+          branch: read(branchNumber, parameters.branch),
+          ...read(settleRequest, body),
           by: caller.name ?? 'the console',
           waitMs: STEP_MS_MAX,
         }),
@@ -73,8 +73,8 @@ export function operatorRoutes(parts: OperatorRoutesParts): readonly Route[] {
       handle: order(
         ({ parameters, body, caller }) => ({
           method: 'settle.acknowledge',
-          txid: txidSchema.parse(parameters.txid),
-          ...acknowledgeRequest.parse(body),
+          txid: read(txidSchema, parameters.txid),
+          ...read(acknowledgeRequest, body),
           by: caller.name ?? 'the console',
         }),
         () => 'Acknowledged.',
@@ -93,7 +93,6 @@ export function operatorRoutes(parts: OperatorRoutesParts): readonly Route[] {
 }
 
 function refusalOf(thrown: unknown): Answer {
-  if (thrown instanceof z.ZodError) return problem(400, 'HTTP_BODY_INVALID', z.prettifyError(thrown))
   if (thrown instanceof CoordinatorUnreachableError) return problem(503, thrown.code, thrown.message)
   if (!(thrown instanceof AdminRefusedError)) throw thrown
   const { refusal, message, retryable } = thrown

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { get } from 'node:http'
+import { get, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import v8 from 'node:v8'
@@ -63,4 +63,25 @@ test('a request that only waits is answered when the server closes', async () =>
   await waiting.promise
   await server.close()
   expect(JSON.parse(await answer)).toEqual({ closed: true })
+})
+
+test('a caller that hangs up in the middle of its body is no failure of the gateway', async () => {
+  const errors: string[] = []
+  const answered = deferred<number>()
+  const server = new HttpServer({
+    admission: new Admission(new InboundAccess({}), new SignIns(systemClock, 'cookie'), []),
+    routes: [{ method: 'POST', path: '/', action: undefined, handle: () => json(200, {}) }],
+    renderRefusal: () => '',
+    tls: undefined,
+    logger: { ...silentLogger, error: (_, message) => void errors.push(message) },
+    answered: (_, status) => answered.resolve(status),
+  })
+  const port = await server.listen({ host: '127.0.0.1', port: 0 })
+  onTestFinished(() => server.close())
+  const headers = { 'content-length': 99, expect: '100-continue' }
+  const sent = request({ host: '127.0.0.1', port, method: 'POST', headers }).on('error', () => {})
+  await once(sent, 'continue')
+  sent.destroy()
+  expect(await answered.promise).toBe(400)
+  expect(errors).toEqual([])
 })

@@ -2,10 +2,10 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { type Logger, toError } from '../../base/index.ts'
+import { type Logger, readAtMost, toError } from '../../base/index.ts'
 import { type Endpoint, type RemoteParty, TlsMaterial, type TlsOptions } from '../../transport/index.ts'
 import type { Admission } from './admission.ts'
-import { type Answer, problem } from './answer.ts'
+import { type Answer, InvalidRequestError, problem } from './answer.ts'
 import { findRoute, type Route } from './route.ts'
 
 /** The limit of a request's body, in bytes. */
@@ -93,6 +93,7 @@ export class HttpServer {
     const { routes, answered } = this.#parts
     const begunMs = answered === undefined ? 0 : performance.now()
     const made = await this.#answer(request, response).catch((thrown: unknown) => {
+      if (thrown instanceof InvalidRequestError) return thrown.answer
       this.#parts.logger.error({ err: toError(thrown) }, 'the gateway could not answer a request')
       return problem(500, 'INTERNAL', 'the gateway failed; its log says why. What was asked for may still take effect')
     })
@@ -133,10 +134,8 @@ export class HttpServer {
     const caller = admission.callerOf(remote, method, headers)
     const refusal = admission.refuse(caller, found.route.action, headers)
     if (refusal !== undefined) return refusal
-    const read = method === 'POST' ? await readJson(request) : { body: {} }
-    if ('refusal' in read) return read.refusal
+    const body = method === 'POST' ? await readJson(request) : {}
     const { route, parameters } = found
-    const { body } = read
     const over = new AbortController()
     response.once('close', () => over.abort())
     if (!this.#server.listening) over.abort()
@@ -176,24 +175,19 @@ function remoteOf(socket: Socket): RemoteParty {
   return { address, ...(certificate !== undefined && { certificate }) }
 }
 
-/** Browsers send JSON across sites only after asking, and this gateway never agrees. */
-async function readJson(request: IncomingMessage): Promise<{ readonly body: unknown } | { readonly refusal: Answer }> {
-  const refuse = (...given: Parameters<typeof problem>) => ({ refusal: problem(...given) })
-  const type = request.headers['content-type'] ?? ''
-  const chunks: Buffer[] = []
-  let bytes = 0
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    bytes += chunk.length
-    if (bytes > BODY_BYTES_MAX)
-      return refuse(413, 'HTTP_BODY_INVALID', `a body has at most ${BODY_BYTES_MAX} bytes`, { connection: 'close' })
-    chunks.push(chunk)
-  }
-  if (bytes === 0) return { body: {} }
-  if (!/^application\/json\s*(;|$)/i.test(type))
-    return refuse(415, 'HTTP_BODY_INVALID', 'send JSON, with the header "content-type: application/json"')
+/** Browsers send JSON across sites only after asking, and this gateway never agrees. @throws InvalidRequestError */
+async function readJson(request: IncomingMessage): Promise<unknown> {
+  const body = await readAtMost(request, BODY_BYTES_MAX).catch(() => {
+    throw new InvalidRequestError('the body broke off')
+  })
+  if (body === undefined)
+    throw new InvalidRequestError(`a body has at most ${BODY_BYTES_MAX} bytes`, 413, { connection: 'close' })
+  if (body.length === 0) return {}
+  if (!/^application\/json\s*(;|$)/i.test(request.headers['content-type'] ?? ''))
+    throw new InvalidRequestError('send JSON, with the header "content-type: application/json"', 415)
   try {
-    return { body: JSON.parse(Buffer.concat(chunks).toString('utf8')) }
+    return JSON.parse(body.toString('utf8'))
   } catch (error) {
-    return refuse(400, 'HTTP_BODY_INVALID', `the body is not valid JSON: ${toError(error).message}`)
+    throw new InvalidRequestError(`the body is not valid JSON: ${toError(error).message}`)
   }
 }

@@ -15,6 +15,9 @@ const isTxid = (text: string): boolean => {
   }
 }
 
+const WAIT_RULE = `waitMs: expected a number from 0 to ${WAIT_MS_MAX}`
+export const waitMsSchema = z.coerce.number(WAIT_RULE).min(0, WAIT_RULE).max(WAIT_MS_MAX, WAIT_RULE)
+
 export const txidSchema = z
   .string()
   .refine(isTxid, 'expected a txid, as POST /v1/transactions returns it')

@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto'
-import type * as z from 'zod'
 import {
   type BranchId,
   type Clock,
@@ -13,11 +12,11 @@ import {
 import { type CoordinatorClient, type Reply, refusal } from '../../coordinator/index.ts'
 import { databaseParticipant, type ServerConfig } from '../../server/index.ts'
 import type { BranchRecord } from '../../txn/index.ts'
-import { type Answer, json, problem } from '../http/answer.ts'
+import { type Answer, InvalidRequestError, json, problem, read } from '../http/answer.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'
 import { answerToAbort, answerToCommit, answerToQuestion } from './answers.ts'
 import { CALLER_OPEN_MAX, type OpenTransactions } from './open-transactions.ts'
-import { beginRequest, branchesRequest, txidSchema, WAIT_MS_MAX } from './schemas.ts'
+import { beginRequest, branchesRequest, txidSchema, waitMsSchema } from './schemas.ts'
 import { statementsFor } from './statements.ts'
 
 /** How long the coordinators collect votes, and how long a caller waits for the decision. */
@@ -57,11 +56,8 @@ export class TransactionRoutes {
   }
 
   #begin({ body, caller }: GatewayRequest): Answer {
-    const read = beginRequest.safeParse(body)
-    if (!read.success) return invalid(read.error)
-    const { participants, timeoutMs } = read.data
-    const stranger = participants.find((name) => this.#kindOf(name) === undefined)
-    if (stranger !== undefined) return this.#unknownName(stranger)
+    const { participants, timeoutMs } = read(beginRequest, body)
+    for (const name of participants) this.#checkName(name)
     const { clock, open, begun } = this.#parts
     const txid = makeTxid(clock.wallMs(), randomBytes(10))
     if (!open.begin(txid, caller.name ?? '', timeoutMs)) {
@@ -83,9 +79,8 @@ export class TransactionRoutes {
   }
 
   async #commit({ parameters, body, headers }: GatewayRequest): Promise<Answer> {
-    const read = this.#read(parameters, body)
-    if ('refusal' in read) return read.refusal
-    const { txid, branches } = read
+    const txid = read(txidSchema, parameters.txid)
+    const branches = this.#branchesIn(body)
     const trace = parseTraceContext(headers.traceparent)
     const limits = { timeoutMs: VOTES_MS_MAX, answerMs: ANSWER_MS_MAX }
     const request = { clusterId: this.#clusterId, txid, branches, trace, ...limits }
@@ -93,32 +88,27 @@ export class TransactionRoutes {
   }
 
   async #abort({ parameters, body }: GatewayRequest): Promise<Answer> {
-    const read = this.#read(parameters, body)
-    if ('refusal' in read) return read.refusal
-    const { txid, branches } = read
+    const txid = read(txidSchema, parameters.txid)
+    const branches = this.#branchesIn(body)
     const request = { clusterId: this.#clusterId, txid, participant: undefined, branches }
     return answerToAbort(txid, this.#noted(txid, await this.#parts.coordinators.abort(request, ANSWER_MS_MAX)))
   }
 
   /** The application gave up: what is not decided is aborted. */
   async #settle({ parameters }: GatewayRequest): Promise<Answer> {
-    const txid = txidSchema.safeParse(parameters.txid)
-    if (!txid.success) return invalid(txid.error)
-    this.#parts.open.end(txid.data)
-    const request = { clusterId: this.#clusterId, txid: txid.data, settle: true }
-    return answerToQuestion(txid.data, await this.#parts.coordinators.inquire(request, ANSWER_MS_MAX))
+    const txid = read(txidSchema, parameters.txid)
+    this.#parts.open.end(txid)
+    const request = { clusterId: this.#clusterId, txid, settle: true }
+    return answerToQuestion(txid, await this.#parts.coordinators.inquire(request, ANSWER_MS_MAX))
   }
 
   /** Waits for a decision for up to `waitMs`. */
   async #look({ parameters, query, signal }: GatewayRequest): Promise<Answer> {
-    const txid = txidSchema.safeParse(parameters.txid)
-    if (!txid.success) return invalid(txid.error)
-    const waitMs = Number(query.get('waitMs') ?? 0)
-    if (!(waitMs >= 0 && waitMs <= WAIT_MS_MAX))
-      return problem(400, 'HTTP_BODY_INVALID', `waitMs: expected a number from 0 to ${WAIT_MS_MAX}`)
+    const txid = read(txidSchema, parameters.txid)
+    const waitMs = read(waitMsSchema, query.get('waitMs') ?? 0)
     const { clock, coordinators } = this.#parts
     const untilMs = clock.monotonicMs() + waitMs
-    const request = { clusterId: this.#clusterId, txid: txid.data, settle: false }
+    const request = { clusterId: this.#clusterId, txid, settle: false }
     const over = new Promise<undefined>((resolve) => signal.addEventListener('abort', () => resolve(undefined)))
     let last: Reply = refusal('SHUTTING_DOWN')
     while (!signal.aborted) {
@@ -127,10 +117,10 @@ export class TransactionRoutes {
       if (reply === undefined) break
       last = reply
       const isOpen = reply.kind === 'outcome' && ['preparing', 'unknown'].includes(reply.outcome.kind)
-      if (!isOpen || clock.monotonicMs() >= untilMs) return answerToQuestion(txid.data, reply)
+      if (!isOpen || clock.monotonicMs() >= untilMs) return answerToQuestion(txid, reply)
       await Promise.race([sleep(clock, Math.min(POLL_MS, untilMs - clock.monotonicMs())), over])
     }
-    return answerToQuestion(txid.data, last)
+    return answerToQuestion(txid, last)
   }
 
   /** A transaction with an outcome no longer runs. */
@@ -139,39 +129,23 @@ export class TransactionRoutes {
     return reply
   }
 
-  #read(
-    parameters: GatewayRequest['parameters'],
-    body: unknown,
-  ): { readonly txid: Txid; readonly branches: readonly BranchRecord[] } | { readonly refusal: Answer } {
-    const txid = txidSchema.safeParse(parameters.txid)
-    if (!txid.success) return { refusal: invalid(txid.error) }
-    const read = branchesRequest.safeParse(body)
-    if (!read.success) return { refusal: invalid(read.error) }
-    const stranger = read.data.branches.find(({ participant }) => this.#kindOf(participant) === undefined)
-    if (stranger !== undefined) return { refusal: this.#unknownName(stranger.participant) }
-    const branches = read.data.branches.map(({ branch, participant }): BranchRecord => {
-      const isService = this.#kindOf(participant) === 'service'
-      const name = isService ? participant : databaseParticipant(participant)
+  /** @throws InvalidRequestError */
+  #branchesIn(body: unknown): readonly BranchRecord[] {
+    return read(branchesRequest, body).branches.map(({ branch, participant }) => {
+      this.#checkName(participant)
+      const isDatabase = this.#parts.config.resources.some(({ name }) => name === participant)
+      const name = isDatabase ? databaseParticipant(participant) : participant
       return { branch: branch as BranchId, kind: 'service', participant: name, vote: undefined, evidence: undefined }
     })
-    return { txid: txid.data, branches }
   }
 
-  #kindOf(name: string): 'postgres' | 'mysql' | 'service' | undefined {
+  /** @throws InvalidRequestError unless a database or service has this name */
+  #checkName(name: string): void {
     const { resources, participants } = this.#parts.config
-    const database = resources.find((each) => each.name === name)
-    return database?.kind ?? (participants.some((each) => each.name === name) ? 'service' : undefined)
+    const known = [...resources, ...participants].map((each) => each.name)
+    if (known.includes(name)) return
+    throw new InvalidRequestError(
+      `${JSON.stringify(name)} is not in this coordinator's configuration, which has ${known.join(', ') || 'no resources or participants'}; correct the name, or add it to resources or participants on every coordinator`,
+    )
   }
-
-  #unknownName(name: string): Answer {
-    const { resources, participants } = this.#parts.config
-    const known = [...resources, ...participants].map((each) => each.name).join(', ')
-    const message = `${JSON.stringify(name)} is not in this coordinator's configuration, which has ${known === '' ? 'no resources or participants' : known}; correct the name, or add it to resources or participants on every coordinator`
-    return problem(400, 'HTTP_BODY_INVALID', message)
-  }
-}
-
-function invalid({ issues: [issue] }: z.ZodError): Answer {
-  const where = issue === undefined || issue.path.length === 0 ? '' : `${issue.path.join('.')}: `
-  return problem(400, 'HTTP_BODY_INVALID', `${where}${issue?.message}`)
 }

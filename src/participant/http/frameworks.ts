@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { BODY_BYTES_MAX } from '../../api/index.ts'
+import { readAtMost } from '../../base/index.ts'
 import { headerOf, signedTargetOf } from './service-request.ts'
 import type { ServiceRequestHandler } from './service-request-handler.ts'
 import { ANSWER_HEADERS, problem, type ServiceResponse } from './service-response.ts'
@@ -133,13 +134,5 @@ async function readAll(
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   declaredLength: string | null | undefined,
 ): Promise<Buffer | undefined> {
-  if (Number(declaredLength ?? 0) > BODY_BYTES_MAX) return undefined
-  const all: Uint8Array[] = []
-  let bytes = 0
-  for await (const chunk of chunks) {
-    bytes += chunk.length
-    if (bytes > BODY_BYTES_MAX) return undefined
-    all.push(chunk)
-  }
-  return Buffer.concat(all)
+  return Number(declaredLength ?? 0) > BODY_BYTES_MAX ? undefined : readAtMost(chunks, BODY_BYTES_MAX)
 }
