@@ -1,9 +1,6 @@
-import { request as requestPlainly } from 'node:http'
-import { request as requestSecurely } from 'node:https'
-import { text } from 'node:stream/consumers'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { ConcordatError, toError } from '../base/index.ts'
-import { type AskOptions, CoordinatorUnreachableError } from '../server/asking/index.ts'
+import { type AskOptions, CoordinatorUnreachableError, sendOnce } from '../server/asking/index.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { wholeNumber } from './flag-values.ts'
 
@@ -38,28 +35,16 @@ export function addConsoleCommand(program: Command): void {
 }
 
 /** @throws CoordinatorUnreachableError, SignInRefusedError */
-async function askForCode(url: URL, options: AskOptions): Promise<string> {
-  const { status, body } = await post(url, options).catch((cause: unknown) => {
-    const { message, code = '' } = toError(cause) as NodeJS.ErrnoException
-    const advice = ADVICE.find(([sign]) => sign.test(code))?.[1] ?? CHECK_URL
-    throw new CoordinatorUnreachableError(`can't ask ${url.origin} (${message.trim()}); ${advice}`, { cause })
+async function askForCode(url: URL, { tls, token, timeoutMs }: AskOptions): Promise<string> {
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
+  const { status, text } = await sendOnce(url.href, { method: 'POST', headers, ...tls, timeoutMs }).catch((error) => {
+    const cause: NodeJS.ErrnoException = toError(error.cause ?? error)
+    const advice = ADVICE.find(([sign]) => sign.test(cause.code ?? ''))?.[1] ?? CHECK_URL
+    throw new CoordinatorUnreachableError(`can't ask ${url.origin} (${cause.message.trim()}); ${advice}`, { cause })
   })
-  const answer = parse(body)
+  const answer = parse(text)
   if (status === 201 && answer.code !== undefined) return answer.code
   throw new SignInRefusedError(answer.message ?? `${url.origin} answered ${status}, and is no gateway of a coordinator`)
-}
-
-function post(url: URL, { tls, token, timeoutMs }: AskOptions): Promise<{ status: number | undefined; body: string }> {
-  const request = url.protocol === 'https:' ? requestSecurely : requestPlainly
-  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
-  const pem = { ca: tls?.ca, cert: tls?.cert, key: tls?.key }
-  return new Promise((resolve, reject) => {
-    const sent = request(url, { method: 'POST', headers, ...pem, signal: AbortSignal.timeout(timeoutMs) })
-    sent.on('response', (answer) => {
-      text(answer).then((body) => resolve({ status: answer.statusCode, body }), reject)
-    })
-    sent.on('error', reject).end()
-  })
 }
 
 function parse(body: string): { readonly code?: string; readonly message?: string } {

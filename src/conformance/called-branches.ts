@@ -1,6 +1,5 @@
 import type { Txid } from '../base/index.ts'
 import type { ServiceProbe } from './service-probe.ts'
-import { isAborted } from './unknown-branches.ts'
 import type { Must } from './verdicts.ts'
 
 const LATE = 'Remember for a day how branches ended, and answer a late call with 409 before it changes anything.'
@@ -10,13 +9,23 @@ const PROMISE =
 /** Calls the service in a transaction and commits it. */
 export async function committedBranch(probe: ServiceProbe, must: Must): Promise<void> {
   const { restart } = probe.options
-  const before = await probe.state()
-  const txid = await joinedBranch(probe, must)
+  const txid = probe.newTxid()
+  let before: string | undefined
+  let after: string | undefined
+  await must(
+    'it accepts a call in a transaction',
+    'Read its answer, and correct --call, --data or --state.',
+    async () => {
+      before = await probe.state()
+      await isCarriedOut(probe, txid)
+    },
+  )
+  await isJoined(probe, must, txid)
   await must('it votes commit for that branch, also when asked again', PROMISE, () => isPromised(probe, txid))
   if (restart !== undefined) {
     const over = probe.newTxid()
     await must('it comes back after a crash', 'Read the service’s output above.', async () => {
-      await isAborted(probe.decide(over, 'abort'))
+      await probe.end(over, 'abort')
       await probe.restart()
     })
     await must('after the crash it keeps its vote', PROMISE, () => isPromised(probe, txid))
@@ -28,18 +37,18 @@ export async function committedBranch(probe: ServiceProbe, must: Must): Promise<
     'on the decision to commit, its users see the change',
     'In one local transaction, apply the prepared changes and record that the branch committed. Then answer 200 with outcome "committed".',
     async () => {
-      await isCommitted(probe.decide(txid, 'commit'))
-      if (before !== undefined && (await probe.state()) === before) throw new Error('the users’ view did not change')
+      await probe.end(txid, 'commit')
+      after = await probe.state()
+      if (before !== undefined && after === before) throw new Error('the users’ view did not change')
     },
   )
-  const after = await probe.state()
   await must(
     'on a repeated commit, it answers "committed" and changes nothing',
     'Remember committed branches for a day, and answer 200 for them.',
     async () => {
       // Two coordinators may send the decision at the same time; one of the two requests may fail.
       await Promise.allSettled([probe.decide(txid, 'commit'), probe.decide(txid, 'commit')])
-      await isCommitted(probe.decide(txid, 'commit'))
+      await probe.end(txid, 'commit')
       await isState(probe, after)
     },
   )
@@ -66,8 +75,8 @@ export async function abortedBranches(probe: ServiceProbe, must: Must): Promise<
         const before = await probe.state()
         await isCarriedOut(probe, txid)
         if (when === 'after') await isPromised(probe, txid)
-        await isAborted(probe.decide(txid, 'abort'))
-        await isAborted(probe.decide(txid, 'abort'))
+        await probe.end(txid, 'abort')
+        await probe.end(txid, 'abort')
         await isState(probe, before)
       },
     )
@@ -75,16 +84,12 @@ export async function abortedBranches(probe: ServiceProbe, must: Must): Promise<
   }
   await must('it refuses a call that arrives after its transaction was aborted', LATE, async () => {
     const txid = probe.newTxid()
-    await isAborted(probe.decide(txid, 'abort'))
+    await probe.end(txid, 'abort')
     await isTooLate(probe, txid)
   })
 }
 
-async function joinedBranch(probe: ServiceProbe, must: Must): Promise<Txid> {
-  const txid = probe.newTxid()
-  await must('it accepts a call in a transaction', 'Read its answer, and correct --call and --data.', () =>
-    isCarriedOut(probe, txid),
-  )
+async function isJoined(probe: ServiceProbe, must: Must, txid: Txid): Promise<void> {
   await must(
     'it lists the branch as joined, with the time until the coordinators may end it',
     'List a branch until it has ended, or its locks stay when its application dies. dueInMs is the time left in the ticket plus ten seconds.',
@@ -95,7 +100,6 @@ async function joinedBranch(probe: ServiceProbe, must: Must): Promise<Txid> {
       if (listed.dueInMs === 0) throw new Error('dueInMs is 0, so the coordinators would abort the branch at once')
     },
   )
-  return txid
 }
 
 async function isCarriedOut(probe: ServiceProbe, txid: Txid): Promise<void> {
@@ -128,12 +132,6 @@ async function isTooLate(probe: ServiceProbe, txid: Txid): Promise<void> {
   const { status } = await probe.call(txid)
   if (status < 400) throw new Error(`it answered the late call with ${status}`)
   await isState(probe, before)
-}
-
-async function isCommitted(answer: Promise<string | undefined>): Promise<void> {
-  const ended = await answer
-  if (ended === undefined) throw new Error('it answered 404')
-  if (ended !== 'committed') throw new Error(`it says that the branch was ${ended}`)
 }
 
 async function isState(probe: ServiceProbe, expected: string | undefined): Promise<void> {

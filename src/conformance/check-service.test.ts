@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -24,6 +24,18 @@ test('a service that keeps the rules is told so, over a crash too', async () => 
   const verdicts = await checkService(crashing(await ScriptedWallet.start()))
   expect(wrong(verdicts)).toEqual([])
   expect(verdicts).toHaveLength(24)
+})
+
+test('the authority of a service also holds for the call and the state', async () => {
+  const pem = (name: string) => readFileSync(new URL(`../transport/fixtures/${name}.pem`, import.meta.url), 'utf8')
+  const { options } = await ScriptedWallet.start(undefined, { key: pem('node-key'), cert: pem('node') })
+  expect(wrong(await checkService({ ...options, ca: pem('authority') }))).toEqual([])
+})
+
+test('a state that can not be read is a verdict', async () => {
+  const { options } = await ScriptedWallet.start()
+  const verdicts = await checkService({ ...options, stateUrl: `${options.url}/balanse` })
+  expect(wrong(verdicts)).toContainEqual(expect.stringMatching(/GET .*balanse answered 4\d\d/))
 })
 
 test.each<[Mistake, RegExp]>([

@@ -4,8 +4,6 @@ import { strangers } from './strangers.ts'
 import { unknownBranches } from './unknown-branches.ts'
 import { type CheckResult, type Must, Verdicts } from './verdicts.ts'
 
-export type CheckOptions = ProbeOptions
-
 type Story = (probe: ServiceProbe, must: Must) => Promise<void>
 
 /**
@@ -15,7 +13,7 @@ type Story = (probe: ServiceProbe, must: Must) => Promise<void>
  * @example
  * const verdicts = await checkService({ url, name: 'payments', clusterId, credentials: { secret }, timeoutMs: 5_000 })
  */
-export async function checkService(options: CheckOptions): Promise<readonly CheckResult[]> {
+export async function checkService(options: ProbeOptions): Promise<readonly CheckResult[]> {
   const verdicts = new Verdicts()
   const probe = new ServiceProbe(options)
   try {

@@ -1,5 +1,6 @@
 import { once } from 'node:events'
-import { createServer, type IncomingMessage } from 'node:http'
+import { createServer, type IncomingMessage, type RequestListener } from 'node:http'
+import { createServer as createTlsServer, type ServerOptions } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { onTestFinished } from 'vitest'
@@ -48,15 +49,16 @@ export class ScriptedWallet {
     this.#mistake = mistake
   }
 
-  static async start(mistake?: Mistake): Promise<ScriptedWallet> {
+  static async start(mistake?: Mistake, tls?: ServerOptions): Promise<ScriptedWallet> {
     const wallet = new ScriptedWallet(mistake)
-    const server = createServer(async (request, response) => {
+    const serve: RequestListener = async (request, response) => {
       const [status, body] = wallet.#answer(request, await text(request))
       if (status === 0) return
       response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body))
-    }).listen(0, '127.0.0.1')
+    }
+    const server = (tls === undefined ? createServer(serve) : createTlsServer(tls, serve)).listen(0, '127.0.0.1')
     await once(server, 'listening')
-    wallet.#url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+    wallet.#url = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${(server.address() as AddressInfo).port}`
     onTestFinished(() => {
       server.closeAllConnections()
       server.close()

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
+import { rootCertificates } from 'node:tls'
 import type { ListedBranch, ServiceCredentials } from '../api/index.ts'
 import {
   BRANCH_HEADER,
@@ -11,9 +12,8 @@ import {
   parseBranchId,
   systemClock,
   type Txid,
-  toError,
 } from '../base/index.ts'
-import { HttpService, HttpStatusError } from '../server/index.ts'
+import { HttpService, HttpStatusError, sendOnce } from '../server/index.ts'
 
 /** How to reach a service, and how to observe and restart it. */
 export interface ProbeOptions {
@@ -69,6 +69,13 @@ export class ServiceProbe {
     return decision === 'commit' ? 'committed' : 'aborted'
   }
 
+  /** Sends a decision that the service must carry out. @throws Error that says what it answered instead */
+  async end(txid: Txid, decision: 'commit' | 'abort'): Promise<void> {
+    const result = await unlessUnknown(this.#service.decide(txid, BRANCH, decision))
+    if (result === undefined) throw new Error('it answered 404')
+    if (result.kind === 'endedOtherwise') throw new Error(`it says that the branch was ${result.found}`)
+  }
+
   list(): Promise<readonly ListedBranch[]> {
     return this.#service.list()
   }
@@ -89,25 +96,21 @@ export class ServiceProbe {
 
   /** The application's call, as part of a transaction. */
   async call(txid: Txid): Promise<{ readonly status: number; readonly text: string }> {
-    const { call, clusterId: cluster, name: participant, timeoutMs } = this.options
+    const { call, clusterId: cluster, name: participant } = this.options
     if (call === undefined) throw new Error('--call is missing')
     const ticket = formatBranchTicket({ cluster, txid, branch: BRANCH, participant, timeoutMs: LEFT_MS })
-    const answer = await reach(call.url, {
-      method: 'POST',
-      headers: { [BRANCH_HEADER]: ticket, 'content-type': 'application/json' },
-      body: call.body,
-      signal: AbortSignal.timeout(timeoutMs),
-    })
-    return { status: answer.status, text: (await answer.text()).trim().slice(0, 200) }
+    const headers = { [BRANCH_HEADER]: ticket, 'content-type': 'application/json' }
+    const { status, text } = await this.#send(call.url, { method: 'POST', headers, body: call.body })
+    return { status, text: text.trim().slice(0, 200) }
   }
 
   /** The text at `stateUrl`; undefined without that URL. */
   async state(): Promise<string | undefined> {
-    const { stateUrl, timeoutMs } = this.options
+    const { stateUrl } = this.options
     if (stateUrl === undefined) return undefined
-    const answer = await reach(stateUrl, { signal: AbortSignal.timeout(timeoutMs) })
-    if (!answer.ok) throw new Error(`GET ${stateUrl} answered ${answer.status}`)
-    return answer.text()
+    const { status, text } = await this.#send(stateUrl, {})
+    if (status >= 300) throw new Error(`GET ${stateUrl} answered ${status}`)
+    return text
   }
 
   /** Runs the restart command and waits until the service answers again. */
@@ -132,6 +135,14 @@ export class ServiceProbe {
     this.#service.close()
   }
 
+  /** Applications may reach the service at another host than coordinators do, so the usual authorities count too. */
+  #send(url: string, request: Omit<Parameters<typeof sendOnce>[1], 'timeoutMs'>): ReturnType<typeof sendOnce> {
+    const { ca, timeoutMs } = this.options
+    return sendOnce(url, { ...request, timeoutMs, ca: ca && [ca, ...rootCertificates] }).catch((cause: Error) => {
+      throw new Error(`${url}: ${cause.message}`, { cause })
+    })
+  }
+
   #serviceWith(other: { credentials?: ServiceCredentials; name?: string; clock?: Clock }): HttpService {
     const { url, name, clusterId, credentials, ca, timeoutMs } = this.options
     return new HttpService({
@@ -154,15 +165,5 @@ async function unlessUnknown<T>(answer: Promise<T>): Promise<T | undefined> {
   } catch (thrown) {
     if (thrown instanceof HttpStatusError && thrown.status === 404) return undefined
     throw thrown
-  }
-}
-
-/** `fetch` with the reason in its errors, which otherwise only say "fetch failed". */
-async function reach(url: string, init: RequestInit): Promise<Response> {
-  try {
-    return await fetch(url, init)
-  } catch (thrown) {
-    const { message, cause } = toError(thrown)
-    throw new Error(`${url} can’t be reached: ${cause instanceof Error ? cause.message : message}`, { cause: thrown })
   }
 }

@@ -27,8 +27,8 @@ export async function unknownBranches(probe: ServiceProbe, must: Must): Promise<
     'on an abort of an unknown branch, it answers "aborted", also when the abort is repeated',
     'Answer 200 with outcome "aborted", because there is nothing to undo, and remember the abort.',
     async () => {
-      await isAborted(probe.decide(txid, 'abort'))
-      await isAborted(probe.decide(txid, 'abort'))
+      await probe.end(txid, 'abort')
+      await probe.end(txid, 'abort')
     },
   )
   await must(
@@ -39,11 +39,4 @@ export async function unknownBranches(probe: ServiceProbe, must: Must): Promise<
       if (vote === 'commit' || vote === 'readOnly') throw new Error(`it voted ${vote}`)
     },
   )
-}
-
-/** @throws Error that says what the service answered instead */
-export async function isAborted(answer: Promise<string | undefined>): Promise<void> {
-  const ended = await answer
-  if (ended === undefined) throw new Error('it answered 404')
-  if (ended !== 'aborted') throw new Error(`it says that the branch was ${ended}`)
 }

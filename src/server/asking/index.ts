@@ -16,6 +16,7 @@ export type { LateDecisions } from '../late-decisions.ts'
 export type { LeaderQuestionName, LeaderQuestions } from '../leader-questions.ts'
 export { wordsFor } from '../order-words.ts'
 export type { DecisionRates } from '../recent-decisions.ts'
+export { sendOnce } from '../services/http-exchange.ts'
 export { assertMeant, type Meant } from '../settle-rules.ts'
 export type { EndedBranch, ForceAnswer, ForceStanding, SettleAnswer, SettlementsAnswer } from '../settle-view.ts'
 export type {

@@ -5,8 +5,8 @@ import {
   request as httpRequest,
   type IncomingMessage,
 } from 'node:http'
-import { Agent as HttpsAgent, request as httpsRequest } from 'node:https'
-import { toError } from '../../base/index.ts'
+import { Agent as HttpsAgent, request as httpsRequest, type RequestOptions } from 'node:https'
+import { readAtMost, toError } from '../../base/index.ts'
 import { TlsMaterial } from '../../transport/index.ts'
 
 export interface HttpRequest {
@@ -47,23 +47,21 @@ export interface HttpExchange {
 
 /**
  * Uses `node:http`: keeps connections open and follows no redirects. Not `fetch`, which accepts a certificate authority
- * only with another dependency.
+ * only with another dependency, and needs twice the processor time for a call.
  */
 export class NodeHttpExchange implements HttpExchange {
   readonly #url: string
   readonly #agent: HttpAgent | HttpsAgent
   /** Opens a new connection for each request. */
   readonly #freshAgent: HttpAgent | HttpsAgent
-  readonly #isTls: boolean
   readonly #authority: TlsMaterial | undefined
 
   constructor({ url, ca, idleMax: maxFreeSockets }: HttpPlace) {
     this.#url = url
-    this.#isTls = url.startsWith('https:')
     this.#authority = ca === undefined ? undefined : TlsMaterial.of({ ca })
     const tls = { minVersion: 'TLSv1.2' } as const
     const make = (settings: AgentOptions) =>
-      this.#isTls ? new HttpsAgent({ ...settings, ...tls }) : new HttpAgent(settings)
+      url.startsWith('https:') ? new HttpsAgent({ ...settings, ...tls }) : new HttpAgent(settings)
     this.#agent = make({ keepAlive: true, maxFreeSockets })
     this.#freshAgent = make({ keepAlive: false })
   }
@@ -86,13 +84,35 @@ export class NodeHttpExchange implements HttpExchange {
   }
 
   #open({ method, target, headers, signal }: HttpRequest, agent: HttpAgent | HttpsAgent): ClientRequest {
-    const open = this.#isTls ? httpsRequest : httpRequest
     const ca = this.#authority?.current.ca
     return open(`${this.#url}${target}`, { method, headers, agent, signal, ...(ca !== undefined && { ca }) })
   }
 }
 
-async function answerTo(request: ClientRequest, { body, bytesMax }: HttpRequest): Promise<HttpResponse> {
+/** A request of a command. */
+interface SingleRequest extends Pick<RequestOptions, 'method' | 'headers' | 'ca' | 'cert' | 'key'> {
+  readonly body?: string
+  /** From the request to the last byte of its answer. */
+  readonly timeoutMs: number
+}
+
+/** Sends one request over a connection of its own. @throws Error with a readable reason, and Node's error as `cause` */
+export async function sendOnce(
+  url: string,
+  { body = '', timeoutMs, ...options }: SingleRequest,
+): Promise<HttpResponse> {
+  const request = open(url, { ...options, agent: false, signal: AbortSignal.timeout(timeoutMs) })
+  return await answerTo(request, { body, bytesMax: Number.POSITIVE_INFINITY })
+}
+
+function open(url: string, options: RequestOptions): ClientRequest {
+  return url.startsWith('https:') ? httpsRequest(url, options) : httpRequest(url, options)
+}
+
+async function answerTo(
+  request: ClientRequest,
+  { body, bytesMax }: Pick<HttpRequest, 'body' | 'bytesMax'>,
+): Promise<HttpResponse> {
   const response = await responseTo(request, body)
   const { statusCode: status = 0, headers } = response
   return { status, headers, text: await textOf(response, bytesMax) }
@@ -110,19 +130,11 @@ function responseTo(request: ClientRequest, body: string): Promise<IncomingMessa
 }
 
 async function textOf(response: IncomingMessage, bytesMax: number): Promise<string> {
-  const chunks: Buffer[] = []
-  let bytes = 0
-  try {
-    for await (const chunk of response as AsyncIterable<Buffer>) {
-      bytes += chunk.length
-      if (bytes > bytesMax) break
-      chunks.push(chunk)
-    }
-  } catch (thrown) {
+  const body = await readAtMost(response, bytesMax).catch((thrown: unknown) => {
     throw new Error(`its answer broke off: ${reasonOf(toError(thrown))}`, { cause: thrown })
-  }
-  if (bytes > bytesMax) throw new Error(`its answer is longer than ${bytesMax} bytes`)
-  return Buffer.concat(chunks).toString('utf8')
+  })
+  if (body === undefined) throw new Error(`its answer is longer than ${bytesMax} bytes`)
+  return body.toString('utf8')
 }
 
 function isReset(thrown: unknown): boolean {
