@@ -9,6 +9,15 @@ export const SIGNATURE_SECONDS_MAX = 300
 /** How coordinators and a service know each other: a shared secret that signs each request, or a bearer token. */
 export type ServiceCredentials = { readonly secret: string } | { readonly token: string } | 'none'
 
+/** The credentials among the keys of a configuration, or among flags. */
+export function credentialsOf({
+  secret,
+  token,
+}: Partial<Record<'secret' | 'token', string | undefined>>): ServiceCredentials {
+  if (secret !== undefined) return { secret }
+  return token === undefined ? 'none' : { token }
+}
+
 /** What a signature covers. */
 export interface SignedRequest {
   readonly method: string

@@ -2,12 +2,10 @@
 export {
   checkCredentials,
   credentialHeaders,
+  credentialsOf,
   isVoteProof,
   type ServiceCredentials,
-  SIGNATURE_HEADER,
-  type SignedRequest,
-  signRequest,
   voteProof,
 } from './credentials.ts'
-export { openApiSchemas, serviceOpenApi } from './openapi.ts'
+export { openApiAnswer, openApiBody, openApiSchemas, serviceOpenApi } from './openapi.ts'
 export * from './service-protocol.ts'

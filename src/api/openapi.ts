@@ -50,8 +50,8 @@ export function serviceOpenApi(): object {
         post: {
           operationId: 'prepare',
           summary: 'PREPARE: asks for the vote of one branch',
-          requestBody: body('PrepareRequest'),
-          responses: { '200': answer('Vote', 'The vote.'), ...problems('404', '409') },
+          requestBody: openApiBody('PrepareRequest'),
+          responses: { '200': openApiAnswer('Vote', 'The vote.'), ...problems('404', '409') },
         },
       },
       [SERVICE_PATHS.commit]: { post: decision('commit', 'GLOBAL-COMMIT', 'Committed') },
@@ -69,7 +69,7 @@ export function serviceOpenApi(): object {
               description: 'The cluster of the branches.',
             },
           ],
-          responses: { '200': answer('InDoubt', 'What has not ended.'), ...problems('409') },
+          responses: { '200': openApiAnswer('InDoubt', 'What has not ended.'), ...problems('409') },
         },
       },
     },
@@ -101,11 +101,13 @@ function reference(name: string) {
   return { $ref: `#/components/schemas/${name}` }
 }
 
-function body(name: string) {
+/** A request's JSON body with a named schema. */
+export function openApiBody(name: string): object {
   return { required: true, content: { 'application/json': { schema: reference(name) } } }
 }
 
-function answer(name: string, description: string) {
+/** A JSON answer with a named schema. */
+export function openApiAnswer(name: string, description: string): object {
   return { description, content: { 'application/json': { schema: reference(name) } } }
 }
 
@@ -113,9 +115,9 @@ function decision(operationId: string, word: string, name: string) {
   return {
     operationId,
     summary: `${word}: tells what was decided`,
-    requestBody: body('DecisionRequest'),
+    requestBody: openApiBody('DecisionRequest'),
     responses: {
-      '200': answer(name, 'It is carried out, durably.'),
+      '200': openApiAnswer(name, 'It is carried out, durably.'),
       '409': {
         description: 'The branch ended the other way before or is lost, or the request is for another service.',
         content: { 'application/json': { schema: { anyOf: [reference('EndedOtherwise'), reference('Problem')] } } },
@@ -137,5 +139,5 @@ const PROBLEMS: Readonly<Record<string, string>> = {
 
 function problems(...more: readonly string[]): Record<string, unknown> {
   const codes = ['400', '401', ...more, '503']
-  return Object.fromEntries(codes.map((code) => [code, answer('Problem', PROBLEMS[code] ?? '')]))
+  return Object.fromEntries(codes.map((code) => [code, openApiAnswer('Problem', PROBLEMS[code] ?? '')]))
 }

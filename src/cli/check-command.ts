@@ -1,5 +1,4 @@
 import { type Command, Option } from 'commander'
-import type { ServiceCredentials } from '../api/index.ts'
 import { type ClusterId, parseClusterId } from '../base/index.ts'
 import type { CheckResult } from '../conformance/index.ts'
 import { stdoutColors } from '../terminal/index.ts'
@@ -47,7 +46,10 @@ export function addCheckCommand(participant: Command): void {
 
 async function check(url: string, flags: CheckFlags): Promise<void> {
   const { cluster: clusterId, name, ca, call, data: body, state: stateUrl, restart, timeout: timeoutMs } = flags
-  const { checkService } = await import('../conformance/index.ts')
+  const [{ checkService }, { credentialsOf }] = await Promise.all([
+    import('../conformance/index.ts'),
+    import('../api/index.ts'),
+  ])
   const verdicts = await checkService({
     url,
     name,
@@ -86,9 +88,4 @@ function print(verdicts: readonly CheckResult[], { call, state, restart }: Check
   if (call === undefined) console.log('Not checked: branches that did work. Give --call and --data.')
   else if (state === undefined) console.log('Not checked: whether users see the right data. Give --state.')
   if (call !== undefined && restart === undefined) console.log('Not checked: crashes. Give --restart.')
-}
-
-function credentialsOf({ secret, token }: CheckFlags): ServiceCredentials {
-  if (secret !== undefined) return { secret }
-  return token === undefined ? 'none' : { token }
 }

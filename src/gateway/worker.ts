@@ -2,7 +2,7 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { pino } from 'pino'
 import { Durations, type ServerConfig } from '../server/index.ts'
-import { GatewayService } from './gateway-service.ts'
+import { serveGateway } from './serve-gateway.ts'
 
 /** Each report wakes the coordinator's thread. */
 const REPORT_MS = 1_000
@@ -22,8 +22,7 @@ function answered(route: string, status: number, durationMs: number): void {
 const config = workerData as ServerConfig
 const { cluster, node, log, http, metrics } = config
 const logger = pino({ level: log.level, base: { cluster, node } })
-const service = new GatewayService(config, logger, metrics && answered)
-await service.listen()
-parentPort?.once('message', () => void service.close().then(() => process.exit()))
+const close = await serveGateway(config, logger, metrics && answered)
+parentPort?.once('message', () => void close().then(() => process.exit()))
 logger.info({ listen: http?.listen }, `the HTTP gateway listens on ${http?.listen}`)
 parentPort?.postMessage('listening')

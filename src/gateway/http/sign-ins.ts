@@ -1,5 +1,5 @@
 import { createHash, randomBytes } from 'node:crypto'
-import type { Clock } from '../../base/index.ts'
+import { type Clock, RecentMap } from '../../base/index.ts'
 import type { Caller } from '../../server/index.ts'
 
 /** A code is for the moment between the command and the browser. */
@@ -21,8 +21,8 @@ interface Kept {
 export class SignIns {
   readonly #clock: Clock
   readonly #cookie: string
-  readonly #codes = new Map<string, Kept>()
-  readonly #sessions = new Map<string, Kept>()
+  readonly #codes = new RecentMap<string, Kept>(KEPT_MAX)
+  readonly #sessions = new RecentMap<string, Kept>(KEPT_MAX)
 
   /** @param cookie its name. Browsers share cookies among the ports of a host, so each gateway needs its own */
   constructor(clock: Clock, cookie = 'concordat') {
@@ -53,8 +53,6 @@ export class SignIns {
 
   #keep(kept: Map<string, Kept>, caller: Caller, forMs: number): string {
     const secret = randomBytes(32).toString('base64url')
-    const [oldest] = kept.keys()
-    if (kept.size >= KEPT_MAX && oldest !== undefined) kept.delete(oldest)
     kept.set(hash(secret), { caller, dueMs: this.#clock.monotonicMs() + forMs })
     return secret
   }

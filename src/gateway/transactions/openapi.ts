@@ -1,5 +1,5 @@
 import type * as z from 'zod'
-import { openApiSchemas } from '../../api/index.ts'
+import { openApiAnswer as answer, openApiBody, openApiSchemas } from '../../api/index.ts'
 import {
   abortedAnswer,
   acknowledgeRequest,
@@ -128,7 +128,7 @@ const ORDERED = {
 }
 
 function operation(operationId: string, summary: string, body: string | undefined, responses: object): object {
-  const requestBody = body === undefined ? {} : { requestBody: { required: true, content: content(body) } }
+  const requestBody = body === undefined ? {} : { requestBody: openApiBody(body) }
   const refusals = {
     '400': answer('Problem', 'The request can’t be read.'),
     '401': answer('Problem', 'The token or certificate is missing.'),
@@ -139,12 +139,4 @@ function operation(operationId: string, summary: string, body: string | undefine
 
 function inTransaction(...given: Parameters<typeof operation>): object {
   return { ...operation(...given), parameters: [txid] }
-}
-
-function answer(name: string, description: string): object {
-  return { description, content: content(name) }
-}
-
-function content(name: string): object {
-  return { 'application/json': { schema: { $ref: `#/components/schemas/${name}` } } }
 }

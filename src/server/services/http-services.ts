@@ -1,4 +1,4 @@
-import type { ServiceCredentials } from '../../api/index.ts'
+import { credentialsOf } from '../../api/index.ts'
 import { toError } from '../../base/index.ts'
 import { TlsMaterial } from '../../transport/index.ts'
 import type { ServerConfig } from '../config.ts'
@@ -43,11 +43,6 @@ export function openHttpServices(
       label: urls.length === 1 ? name : `${name} at ${url}`,
     }))
   })
-}
-
-function credentialsOf({ secret, token }: ServerConfig['participants'][number]): ServiceCredentials {
-  if (secret !== undefined) return { secret }
-  return token === undefined ? 'none' : { token }
 }
 
 /**
