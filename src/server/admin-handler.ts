@@ -1,37 +1,33 @@
 import * as z from 'zod'
-import { type ClusterId, type Logger, type NodeId, parseTxid, toError } from '../base/index.ts'
-import type { Coordinator, Reply } from '../coordinator/index.ts'
-import type { DecisionLog } from '../replica/index.ts'
+import { type Logger, type NodeId, parseTxid, toError } from '../base/index.ts'
+import type { Reply } from '../coordinator/index.ts'
+import type { FleetLog } from '../replica/index.ts'
 import type { Knowledge, TransactionView } from '../txn/index.ts'
 import { parseAddress } from './address.ts'
 import type { AdminAnswer } from './admin-answer.ts'
 import { type AdminMethod, type Asked, QUESTIONS } from './admin-questions.ts'
 import type { Approvals, SecondPerson } from './approvals.ts'
 import type { BackupHandler } from './backup-handler.ts'
-import type { GuardHandler } from './guard-handler.ts'
+import { BranchForcer } from './branch-forcer.ts'
+import { liftGuard, showGuard } from './guard-handler.ts'
 import { heuristicsOf } from './heuristics.ts'
-import type { InDoubtHandler } from './in-doubt-handler.ts'
+import { InDoubtSurvey, type InDoubtSurveyParts } from './in-doubt-survey.ts'
 import type { Caller, InboundAccess } from './inbound-access.ts'
 import type { AnswerTo } from './leader-questions.ts'
-import type { MembersHandler } from './members-handler.ts'
+import { MembersHandler } from './members-handler.ts'
 import { type OrderGiver, receiveOrder } from './order-giver.ts'
 import { logOrder } from './order-log.ts'
 import type { OutsideView } from './outside.ts'
-import { assertOwnCluster, type SettleHandler } from './settle-handler.ts'
+import { assertOwnCluster, SettleHandler } from './settle-handler.ts'
+import type { SettleParts } from './settle-log.ts'
 import type { NodeStatus } from './status.ts'
 
-interface AdminHandlerParts {
+interface AdminHandlerParts extends InDoubtSurveyParts, Omit<SettleParts, 'inDoubt'> {
   readonly access: InboundAccess
   readonly approvals: Approvals
   readonly logger: Logger
-  readonly coordinator: Coordinator
-  readonly log: DecisionLog
-  readonly clusterId: ClusterId
-  readonly members: MembersHandler
-  readonly guard: GuardHandler
+  readonly log: FleetLog
   readonly backups: BackupHandler
-  readonly inDoubt: InDoubtHandler
-  readonly settle: SettleHandler
   readonly status: () => NodeStatus
   readonly outside: Pick<OutsideView, 'complain'>
 }
@@ -53,7 +49,11 @@ export class AdminHandler {
   readonly #methods: Methods
 
   constructor(parts: AdminHandlerParts) {
-    const { members, guard, backups, inDoubt, settle, approvals, outside, status } = parts
+    const { backups, approvals, outside, status } = parts
+    const members = new MembersHandler(parts.node, parts.log)
+    const inDoubt = new InDoubtSurvey(parts)
+    const settle = new SettleHandler({ ...parts, inDoubt })
+    const forcer = new BranchForcer({ ...parts, inDoubt })
     this.#parts = parts
     this.#methods = {
       status,
@@ -72,13 +72,13 @@ export class AdminHandler {
       'members.demote': ({ node, force }, giver) => members.change({ kind: 'demote', nodeId: node }, force, giver),
       'members.remove': ({ node, force }, giver) => members.change({ kind: 'remove', nodeId: node }, force, giver),
       transfer: ({ node }) => members.transfer(node),
-      guard: () => guard.show(),
-      'guard.lift': ({ reason }) => guard.lift(reason),
+      guard: () => showGuard(parts),
+      'guard.lift': ({ reason }) => liftGuard(parts, reason),
       'backup.begin': () => backups.begin(),
       'backup.next': ({ id }) => backups.next(id),
       'backup.end': ({ id }) => backups.end(id),
       settle: (asked) => settle.show(asked),
-      'settle.force': (asked, giver) => settle.force(asked, giver),
+      'settle.force': (asked, giver) => forcer.force(asked, giver),
       'settle.acknowledge': (asked, { from }) => settle.acknowledge(asked, from),
       'settle.list': ({ limit }) => settle.list(limit),
       approvals: () => approvals.answer(),

@@ -1,10 +1,11 @@
-import { type BranchId, type Clock, type ClusterId, type Txid, toError } from '../base/index.ts'
+import { type BranchId, type Txid, toError } from '../base/index.ts'
 import type { Evidence, Resource, SettleResult } from '../resources/index.ts'
 import { type BranchRecord, type Decision, databaseOf, type Settlement } from '../txn/index.ts'
 import type { Asked } from './admin-questions.ts'
 import type { SecondPerson } from './approvals.ts'
-import type { InDoubtHandler } from './in-doubt-handler.ts'
+import { assertLeading } from './assert-leading.ts'
 import type { InDoubtBranch } from './in-doubt-view.ts'
+import type { OrderGiver } from './order-giver.ts'
 import {
   SettleBusyError,
   SettleNotPreparedError,
@@ -13,23 +14,13 @@ import {
   SettleUnseenError,
 } from './settle-errors.ts'
 import { evidenceText, resourceIn } from './settle-evidence.ts'
-import { lost, type SettleLog, type SettleLogParts } from './settle-log.ts'
+import { lost, SettleLog, type SettleParts } from './settle-log.ts'
 import { assertMeant, type KnownDecision, standingOf } from './settle-rules.ts'
 import type { ForceAnswer, SettleAnswer } from './settle-view.ts'
 import { withTimeout } from './with-timeout.ts'
 
 /** An operator's order for one branch. */
 type Force = Asked<'settle.force'>
-
-interface BranchForcerParts {
-  readonly coordinator: SettleLogParts['coordinator']
-  readonly settleLog: SettleLog
-  readonly inDoubt: Pick<InDoubtHandler, 'branchesOf'>
-  readonly resources: readonly Resource<unknown>[]
-  readonly clusterId: ClusterId
-  readonly node: number
-  readonly clock: Clock
-}
 
 /**
  * Ends branches on an operator's order.
@@ -41,21 +32,21 @@ interface BranchForcerParts {
  * 5. Each branch has at most one order under way.
  */
 export class BranchForcer {
-  readonly #parts: BranchForcerParts
+  readonly #parts: SettleParts
+  readonly #settleLog: SettleLog
   readonly #underWay = new Set<string>()
 
-  constructor(parts: BranchForcerParts) {
+  constructor(parts: SettleParts) {
     this.#parts = parts
+    this.#settleLog = new SettleLog(parts)
   }
 
   /**
-   * Ends one branch.
+   * Ends one branch. Calls `secondPerson` before an order against, or without, a decision.
    *
-   * @param from the caller's address and proven name
-   * @param secondPerson called before an order against, or without, a decision
    * @throws the errors of settle-errors.ts, NotLeaderError
    */
-  async force(force: Force, from: string, secondPerson: SecondPerson): Promise<ForceAnswer> {
+  async force(force: Force, { from, secondPerson }: Omit<OrderGiver, 'caller'>): Promise<ForceAnswer> {
     const key = `${force.txid}/${force.branch}`
     if (this.#underWay.has(key))
       throw new SettleUnfinishedError(
@@ -71,8 +62,9 @@ export class BranchForcer {
 
   async #force(force: Force, from: string, secondPerson: SecondPerson): Promise<ForceAnswer> {
     const { txid, branch, action, mean, waitMs } = force
-    const { coordinator, inDoubt, clusterId, node, settleLog } = this.#parts
-    settleLog.assertLeading()
+    const { coordinator, inDoubt, clusterId, node } = this.#parts
+    const settleLog = this.#settleLog
+    assertLeading(coordinator)
     const [looked, unasked] = await Promise.all([inDoubt.branchesOf(txid, waitMs), settleLog.assertReleases()])
     // Only the participant itself can end its branches (P4), so those can't be forced.
     const branches = looked.branches.filter(({ endedBy, isListed }) => endedBy === 'coordinators' && isListed)
@@ -122,7 +114,8 @@ export class BranchForcer {
   }
 
   async #order(force: Force, found: InDoubtBranch, prepared: readonly InDoubtBranch[], from: string): Promise<void> {
-    const { coordinator, node, clock, settleLog } = this.#parts
+    const { coordinator, node, clock } = this.#parts
+    const settleLog = this.#settleLog
     const { txid, branch, action, mean, by, reason } = force
     const { decision, guarded } = settleLog.known(txid)
     const view = coordinator.transaction(txid)
@@ -169,7 +162,7 @@ export class BranchForcer {
 
   async #endOf(resource: Resource<unknown>, txid: Txid, branch: BranchId, ms: number): Promise<Evidence> {
     try {
-      return await this.#parts.settleLog.evidenceOf(resource, txid, branch, ms)
+      return await this.#settleLog.evidenceOf(resource, txid, branch, ms)
     } catch (thrown) {
       throw unfinished(resource.name, thrown)
     }
@@ -179,7 +172,8 @@ export class BranchForcer {
    * The branch is gone. If an earlier order for it exists, this call is a repeat and finds out how the branch ended.
    */
   async #closeOrder({ txid, branch, action, waitMs }: Force): Promise<void> {
-    const { coordinator, resources, settleLog } = this.#parts
+    const { coordinator, resources } = this.#parts
+    const settleLog = this.#settleLog
     const known = coordinator.transaction(txid)?.branches.find((each) => each.branch === branch)
     const last = settleLog.lastOf(txid, branch)
     const waits = last !== undefined && last.standing === 'ordered' && !last.acknowledged
@@ -207,7 +201,7 @@ export class BranchForcer {
 
   /** In this order, because the log must say how the branch ended before it says `completed`. */
   async #close(txid: Txid, branch: BranchId, found: 'committed' | 'aborted' | 'none'): Promise<void> {
-    await this.#parts.settleLog.record({ kind: 'settled', txid, branch, found })
+    await this.#settleLog.record({ kind: 'settled', txid, branch, found })
     this.#parts.coordinator.ack(txid, [branch])
   }
 }

@@ -3,15 +3,15 @@ import type { BranchRecord } from '../txn/index.ts'
 /** Limits of the open commit requests of one application at one coordinator. */
 export interface ClientLimits {
   /** Open commit requests. */
-  readonly openMax: number
+  readonly openMax?: number | undefined
   /** Branches in them. */
-  readonly branchesMax: number
+  readonly branchesMax?: number | undefined
   /** Bytes of the branches' names and evidence. */
-  readonly bytesMax: number
+  readonly bytesMax?: number | undefined
 }
 
 /** A tenth of the coordinator's default limit of open transactions. */
-export const CLIENT_DEFAULTS: ClientLimits = { openMax: 10_000, branchesMax: 100_000, bytesMax: 64 * 1024 * 1024 }
+export const CLIENT_DEFAULTS = { openMax: 10_000, branchesMax: 100_000, bytesMax: 64 * 1024 * 1024 }
 
 type CountedRequest = { readonly branches: readonly BranchRecord[] }
 
@@ -24,13 +24,17 @@ const BRANCH_BYTES = 64
  * and inquiries are free, because they release locks.
  */
 export class ClientQuota {
-  readonly #limits: ClientLimits
+  readonly #limits: typeof CLIENT_DEFAULTS
   #open = 0
   #branches = 0
   #bytes = 0
 
-  constructor(limits: ClientLimits) {
-    this.#limits = limits
+  constructor({
+    openMax = CLIENT_DEFAULTS.openMax,
+    branchesMax = CLIENT_DEFAULTS.branchesMax,
+    bytesMax = CLIENT_DEFAULTS.bytesMax,
+  }: ClientLimits = {}) {
+    this.#limits = { openMax, branchesMax, bytesMax }
   }
 
   /**

@@ -1,26 +1,19 @@
-import { makeGid, type NodeId } from '../base/index.ts'
+import { makeGid } from '../base/index.ts'
 import {
   type Coordinator,
   type DeadlockDetector,
   type DeadlockVictim,
   type ParticipantClient,
-  type Reply,
   refusal,
   type WaitSource,
 } from '../coordinator/index.ts'
-import {
-  type BlockingSession,
-  type Connection,
-  type LeaderHint,
-  type Message,
-  type RequestId,
-  UNCONFIGURED_MAX,
-} from '../transport/index.ts'
+import { type Connection, type Message, UNCONFIGURED_MAX } from '../transport/index.ts'
 import { type BranchRecord, databaseOf } from '../txn/index.ts'
 import type { AdminHandler } from './admin-handler.ts'
 import { type ClientLimits, ClientQuota } from './client-quota.ts'
 import { whenDatabasesEnded } from './database-participants.ts'
 import type { Caller, Denial, InboundAccess } from './inbound-access.ts'
+import { type HintOf, Session } from './session.ts'
 
 export interface SessionServices {
   readonly coordinator: Coordinator
@@ -29,60 +22,39 @@ export interface SessionServices {
   readonly deadlocks: Pick<DeadlockDetector, 'waiting' | 'leave'>
   /** Verifies the proof of a service's vote that an application sends. */
   readonly participants: Pick<ParticipantClient, 'hasVoted'>
-  readonly limits: ClientLimits
+  readonly limits: ClientLimits | undefined
   /** The names of the configured databases. */
   readonly databases: readonly string[]
-  /** The address at which a leader accepts clients. */
-  readonly hint: (leader: NodeId | undefined) => LeaderHint | undefined
+  readonly hint: HintOf
   readonly onEnd: (session: ClientSession, reason: Error) => void
 }
 
 /**
  * One connection of an application or the command line: passes its messages to the coordinator and returns the answers.
  */
-export class ClientSession implements WaitSource {
+export class ClientSession extends Session implements WaitSource {
   readonly #caller: Caller
-  readonly #connection: Connection
   readonly #services: SessionServices
   readonly #quota: ClientQuota
   /** Unconfigured databases that this client was warned about. */
   readonly #unconfigured = new Set<string>()
-  #open = true
 
   constructor(connection: Connection, services: SessionServices) {
-    this.#connection = connection
+    super(connection, services.hint)
     this.#services = services
     this.#quota = new ClientQuota(services.limits)
     this.#caller = services.access.callerAt(connection)
     connection.onMessage = (message) => this.#receive(message)
     connection.onClose = (reason) => {
-      this.#open = false
       services.deadlocks.leave(this)
       services.coordinator.running.leave(this)
       services.onEnd(this, reason)
     }
   }
 
-  /** Sends the current leader to the application. */
-  announce(leader: LeaderHint | undefined): void {
-    this.#send({ kind: 'leader', leader })
-  }
-
   /** Tells the application to abort one of its transactions. @returns false if the message was not sent */
   condemn(verdict: DeadlockVictim): boolean {
-    return this.#open && this.#connection.send({ kind: 'deadlock', ...verdict })
-  }
-
-  /**
-   * Asks whether these database sessions belong to a transaction of this application. Older releases don't get the
-   * message.
-   */
-  askWhose(sessions: readonly BlockingSession[]): void {
-    if (this.#open) this.#connection.send({ kind: 'blocking', sessions })
-  }
-
-  close(reason: string): void {
-    this.#connection.close(reason)
+    return this.connection.send({ kind: 'deadlock', ...verdict })
   }
 
   #receive(message: Message): void {
@@ -93,10 +65,10 @@ export class ClientSession implements WaitSource {
       case 'commit':
         return this.#commit(message)
       case 'abort':
-        return coordinator.abort(message, (reply) => this.#reply(message, reply))
+        return coordinator.abort(message, (reply) => this.reply(message, reply))
       case 'inquire':
         coordinator.running.ended(this, message.txid)
-        return coordinator.inquire(message, (reply) => this.#reply(message, reply))
+        return coordinator.inquire(message, (reply) => this.reply(message, reply))
       case 'ack':
         return this.#ack(message)
       case 'vote':
@@ -116,7 +88,7 @@ export class ClientSession implements WaitSource {
 
   #deny(message: Message, { code, message: words }: Denial): void {
     if (message.kind === 'commit' || message.kind === 'abort' || message.kind === 'inquire')
-      this.#reply(message, refusal(code, undefined, words))
+      this.reply(message, refusal(code, undefined, words))
   }
 
   /** Accepts acknowledgements only for the application's own branches: services send theirs themselves. */
@@ -136,12 +108,12 @@ export class ClientSession implements WaitSource {
     const limit = this.#quota.take(message)
     if (limit !== undefined) {
       const words = `this application has reached its limit of ${limit} at this coordinator, so the request was refused and nothing was changed; repeat it in a moment`
-      return this.#reply(message, refusal('CLIENT_OVER_QUOTA', undefined, words))
+      return this.reply(message, refusal('CLIENT_OVER_QUOTA', undefined, words))
     }
     this.#sayUnconfigured(message.branches)
     this.#services.coordinator.commit(message, (reply) => {
       this.#quota.give(message)
-      whenDatabasesEnded(this.#services.coordinator, message, reply, () => this.#reply(message, reply))
+      whenDatabasesEnded(this.#services.coordinator, message, reply, () => this.reply(message, reply))
     })
   }
 
@@ -156,7 +128,7 @@ export class ClientSession implements WaitSource {
     if (this.#unconfigured.size === before) return
     const configured = databases.slice(0, UNCONFIGURED_MAX)
     // Older releases don't get this message; `status` and `doctor` report the problem too, once branches wait there.
-    this.#connection.send({ kind: 'unconfigured', databases: [...this.#unconfigured], configured })
+    this.connection.send({ kind: 'unconfigured', databases: [...this.#unconfigured], configured })
   }
 
   /**
@@ -175,24 +147,7 @@ export class ClientSession implements WaitSource {
 
   async #ask({ method, json, requestId }: Extract<Message, { kind: 'admin' }>): Promise<void> {
     const answer = await this.#services.handler.ask(method, json, this.#caller)
-    if (answer.kind === 'result') this.#send({ kind: 'adminResult', requestId, json: answer.json })
-    else this.#send({ ...answer, requestId, leader: this.#services.hint(answer.leader) })
-  }
-
-  #reply(
-    { requestId, txid }: { readonly requestId: RequestId; readonly txid: Extract<Message, { kind: 'commit' }>['txid'] },
-    reply: Reply,
-  ): void {
-    if (reply.kind === 'outcome') this.#send({ kind: 'outcome', requestId, txid, outcome: reply.outcome })
-    else {
-      const { code, message, retryable, leader } = reply
-      this.#send({ kind: 'refused', requestId, code, message, retryable, leader: this.#services.hint(leader) })
-    }
-  }
-
-  #send(message: Message): void {
-    if (!this.#open) return
-    // The client does not read its answers. It can repeat its requests on a new connection.
-    if (!this.#connection.send(message)) this.close('the other side does not read its answers')
+    if (answer.kind === 'result') this.answer({ kind: 'adminResult', requestId, json: answer.json })
+    else this.answer({ ...answer, requestId, leader: this.#services.hint(answer.leader) })
   }
 }

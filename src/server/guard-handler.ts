@@ -1,7 +1,8 @@
 import { ConcordatError } from '../base/index.ts'
 import type { Coordinator } from '../coordinator/index.ts'
-import { type DecisionLog, NotLeaderError } from '../replica/index.ts'
+import type { DecisionLog } from '../replica/index.ts'
 import type { Guard } from '../txn/index.ts'
+import { assertLeading } from './assert-leading.ts'
 
 /** The guarded span of txids; null without a guard. */
 export interface GuardAnswer {
@@ -14,30 +15,22 @@ class GuardNotLiftedError extends ConcordatError {
   override readonly retryable = true
 }
 
-/** Shows and lifts the guard. */
-export class GuardHandler {
-  readonly #coordinator: Coordinator
-  readonly #log: DecisionLog
+interface GuardParts {
+  readonly coordinator: Coordinator
+  readonly log: DecisionLog
+}
 
-  constructor(coordinator: Coordinator, log: DecisionLog) {
-    this.#coordinator = coordinator
-    this.#log = log
-  }
+export async function showGuard({ coordinator, log }: GuardParts): Promise<GuardAnswer> {
+  await log.readBarrier()
+  return { guard: coordinator.guard ?? null }
+}
 
-  async show(): Promise<GuardAnswer> {
-    await this.#log.readBarrier()
-    return { guard: this.#coordinator.guard ?? null }
-  }
-
-  async lift(reason: string): Promise<GuardAnswer> {
-    // Only the leader can lift the guard; the error names it.
-    const { leading, leader } = this.#coordinator.status()
-    if (!leading) throw new NotLeaderError(leader)
-    const lifted = await new Promise<boolean>((resolve) => this.#coordinator.liftGuard(reason, resolve))
-    if (!lifted)
-      throw new GuardNotLiftedError(
-        'this coordinator lost the leadership, so the guard may or may not be lifted; check with concordat guard',
-      )
-    return await this.show()
-  }
+/** @throws NotLeaderError, GuardNotLiftedError */
+export async function liftGuard(parts: GuardParts, reason: string): Promise<GuardAnswer> {
+  assertLeading(parts.coordinator)
+  const lifted = await new Promise<boolean>((resolve) => parts.coordinator.liftGuard(reason, resolve))
+  if (lifted) return await showGuard(parts)
+  throw new GuardNotLiftedError(
+    'this coordinator lost the leadership, so the guard may or may not be lifted; check with concordat guard',
+  )
 }

@@ -47,9 +47,10 @@ async function look(own = false, { coordinator, log, clock } = bench) {
     resolver: { status: () => ({ running: coordinator.isLeading, resources: [], unconfigured: named }) },
     places: () => [database, ...connectedParticipants(registry)],
     clusterId: CLUSTER,
+    node: 1,
     clock,
   })
-  const { branches, resources } = await survey.look(own, 1_000)
+  const { branches, resources } = await survey.look({ own, limit: 50, waitMs: 1_000 })
   return {
     branches: branches
       .map((each) => `${each.resource} ${each.branch} ${each.decision.kind}${each.isListed ? '' : ' ?'}`)
@@ -141,9 +142,11 @@ test('a service with several URLs that lists a branch is not called away', async
   const look = async () => reportOf([bareBranch(CLUSTER, newTxid(), 0 as BranchId)])
   const { coordinator, log, clock } = bench
   const survey = new InDoubtSurvey({
-    ...{ coordinator, log, clock, clusterId: CLUSTER },
+    ...{ coordinator, log, clock, clusterId: CLUSTER, node: 1 },
     resolver: { status: () => ({ running: true, resources: [], unconfigured: [] }) },
     places: () => [{ name: 'mail at its second URL', participant: 'mail', kind: 'service', look }],
   })
-  expect((await survey.look(false, 1_000)).resources).toMatchObject([{ inDoubt: 1, error: undefined }])
+  expect((await survey.look({ own: false, limit: 50, waitMs: 1_000 })).resources).toMatchObject([
+    { inDoubt: 1, error: undefined },
+  ])
 })

@@ -1,35 +1,28 @@
-import { type Clock, type ClusterId, toError, txidTimeMs } from '../base/index.ts'
+import { type Clock, type ClusterId, type Txid, toError, txidTimeMs } from '../base/index.ts'
 import type { Coordinator, Resolver } from '../coordinator/index.ts'
 import type { DecisionLog } from '../replica/index.ts'
 import type { BranchInDoubt, InDoubtReport } from '../resources/index.ts'
 import { databaseOf } from '../txn/index.ts'
+import type { Asked } from './admin-questions.ts'
+import { assertLeading } from './assert-leading.ts'
 import { AWAY } from './connected-participants.ts'
-import type { InDoubtBranch, InDoubtResource } from './in-doubt-view.ts'
+import { heuristicsOf } from './heuristics.ts'
+import type { InDoubtAnswer, InDoubtBranch, InDoubtResource } from './in-doubt-view.ts'
 import { bareBranch, type Inspected, reportOf } from './inspected.ts'
 import { mayBeLost } from './may-be-lost.ts'
+import type { SettleAnswer } from './settle-view.ts'
 import { unlistedBranches } from './unlisted-branches.ts'
 import { withTimeout } from './with-timeout.ts'
 
 export interface InDoubtSurveyParts {
-  readonly coordinator: Pick<
-    Coordinator,
-    'status' | 'knowledge' | 'transaction' | 'guard' | 'lost' | 'list' | 'awaited' | 'unacknowledged'
-  >
+  readonly coordinator: Coordinator
   readonly log: Pick<DecisionLog, 'readBarrier'>
   readonly resolver: Pick<Resolver, 'status'>
   /** Returns the places that may hold branches; they change as participants connect and disconnect. */
   readonly places: () => readonly Inspected[]
   readonly clusterId: ClusterId
+  readonly node: number
   readonly clock: Clock
-}
-
-/** All branches in doubt. */
-interface SurveyResult {
-  /** The oldest first. */
-  readonly branches: readonly InDoubtBranch[]
-  readonly resources: readonly InDoubtResource[]
-  /** See InDoubtAnswer. */
-  readonly current: boolean
 }
 
 /** One place's report, or the error. */
@@ -55,10 +48,49 @@ export class InDoubtSurvey {
   }
 
   /**
-   * @param own return this coordinator's view even without a majority
-   * @throws Error if no majority answers within `waitMs`, unless `own`
+   * Only the leader's resolver runs, so the leader knows why a branch still exists. With `own`, any coordinator
+   * answers, even without a majority.
+   *
+   * @throws NotLeaderError; Error if no majority answers within `waitMs`
    */
-  async look(own: boolean, waitMs: number): Promise<SurveyResult> {
+  async look({ own, limit, waitMs }: Asked<'in-doubt'>): Promise<InDoubtAnswer> {
+    const { coordinator, clusterId, node } = this.#parts
+    if (!own) assertLeading(coordinator)
+    const { branches, resources, current } = await this.#survey(own, waitMs)
+    return {
+      cluster: clusterId,
+      node,
+      current,
+      guard: coordinator.guard ?? null,
+      branches: branches.slice(0, limit),
+      branchCount: branches.length,
+      resources,
+      attention: {
+        transactions: heuristicsOf(coordinator).slice(0, limit),
+        // Left out to save space; `settle` shows the evidence of one transaction.
+        settlements: coordinator.unacknowledged.slice(0, limit).map((each) => ({ ...each, evidence: '' })),
+      },
+    }
+  }
+
+  /**
+   * The branches of one transaction that are in doubt, with current decisions. `unseen` lists the places that could not
+   * be read.
+   *
+   * @throws Error if no majority answers within `waitMs`
+   */
+  async branchesOf(
+    txid: Txid,
+    waitMs: number,
+  ): Promise<Pick<InDoubtAnswer, 'branches'> & Pick<SettleAnswer, 'unseen'>> {
+    const { branches, resources } = await this.#survey(false, waitMs)
+    return {
+      branches: branches.filter((each) => each.txid === txid),
+      unseen: resources.flatMap(({ name, error }) => (error === undefined ? [] : [{ resource: name, error }])),
+    }
+  }
+
+  async #survey(own: boolean, waitMs: number): Promise<Pick<InDoubtAnswer, 'branches' | 'resources' | 'current'>> {
     const looked = await Promise.all(this.#parts.places().map((place) => this.#lookInto(place, waitMs)))
     // After reading the places: every listed branch was prepared before the barrier, so no decision on it can be
     // missed.

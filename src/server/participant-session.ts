@@ -1,4 +1,4 @@
-import { type BranchId, type Deferred, deferred, type NodeId, type Txid } from '../base/index.ts'
+import { type BranchId, type Deferred, deferred, type Txid } from '../base/index.ts'
 import type {
   Coordinator,
   DeadlockDetector,
@@ -7,8 +7,9 @@ import type {
   Reply,
   WaitSource,
 } from '../coordinator/index.ts'
-import type { BlockingSession, Connection, HeldBranch, Hello, LeaderHint, Message } from '../transport/index.ts'
+import type { Connection, HeldBranch, Hello, Message } from '../transport/index.ts'
 import type { BranchRecord } from '../txn/index.ts'
+import { type HintOf, Session } from './session.ts'
 
 /** With more bytes queued for one instance, messages go to another one or wait until the coordinator resends them. */
 const QUEUE_BYTES_MAX = 1024 * 1024
@@ -27,8 +28,7 @@ export interface ParticipantServices {
   readonly deadlocks: Pick<DeadlockDetector, 'waiting' | 'lockWaits' | 'leave'>
   /** The applications that began the transactions that a service joined. */
   readonly applications: Pick<WaitSource, 'condemn'>
-  /** The address at which a leader accepts connections. */
-  readonly hint: (leader: NodeId | undefined) => LeaderHint | undefined
+  readonly hint: HintOf
   readonly onEnd: (session: ParticipantSession, reason: Error) => void
 }
 
@@ -39,18 +39,17 @@ export interface HeldBranches {
 }
 
 /** One connection of a participant's instance: sends PREPARE and decisions, receives votes, ACKs and INQUIREs. */
-export class ParticipantSession implements WaitSource {
+export class ParticipantSession extends Session implements WaitSource {
   /** The participant's name, which all its instances share. */
   readonly name: string
-  readonly #connection: Connection
   readonly #services: ParticipantServices
   /** The answer to the pending `askInDoubt` request, whose id is `#questions`. */
   #question: Deferred<HeldBranches> | undefined
   #questions = 0
 
   constructor(connection: Connection, services: ParticipantServices) {
+    super(connection, services.hint)
     this.name = (connection.remote as Hello).name
-    this.#connection = connection
     this.#services = services
     connection.onMessage = (message) => this.#receive(message)
     connection.onClose = (reason) => {
@@ -62,7 +61,7 @@ export class ParticipantSession implements WaitSource {
 
   /** @returns false if it was not sent, because the connection is closed or its queue is full */
   send(message: ParticipantMessage): boolean {
-    return this.#connection.bytesQueued < QUEUE_BYTES_MAX && this.#connection.send(message)
+    return this.connection.bytesQueued < QUEUE_BYTES_MAX && this.connection.send(message)
   }
 
   /**
@@ -71,28 +70,14 @@ export class ParticipantSession implements WaitSource {
    */
   async inDoubt(): Promise<HeldBranches> {
     if (this.#question !== undefined) return this.#question.promise
-    if (!this.#connection.send({ kind: 'askInDoubt', requestId: ++this.#questions })) throw new Error(UNASKED)
+    if (!this.connection.send({ kind: 'askInDoubt', requestId: ++this.#questions })) throw new Error(UNASKED)
     this.#question = deferred()
     return this.#question.promise
-  }
-
-  /** Sends the current leader to the participant. */
-  announce(leader: LeaderHint | undefined): void {
-    this.#answer({ kind: 'leader', leader })
   }
 
   /** Tells the application that began the transaction, because a joined service can't end its caller's transaction. */
   condemn(verdict: DeadlockVictim): boolean {
     return this.#services.applications.condemn(verdict)
-  }
-
-  /** Asks whether these database sessions belong to a transaction that the service joined. */
-  askWhose(sessions: readonly BlockingSession[]): void {
-    this.#connection.send({ kind: 'blocking', sessions })
-  }
-
-  close(reason: string): void {
-    this.#connection.close(reason)
   }
 
   #receive(message: Message): void {
@@ -106,7 +91,7 @@ export class ParticipantSession implements WaitSource {
         return coordinator.ack(message.txid, message.branches, this.name)
       case 'inquire':
         return coordinator.inquire(message, (reply) =>
-          this.#reply(message, message.settle ? reply : this.#toUnpromised(message.txid, reply)),
+          this.reply(message, message.settle ? reply : this.#toUnpromised(message.txid, reply)),
         )
       case 'heuristic':
         if (!this.#isAwaited(message.txid, message.branch)) return
@@ -147,20 +132,6 @@ export class ParticipantSession implements WaitSource {
     const isOurs = (record: BranchRecord): boolean =>
       record.participant === this.name && (branch === undefined || record.branch === branch)
     return this.#services.coordinator.awaited(txid)?.some(isOurs)
-  }
-
-  #reply({ requestId, txid }: Extract<Message, { kind: 'inquire' }>, reply: Reply): void {
-    if (reply.kind === 'outcome') this.#answer({ kind: 'outcome', requestId, txid, outcome: reply.outcome })
-    else {
-      const { code, message, retryable, leader } = reply
-      this.#answer({ kind: 'refused', requestId, code, message, retryable, leader: this.#services.hint(leader) })
-    }
-  }
-
-  #answer(message: Message): void {
-    // The participant does not read its answers. It can repeat its requests on a new connection.
-    if (this.#connection.isOpen && !this.#connection.send(message))
-      this.close('the other side does not read its answers')
   }
 }
 

@@ -10,7 +10,6 @@ import type { RaftTap, ReplicaTuning } from '../replica/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { type Network, type TlsOptions, tcpNetwork } from '../transport/index.ts'
 import { type Disk, nodeDisk } from '../wal/index.ts'
-import { openResources } from './open-resources.ts'
 import type { HttpExchange, HttpPlace } from './services/http-exchange.ts'
 
 /**
@@ -50,34 +49,20 @@ export interface ServerSeams {
   readonly protocolMinor: number | undefined
 }
 
-/** The seams of one server, complete. */
-export interface ChosenSeams extends Omit<ServerSeams, 'resources'> {
-  readonly openResources: typeof openResources
-  /** The port is on the machine's real network, so TLS is required beyond loopback. */
-  readonly isExposed: boolean
-}
+/** The seams of one server: those that it can't do without are filled in. */
+export type ChosenSeams = Partial<ServerSeams> &
+  Pick<ServerSeams, 'clock' | 'disk' | 'network' | 'randomFill' | 'later' | 'residentBytes'>
 
 /** Fills in the machine's own implementation for each seam that is missing. */
 export function chooseSeams(given: Partial<ServerSeams>, tls: TlsOptions | undefined): ChosenSeams {
-  const { resources } = given
   return {
+    ...given,
     clock: given.clock ?? systemClock,
     disk: given.disk ?? nodeDisk,
     network: given.network ?? tcpNetwork(tls),
     randomFill: given.randomFill ?? randomFillSync,
     later: given.later ?? setImmediate,
-    logWritten: given.logWritten,
     residentBytes: given.residentBytes ?? process.memoryUsage.rss,
-    tuning: given.tuning ?? {},
-    coordination: given.coordination ?? {},
-    participants: given.participants,
-    httpExchange: given.httpExchange,
-    observers: given.observers ?? [],
-    withTrace: given.withTrace,
-    tap: given.tap,
-    protocolMinor: given.protocolMinor,
-    openResources: resources === undefined ? openResources : async () => resources,
-    isExposed: given.network === undefined,
   }
 }
 

@@ -4,6 +4,7 @@ import type { FleetLog, StopReason } from '../replica/index.ts'
 import type { Resource } from '../resources/index.ts'
 import {
   type Connection,
+  type Endpoint,
   type Hello,
   type LeaderHint,
   type Listener,
@@ -20,21 +21,18 @@ import { parseAddress } from './address.ts'
 import { AdminHandler } from './admin-handler.ts'
 import { Approvals } from './approvals.ts'
 import { BackupHandler } from './backup-handler.ts'
-import { CLIENT_DEFAULTS, type ClientLimits } from './client-quota.ts'
 import { ClientSession } from './client-session.ts'
 import type { ServerConfig } from './config.ts'
 import { ConfigError } from './config-error.ts'
 import { ConfiguredHolders } from './configured-holders.ts'
 import { connectedParticipants } from './connected-participants.ts'
-import { GuardHandler } from './guard-handler.ts'
-import { InDoubtHandler } from './in-doubt-handler.ts'
 import { InboundAccess } from './inbound-access.ts'
 import type { InspectedDatabase } from './inspected.ts'
 import { lateDecisions } from './late-decisions.ts'
 import { NO_DATA } from './log-config.ts'
 import { makeStatus } from './make-status.ts'
-import { MembersHandler } from './members-handler.ts'
 import { openLog } from './open-log.ts'
+import { openResources } from './open-resources.ts'
 import { OutsideView } from './outside.ts'
 import { refuseParticipant } from './participant-admission.ts'
 import { ParticipantRegistry } from './participant-registry.ts'
@@ -45,7 +43,7 @@ import { ResourceChecks } from './resource-checks.ts'
 import { type ChosenSeams, chooseSeams, drawSeed, type ServerSeams } from './seams.ts'
 import { type OpenedService, openHttpServices } from './services/http-services.ts'
 import { ConnectedOwners } from './session-owners.ts'
-import { SettleHandler } from './settle-handler.ts'
+import type { NodeStatus } from './status.ts'
 import { tlsOptionsOf } from './tls-options.ts'
 import { TransactionTimes } from './transaction-times.ts'
 
@@ -132,7 +130,7 @@ export class CoordinatorServer {
       participants: seams.participants ?? this.#participants,
       observers: [
         { leading: () => this.#announceLeader(config.node), following: (leader) => this.#announceLeader(leader) },
-        ...[...seams.observers, times, this.#recent].filter((each) => each !== undefined),
+        ...[...(seams.observers ?? []), times, this.#recent].filter((each) => each !== undefined),
       ],
     })
     this.#configured = new ConfiguredHolders(resources, services, {
@@ -159,15 +157,6 @@ export class CoordinatorServer {
       clients: () => this.#sessions.size,
     })
     this.#backups = new BackupHandler(replica, clock)
-    const inDoubt = new InDoubtHandler({
-      coordinator: this.#coordinator,
-      log: replica,
-      resolver: this.#resolver,
-      places: () => [...this.#configured.places, ...connectedParticipants(this.#participants)],
-      clusterId: config.cluster,
-      node: config.node,
-      clock,
-    })
     this.#handler = new AdminHandler({
       access: this.#access,
       approvals: new Approvals({
@@ -179,21 +168,14 @@ export class CoordinatorServer {
       coordinator: this.#coordinator,
       log: replica,
       clusterId: config.cluster,
-      members: new MembersHandler(config.node, replica),
-      guard: new GuardHandler(this.#coordinator, replica),
+      node: config.node,
+      clock,
+      resources,
+      resolver: this.#resolver,
+      places: () => [...this.#configured.places, ...connectedParticipants(this.#participants)],
       backups: this.#backups,
-      inDoubt,
-      settle: new SettleHandler({
-        coordinator: this.#coordinator,
-        log: replica,
-        inDoubt,
-        resources,
-        clusterId: config.cluster,
-        node: config.node,
-        clock,
-        releases: () => this.#releases(),
-        times,
-      }),
+      releases: () => this.#releases(),
+      times,
       status: () => this.status(),
       outside: this.#outside,
     })
@@ -212,10 +194,10 @@ export class CoordinatorServer {
   ): Promise<CoordinatorServer> {
     const tls = tlsOptionsOf(config, logger)
     const seams = chooseSeams(given, tls)
-    const endpoint = listenEndpoint(config, seams.isExposed)
+    const endpoint = listenEndpoint(config, given.network === undefined)
     const { promise: failed, resolve: fail } = deferred<Error>()
     const services = openHttpServices(config, seams)
-    const resources = await seams.openResources(config.resources)
+    const resources = seams.resources ?? (await openResources(config.resources))
     const replica = await openLog(config, seams, {
       tls,
       outside: () => server.#outside.now(),
@@ -262,7 +244,7 @@ export class CoordinatorServer {
   }
 
   /** This node's own view of itself and the fleet. */
-  status(): ReturnType<typeof makeStatus> {
+  status(): NodeStatus {
     return makeStatus({
       coordinator: this.#coordinator.status(),
       resolver: this.#resolver.status(),
@@ -307,7 +289,7 @@ export class CoordinatorServer {
     await Promise.allSettled(this.#resources.map((resource) => resource.inDoubt.close()))
   }
 
-  async #open(endpoint: { readonly host: string; readonly port: number }, tls: TlsOptions | undefined): Promise<void> {
+  async #open(endpoint: Endpoint, tls: TlsOptions | undefined): Promise<void> {
     this.#tls = tls
     this.#listener = await listen({
       network: this.#seams.network,
@@ -367,7 +349,7 @@ export class CoordinatorServer {
       access: this.#access,
       deadlocks: this.#deadlocks,
       participants: this.#seams.participants ?? this.#participants,
-      limits: clientLimits(this.#config),
+      limits: this.#config.clients,
       databases: this.#config.resources.map(({ name }) => name),
       hint: (leader) => this.#hint(leader),
       onEnd: (ended, reason) => {
@@ -435,7 +417,7 @@ export class CoordinatorServer {
  * The address to listen on. Without TLS it must be loopback, because every client that reaches the port can decide
  * transactions.
  */
-function listenEndpoint(config: ServerConfig, isExposed: boolean): { readonly host: string; readonly port: number } {
+function listenEndpoint(config: ServerConfig, isExposed: boolean): Endpoint {
   const own = config.members.find(({ id }) => id === config.node)
   const address = config.listen ?? own?.address ?? ''
   const endpoint = parseAddress(address)
@@ -450,13 +432,4 @@ function listenEndpoint(config: ServerConfig, isExposed: boolean): { readonly ho
 function noStore(name: string): Rejected {
   const message = `this is the address of a coordinator, not of the key-value store ${JSON.stringify(name.slice(0, 80))}; use the participant's own address`
   return { kind: 'rejected', code: RejectionCode.wrongService, message }
-}
-
-function clientLimits({ clients = {} }: ServerConfig): ClientLimits {
-  const { openMax, branchesMax, bytesMax } = CLIENT_DEFAULTS
-  return {
-    openMax: clients.openMax ?? openMax,
-    branchesMax: clients.branchesMax ?? branchesMax,
-    bytesMax: clients.bytesMax ?? bytesMax,
-  }
 }

@@ -13,7 +13,8 @@ import { FakeDatabase } from '../coordinator/fake-database.test-support.ts'
 import { databaseHolder } from '../coordinator/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { QUESTIONS } from './admin-questions.ts'
-import { InDoubtHandler } from './in-doubt-handler.ts'
+import { BranchForcer } from './branch-forcer.ts'
+import { InDoubtSurvey } from './in-doubt-survey.ts'
 import { inspectedPlace } from './inspected.ts'
 import type { Release } from './releases.ts'
 import { SettleHandler } from './settle-handler.ts'
@@ -27,18 +28,20 @@ async function handler(releases: readonly Release[] = []) {
   const { coordinator, log, clock } = bench
   const shared = { coordinator, log, resources, clusterId: CLUSTER, node: 1, clock }
   const service = { name: 'mail', kind: 'service', inDoubt: mail } as const
-  const inDoubt = new InDoubtHandler({
+  const inDoubt = new InDoubtSurvey({
     ...shared,
     places: () => [...resources, service].map((each) => inspectedPlace(databaseHolder(each), { kind: each.kind })),
     resolver: { status: () => ({ resources: [] }) as never },
   })
-  const settleHandler = new SettleHandler({ ...shared, inDoubt, releases: async () => releases })
+  const parts = { ...shared, inDoubt, releases: async () => releases }
+  const settleHandler = new SettleHandler(parts)
+  const forcer = new BranchForcer(parts)
   const show = (question: object) => settleHandler.show(QUESTIONS.settle.parse(question))
   const acknowledge = (question: object) =>
     settleHandler.acknowledge(QUESTIONS['settle.acknowledge'].parse(question), 'here:1')
   const force = (txid: Txid, action: 'commit' | 'abort', more: object = {}) => {
     const order = QUESTIONS['settle.force'].parse({ txid, branch: 0, action, by: 'ann', reason: 'because', ...more })
-    return settleHandler.force(order, { from: 'here:1', secondPerson: () => '' })
+    return forcer.force(order, { from: 'here:1', secondPerson: () => '' })
   }
   return { bench, flights, hotels, mail, show, acknowledge, force }
 }

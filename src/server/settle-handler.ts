@@ -1,53 +1,32 @@
 import { type ClusterId, ConcordatError, type Txid } from '../base/index.ts'
-import type { DecisionLog } from '../replica/index.ts'
-import type { Resource } from '../resources/index.ts'
 import { databaseOf } from '../txn/index.ts'
 import type { Asked } from './admin-questions.ts'
-import { BranchForcer } from './branch-forcer.ts'
-import type { InDoubtHandler } from './in-doubt-handler.ts'
+import { assertLeading } from './assert-leading.ts'
 import type { InDoubtBranch } from './in-doubt-view.ts'
-import type { OrderGiver } from './order-giver.ts'
 import { NothingToAcknowledgeError } from './settle-errors.ts'
-import { SettleLog, type SettleLogParts } from './settle-log.ts'
+import { SettleLog, type SettleParts } from './settle-log.ts'
 import { standingOf } from './settle-rules.ts'
-import type { EndedBranch, ForceAnswer, SettleAnswer, SettlementsAnswer } from './settle-view.ts'
-import type { TransactionTimes } from './transaction-times.ts'
+import type { EndedBranch, SettleAnswer, SettlementsAnswer } from './settle-view.ts'
 
-interface SettleHandlerParts extends SettleLogParts {
-  readonly log: Pick<DecisionLog, 'readBarrier'>
-  readonly inDoubt: Pick<InDoubtHandler, 'branchesOf'>
-  readonly resources: readonly Resource<unknown>[]
-  readonly node: number
-  /** Undefined where no console shows them. */
-  readonly times?: Pick<TransactionTimes, 'of' | 'sinceMs'> | undefined
-}
-
-/** Shows, orders, lists and acknowledges settlements by hand. */
+/** Shows, lists and acknowledges settlements by hand. BranchForcer makes them. */
 export class SettleHandler {
-  readonly #parts: SettleHandlerParts & { readonly settleLog: SettleLog }
-  readonly #forcer: BranchForcer
+  readonly #parts: SettleParts & { readonly settleLog: SettleLog }
 
-  constructor(parts: SettleHandlerParts) {
+  constructor(parts: SettleParts) {
     this.#parts = { ...parts, settleLog: new SettleLog(parts) }
-    this.#forcer = new BranchForcer(this.#parts)
-  }
-
-  /** See BranchForcer. */
-  force(force: Asked<'settle.force'>, { from, secondPerson }: Omit<OrderGiver, 'caller'>): Promise<ForceAnswer> {
-    return this.#forcer.force(force, from, secondPerson)
   }
 
   /** The latest settlements. */
   async list(limit: number): Promise<SettlementsAnswer> {
-    const { settleLog, log } = this.#parts
-    settleLog.assertLeading()
+    const { coordinator, log } = this.#parts
+    assertLeading(coordinator)
     await log.readBarrier()
-    return { settlements: this.#parts.coordinator.settlements.slice(-limit) }
+    return { settlements: coordinator.settlements.slice(-limit) }
   }
 
   async show({ txid, cluster, waitMs }: Asked<'settle'>): Promise<SettleAnswer> {
     const { coordinator, clusterId, node, inDoubt, settleLog, times } = this.#parts
-    settleLog.assertLeading()
+    assertLeading(coordinator)
     assertOwnCluster(cluster, clusterId)
     const { branches, unseen } = await inDoubt.branchesOf(txid, waitMs)
     const transaction = coordinator.transaction(txid) ?? null
@@ -70,7 +49,7 @@ export class SettleHandler {
 
   async acknowledge({ txid, by, reason }: Asked<'settle.acknowledge'>, from: string): Promise<SettlementsAnswer> {
     const { coordinator, log, clock, settleLog } = this.#parts
-    settleLog.assertLeading()
+    assertLeading(coordinator)
     await log.readBarrier()
     const findings = coordinator.transaction(txid)?.heuristics ?? []
     if (findings.length === 0 && !coordinator.unacknowledged.some((each) => each.txid === txid))

@@ -1,30 +1,26 @@
 import type { BranchId, Clock, ClusterId, Txid } from '../base/index.ts'
 import type { Coordinator, OperatorRecord } from '../coordinator/index.ts'
-import { NotLeaderError } from '../replica/index.ts'
+import type { DecisionLog } from '../replica/index.ts'
 import type { Evidence, Resource } from '../resources/index.ts'
 import type { Settlement } from '../txn/index.ts'
+import type { InDoubtSurvey } from './in-doubt-survey.ts'
 import { mayBeLost } from './may-be-lost.ts'
 import type { Release } from './releases.ts'
 import { SettleMixedVersionsError, SettleNotRecordedError } from './settle-errors.ts'
 import type { KnownDecision } from './settle-rules.ts'
+import type { TransactionTimes } from './transaction-times.ts'
 import { withTimeout } from './with-timeout.ts'
 
-export interface SettleLogParts {
-  readonly coordinator: Pick<
-    Coordinator,
-    | 'status'
-    | 'knowledge'
-    | 'transaction'
-    | 'guard'
-    | 'lost'
-    | 'inquire'
-    | 'ack'
-    | 'recovered'
-    | 'record'
-    | 'settlements'
-    | 'unacknowledged'
-  >
+/** What settling by hand works with. */
+export interface SettleParts {
+  readonly coordinator: Coordinator
+  readonly log: Pick<DecisionLog, 'readBarrier'>
+  readonly inDoubt: Pick<InDoubtSurvey, 'branchesOf'>
+  readonly resources: readonly Resource<unknown>[]
   readonly clusterId: ClusterId
+  readonly node: number
+  /** Undefined where no console shows them. */
+  readonly times?: Pick<TransactionTimes, 'of' | 'sinceMs'> | undefined
   readonly clock: Clock
   /** Asks whether each other coordinator supports these records. */
   readonly releases: () => Promise<readonly Release[]>
@@ -32,16 +28,10 @@ export interface SettleLogParts {
 
 /** Reads and writes settlements in the replicated log. */
 export class SettleLog {
-  readonly #parts: SettleLogParts
+  readonly #parts: SettleParts
 
-  constructor(parts: SettleLogParts) {
+  constructor(parts: SettleParts) {
     this.#parts = parts
-  }
-
-  /** @throws NotLeaderError with the leader, on a follower */
-  assertLeading(): void {
-    const { leading, leader } = this.#parts.coordinator.status()
-    if (!leading) throw new NotLeaderError(leader)
   }
 
   known(txid: Txid): KnownDecision {

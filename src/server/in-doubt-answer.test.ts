@@ -6,7 +6,7 @@ import { NotLeaderError } from '../replica/index.ts'
 import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, type Resource } from '../resources/index.ts'
 import type { Knowledge } from '../txn/index.ts'
 import { QUESTIONS } from './admin-questions.ts'
-import { InDoubtHandler } from './in-doubt-handler.ts'
+import { InDoubtSurvey } from './in-doubt-survey.ts'
 import type { InDoubtAnswer } from './in-doubt-view.ts'
 import { inspectedPlace } from './inspected.ts'
 
@@ -50,9 +50,9 @@ function ask(given: Given, question: object = {}): Promise<InDoubtAnswer> {
   return handlerOf(given).look(QUESTIONS['in-doubt'].parse({ waitMs: 50, ...question }))
 }
 
-function handlerOf(given: Given): InDoubtHandler {
+function handlerOf(given: Given): InDoubtSurvey {
   const { resources, knowledge = () => ({ kind: 'unknown' }), participant, leading = true, resolverError } = given
-  return new InDoubtHandler({
+  return new InDoubtSurvey({
     coordinator: {
       status: () => ({ leading, leader: undefined, heuristicCount: 0 }),
       unacknowledged: [],

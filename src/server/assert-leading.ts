@@ -1,0 +1,8 @@
+import type { Coordinator } from '../coordinator/index.ts'
+import { NotLeaderError } from '../replica/index.ts'
+
+/** @throws NotLeaderError that names the leader, on a follower */
+export function assertLeading(coordinator: Pick<Coordinator, 'status'>): void {
+  const { leading, leader } = coordinator.status()
+  if (!leading) throw new NotLeaderError(leader)
+}

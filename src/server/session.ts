@@ -1,0 +1,41 @@
+import type { NodeId, Txid } from '../base/index.ts'
+import type { Reply } from '../coordinator/index.ts'
+import type { BlockingSession, Connection, LeaderHint, Message, RequestId } from '../transport/index.ts'
+
+/** The address at which a leader accepts connections. */
+export type HintOf = (leader: NodeId | undefined) => LeaderHint | undefined
+
+/** One connection of an application or a participant to this coordinator. */
+export abstract class Session {
+  protected readonly connection: Connection
+  readonly #hint: HintOf
+
+  constructor(connection: Connection, hint: HintOf) {
+    this.connection = connection
+    this.#hint = hint
+  }
+
+  /** Tells the other side which coordinator leads. */
+  announce(leader: LeaderHint | undefined): void {
+    this.answer({ kind: 'leader', leader })
+  }
+
+  /** Asks whether these database sessions belong to one of its transactions. Older releases don't get the message. */
+  askWhose(sessions: readonly BlockingSession[]): void {
+    this.connection.send({ kind: 'blocking', sessions })
+  }
+
+  close(reason: string): void {
+    this.connection.close(reason)
+  }
+
+  protected reply({ requestId, txid }: { readonly requestId: RequestId; readonly txid: Txid }, reply: Reply): void {
+    if (reply.kind === 'outcome') this.answer({ kind: 'outcome', requestId, txid, outcome: reply.outcome })
+    else this.answer({ ...reply, requestId, leader: this.#hint(reply.leader) })
+  }
+
+  protected answer(message: Message): void {
+    // The other side can repeat its requests on a new connection.
+    if (!this.connection.send(message)) this.close('the other side does not read its answers')
+  }
+}
