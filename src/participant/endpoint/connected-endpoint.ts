@@ -1,5 +1,5 @@
-import { type ClusterId, parseClusterId, type TraceContext, withPoints } from '../../base/index.ts'
-import { type ConcordatOptions, connectParticipant, type Logger, type ParticipantOrder } from '../../client/index.ts'
+import { type ClusterId, type Logger, parseClusterId, type TraceContext, withPoints } from '../../base/index.ts'
+import { type ConcordatOptions, connectParticipant, type ParticipantOrder } from '../../client/index.ts'
 import type { Connection } from '../../transport/index.ts'
 import type { Decision } from '../../txn/index.ts'
 import { INQUIRY_POINTS } from '../seam-points.ts'

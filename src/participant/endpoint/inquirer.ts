@@ -1,5 +1,4 @@
-import { type Clock, type ClusterId, type Timer, toError } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
+import { type Clock, type ClusterId, type Logger, type Timer, toError } from '../../base/index.ts'
 import type { CoordinatorClient, Reply } from '../../coordinator/index.ts'
 import type { Decision } from '../../txn/index.ts'
 import type { BranchKey } from './branch-key.ts'

@@ -1,5 +1,5 @@
-import { type Clock, hit, type TraceContext, toError, waitAtMost } from '../../base/index.ts'
-import { type Logger, type TracedStep, traceStep } from '../../client/index.ts'
+import { type Clock, hit, type Logger, type TraceContext, toError, waitAtMost } from '../../base/index.ts'
+import { type TracedStep, traceStep } from '../../client/index.ts'
 import type { Decision } from '../../txn/index.ts'
 import type { BranchKey } from './branch-key.ts'
 import { CONTRADICTIONS } from './contradictions.ts'

@@ -1,6 +1,12 @@
 import type { ServiceCredentials } from '../../api/index.ts'
-import { awake, type BranchTicket, option, parseBranchTicket, parseClusterId } from '../../base/index.ts'
-import { InvalidOptionsError } from '../../client/index.ts'
+import {
+  awake,
+  type BranchTicket,
+  InvalidOptionsError,
+  option,
+  parseBranchTicket,
+  parseClusterId,
+} from '../../base/index.ts'
 import { participantSeams } from '../seams.ts'
 import { INSTANCE_OPTIONS, type InstanceOptions, type InstanceSeams } from '../service/instance-options.ts'
 import { type OpenedInstance, openInstance } from '../service/open-instance.ts'

@@ -1,7 +1,14 @@
 /** `concordat/http`: for services that the coordinators call at a URL. */
 export type { ServiceCredentials } from '../../api/index.ts'
-export { BRANCH_HEADER, type BranchTicket, ConcordatError, MalformedIdError, type Txid } from '../../base/index.ts'
-export { InvalidOptionsError, type Logger } from '../../client/index.ts'
+export {
+  BRANCH_HEADER,
+  type BranchTicket,
+  ConcordatError,
+  InvalidOptionsError,
+  type Logger,
+  MalformedIdError,
+  type Txid,
+} from '../../base/index.ts'
 export {
   type BranchKey,
   BranchOverError,

@@ -16,13 +16,13 @@ import {
   type Clock,
   type ClusterId,
   formatVote,
+  type Logger,
   parseBranchId,
   parseTraceContext,
   parseTxid,
   type TraceContext,
   VOTE_HEADER,
 } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
 import type { Decision, Vote } from '../../txn/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
 import type { CastVote } from '../endpoint/holder.ts'

@@ -5,9 +5,9 @@ import {
   isParticipantName,
   MalformedIdError,
   PARTICIPANT_NAME_RULE,
+  parseAddress,
   parseClusterId,
 } from '../../base/index.ts'
-import { parseAddress } from '../../client/index.ts'
 import { type KeyValueParticipantOptions, KV_DEFAULTS } from './options.ts'
 
 const address = z

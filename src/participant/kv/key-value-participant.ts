@@ -1,4 +1,4 @@
-import { isAbsolute, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import {
   awake,
   deferred,
@@ -111,7 +111,7 @@ export class KeyValueParticipant {
     const { name, logger, rules, limits, keepMs } = checked
     const endpoint = new ConnectedEndpoint({ ...options, logger }, seams)
     const clusterId = parseClusterId(options.clusterId)
-    const directory = isAbsolute(options.data) ? options.data : resolve(options.data)
+    const directory = resolve(options.data)
     const { promise: failed, resolve: onFailure } = deferred<Error>()
     await claimDirectory(disk, directory, name)
     const store = await seams.openStore?.(`${directory}/data`)

@@ -1,5 +1,4 @@
-import type { Clock, Txid } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
+import type { Clock, Logger, Txid } from '../../base/index.ts'
 import { type KvBranchRegistry, type KvParticipant, type KvStatus, refusalOfVote } from '../../kv/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../transport/index.ts'
 import type { Decision } from '../../txn/index.ts'

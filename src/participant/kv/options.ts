@@ -1,17 +1,25 @@
-import { type Address, isLoopback, option, silentLogger } from '../../base/index.ts'
-import { type ConcordatOptions, InvalidOptionsError, type Logger, parseAddress } from '../../client/index.ts'
-import { KV_ENGINE_LIMITS, KV_LISTENER_LIMITS, type KvOptions, type Rule } from '../../kv/index.ts'
+import {
+  type Address,
+  InvalidOptionsError,
+  isLoopback,
+  type Logger,
+  option,
+  parseAddress,
+  silentLogger,
+} from '../../base/index.ts'
+import type { ConcordatOptions } from '../../client/index.ts'
+import {
+  KV_ENGINE_LIMITS,
+  KV_LISTENER_LIMITS,
+  type KvListenerLimits,
+  type KvOptions,
+  type Rule,
+} from '../../kv/index.ts'
 
 /** Limits of one key-value store. */
 export interface KeyValueLimits
-  extends Pick<KvOptions, 'lockTimeoutMs' | 'branchBytesMax' | 'openBytesMax' | 'checkpointBytes'> {
-  /** Open branches. Default 10,000. */
-  readonly branchesMax?: number
-  /** Unanswered begins and statements of one connection. Messages that end a transaction don't count. Default 1,000. */
-  readonly callsMax?: number
-  /** Bytes of all unanswered begins and statements. Default 64 MiB. */
-  readonly callBytesMax?: number
-}
+  extends Pick<KvOptions, 'lockTimeoutMs' | 'branchBytesMax' | 'openBytesMax' | 'checkpointBytes'>,
+    Partial<Pick<KvListenerLimits, 'branchesMax' | 'callsMax' | 'callBytesMax'>> {}
 
 /** Options of a key-value store. */
 export interface KeyValueParticipantOptions {

@@ -1,5 +1,4 @@
-import { type BranchTicket, type Clock, type ClusterId, hit, RecentMap } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
+import { type BranchTicket, type Clock, type ClusterId, hit, type Logger, RecentMap } from '../../base/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../transport/index.ts'
 import type { Decision, Vote } from '../../txn/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'

@@ -1,5 +1,5 @@
-import { type Clock, Prng, sleep, toError } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
+import { type Clock, type Logger, Prng, sleep, toError } from '../../base/index.ts'
+import { resendDelayMs } from '../../coordinator/index.ts'
 import type { Decision, Vote } from '../../txn/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd } from '../endpoint/holder.ts'
@@ -118,11 +118,9 @@ export class HandlerCalls {
     }
   }
 
-  /** Exponential backoff; half of it is jitter. */
   #retryMs(attempt: number): number {
-    const { retryMinMs, retryMaxMs } = this.#parts.options
-    const fullMs = Math.min(retryMaxMs, retryMinMs * 2 ** Math.min(attempt, 16))
-    return fullMs / 2 + this.#prng.below(Math.ceil(fullMs / 2) + 1)
+    const { retryMinMs: resendMinMs, retryMaxMs: resendMaxMs } = this.#parts.options
+    return resendDelayMs(attempt, this.#prng, { resendMinMs, resendMaxMs })
   }
 }
 

@@ -1,6 +1,4 @@
-import { option } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
-import { silentLogger } from '../../coordinator/index.ts'
+import { type Logger, option, silentLogger } from '../../base/index.ts'
 import type { ParticipantSeams } from '../seams.ts'
 import type { ServiceJournal } from '../sql-journal/service-journal.ts'
 import type { ServiceHandlers } from './handlers.ts'

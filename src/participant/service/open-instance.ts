@@ -1,4 +1,4 @@
-import { isAbsolute, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { deferred, parseClusterId, withPoints } from '../../base/index.ts'
 import { JOURNAL_POINTS } from '../seam-points.ts'
 import { drawId, drawNumber } from '../seams.ts'
@@ -28,11 +28,7 @@ export async function openInstance<Sql>(
   const shared = { name: instance.name, clusterId: parseClusterId(instance.clusterId), clock, logger }
   const { promise: failed, resolve: fail } = deferred<Error>()
   const openLocal = async (directory: string): Promise<LocalJournal> => {
-    const place = {
-      directory: isAbsolute(directory) ? directory : resolve(directory),
-      clusterId: shared.clusterId,
-      disk,
-    }
+    const place = { directory: resolve(directory), clusterId: shared.clusterId, disk }
     const seed = { clock, defer: later, random: () => drawId(seams), endedMax: options.endedMax }
     return new LocalJournal(await WalJournal.open({ ...place, ...seed, ...tuning, onFailure: fail }))
   }

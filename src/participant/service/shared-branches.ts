@@ -1,5 +1,4 @@
-import { type Clock, type ClusterId, type Timer, toError } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
+import { type Clock, type ClusterId, type Logger, type Timer, toError } from '../../base/index.ts'
 import { branchKey } from '../endpoint/branch-key.ts'
 import { type BranchTable, OpenBranch } from './branch-table.ts'
 import { isOver, type Journal, type JournalEntry, type SharedEntry } from './journal.ts'

@@ -1,3 +1,4 @@
+import { nowOf } from '../../tables/index.ts'
 import { mysqlSchema, postgresSchema, type TableNames, tableNames } from './schema.ts'
 
 /** A row to insert, unless it exists. */
@@ -28,7 +29,7 @@ export interface Dialect {
   /** Settings that protect data in a crash, as rows of `name` and `value`, with the expected values. */
   readonly settings: { readonly sql: string; readonly wanted: Readonly<Record<string, string>> }
   /** Returns a row for each table of a type that loses data in a crash. */
-  readonly misfits: string | undefined
+  readonly misfits: string
   /** Returns a row if the server's settings prevent the journal's writes, with advice. */
   readonly obstacle: { readonly sql: string; readonly message: string } | undefined
   /** Error codes for a missing table or missing privileges. */
@@ -42,11 +43,11 @@ function insertInto({ table, meta }: TableNames, row: NewRow, now: string): stri
 }
 
 export function postgresDialect(table: string): Dialect {
-  const names = tableNames(table, '"')
+  const names = tableNames('postgres', table)
   const schema = postgresSchema(names)
   // IF NOT EXISTS alone fails if two instances run it at the same time.
   const lock = `SELECT pg_advisory_xact_lock(hashtext('concordat journal'))`
-  const now = '(extract(epoch FROM clock_timestamp()) * 1000)::bigint'
+  const now = nowOf('postgres')
   return {
     names,
     schema,
@@ -64,8 +65,8 @@ export function postgresDialect(table: string): Dialect {
 }
 
 export function mysqlDialect(table: string): Dialect {
-  const names = tableNames(table, '`')
-  const now = 'CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)'
+  const names = tableNames('mysql', table)
+  const now = nowOf('mysql')
   const [schema, plain] = table.includes('.') ? table.split('.') : [undefined, table]
   const database = schema === undefined ? 'DATABASE()' : `'${schema}'`
   return {

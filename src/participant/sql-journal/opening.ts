@@ -7,10 +7,11 @@ import {
   postgresLocalDriver,
   type Rows,
 } from '../../resources/local/index.ts'
+import { tableOptions } from '../../tables/index.ts'
 import type { Journal } from '../service/journal.ts'
 import { type Dialect, mysqlDialect, postgresDialect } from './dialect.ts'
 import { JournalUnusableError } from './errors.ts'
-import { DEFAULT_TABLE, isTableName, SCHEMA_VERSION } from './schema.ts'
+import { DEFAULT_TABLE, SCHEMA_VERSION } from './schema.ts'
 import type { JournalOwner, ServiceJournal } from './service-journal.ts'
 import { SqlJournal } from './sql-journal.ts'
 
@@ -76,11 +77,7 @@ export function mysqlJournal<Pool extends MysqlPool>(
 }
 
 const checkOptions = option.object({
-  table: option.withDefault(
-    option.text('at most 48 letters, digits and _, with or without a schema before a dot', isTableName),
-    DEFAULT_TABLE,
-  ),
-  create: option.withDefault(option.passedOn<boolean>(), false),
+  ...tableOptions(DEFAULT_TABLE),
   localMs: option.withDefault(option.milliseconds(1_000, MS_MAX), LOCAL_MS),
   rememberMs: option.withDefault(option.milliseconds(HOUR_MS, MS_MAX), DAY_MS),
 } satisfies option.ChecksOf<SqlJournalOptions>)
@@ -111,7 +108,7 @@ async function check(dialect: Dialect, owner: JournalOwner, run: (sql: string) =
   }
   if (dialect.obstacle !== undefined && (await run(dialect.obstacle.sql)).length > 0)
     throw new JournalUnusableError(dialect.obstacle.message)
-  const misfits = dialect.misfits === undefined ? [] : await run(dialect.misfits)
+  const misfits = await run(dialect.misfits)
   if (misfits.length > 0) {
     const names = misfits.map(({ name, NAME }) => String(name ?? NAME)).join(', ')
     throw new JournalUnusableError(

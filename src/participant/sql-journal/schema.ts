@@ -1,8 +1,8 @@
+import { quoted, type SqlKind } from '../../tables/index.ts'
+
 /** The version of the tables, stored in the single row of `…_meta`. A release refuses any other version. */
 export const SCHEMA_VERSION = 1
 export const DEFAULT_TABLE = 'concordat_journal'
-/** Leaves room for `_meta` and index names within the limits of 63 (PostgreSQL) and 64 characters (MySQL). */
-const TABLE = /^(?:[a-z_]\w{0,62}\.)?[a-z_]\w{0,47}$/i
 
 /** The names of a journal's tables, quoted for their database. */
 export interface TableNames {
@@ -12,18 +12,9 @@ export interface TableNames {
   readonly plain: string
 }
 
-export function isTableName(name: unknown): name is string {
-  return typeof name === 'string' && TABLE.test(name)
-}
-
 /** @param name with or without a schema: `app.journal` */
-export function tableNames(name: string, quote: '"' | '`'): TableNames {
-  const quoted = (text: string): string =>
-    text
-      .split('.')
-      .map((part) => `${quote}${part}${quote}`)
-      .join('.')
-  return { table: quoted(name), meta: quoted(`${name}_meta`), plain: name.split('.').at(-1) ?? name }
+export function tableNames(kind: SqlKind, name: string): TableNames {
+  return { table: quoted(kind, name), meta: quoted(kind, `${name}_meta`), plain: name.split('.').at(-1) ?? name }
 }
 
 /** Statements that create the tables in PostgreSQL. They can be repeated. */

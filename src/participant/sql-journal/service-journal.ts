@@ -1,5 +1,4 @@
-import type { Clock, ClusterId } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
+import type { Clock, ClusterId, Logger } from '../../base/index.ts'
 import type { Journal } from '../service/journal.ts'
 
 /** The instance that opens a journal. */
