@@ -1,29 +1,10 @@
 export { askKvStatus, type KvStatus } from './client/ask-status.ts'
-export {
-  KeyValueBranch,
-  KeyValueStore,
-  type KvClientOptions,
-  KvError,
-  kv,
-  type OnePhaseEnd,
-} from './client/index.ts'
+export { KeyValueBranch, KeyValueStore, type KvClientOptions, KvError, kv, type OnePhaseEnd } from './client/index.ts'
 export { LocalChannel } from './client/local-channel.ts'
-export type { KvValue, Rule, Violation } from './constraints/index.ts'
-export * from './engine/index.ts'
-export {
-  type HeldLock,
-  keySpan,
-  type LockEffect,
-  LockManager,
-  type LockMode,
-  rangeSpan,
-  type Span,
-} from './locks/index.ts'
-export {
-  KV_LISTENER_LIMITS,
-  KvBranchRegistry,
-  type KvListenerLimits,
-  KvSession,
-  listenForKv,
-  refusalOfVote,
-} from './server/index.ts'
+export type { KvValue, Rule } from './constraints/index.ts'
+export { DiskStore } from './engine/disk-store.ts'
+export { KvParticipant } from './engine/kv-participant.ts'
+export { LmdbStore } from './engine/lmdb-store.ts'
+export { KV_ENGINE_LIMITS, type KvOptions } from './engine/options.ts'
+export type { KvStore } from './engine/store.ts'
+export * from './server/index.ts'

@@ -1,7 +1,7 @@
 import type { KvValue } from '../constraints/index.ts'
 import type { ScanOptions, ScanResult } from '../engine/branch.ts'
 import { KvInvalidError } from '../engine/errors.ts'
-import { dataKey, dataSpan } from '../engine/keys.ts'
+import { checkScanLimit, dataKey, dataSpan } from '../engine/keys.ts'
 import { encodeValue } from '../engine/values.ts'
 import { type KvAnswer, type KvStatement, VALUE_BYTES_MAX } from '../wire/index.ts'
 
@@ -11,11 +11,8 @@ import { type KvAnswer, type KvStatement, VALUE_BYTES_MAX } from '../wire/index.
  */
 export function checked(statement: KvStatement): KvStatement {
   if (statement.kind === 'scan') {
-    const { limit } = statement
     dataSpan(statement)
-    if (limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= SCAN_LIMIT_MAX)) {
-      throw new KvInvalidError(`limit is ${limit}; use a whole number from 1 to ${SCAN_LIMIT_MAX}`)
-    }
+    if (statement.limit !== undefined) checkScanLimit(statement.limit)
     return statement
   }
   dataKey(statement.key)
@@ -28,8 +25,6 @@ export function checked(statement: KvStatement): KvStatement {
   }
   return statement
 }
-
-const SCAN_LIMIT_MAX = 10_000
 
 export function scanStatement({ from, to, prefix, limit }: Omit<ScanOptions, 'bytes'>): KvStatement {
   return { kind: 'scan', from, to, prefix, limit }

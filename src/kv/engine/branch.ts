@@ -4,12 +4,11 @@ import { keySpan, type LockMode, OrderedMap, type Span } from '../locks/index.ts
 import type { BranchHost } from './branch-host.ts'
 import { merged } from './data.ts'
 import { KvBranchEndedError, KvBranchTooLargeError, KvInvalidError } from './errors.ts'
-import { dataKey, dataSpan, type Range, uniqueKey, userKey } from './keys.ts'
+import { checkScanLimit, dataKey, dataSpan, type Range, uniqueKey, userKey } from './keys.ts'
 import { effectBytes, LOCK_BYTES } from './row-size.ts'
 import { decodeValue, encodeValue } from './values.ts'
 
 const SCAN_LIMIT = 1000
-const SCAN_LIMIT_MAX = 10_000
 
 /** Selects the keys of a scan; all given bounds apply. */
 export interface ScanOptions extends Range {
@@ -81,9 +80,7 @@ export class KvBranch {
   scan(options: ScanOptions = {}, room?: () => Promise<void>): Promise<ScanResult> {
     return this.#run(async () => {
       const { limit = SCAN_LIMIT, bytes = Number.POSITIVE_INFINITY } = options
-      if (!Number.isInteger(limit) || limit < 1 || limit > SCAN_LIMIT_MAX) {
-        throw new KvInvalidError(`limit is ${limit}; use a whole number from 1 to ${SCAN_LIMIT_MAX}`)
-      }
+      checkScanLimit(limit)
       const span = dataSpan(options)
       if (span === undefined) return { entries: [], next: undefined }
       await this.#lock(span, 'shared')

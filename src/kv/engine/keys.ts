@@ -50,6 +50,14 @@ export interface Range {
   readonly prefix?: string | undefined
 }
 
+const SCAN_LIMIT_MAX = 10_000
+
+/** @throws KvInvalidError */
+export function checkScanLimit(limit: number): void {
+  if (Number.isInteger(limit) && limit >= 1 && limit <= SCAN_LIMIT_MAX) return
+  throw new KvInvalidError(`limit is ${limit}; use a whole number from 1 to ${SCAN_LIMIT_MAX}`)
+}
+
 /** The span of stored keys; undefined if no key can be in it. @throws KvInvalidError */
 export function dataSpan({ from = '', to, prefix = '' }: Range): Span | undefined {
   const begin = DATA + checkedBytes(prefix, KEY_BYTES_MAX)
