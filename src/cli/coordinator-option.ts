@@ -57,23 +57,10 @@ function pemOption(flag: string, text: string, variable: string): Option {
 }
 
 /** The connection settings among the flags. */
-export function askOptions({
-  timeout,
-  token,
-  tlsCa,
-  tlsCert,
-  tlsKey,
-}: Omit<CoordinatorFlags, 'coordinators'>): AskOptions {
-  const tls = {
-    ...(tlsCa === undefined ? {} : { ca: tlsCa }),
-    ...(tlsCert === undefined ? {} : { cert: tlsCert }),
-    ...(tlsKey === undefined ? {} : { key: tlsKey }),
-  }
-  return {
-    timeoutMs: timeout,
-    ...(Object.keys(tls).length > 0 && { tls }),
-    ...(token !== undefined && token !== '' && { token: token.trim() }),
-  }
+export function askOptions(flags: Omit<CoordinatorFlags, 'coordinators'>): AskOptions {
+  const { timeout: timeoutMs, token, tlsCa: ca, tlsCert: cert, tlsKey: key } = flags
+  const tls = (ca ?? cert ?? key) === undefined ? undefined : { ca, cert, key }
+  return { timeoutMs, tls, token: token ? token.trim() : undefined }
 }
 
 function addresses(text: string): readonly string[] {

@@ -1,5 +1,5 @@
 import type { KvConfig } from '../participant/index.ts'
-import { type AskOptions, askEtcd, type ServerConfig } from '../server/index.ts'
+import { askEtcd, type ServerConfig } from '../server/index.ts'
 import { checkServedCertificates } from './certificate-checks.ts'
 import { askCoordinators } from './coordinator-answer.ts'
 import { checkCoordinator, checkReached } from './coordinator-checks.ts'
@@ -35,7 +35,7 @@ export async function runDoctor(config: ServerConfig, { timeoutMs }: DoctorOptio
   const machine = await checkMachine(config, Date.now())
   const addresses = config.members.map(({ address }) => address)
   // After the disk test, because parallel work would distort its measurement.
-  const options = askOptions(config, timeoutMs)
+  const options = { timeoutMs, tls: config.tls }
   const [etcd, resources, services, answers] = await Promise.all([
     askEtcd(config),
     checkResources(config),
@@ -62,7 +62,7 @@ export async function diagnoseKeyValue(config: KvConfig, { timeoutMs }: DoctorOp
   // The participant delays votes once its log is four checkpoints ahead of the data, so the log grows no further.
   const growthBytes = 4 * limits.checkpointBytes + AHEAD_BYTES
   const disk = await checkDisk({ data, growthBytes, judge: judgeKeyValueWrites })
-  const options = { ...askOptions(config, timeoutMs), ...(token !== undefined && { token }) }
+  const options = { timeoutMs, tls: config.tls, token }
   const [port, answers] = await Promise.all([
     checkKeyValuePort(config, options),
     askCoordinators(coordinators, options),
@@ -82,11 +82,4 @@ function summarize(findings: readonly Finding[]): DoctorReport {
   const count = (level: Level): number => findings.filter((finding) => finding.level === level).length
   const counts = { ok: count('ok'), warning: count('warning'), error: count('error') }
   return { ok: counts.error === 0, counts, findings }
-}
-
-/** Connects with this machine's own certificate. */
-function askOptions({ tls }: Pick<ServerConfig, 'tls'>, timeoutMs: number): AskOptions {
-  if (tls === undefined) return { timeoutMs }
-  const { key, cert, ca } = tls
-  return { timeoutMs, tls: { key, cert, ...(ca !== undefined && { ca }) } }
 }

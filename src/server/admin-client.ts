@@ -43,7 +43,7 @@ export interface AskOptions {
   readonly timeoutMs: number
   readonly tls?: TlsOptions | undefined
   /** An access token; see `access` in the configuration. */
-  readonly token?: string
+  readonly token?: string | undefined
   /** Only for a coordinator's gateway: the operator whose order it passes on. */
   readonly onBehalfOf?: { readonly name: string; readonly address: string }
   readonly clock?: Clock

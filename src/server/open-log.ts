@@ -1,6 +1,5 @@
 import type { EtcdLogOptions } from '../etcd/index.ts'
 import { type FleetLog, Replica, type ReplicaOptions, type ReplicaTuning } from '../replica/index.ts'
-import type { TlsOptions } from '../transport/index.ts'
 import { parseAddress } from './address.ts'
 import type { ServerConfig } from './config.ts'
 import { type ChosenSeams, drawSeed } from './seams.ts'
@@ -53,7 +52,7 @@ type Configured = Pick<
 
 /** The members of etcd, and how to connect to them. */
 export function etcdPlaceOf({ endpoints = [], tls }: ServerConfig['log']): Pick<EtcdLogOptions, 'endpoints' | 'tls'> {
-  return { endpoints, tls: tls && withoutGaps(tls) }
+  return { endpoints, tls }
 }
 
 /** What all keys of this fleet begin with. */
@@ -72,10 +71,6 @@ function etcdOptions(config: ServerConfig): Configured {
     snapshotBatches: Math.min(snapshots.entries, ETCD_LOG_BATCHES_MAX),
     address: members.find(({ id }) => id === node)?.address ?? listen ?? '',
   }
-}
-
-function withoutGaps({ ca, cert, key }: NonNullable<ServerConfig['log']['tls']>): TlsOptions {
-  return { ...(ca !== undefined && { ca }), ...(cert !== undefined && { cert }), ...(key !== undefined && { key }) }
 }
 
 function snapshotTuning({ snapshots }: ServerConfig): Partial<ReplicaTuning> {

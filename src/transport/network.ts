@@ -81,11 +81,11 @@ export interface Network {
  */
 export interface TlsOptions {
   /** The private key. Needed to listen, and to dial a listener that requests a certificate. */
-  readonly key?: string | Buffer
+  readonly key?: string | Buffer | undefined
   /** The certificate chain of `key`. */
-  readonly cert?: string | Buffer
+  readonly cert?: string | Buffer | undefined
   /** The trusted authorities, instead of the system's authorities. */
-  readonly ca?: string | Buffer
+  readonly ca?: string | Buffer | undefined
   /**
    * Mutual TLS: accepts only dialers with a certificate signed by `ca`. `optional`: also accepts dialers without a
    * certificate.
