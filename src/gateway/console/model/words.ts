@@ -1,9 +1,8 @@
 import type { Settlement } from '../../../txn/index.ts'
 
 /** `1 session`, `5 sessions`. */
-export function count(n: number, word: string): string {
-  if (n === 1) return `1 ${word}`
-  return `${n.toLocaleString('en')} ${word.endsWith('ch') ? `${word}es` : `${word}s`}`
+export function count(n: number, word: string, plural = word.endsWith('ch') ? `${word}es` : `${word}s`): string {
+  return n === 1 ? `1 ${word}` : `${n.toLocaleString('en')} ${plural}`
 }
 
 /** A time span in one unit, as people say it: `7 min`. */

@@ -108,7 +108,7 @@ export function Nodes({ nodes, nowMs }: { readonly nodes: readonly NodeRow[] } &
           <td>
             <Given>{address}</Given>
           </td>
-          <td>{lag === undefined ? '–' : lag === 0 ? 'nothing' : count(lag, 'entry').replace('entrys', 'entries')}</td>
+          <td>{lag === undefined ? '–' : lag === 0 ? 'nothing' : count(lag, 'entry', 'entries')}</td>
           <td>{version ?? '–'}</td>
           <td>{upSinceMs === undefined ? '–' : span(nowMs - upSinceMs)}</td>
           <td>{memoryBytes === undefined ? '–' : bytes(memoryBytes)}</td>
