@@ -32,6 +32,18 @@ test('the authority of a service also holds for the call and the state', async (
   expect(wrong(await checkService({ ...options, ca: pem('authority') }))).toEqual([])
 })
 
+test('the call and the state may redirect, as frameworks do for a missing slash', async () => {
+  const { options } = await ScriptedWallet.start()
+  const front = createServer((request, response) =>
+    response.writeHead(request.method === 'POST' ? 307 : 301, { location: `${options.url}${request.url}` }).end(),
+  ).listen(0, '127.0.0.1')
+  await once(front, 'listening')
+  onTestFinished(() => void front.close())
+  const url = `http://127.0.0.1:${(front.address() as AddressInfo).port}`
+  const call = { url: `${url}/take`, body: '{}' }
+  expect(wrong(await checkService({ ...options, call, stateUrl: `${url}/balance` }))).toEqual([])
+})
+
 test('a state that can not be read is a verdict', async () => {
   const { options } = await ScriptedWallet.start()
   const verdicts = await checkService({ ...options, stateUrl: `${options.url}/balanse` })

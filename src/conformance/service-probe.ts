@@ -15,6 +15,11 @@ import {
 } from '../base/index.ts'
 import { HttpService, HttpStatusError, sendOnce } from '../server/index.ts'
 
+type PlainRequest = Omit<Parameters<typeof sendOnce>[1], 'timeoutMs'>
+
+const REDIRECTS = [301, 302, 303, 307, 308]
+const REDIRECTS_MAX = 20
+
 /** How to reach a service, and how to observe and restart it. */
 export interface ProbeOptions {
   /** As in the coordinators' configuration, without `/v1/…`. */
@@ -135,12 +140,28 @@ export class ServiceProbe {
     this.#service.close()
   }
 
-  /** Applications may reach the service at another host than coordinators do, so the usual authorities count too. */
-  #send(url: string, request: Omit<Parameters<typeof sendOnce>[1], 'timeoutMs'>): ReturnType<typeof sendOnce> {
+  /**
+   * Sends a request as an application's `fetch` would: it follows redirects, and trusts the usual authorities too, because applications
+   * may reach the service at another host than coordinators do.
+   */
+  async #send(url: string, request: PlainRequest, redirects = 0): ReturnType<typeof sendOnce> {
     const { ca, timeoutMs } = this.options
-    return sendOnce(url, { ...request, timeoutMs, ca: ca && [ca, ...rootCertificates] }).catch((cause: Error) => {
-      throw new Error(`${url}: ${cause.message}`, { cause })
-    })
+    const answer = await sendOnce(url, { ...request, timeoutMs, ca: ca && [ca, ...rootCertificates] }).catch(
+      (cause: Error) => {
+        throw new Error(`${url}: ${cause.message}`, { cause })
+      },
+    )
+    const {
+      status,
+      headers: { location },
+    } = answer
+    if (!REDIRECTS.includes(status) || typeof location !== 'string' || redirects === REDIRECTS_MAX) return answer
+    // Only 307 and 308 keep the method and the body.
+    return this.#send(
+      new URL(location, url).href,
+      status >= 307 ? request : { headers: request.headers },
+      redirects + 1,
+    )
   }
 
   #serviceWith(other: { credentials?: ServiceCredentials; name?: string; clock?: Clock }): HttpService {
