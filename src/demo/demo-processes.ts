@@ -13,7 +13,7 @@ import { type Companies, choosePlaces, openCompanies } from './companies.ts'
 import { DemoDatabases } from './demo-databases.ts'
 import { makeFleet } from './fleet.ts'
 import { InDoubtMonitor } from './in-doubt-monitor.ts'
-import { Killer } from './killer.ts'
+import { Kills } from './kills.ts'
 import type { DemoOptions } from './options.ts'
 import { Participants } from './participants.ts'
 import { type DemoReport, makeReport } from './report.ts'
@@ -43,7 +43,7 @@ export class DemoProcesses {
   #companies: Companies | undefined
   #fleet: Coordinators | undefined
   #applications: Applications | undefined
-  #killer: Killer | undefined
+  #kills: Kills | undefined
   #watch: InDoubtMonitor | undefined
   #console = ''
   #statuses: (NodeStatus | undefined)[] = []
@@ -97,12 +97,12 @@ export class DemoProcesses {
       this.#tally.add(news),
     )
     this.#watch = new InDoubtMonitor(this.#companies)
-    this.#killer = this.#makeKiller(this.#fleet, this.#applications, say)
+    this.#kills = this.#makeKills(this.#fleet, this.#applications, say)
   }
 
-  #makeKiller(fleet: Coordinators, applications: Applications, say: (line: string) => void): Killer {
+  #makeKills(fleet: Coordinators, applications: Applications, say: (line: string) => void): Kills {
     const victims = victimsOf(fleet, this.#participants!, this.#databases!, this.#etcd)
-    return new Killer(
+    return new Kills(
       {
         fleet,
         victims,
@@ -126,7 +126,7 @@ export class DemoProcesses {
     this.#startedMs = performance.now()
     this.#watch!.start(25)
     for (let i = 0; i < this.#options.applications; i++) this.#applications!.start()
-    this.#killer!.start()
+    this.#kills!.start()
     this.#poll(1_000, () => this.#everySecond())
     this.#poll(250, async () => this.#draw())
     const { once, seconds, killsMax } = this.#options
@@ -142,7 +142,7 @@ export class DemoProcesses {
   async end(): Promise<{ readonly report: DemoReport; readonly found: Audit }> {
     this.#view.say('finishing open bookings')
     this.#ending = true
-    await this.#killer!.stop()
+    await this.#kills!.stop()
     await this.#applications!.stop(60_000)
     this.#view.say('waiting until no branch is in doubt')
     await this.#untilSettled()
@@ -172,7 +172,7 @@ export class DemoProcesses {
     for (const timer of this.#timers) clearTimeout(timer)
     this.#timers = []
     this.#watch?.stop()
-    await this.#killer?.stop().catch(() => {})
+    await this.#kills?.stop().catch(() => {})
     this.#applications?.killAll()
     await Promise.all([this.#fleet?.stop(), this.#participants?.stop()])
     await this.#closeCompanies()

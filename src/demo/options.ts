@@ -1,4 +1,4 @@
-import type { KillSchedule } from './killer.ts'
+import type { KillSchedule } from './kills.ts'
 
 /** How `concordat demo` runs. */
 export interface DemoOptions {

@@ -1,8 +1,12 @@
 import type { LocalEtcd, LocalEtcdMember, LocalServer } from '../localdb/index.ts'
-import type { Coordinators, ServerProcess } from '../localfleet/index.ts'
+import type { Coordinators, ServerProcess, Victim } from '../localfleet/index.ts'
 import type { DemoDatabases } from './demo-databases.ts'
-import type { Victim } from './killer.ts'
 import type { Participants } from './participants.ts'
+import type { VictimKind } from './tally.ts'
+
+export interface DemoVictim extends Victim {
+  readonly kind: Exclude<VictimKind, 'leader' | 'application'>
+}
 
 /** Everything that the demo kills, except the applications. */
 export function victimsOf(
@@ -10,7 +14,7 @@ export function victimsOf(
   participants: Participants,
   databases: DemoDatabases,
   etcd: LocalEtcd | undefined,
-): readonly Victim[] {
+): readonly DemoVictim[] {
   return [
     ...fleet.processes.map((process) => processVictim(process, 'coordinator')),
     ...participants.processes.map((process) => processVictim(process, 'participant')),
@@ -19,7 +23,7 @@ export function victimsOf(
   ]
 }
 
-function processVictim(process: ServerProcess | LocalEtcdMember, kind: Victim['kind']): Victim {
+function processVictim(process: ServerProcess | LocalEtcdMember, kind: DemoVictim['kind']): DemoVictim {
   return {
     name: process.name,
     kind,
@@ -32,7 +36,7 @@ function processVictim(process: ServerProcess | LocalEtcdMember, kind: Victim['k
 }
 
 /** A database server with all its sessions. */
-function databaseVictim(company: string, server: LocalServer): Victim {
+function databaseVictim(company: string, server: LocalServer): DemoVictim {
   const product = server.kind === 'mariadb' ? 'MariaDB' : 'PostgreSQL'
   return {
     name: `the ${product} of ${company}`,

@@ -1,9 +1,10 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { LocalEtcd } from '../../src/localdb/index.ts'
+import { whyNoNamespaces } from '../../src/localfleet/index.ts'
 import { CutFleet } from '../support/cut-fleet.support.ts'
 import { etcdObstacle } from '../support/etcd-fleet.support.ts'
-import { Namespaces, whyNoNamespaces } from '../support/namespaces.support.ts'
+import { testNamespaces } from '../support/fixtures.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 const obstacle = etcdObstacle ?? whyNoNamespaces()
@@ -11,7 +12,7 @@ const obstacle = etcdObstacle ?? whyNoNamespaces()
 test.skipIf(!isLongRun || obstacle !== undefined)(
   'P6 on etcd: a leader that is cut off with its member of etcd gives up, and the others go on',
   async () => {
-    const net = Namespaces.make(3)
+    const net = testNamespaces()
     const etcd = await LocalEtcd.start({ members: 3, hosts: net.hosts, through: (id) => net.through(id) })
     onTestFinished(() => etcd.stop())
     const world = await CutFleet.start(net, { log: { kind: 'etcd', endpoints: [...etcd.endpoints] } })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
+import { whyNoNamespaces } from '../../src/localfleet/index.ts'
 import { CutFleet } from '../support/cut-fleet.support.ts'
-import { whyNoNamespaces } from '../support/namespaces.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 
 const obstacle = whyNoNamespaces()

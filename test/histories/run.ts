@@ -6,7 +6,7 @@ import type { History } from '../../src/history/index.ts'
 import { Applications } from './applications.ts'
 import { FINAL_THREADS, readAll } from './final-reads.ts'
 import { nowNs } from './journal.ts'
-import { Killer } from './killer.ts'
+import { Kills } from './kills.ts'
 import { APPENDS_PER_GENERATION } from './plan.ts'
 import { type Fault, recordHistory } from './record.ts'
 import { HistoryProcesses } from './stage.ts'
@@ -38,7 +38,7 @@ export interface RunOptions {
 
 export interface Run {
   readonly history: History
-  readonly kills: Killer['kills']
+  readonly kills: Kills['counts']
   /** Sets of keys that were in use, one after the other. */
   readonly generations: number
 }
@@ -70,7 +70,7 @@ export async function runWorkload(options: RunOptions): Promise<Run> {
       applications.use(generation)
     },
   })
-  const killer = new Killer({
+  const kills = new Kills({
     stage,
     applications,
     slots: SLOTS,
@@ -82,15 +82,14 @@ export async function runWorkload(options: RunOptions): Promise<Run> {
   })
   try {
     await applications.startAll()
-    const killing = killEveryMs === undefined ? undefined : killer.run(killEveryMs)
+    if (killEveryMs !== undefined) kills.start(killEveryMs)
     const isEnough = (): boolean =>
-      appends >= appendsMin && (killEveryMs === undefined || Object.values(killer.kills).every((count) => count > 0))
+      appends >= appendsMin && (killEveryMs === undefined || Object.values(kills.counts).every((count) => count > 0))
     for (let ranMs = 0; ranMs < LONGEST_MS; ranMs += TURN_MS) {
-      if (signal?.aborted === true || (ranMs >= seconds * 1_000 && isEnough())) break
+      if (signal?.aborted === true || kills.killer.isStopped || (ranMs >= seconds * 1_000 && isEnough())) break
       await pause(TURN_MS)
     }
-    killer.stop()
-    await killing
+    await kills.killer.stop()
     await stage.whole()
     await applications.stop(STOP_MS)
     if (applications.failure !== undefined) throw new Error(applications.failure)
@@ -106,7 +105,7 @@ export async function runWorkload(options: RunOptions): Promise<Run> {
       finals,
       finalThreads: FINAL_THREADS,
     })
-    return { history, kills: killer.kills, generations: generation + 1 }
+    return { history, kills: kills.counts, generations: generation + 1 }
   } finally {
     await applications.stop(0)
     await stage.stop()

@@ -3,7 +3,7 @@ import type pg from 'pg'
 import { expect, onTestFailed, test } from 'vitest'
 import { Prng } from '../../src/base/index.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
-import { freePorts } from '../../src/localfleet/index.ts'
+import { freePorts, Killer, type Victim } from '../../src/localfleet/index.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
@@ -17,7 +17,8 @@ const KILLS_MIN = 4
 const ACCOUNTS = 16
 
 /** A process that is killed and started again; resolves when it is at work. */
-class Victim {
+class Program implements Victim {
+  readonly name: string
   readonly #program: string
   readonly #orders: object
   #process: TestProcess | undefined
@@ -25,6 +26,11 @@ class Victim {
   constructor(program: string, orders: object) {
     this.#program = fileURLToPath(new URL(program, import.meta.url))
     this.#orders = orders
+    this.name = program
+  }
+
+  get isRunning(): boolean {
+    return this.#process?.isRunning === true
   }
 
   async start(): Promise<void> {
@@ -57,8 +63,8 @@ test.runIf(isLongRun)(
     const fleet = await Fleet.start({ config: { resources } })
     const [port = 0] = await freePorts(1)
     const { addresses: coordinators, cluster } = fleet
-    const service = new Victim('./transfer-service.mjs', { coordinators, cluster, url: far.url(), port })
-    const caller = new Victim('./transfer-caller.mjs', {
+    const service = new Program('./transfer-service.mjs', { coordinators, cluster, url: far.url(), port })
+    const caller = new Program('./transfer-caller.mjs', {
       coordinators,
       url: near.url(),
       service: `http://127.0.0.1:${port}/`,
@@ -80,13 +86,16 @@ test.runIf(isLongRun)(
       if (ranMs < RUN_MS) return true
       return ranMs < RUN_MS_MAX && (kills < KILLS_MIN || whole - (await totals())[0]! < MOVED_MIN)
     }
-    while (await goesOn()) {
-      await pause(200 + prng.below(600))
-      const victim = victims[prng.below(2)]!
-      await victim.kill()
-      kills += 1
-      await victim.start()
-    }
+    const killer = new Killer({ victims })
+    killer.repeat(
+      () => 200 + prng.below(600),
+      () => {
+        kills += 1
+        return killer.bounce(prng.pick(victims), 0)
+      },
+    )
+    while (!killer.isStopped && (await goesOn())) await pause(200)
+    await killer.stop()
     await Promise.all(victims.map((victim) => victim.kill()))
 
     // Whatever the dead left is settled by the coordinators alone.

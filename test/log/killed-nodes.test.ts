@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { verdictText } from '../../src/history/index.ts'
-import { Namespaces, whyNoNamespaces } from '../support/namespaces.support.ts'
+import { whyNoNamespaces } from '../../src/localfleet/index.ts'
+import { testNamespaces } from '../support/fixtures.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { ListClients } from './list-clients.support.ts'
 import { ListFleet } from './list-fleet.support.ts'
@@ -54,7 +55,7 @@ const obstacle = whyNoNamespaces()
 test.skipIf(!isLongRun || obstacle !== undefined)(
   'while connections are cut in one direction or both, the log stays linearizable and loses nothing',
   async () => {
-    const net = Namespaces.make(3)
+    const net = testNamespaces()
     const fleet = await ListFleet.start(net.hosts, (node) => net.through(node))
     const clients = new ListClients(fleet, 2)
     await goOn(clients)

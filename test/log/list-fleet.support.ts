@@ -1,11 +1,9 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import type { Operation } from '../../src/history/index.ts'
-import { freePorts } from '../../src/localdb/free-ports.ts'
+import { freePorts, ServerProcess } from '../../src/localfleet/index.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
 
 /** How a transaction ended. `info`: it may have happened, or may happen still. */
@@ -15,30 +13,63 @@ export interface Ending {
   readonly error?: string
 }
 
-interface Running {
-  readonly child: ChildProcess
-  readonly calls: Map<number, (ending: Ending) => void>
-}
-
 type Word =
   | ({ readonly id: number } & Ending)
   | { readonly id?: undefined; readonly leader?: number; readonly isReady?: true }
 
 const PORT = 7600
 
+/** The process of one node, and what it has said in its present run. */
+class ListNode {
+  readonly process: ServerProcess
+  readonly calls = new Map<number, (ending: Ending) => void>()
+  leader: number | undefined
+  #onReady = (): void => {}
+
+  constructor(node: number, members: Readonly<Record<number, string>>, folder: string) {
+    const plan = JSON.stringify({ node, members, data: join(folder, `${node}`) })
+    this.process = new ServerProcess({
+      name: `node ${node}`,
+      args: [join(root, 'test/log/list-node.mjs'), plan],
+      env: plainEnvironment(),
+      logFile: join(folder, `${node}.log`),
+      onMessage: (word: Word) => this.#hear(word),
+    })
+  }
+
+  run(through: readonly string[]): Promise<void> {
+    this.process.start(through)
+    return new Promise((resolve, reject) => {
+      this.#onReady = resolve
+      void this.process.ended().then(({ code, signal }) => {
+        this.leader = undefined
+        for (const end of this.calls.values()) end({ type: 'info', error: 'the process was killed' })
+        this.calls.clear()
+        reject(new Error(`${this.process.name} ended with ${code ?? signal}`))
+      })
+    })
+  }
+
+  #hear(word: Word): void {
+    if (word.id !== undefined) {
+      this.calls.get(word.id)?.(word)
+      this.calls.delete(word.id)
+    } else if (word.isReady) this.#onReady()
+    else if (this.process.isRunning) this.leader = word.leader
+  }
+}
+
 /** Three processes with a replicated log of lists (list-node.mjs). */
 export class ListFleet {
   readonly nodes: readonly number[] = [1, 2, 3]
-  readonly #members: Readonly<Record<number, string>>
   readonly #through: (node: number) => readonly string[]
   readonly #folder = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-  readonly #running = new Map<number, Running>()
-  readonly #leaders = new Map<number, number | undefined>()
+  readonly #nodes: ReadonlyMap<number, ListNode>
   #lastCall = 0
 
   private constructor(members: Readonly<Record<number, string>>, through: (node: number) => readonly string[]) {
-    this.#members = members
     this.#through = through
+    this.#nodes = new Map(this.nodes.map((node) => [node, new ListNode(node, members, this.#folder)]))
   }
 
   /** @param through a program, with its arguments, that runs a node in its own place in the network */
@@ -54,56 +85,32 @@ export class ListFleet {
 
   /** The node that most recently said of itself that it leads, and still runs. */
   get leader(): number | undefined {
-    return this.nodes.find((node) => this.#running.has(node) && this.#leaders.get(node) === node)
+    return this.nodes.find((node) => this.#nodes.get(node)!.leader === node)
   }
 
   /** Starts a node; resolves when it takes calls. */
-  async run(node: number): Promise<void> {
-    const plan = JSON.stringify({ node, members: this.#members, data: join(this.#folder, `${node}`) })
-    const line = [...this.#through(node), process.execPath, join(root, 'test/log/list-node.mjs'), plan]
-    const [command = '', ...args] = line
-    const child = spawn(command, args, { env: plainEnvironment(), stdio: ['ignore', 'ignore', 'ignore', 'ipc'] })
-    const calls: Running['calls'] = new Map()
-    this.#running.set(node, { child, calls })
-    await new Promise<void>((resolve, reject) => {
-      child.on('message', (word: Word) => {
-        if (word.id !== undefined) {
-          calls.get(word.id)?.(word)
-          calls.delete(word.id)
-        } else if (word.isReady) resolve()
-        else this.#leaders.set(node, word.leader)
-      })
-      child.on('exit', (code, signal) => {
-        if (this.#running.get(node)?.child === child) this.#running.delete(node)
-        this.#leaders.delete(node)
-        for (const end of calls.values()) end({ type: 'info', error: 'the process was killed' })
-        reject(new Error(`node ${node} ended with ${code ?? signal}`))
-      })
-    })
+  run(node: number): Promise<void> {
+    return this.#nodes.get(node)!.run(this.#through(node))
   }
 
   /** Runs a transaction at a node. */
   call(node: number, operations: readonly Operation[]): Promise<Ending> {
-    const running = this.#running.get(node)
-    if (running?.child.connected !== true) return Promise.resolve({ type: 'fail', error: 'the process does not run' })
+    const { process, calls } = this.#nodes.get(node)!
+    if (!process.isRunning) return Promise.resolve({ type: 'fail', error: 'the process does not run' })
     const id = ++this.#lastCall
     return new Promise((resolve) => {
-      running.calls.set(id, resolve)
-      running.child.send({ id, operations }, () => {})
+      calls.set(id, resolve)
+      process.send({ id, operations })
     })
   }
 
   /** kill -9. */
-  async kill(node: number): Promise<void> {
-    const child = this.#running.get(node)?.child
-    if (child === undefined) return
-    const ended = once(child, 'exit')
-    child.kill('SIGKILL')
-    await ended
+  kill(node: number): Promise<void> {
+    return this.#nodes.get(node)!.process.kill()
   }
 
   signal(node: number, signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#running.get(node)?.child.kill(signal)
+    this.#nodes.get(node)!.process.signal(signal)
   }
 
   async #end(): Promise<void> {

@@ -1,9 +1,9 @@
 import { expect, onTestFailed, test } from 'vitest'
 import { Prng, parseGid } from '../../src/base/index.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
-import { enough } from '../support/chaos.support.ts'
+import { enough, killAtRandom } from '../support/chaos.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { pause, until } from '../support/waiting.support.ts'
+import { until } from '../support/waiting.support.ts'
 import { application, BookingService, type Instance } from './booking.support.ts'
 
 const COMMITTED_MIN = 20
@@ -27,7 +27,7 @@ test.runIf(isLongRun)(
     const instances = await Promise.all(services.map((service) => Promise.all([start(service, 1), start(service, 2)])))
     const counts = { committed: 0, failed: 0, kills: 0 }
     const told = new Map<string, 'committed' | 'aborted' | 'unknown'>()
-    const goesOn = enough(() => counts.committed > COMMITTED_MIN && counts.kills > KILLS_MIN)
+    const goesOn = enough(() => killer.isStopped || (counts.committed > COMMITTED_MIN && counts.kills > KILLS_MIN))
 
     const transfer = async (): Promise<void> => {
       let txid = ''
@@ -47,26 +47,21 @@ test.runIf(isLongRun)(
     const worker = async (): Promise<void> => {
       while (goesOn()) await transfer()
     }
-    const killer = async (): Promise<void> => {
-      for (let round = 1; goesOn(); round++) {
-        await pause(200 + prng.below(600))
-        counts.kills += 1
-        if (round % 5 === 0) {
-          const { node } = await fleet.leader()
-          await fleet.kill(node)
-          await pause(500)
-          fleet.start(node)
-          continue
-        }
-        const which = prng.below(2)
-        const number = prng.below(2)
-        const pair = instances[which]!
-        await pair[number]!.process.kill()
-        await pause(prng.below(500))
-        pair[number] = await start(services[which]!, number + 1)
-      }
-    }
-    await Promise.all([killer(), ...Array.from({ length: WORKERS }, worker)])
+    const participants = instances.flatMap((pair, which) =>
+      pair.map((_, number) => ({
+        name: `${services[which]!.name} ${number + 1}`,
+        get isRunning() {
+          return pair[number]!.process.isRunning
+        },
+        kill: () => pair[number]!.process.kill(),
+        start: async () => {
+          pair[number] = await start(services[which]!, number + 1)
+        },
+      })),
+    )
+    const killer = killAtRandom({ fleet, participants, prng, pauseMs: () => 200 + prng.below(600), counts })
+    await Promise.all(Array.from({ length: WORKERS }, worker))
+    await killer.stop()
 
     onTestFailed(async () => {
       const open = await Promise.all(instances.flat().map((instance) => instance.open()))

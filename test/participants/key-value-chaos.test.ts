@@ -3,7 +3,7 @@ import { Prng } from '../../src/base/index.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import type { Transaction } from '../../src/client/index.ts'
 import type { KeyValueStore } from '../../src/kv/index.ts'
-import { enough } from '../support/chaos.support.ts'
+import { enough, killAtRandom } from '../support/chaos.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { pause } from '../support/waiting.support.ts'
 import { application } from './booking.support.ts'
@@ -50,7 +50,9 @@ test.runIf(isLongRun)(
     const told = new Map<string, 'committed' | 'aborted' | 'unknown'>()
     const codes = new Map<unknown, number>()
     const goesOn = enough(
-      () => counts.committed > COMMITTED_MIN && counts.kills > KILLS_MIN && counts.audits > AUDITS_MIN,
+      () =>
+        killer.isStopped ||
+        (counts.committed > COMMITTED_MIN && counts.kills > KILLS_MIN && counts.audits > AUDITS_MIN),
     )
     const fail = (error: unknown): string => {
       const { code } = error as { readonly code?: string }
@@ -133,30 +135,15 @@ test.runIf(isLongRun)(
         await pause(pauseMs)
       }
     }
-    const killer = async (): Promise<void> => {
-      for (let round = 1; goesOn(); round++) {
-        await pause(400 + prng.below(800))
-        counts.kills += 1
-        if (round % 5 === 0) {
-          const { node } = await fleet.leader()
-          await fleet.kill(node)
-          await pause(500)
-          fleet.start(node)
-          continue
-        }
-        const victim = participants[prng.below(2)]!
-        await victim.kill()
-        await pause(prng.below(500))
-        await victim.restart()
-      }
-    }
+    const victims = participants.map(({ process }) => process)
+    const killer = killAtRandom({ fleet, participants: victims, prng, pauseMs: () => 400 + prng.below(800), counts })
     await Promise.all([
-      killer(),
       worker(audit, 100),
       worker(lone, 0),
       worker(call, 0),
       ...Array.from({ length: WORKERS }, () => worker(transfer, prng.below(10))),
     ])
+    await killer.stop()
 
     const context = `seed ${seed}, ${JSON.stringify(counts)}, ${JSON.stringify([...codes])}`
     await Promise.all(participants.map((participant) => participant.inDoubt(0)))

@@ -109,6 +109,12 @@ export class KvProcess {
     return this.#process.ended()
   }
 
+  /** For a `Killer`. */
+  get process(): ServerProcess {
+    this.#isUntouched = false
+    return this.#process
+  }
+
   /** Of its latest run. */
   get pid(): number {
     return this.#process.pid ?? 0

@@ -1,4 +1,8 @@
+import { onTestFinished } from 'vitest'
+import type { Prng } from '../../src/base/index.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
+import { Killer, type Victim } from '../../src/localfleet/index.ts'
+import type { Fleet } from './fleet.support.ts'
 
 /** How long a test of random kills runs at least, in ms. */
 export const runMs = isLongRun ? 60_000 : 5_000
@@ -12,4 +16,25 @@ export function enough(isEnough: () => boolean): () => boolean {
     const ranMs = performance.now() - begunMs
     return ranMs < runMs || (ranMs < Math.max(runMs, RUN_MS_MAX) && !isEnough())
   }
+}
+
+interface RandomKills {
+  readonly fleet: Fleet
+  readonly participants: readonly Victim[]
+  readonly prng: Prng
+  /** The pause before a kill. */
+  readonly pauseMs: () => number
+  readonly counts: { kills: number }
+}
+
+/** Kills a random participant, and every fifth time the leader, until the killer is stopped or the test ends. */
+export function killAtRandom({ fleet, participants, prng, pauseMs, counts }: RandomKills): Killer {
+  const killer = new Killer({ victims: [...fleet.processes, ...participants] })
+  onTestFinished(() => killer.stop())
+  killer.repeat(pauseMs, async () => {
+    counts.kills += 1
+    if (counts.kills % 5 === 0) await killer.bounce(await fleet.leaderProcess(), 500)
+    else await killer.bounce(prng.pick(participants), prng.below(500))
+  })
+  return killer
 }

@@ -1,7 +1,8 @@
+import type { Namespaces } from '../../src/localfleet/index.ts'
 import type { NodeStatus } from '../../src/server/index.ts'
 import { newTxid } from './decisions.support.ts'
+import { testNamespaces } from './fixtures.support.ts'
 import { Fleet, type FleetOptions } from './fleet.support.ts'
-import { Namespaces } from './namespaces.support.ts'
 import { concordat } from './program.support.ts'
 import { until } from './waiting.support.ts'
 
@@ -15,7 +16,7 @@ export class CutFleet {
     this.fleet = fleet
   }
 
-  static async start(net = Namespaces.make(3), config: FleetOptions['config'] = {}): Promise<CutFleet> {
+  static async start(net = testNamespaces(), config: FleetOptions['config'] = {}): Promise<CutFleet> {
     const fleet = await Fleet.prepare({ hosts: net.hosts, through: (id) => net.through(id), config })
     fleet.startAll()
     const cut = new CutFleet(net, fleet)

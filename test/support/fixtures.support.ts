@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished } from 'vitest'
 import { LocalServers } from '../../src/localdb/index.ts'
+import { Namespaces } from '../../src/localfleet/index.ts'
 
 /** An empty folder that is removed with the test that runs now. */
 export function testFolder(): string {
@@ -17,6 +18,13 @@ export function testServers(): LocalServers {
   const servers = new LocalServers()
   onTestFinished(() => servers.close())
   return servers
+}
+
+/** A network for three nodes whose connections can be cut. It is removed with the test that runs now. */
+export function testNamespaces(): Namespaces {
+  const namespaces = new Namespaces(3)
+  onTestFinished(() => namespaces.remove())
+  return namespaces
 }
 
 /** A pool that ends with the test that runs now. It survives the loss of its idle sessions. */

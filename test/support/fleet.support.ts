@@ -149,6 +149,16 @@ export class Fleet {
     return this.#touch(id).pid
   }
 
+  /** For a `Killer`. */
+  get processes(): readonly ServerProcess[] {
+    return this.ids.map((id) => this.#touch(id))
+  }
+
+  /** The process of the coordinator that leads and serves, once there is one. */
+  async leaderProcess(): Promise<ServerProcess> {
+    return this.#touch((await this.leader()).node)
+  }
+
   dataOf(id: number): string {
     this.#isUntouched = false
     return this.#coordinators.dataOf(id)

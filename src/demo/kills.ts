@@ -1,8 +1,9 @@
 import type { Prng } from '../base/index.ts'
-import type { Coordinators } from '../localfleet/index.ts'
+import { type Coordinators, Killer } from '../localfleet/index.ts'
 import type { NodeStatus } from '../server/index.ts'
 import type { Applications } from './applications.ts'
-import { OUTAGE_BEGINS_MS, type Tally, type VictimKind } from './tally.ts'
+import { OUTAGE_BEGINS_MS, type Tally } from './tally.ts'
+import type { DemoVictim } from './victims.ts'
 
 /** The longest time that a killed process stays down, in ms. */
 const DOWN_MS_MAX = 1_500
@@ -23,21 +24,10 @@ export type KillSchedule =
   /** One interval for all processes together. */
   | { readonly anyEveryMs: number }
 
-/** A process that is killed with SIGKILL and started again. */
-export interface Victim {
-  /** The name in messages. */
-  readonly name: string
-  readonly kind: Exclude<VictimKind, 'leader' | 'application'>
-  readonly isRunning: boolean
-  kill(): Promise<void>
-  start(): Promise<void> | void
-}
-
-/** What the killer works on. */
-interface KillerParts {
+interface KillsParts {
   readonly fleet: Coordinators
   /** All processes except applications. */
-  readonly victims: readonly Victim[]
+  readonly victims: readonly DemoVictim[]
   readonly applications: Applications
   readonly tally: Tally
   readonly prng: Prng
@@ -47,64 +37,32 @@ interface KillerParts {
   readonly onFailure: (line: string) => void
 }
 
-/** Kills processes with SIGKILL while they work, and restarts them. */
-export class Killer {
-  readonly #parts: KillerParts
+/** Chooses what the demo kills, and counts and announces each kill. */
+export class Kills {
+  readonly #parts: KillsParts
   readonly #schedule: KillSchedule
-  readonly #timers = new Set<NodeJS.Timeout>()
-  /** Processes that are being restarted. */
-  readonly #rising = new Set<Promise<void>>()
-  #stopped = false
-  #busy = Promise.resolve()
+  readonly #killer: Killer
 
-  constructor(parts: KillerParts, schedule: KillSchedule) {
+  constructor(parts: KillsParts, schedule: KillSchedule) {
     this.#parts = parts
     this.#schedule = schedule
+    this.#killer = new Killer({ victims: parts.victims, onFailure: ({ message }) => parts.onFailure(message) })
   }
 
   start(): void {
     const schedule = this.#schedule
-    if ('anyEveryMs' in schedule) return this.#every(schedule.anyEveryMs, () => this.#killAny())
-    this.#every(schedule.leaderEveryMs, () => this.#killLeader())
-    this.#every(schedule.applicationEveryMs, () => this.#killApplication())
-    this.#every(schedule.participantEveryMs, () => this.#killOneOf('participant'))
-    this.#every(schedule.databaseEveryMs, () => this.#killOneOf('database'))
-    this.#every(schedule.etcdEveryMs, () => this.#killOneOf('etcd'))
+    const killer = this.#killer
+    if ('anyEveryMs' in schedule) return killer.every(schedule.anyEveryMs, () => this.#killAny())
+    killer.every(schedule.leaderEveryMs, () => this.#killLeader())
+    killer.every(schedule.applicationEveryMs, () => this.#killApplication())
+    killer.every(schedule.participantEveryMs, () => this.#killOneOf('participant'))
+    killer.every(schedule.databaseEveryMs, () => this.#killOneOf('database'))
+    killer.every(schedule.etcdEveryMs, () => this.#killOneOf('etcd'))
   }
 
   /** Stops killing. Resolves when all killed processes have been restarted. */
-  async stop(): Promise<void> {
-    this.#stopped = true
-    for (const timer of this.#timers) clearTimeout(timer)
-    await this.#busy
-    await Promise.all(this.#rising)
-    for (const victim of this.#parts.victims) if (!victim.isRunning) await victim.start()
-  }
-
-  /**
-   * The first kill comes after half an interval, so that a viewer soon sees one and the end of a run does not coincide
-   * with a kill.
-   */
-  #every(periodMs: number, task: () => Promise<void>): void {
-    const turn = (): void => {
-      this.#queue(task)
-      this.#later(periodMs, turn)
-    }
-    this.#later(periodMs / 2, turn)
-  }
-
-  #later(delayMs: number, task: () => void): void {
-    if (this.#stopped) return
-    const timer = setTimeout(() => {
-      this.#timers.delete(timer)
-      task()
-    }, delayMs)
-    this.#timers.add(timer)
-  }
-
-  #queue(task: () => Promise<void>): void {
-    const unlessStopped = async (): Promise<void> => (this.#stopped ? undefined : await task())
-    this.#busy = this.#busy.then(unlessStopped, unlessStopped)
+  stop(): Promise<void> {
+    return this.#killer.stop()
   }
 
   /**
@@ -124,7 +82,7 @@ export class Killer {
     await (victim === undefined ? this.#killApplication() : this.#kill(victim))
   }
 
-  async #killOneOf(kind: Victim['kind']): Promise<void> {
+  async #killOneOf(kind: DemoVictim['kind']): Promise<void> {
     const running = this.#parts.victims.filter((victim) => victim.kind === kind && victim.isRunning)
     if (running.length > 0) await this.#kill(this.#parts.prng.pick(running))
   }
@@ -135,27 +93,22 @@ export class Killer {
     await this.#untilAllWork()
     const leader = this.#leader()
     // Without a leader there is nothing to kill until the next turn.
-    if (leader === undefined || this.#stopped) return
+    if (leader === undefined || this.#killer.isStopped) return
     const { name } = fleet.processOf(leader.node)
     const killedMs = Date.now()
     tally.watchOutage(killedMs)
     await this.#kill(victims.find((victim) => victim.name === name)!)
-    await this.#until(() => Date.now() > killedMs + OUTAGE_BEGINS_MS + WARM_UP_MS)
+    await this.#killer.until(() => Date.now() > killedMs + OUTAGE_BEGINS_MS + WARM_UP_MS)
   }
 
   /** Waits until everything runs and a trip has been booked since. */
   async #untilAllWork(): Promise<void> {
     const { victims, tally } = this.#parts
     let sinceMs = Date.now()
-    await this.#until(() => {
+    await this.#killer.until(() => {
       if (victims.some(({ isRunning }) => !isRunning)) sinceMs = Date.now()
       return tally.lastCommitMs > sinceMs + WARM_UP_MS
     })
-  }
-
-  /** Checks repeatedly; ends early when the killer is stopped. */
-  async #until(isTrue: () => boolean): Promise<void> {
-    while (!this.#stopped && !isTrue()) await new Promise((resolve) => setTimeout(resolve, 50))
   }
 
   /** The last known leader, if it runs. */
@@ -165,7 +118,7 @@ export class Killer {
     return leader !== undefined && fleet.processOf(leader.node).isRunning ? leader : undefined
   }
 
-  async #kill(victim: Victim): Promise<void> {
+  async #kill(victim: DemoVictim): Promise<void> {
     const { fleet, tally, say } = this.#parts
     const leader = this.#leader()
     if (leader !== undefined && fleet.processOf(leader.node).name === victim.name) {
@@ -175,18 +128,8 @@ export class Killer {
       say(`kill -9 ${victim.name}`)
       tally.countKill(victim.kind, victim.name)
     }
-    await victim.kill()
-    this.#later(this.#downMs, () => this.#raise(victim))
-  }
-
-  #raise(victim: Victim): void {
-    const { say, onFailure } = this.#parts
-    const rising = (async () => {
-      await victim.start()
-      say(`restarted ${victim.name}`)
-    })().catch((error: Error) => onFailure(`could not restart ${victim.name}: ${error.message}`))
-    this.#rising.add(rising)
-    void rising.then(() => this.#rising.delete(rising))
+    await this.#killer.kill(victim)
+    this.#killer.startLater(victim, this.#downMs, () => say(`restarted ${victim.name}`))
   }
 
   async #killApplication(): Promise<void> {

@@ -1,7 +1,6 @@
 import { spawnSync } from 'node:child_process'
-import { onTestFinished } from 'vitest'
 
-/** The watcher's place in the network: commands of the test run there, and nothing is ever cut off from it. */
+/** The watcher's place in the network: the caller's commands run there, and nothing is ever cut off from it. */
 const WATCHER = 9
 
 /**
@@ -9,21 +8,18 @@ const WATCHER = 9
  * loopback only, so each has an address of 127.77.0.0/24, which the kernel is told to route between the namespaces.
  */
 export class Namespaces {
-  readonly #prefix: string
+  readonly #prefix = `cdt${process.pid}n`
   readonly #ids: readonly number[]
 
-  private constructor(prefix: string, ids: readonly number[]) {
-    this.#prefix = prefix
-    this.#ids = ids
-  }
-
-  /** Makes the network for the test that runs now; it goes with it. */
-  static make(count: number): Namespaces {
-    const ids = Array.from({ length: count }, (_, index) => index + 1)
-    const namespaces = new Namespaces(`cdt${process.pid}n`, ids)
-    onTestFinished(() => namespaces.#remove())
-    namespaces.#make()
-    return namespaces
+  /** Makes the network. A process can have one at a time; call `remove` at the end. */
+  constructor(count: number) {
+    this.#ids = Array.from({ length: count }, (_, index) => index + 1)
+    try {
+      this.#make()
+    } catch (error) {
+      this.remove()
+      throw error
+    }
   }
 
   hostOf(id: number): string {
@@ -49,6 +45,10 @@ export class Namespaces {
     this.#in(from, 'ip', 'route', 'del', 'blackhole', `${this.hostOf(to)}/32`)
   }
 
+  remove(): void {
+    for (const id of [...this.#ids, WATCHER, 0]) spawnSync('ip', ['netns', 'del', this.#name(id)])
+  }
+
   #make(): void {
     const bridge = this.#name(0)
     run('ip', 'netns', 'add', bridge)
@@ -65,10 +65,6 @@ export class Namespaces {
       this.#in(id, 'ip', 'link', 'set', 'way', 'up')
       this.#in(id, 'ip', 'route', 'del', 'local', '127.0.0.0/8', 'dev', 'lo', 'table', 'local')
     }
-  }
-
-  #remove(): void {
-    for (const id of [...this.#ids, WATCHER, 0]) spawnSync('ip', ['netns', 'del', this.#name(id)])
   }
 
   #name(id: number): string {
