@@ -1,12 +1,12 @@
 import { openSync, writeSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Prng, systemClock } from '../base/index.ts'
-import { Concordat, ConcordatError, OutcomeUnknownError, TransactionAbortedError } from '../client/index.ts'
-import { ResourceUnavailableError } from '../resources/index.ts'
+import { Concordat, OutcomeUnknownError } from '../client/index.ts'
 import { Refused, SagaCompensatedError } from '../saga/index.ts'
 import { openCompanies } from './companies.ts'
 import type { ApplicationNews, ApplicationOrders } from './messages.ts'
 import { ACCOUNTS } from './participants.ts'
+import { rollbackReason } from './rollback-reason.ts'
 import { type Bookings, bookings, type Trip } from './trip.ts'
 
 /**
@@ -120,7 +120,7 @@ class Application {
     this.#tell(trip, 'aborted')
     this.#news.aborted++
     if (error instanceof Refused) this.#news.refused++
-    else this.#news.faults.push(describe(error))
+    else this.#news.faults.push(rollbackReason(error))
     // An error other than a refusal, such as a broken connection: pause before the next booking.
     if (!(error instanceof Refused)) await pause(20)
   }
@@ -162,16 +162,6 @@ async function untilDone(work: () => Promise<void>): Promise<void> {
       await pause(100)
     }
   }
-}
-
-function describe(error: unknown): string {
-  if (error instanceof ResourceUnavailableError) return `a database could not be reached (${error.code})`
-  if (error instanceof TransactionAbortedError) return `${error.code} ${error.reason}`
-  if (error instanceof ConcordatError) return error.code
-  // `fetch` gives every failure the same message; the cause has the reason.
-  const { cause } = error as { readonly cause?: { readonly code?: unknown } }
-  if (typeof cause?.code === 'string') return `a service could not be reached (${cause.code})`
-  return error instanceof Error ? `${error.name}: ${error.message}` : String(error)
 }
 
 // The demo's main process sends orders over the channel that it created with this process. When the channel closes,

@@ -1,0 +1,44 @@
+import { ConcordatError, TransactionAbortedError, type TransactionAbortReason } from '../client/index.ts'
+
+const TOO_LATE = 'the booking ran out of time'
+const NO_COORDINATOR = 'no coordinator answered'
+const DEADLOCK = 'bookings waited for each other in a deadlock'
+
+const BY_REASON: Readonly<Record<TransactionAbortReason, string>> = {
+  votedAbort: 'a company could not promise its part',
+  deadline: TOO_LATE,
+  requested: 'the application asked for it',
+  presumed: 'a company asked for the outcome before the commit request arrived',
+  unreachable: 'a company could not be reached for its vote',
+  cancelled: 'the application cancelled the booking',
+  refused: 'the coordinators refused the commit request',
+  unavailable: NO_COORDINATOR,
+  notAwaited: 'the application did not wait for one of its calls',
+  deadlock: DEADLOCK,
+  callFailed: 'a call to a service failed',
+  closed: 'the application was closing',
+}
+
+/** The errors that kills and load cause. */
+const BY_CODE: Readonly<Record<string, string>> = {
+  COORDINATOR_UNAVAILABLE: NO_COORDINATOR,
+  TXN_ENDED: TOO_LATE,
+  RESOURCE_UNAVAILABLE: 'a database could not be reached',
+  RESOURCE_EXHAUSTED: 'a database had no room for another prepared branch',
+  BRANCH_ABORTED: 'a database rolled its part back',
+  KV_UNAVAILABLE: 'the key-value store could not be reached',
+  KV_BRANCH_LOST: 'the key-value store lost its part before the vote',
+  KV_BUSY: 'the key-value store was too busy',
+  KV_DEADLOCK: DEADLOCK,
+  KV_LOCK_TIMEOUT: 'an account stayed locked for too long',
+}
+
+/** Why a booking was rolled back, for the report. The words name no transaction, so that equal reasons count together. */
+export function rollbackReason(error: unknown): string {
+  if (error instanceof TransactionAbortedError) return BY_REASON[error.reason]
+  if (error instanceof ConcordatError) return BY_CODE[error.code] ?? `an unexpected error (${error.code})`
+  if (!(error instanceof Error)) return String(error)
+  // `fetch` gives every failure the same message; the cause has the reason.
+  const { cause } = error as { readonly cause?: { readonly code?: unknown } }
+  return typeof cause?.code === 'string' ? 'a service could not be reached' : error.message
+}
