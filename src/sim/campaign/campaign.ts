@@ -57,8 +57,9 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignSta
   return state
 }
 
-/** Without a named profile, every fourth run has another profile than `databases`. */
+/** Without a named profile, five runs in sixteen have another profile than `databases`. */
 function profileOf(seed: number): Profile {
+  if (seed % 16 === 2) return 'clocks'
   if (seed % 4 !== 0) return 'databases'
   if (seed % 12 === 0) return 'consensus'
   return seed % 8 === 0 ? 'participants' : 'joining'

@@ -106,7 +106,8 @@ export function missingMarks(
 ): readonly string[] {
   if (runs < RUNS_MIN) return []
   const databases = profile === undefined || profile === 'databases' ? DATABASE_MARKS : []
-  const participants = profile === 'databases' || profile === 'consensus' ? [] : PARTICIPANT_MARKS
+  const participants =
+    profile === undefined || profile === 'participants' || profile === 'joining' ? PARTICIPANT_MARKS : []
   const joining = profile === undefined || profile === 'joining' ? JOINING_MARKS : []
   return [...databases, ...participants, ...joining].filter((name) => !marks.has(name))
 }

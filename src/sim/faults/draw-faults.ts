@@ -99,14 +99,7 @@ const MAKERS: readonly (readonly [number, DrawFault])[] = [
   [1, (prng, cast) => ({ kind: 'replaceMember', target: anyMember(prng, cast), forMs: operatorMs(prng) })],
   [1, (prng, cast) => ({ kind: 'swapMember', target: anyMember(prng, cast), forMs: operatorMs(prng) })],
   [3, (prng, cast) => ({ kind: 'upgrade', target: prng.between(1, cast.nodes), downMs: prng.pick([0, 200]) })],
-  [
-    1,
-    (prng, cast) => ({
-      kind: 'wallJump',
-      target: anyProcess(prng, cast),
-      byMs: prng.pick([-3_600_000, -5_000, 5_000, 3_600_000]),
-    }),
-  ],
+  [1, (prng, cast) => wallJumpOf(anyProcess(prng, cast), prng)],
 ]
 
 /** The average pause between two faults. Each run uses one of these. */
@@ -124,6 +117,19 @@ export function drawFaults(prng: Prng, cast: ProcessCounts, untilMs: number): Fa
     faults.push({ id: faults.length, atMs, action: weighted(prng, makers)(prng, cast) })
   }
   return faults
+}
+
+/** The wall clock of the leader jumps about every two seconds. @param firstId the first free id */
+export function drawLeaderJumps(prng: Prng, untilMs: number, firstId: number): Fault[] {
+  const faults: Fault[] = []
+  for (let atMs = prng.between(1_000, 3_000); atMs < untilMs; atMs += prng.between(1_000, 3_000)) {
+    faults.push({ id: firstId + faults.length, atMs, action: wallJumpOf('leader', prng) })
+  }
+  return faults
+}
+
+export function wallJumpOf(target: FaultTarget, prng: Prng): FaultAction {
+  return { kind: 'wallJump', target, byMs: prng.pick([-3_600_000, -5_000, 5_000, 3_600_000]) }
 }
 
 function weighted(prng: Prng, makers: typeof MAKERS): DrawFault {
@@ -162,7 +168,7 @@ function operatorMs(prng: Prng): number {
   return prng.pick([500, 3_000, 8_000])
 }
 
-function anyDeath(prng: Prng): 'killed' | 'power' {
+export function anyDeath(prng: Prng): 'killed' | 'power' {
   return prng.chance(0.5) ? 'killed' : 'power'
 }
 

@@ -1,5 +1,5 @@
 import type { Prng } from '../../base/index.ts'
-import type { DrawFault, ProcessCounts } from './draw-faults.ts'
+import { anyDeath, type DrawFault, type ProcessCounts, wallJumpOf } from './draw-faults.ts'
 import type { Fault, FaultTarget } from './fault.ts'
 
 /** Targets count up to this many participants. Numbers beyond those of the run start again from the first. */
@@ -9,7 +9,7 @@ const GAPS_MS = [300, 1_000, 3_000]
 
 /** Each kind of fault for participants in other processes, with its relative frequency. */
 const MAKERS: readonly (readonly [number, DrawFault])[] = [
-  [4, (prng) => ({ kind: 'crash', target: any(prng), death: death(prng), downMs: downMs(prng) })],
+  [4, (prng) => ({ kind: 'crash', target: any(prng), death: anyDeath(prng), downMs: downMs(prng) })],
   [
     6,
     (prng) => ({
@@ -17,7 +17,7 @@ const MAKERS: readonly (readonly [number, DrawFault])[] = [
       target: any(prng),
       seam: prng.pick(['task', 'timer', 'later', 'send', 'send', 'disk', 'disk', 'any'] as const),
       uses: prng.between(1, prng.pick([3, 30, 200])),
-      death: death(prng),
+      death: anyDeath(prng),
       downMs: downMs(prng),
     }),
   ],
@@ -54,7 +54,7 @@ const MAKERS: readonly (readonly [number, DrawFault])[] = [
       forMs: prng.between(500, 4_000),
     }),
   ],
-  [1, (prng) => ({ kind: 'wallJump', target: any(prng), byMs: prng.pick([-3_600_000, -5_000, 5_000, 3_600_000]) })],
+  [1, (prng) => wallJumpOf(any(prng), prng)],
 ]
 
 /** Draws the faults for participants. Each run uses only some kinds. @param firstId the first free id */
@@ -89,10 +89,6 @@ function ends(
 function pair(prng: Prng, cast: ProcessCounts): { readonly from: FaultTarget; readonly to: FaultTarget } {
   const { a, b } = ends(prng, cast)
   return { from: a, to: b }
-}
-
-function death(prng: Prng): 'killed' | 'power' {
-  return prng.chance(0.5) ? 'killed' : 'power'
 }
 
 function downMs(prng: Prng): number {

@@ -3,7 +3,7 @@ import type { SimFleetOptions } from '../fleet/fleet.ts'
 import { seedOf } from '../kernel/hash.ts'
 import type { WorkloadSize } from '../kernel/workload.ts'
 import { drawConsensusScenes } from './consensus-scenes.ts'
-import { drawFaults } from './draw-faults.ts'
+import { drawFaults, drawLeaderJumps } from './draw-faults.ts'
 import type { Fault } from './fault.ts'
 import { drawParticipantFaults } from './participant-faults.ts'
 import { drawScenes } from './scenes.ts'
@@ -26,12 +26,13 @@ export interface Plan {
  * - `databases`: coordinators, applications and databases;
  * - `participants`: also key-value stores and services, with faults of their own and audits;
  * - `joining`: the same, and one database is behind a service that joins the transactions of its callers;
- * - `consensus`: five coordinators and few transactions, in scenes that each belong to a known mistake in consensus.
+ * - `consensus`: five coordinators and few transactions, in scenes that each belong to a known mistake in consensus;
+ * - `clocks`: as `databases`, and the leader's wall clock jumps again and again.
  *
  * The same seed gives another run in each profile, so a new profile changes no existing run.
  */
 export type Profile = (typeof PROFILES)[number]
-export const PROFILES = ['databases', 'participants', 'joining', 'consensus'] as const
+export const PROFILES = ['databases', 'participants', 'joining', 'consensus', 'clocks'] as const
 
 /** A branch without an inquiry waits until its transaction's time is over, and after a restart for 40 s. */
 const PARTICIPANTS_LIVENESS_MS = 120_000
@@ -50,6 +51,8 @@ export function planOf(seed: number, profile: Profile = 'databases'): Plan {
     }
     case 'consensus':
       return withScenesAlone(plan)
+    case 'clocks':
+      return withLeaderJumps(plan)
   }
 }
 
@@ -57,8 +60,7 @@ function withParticipants(plan: Plan): Plan {
   const { seed, faultsMs, faults } = plan
   const prng = new Prng(seedOf(seed, 'participants'))
   const cast = { nodes: plan.fleet.nodes, databases: 2, applications: plan.workload.applications }
-  const firstId = faults.reduce((next, { id }) => Math.max(next, id + 1), 0)
-  const theirs = drawParticipantFaults(prng, cast, faultsMs, firstId)
+  const theirs = drawParticipantFaults(prng, cast, faultsMs, nextId(faults))
   return {
     ...plan,
     // Key-value stores and services need this minor version of the protocol.
@@ -86,6 +88,16 @@ function withScenesAlone(plan: Plan): Plan {
     faults: drawConsensusScenes(prng, { nodes, databases: 0, applications }, faultsMs),
     faultsMs,
   }
+}
+
+function withLeaderJumps(plan: Plan): Plan {
+  const { seed, faultsMs, faults } = plan
+  const jumps = drawLeaderJumps(new Prng(seedOf(seed, 'clocks')), faultsMs, nextId(faults))
+  return { ...plan, faults: [...faults, ...jumps] }
+}
+
+function nextId(faults: readonly Fault[]): number {
+  return faults.reduce((next, { id }) => Math.max(next, id + 1), 0)
 }
 
 function basePlanOf(seed: number): Plan {

@@ -110,13 +110,15 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
-  mutant(
-    'wall-clock-deadline',
-    'deadlines and re-sends follow the wall clock, which jumps',
-    'src/coordinator/leading-coordinator.ts',
-    '    const shared = { clock, participants, prng, options }\n',
-    // As in a timing wheel, the time does not go back: after a jump backwards it stands still.
-    `    let latestMs = 0
+  {
+    profile: 'clocks',
+    ...mutant(
+      'wall-clock-deadline',
+      'deadlines and re-sends follow the wall clock, which jumps',
+      'src/coordinator/leading-coordinator.ts',
+      '    const shared = { clock, participants, prng, options }\n',
+      // As in a timing wheel, the time does not go back: after a jump backwards it stands still.
+      `    let latestMs = 0
     const after = (delayMs, task, dueMs = (latestMs = Math.max(latestMs, clock.wallMs())) + delayMs, handle = {}) =>
       Object.assign(handle, {
         timer: clock.after(delayMs, () => (clock.wallMs() < dueMs ? after(dueMs - clock.wallMs(), task, dueMs, handle) : task())),
@@ -124,5 +126,6 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     const byWall = { after, cancel: ({ timer }) => clock.cancel(timer), monotonicMs: () => clock.monotonicMs() }
     const shared = { clock: byWall, participants, prng, options }
 `,
-  ),
+    ),
+  },
 ]
