@@ -1,6 +1,7 @@
 import { type ClusterId, type NodeId, type Prng, toError } from '../../base/index.ts'
 import type { CoordinatorOptions } from '../../coordinator/index.ts'
 import type { ReplicaTuning } from '../../replica/index.ts'
+import type { Resource } from '../../resources/index.ts'
 import { CoordinatorServer, type HttpPlace, type ServerConfig } from '../../server/index.ts'
 import { isRefusedForGood } from '../checks/fatal-errors.ts'
 import type { RaftChecks } from '../checks/raft-checks.ts'
@@ -143,13 +144,14 @@ export class SimNode {
     const surroundings = this.#settings.surroundings()
     const nodeChecks = this.#checks.tap(this.nodeId, () => process.alive)
     try {
-      const server = await CoordinatorServer.start(this.#config(), nodeLogger(this.#world, process), {
+      const resources = surroundings.resources(process)
+      const server = await CoordinatorServer.start(this.#config(resources), nodeLogger(this.#world, process), {
         clock: process.clock,
         disk: this.disk.attach(process),
         network: process.network,
         randomFill: process.randomFill,
         later: process.later,
-        resources: surroundings.resources(process),
+        resources,
         participants: surroundings.participantClient?.(process),
         httpExchange: (place) => surroundings.httpExchange?.(process, place) ?? nowhere(place),
         residentBytes: () => 0,
@@ -182,7 +184,7 @@ export class SimNode {
     this.#world.after(SUPERVISOR_MS, () => this.supervised && this.start())
   }
 
-  #config(): ServerConfig {
+  #config(resources: readonly Resource<unknown>[]): ServerConfig {
     const { clusterId, members, resolver, surroundings } = this.#settings
     return {
       cluster: clusterId,
@@ -191,7 +193,8 @@ export class SimNode {
       listen: this.listen,
       members: [...members],
       join: this.#joins,
-      resources: [],
+      // The seam `resources` replaces the connections, so nothing connects to these URLs.
+      resources: resources.map(({ name, kind }) => ({ name, kind, url: `${kind}://${name}.test` })),
       participants: surroundings().services ?? [],
       raft: { heartbeatMs: 50, electionTimeoutMs: 300 },
       // A run's tuning overrides these values.

@@ -37,9 +37,13 @@ export abstract class Application implements Victim {
       network: process.network,
       clock: process.clock,
       random: () => process.random.uint32() / 2 ** 32,
-      // A copy, because the client prints warnings when it has the silent logger itself.
-      logger: { ...silentLogger },
+      logger: { ...silentLogger, warn: (details, message) => this.#warned(details, message) },
     })
+  }
+
+  /** The coordinators know every database of a run, so a warning about an unknown one is a mistake. */
+  #warned(details: object, message: string): void {
+    if ('configured' in details) this.workload.world.fail('configuration', `${this.name} is warned: ${message}`)
   }
 
   protected newTxid({ clock, randomFill }: Process): Txid {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { isLongRun } from '../../base/testing/extent.ts'
 import { planOf } from '../faults/plan.ts'
+import { SimRun } from '../run/sim-run.ts'
 import { type RunReport, simulate } from '../run/simulation.ts'
 
 /** The number of transactions in each run. */
@@ -75,4 +76,12 @@ test('the raw workload asks participants, contradicts itself and asks what becam
       what,
     ).toBe(true)
   }
+})
+
+test('a run fails when the coordinators do not know the databases of its applications', async () => {
+  const { world, fleet, workload } = new SimRun(planOf(1, 'consensus'), undefined)
+  workload.start()
+  fleet.start({ resources: () => [] })
+  await world.run(5_000)
+  expect(world.failure?.check).toBe('configuration')
 })
