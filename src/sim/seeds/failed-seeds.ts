@@ -54,6 +54,7 @@ export const FAILED_CONSENSUS_SEEDS: readonly FailedSeed[] = [
   { seed: 2, reason: 'members were changed before anything of the leader’s term was committed' },
   { seed: 3, reason: 'a follower answered in a term that was not on its disk, and forgot it' },
   { seed: 4, reason: 'a read was answered by a round that began before it' },
+  { seed: 8, reason: 'as 3' },
   { seed: 10, reason: 'one majority of a joint configuration committed an entry' },
   { seed: 14, reason: 'members were changed while another change was pending' },
   { seed: 17, reason: 'a leader without a vote counted itself' },
