@@ -22,6 +22,13 @@ export const PARTICIPANT_MUTANTS: readonly Mutant[] = [
     '',
   ),
   mutant(
+    'kv-loses-prepared-branches',
+    'a key-value store forgets its branches in doubt when it restarts (P4)',
+    'src/kv/engine/kv-participant.ts',
+    '      kv.#branches.takeBack(opened.state.inDoubt.values())\n',
+    '      opened.state.inDoubt.clear()\n',
+  ),
+  mutant(
     'kv-unknown-branch-votes-readonly',
     'PREPARE for a branch that was lost in a restart is answered as one that wrote nothing',
     'src/kv/engine/voting.ts',
@@ -55,6 +62,13 @@ export const PARTICIPANT_MUTANTS: readonly Mutant[] = [
     'src/participant/service/local-journal.ts',
     '    await this.#note(key, STATE_OF[vote])\n',
     '    void this.#note(key, STATE_OF[vote])\n',
+  ),
+  mutant(
+    'service-loses-prepared-branches',
+    'an instance of a service forgets its branches in doubt when it restarts (P4)',
+    'src/participant/service/local-journal.ts',
+    '    return this.#log.found\n',
+    "    return this.#log.found.filter(({ state }) => state !== 'prepared')\n",
   ),
   mutant(
     'service-abort-beside-work',

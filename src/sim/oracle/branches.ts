@@ -13,6 +13,11 @@ type Phase = 'prepared' | 'empty' | Ended
  * - P3: a prepared branch is committed only if an application asked to commit its transaction.
  * - P4: a branch votes "commit" only when it is prepared.
  *
+ * P4 also forbids losing a prepared branch. That needs no check of its own: a lost branch never ends, so it stays in
+ * `open()`, and the run fails by P6, P7 or liveness. Key-value stores don't report here. A commit of a branch that a store
+ * has lost is never acknowledged (liveness), or its effects are missing (`EffectChecks`). The mutants
+ * `*-loses-prepared-branches` show this.
+ *
  * An administrator may end a branch by hand, but that must be reported (P1): see `Oracle.checkForced`.
  */
 export class BranchChecks {
