@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { ensureEtcd } from './lib/etcd.mjs'
 import { fetchedMysql } from './lib/mysql.mjs'
 import { ensureBuilt, ensureInstalled, requireNode, root, run } from './lib/prepare.mjs'
+import { stripAll } from './lib/strip-types.mjs'
 
 requireNode()
 ensureInstalled()
@@ -18,8 +19,10 @@ const mysql = startMysqlFetch()
 const filters = process.argv.slice(2).filter((argument) => argument !== '--long')
 if (filters.length < process.argv.length - 2) process.env.CONCORDAT_TESTS = 'long'
 if (filters.length === 0) {
-  const status = run(process.execPath, [join(root, 'scripts/verify.mjs')], { stdio: 'inherit' })
-  if (status !== 0) process.exit(status)
+  // The suite has the house rules.
+  const verify = spawn(process.execPath, [join(root, 'scripts/verify.mjs'), '--no-house-rules'], { stdio: 'inherit' })
+  const [[status]] = await Promise.all([once(verify, 'exit'), stripAll(join(root, 'src'))])
+  if (status !== 0) process.exit(status ?? 1)
 }
 await mysql
 process.exit(

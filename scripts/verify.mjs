@@ -10,8 +10,10 @@ const steps = [
   ['dead code', [bin('knip/bin/knip.js')]],
   ['format and lint', [bin('@biomejs/biome/bin/biome'), 'check', '--error-on-warnings', '.']],
   ['types', [bin('typescript-native/bin/tsc'), '-p', 'tsconfig.json']],
-  ['house rules', [bin('vitest/vitest.mjs'), 'run', 'test/house', '--reporter=dot']],
 ]
+if (!process.argv.includes('--no-house-rules')) {
+  steps.push(['house rules', [bin('vitest/vitest.mjs'), 'run', 'test/house', '--reporter=dot']])
+}
 
 const failed = (await Promise.all(steps.map(check))).filter((name) => name !== undefined)
 if (failed.length > 0) {

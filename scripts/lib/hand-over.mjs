@@ -18,5 +18,6 @@ export function handOver(args, cwd) {
 export function handOverTo(main) {
   // This loader only blanks the types out. One that keeps functions' names (tsx) sets a name each time that a closure is
   // made, which costs the simulator a sixth of its speed.
-  handOver(['--import', 'ts-blank-space/register', join(root, main), ...process.argv.slice(2)], root)
+  const loader = new URL('./typescript.mjs', import.meta.url).href
+  handOver(['--import', loader, join(root, main), ...process.argv.slice(2)], root)
 }

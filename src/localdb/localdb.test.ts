@@ -114,13 +114,13 @@ test.runIf(isLongRun)(
     const folder = mkdtempSync(join(tmpdir(), 'cdt-test-'))
     chmodSync(folder, 0o755)
     const index = fileURLToPath(new URL('index.ts', import.meta.url))
-    const script = join(folder, 'parent.mts')
+    const script = join(folder, 'parent.mjs')
     writeFileSync(
       script,
       `import { startPostgres } from ${JSON.stringify(index)}\n` +
         `const server = await startPostgres()\nconsole.log(JSON.stringify({ pid: server.pid }))\nsetInterval(() => {}, 1000)\n`,
     )
-    const parent = spawn(process.execPath, ['--import', 'tsx', script], {
+    const parent = spawn(process.execPath, ['--import', './scripts/lib/typescript.mjs', script], {
       cwd: fileURLToPath(new URL('../..', import.meta.url)),
       env: { ...process.env, TMPDIR: folder },
       stdio: ['ignore', 'pipe', 'inherit'],

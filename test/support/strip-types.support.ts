@@ -1,2 +1,2 @@
 // Lets Node load the source's TypeScript; see vitest.config.ts. Not a flag of the process, because the threads that tests start would inherit it.
-import 'ts-blank-space/register'
+import '../../scripts/lib/typescript.mjs'

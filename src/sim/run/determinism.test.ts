@@ -26,7 +26,7 @@ test('one seed decides everything: twice the same run, and different seeds diffe
 })
 
 test.runIf(isLongRun)('other processes come to the same, whatever ran in them before', async () => {
-  const pool = new WorkerPool(1, ['--import', 'ts-blank-space/register'])
+  const pool = new WorkerPool(1, ['--import', './scripts/lib/typescript.mjs'])
   const waiting = SEEDS.toReversed()
   try {
     await pool.run(
