@@ -15,6 +15,17 @@ const usesPostgresJs4 = process.env.CONCORDAT_POSTGRES_JS === '4'
  */
 const LOADED_BY_NODE = /\/src\/(?!gateway\/|cli\/)(?!.*\/src\/).*(?<!\.test|\.contract|support)\.ts$/
 
+/**
+ * A fifth of the tests' CPU time goes to V8's optimizing compiler, mostly for code that runs briefly. These flags save about a tenth.
+ * Each version of V8 has its own, and an unknown one ends the process.
+ */
+const NODE_20_FLAGS = [
+  '--interrupt-budget=200000',
+  '--max-inlined-bytecode-size-cumulative=150',
+  '--min-semi-space-size=16',
+  '--no-flush-bytecode',
+]
+
 export default defineConfig({
   resolve: {
     // Examples import the package by its name, as its users do; tests that load them want what is here now.
@@ -45,8 +56,9 @@ export default defineConfig({
     pool: 'forks',
     // Modules are loaded once for each worker, not for each file: a minute less. So no file may leave anything behind.
     isolate: false,
-    // More than two cores: tests of whole processes wait a good part of their time for elections and deadlines.
-    maxWorkers: 4,
+    // More than two cores: tests of processes and databases wait for half of their time, for elections, deadlines and disks.
+    maxWorkers: 6,
+    execArgv: process.versions.node.startsWith('20.') ? NODE_20_FLAGS : [],
     sequence: { sequencer: LongestFirst },
   },
 })

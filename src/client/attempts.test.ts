@@ -11,7 +11,7 @@ const deadlock = Object.assign(new Error('deadlock detected'), { code: '40P01' }
 
 beforeEach(() => {
   port = new ScriptedCoordinators()
-  concordat = Concordat.over(port, {}, { random: () => 0.9 })
+  concordat = Concordat.over(port, { closeTimeoutMs: 100 }, { random: () => 0.9 })
   database = new MemoryResource('flights')
   runs = 0
 })
