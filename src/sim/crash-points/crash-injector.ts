@@ -60,16 +60,16 @@ export class CrashInjector {
     if (hit.name !== point || !process.name.startsWith(who)) return
     this.#preceded = true
     process.kill('killed')
-    const victim = crashableProcessOf(context, process.name)
+    const victim = context.processNamed(process.name)
     context.world.after(downMs, () => victim?.start())
   }
 
   #crash(hit: FailpointHit, process: Process): void {
     const { context, way, row } = this.#parts
     const { world } = context
-    const victim = crashableProcessOf(context, process.name)
+    const victim = context.processNamed(process.name)
     if (victim === undefined) return
-    const target = way === 'server' ? crashableProcessOf(context, hit.place ?? '') : victim
+    const target = way === 'server' ? context.processNamed(hit.place ?? '') : victim
     if (target === undefined) return
     this.died = {
       who: way === 'connection' ? `${victim.name} – ${hit.place}` : target.name,
@@ -104,7 +104,7 @@ export class CrashInjector {
         world.after(DOWN_MS, () => this.#comeUp(target))
         break
       case 'connection':
-        world.network.reset(victim.host, crashableProcessOf(context, place ?? '')?.host ?? '')
+        world.network.reset(victim.host, context.processNamed(place ?? '')?.host ?? '')
         this.isOver = true
         break
     }
@@ -169,14 +169,4 @@ const RECOVERY = ['raft.start.before-read', 'raft.start.log-read', 'raft.start.r
 
 function isStart(point: FailpointName): boolean {
   return point.includes('.start.')
-}
-
-function crashableProcessOf({ world, fleet, victims }: FaultContext, name: string): CrashableProcess | undefined {
-  const node = fleet.nodes.find((each) => each.name === name)
-  if (node !== undefined) return { name, host: node.host, start: () => node.start(), process: () => node.process }
-  for (const victim of victims) {
-    if (victim.name !== name) continue
-    return { name, host: victim.host, start: () => victim.restart(), process: () => world.process(name) }
-  }
-  return undefined
 }

@@ -57,21 +57,19 @@ export class FaultContext {
   node(target: FaultTarget): SimNode | undefined {
     if (target === 'subject') return this.occasion?.subject
     if (target === 'bystander') return this.occasion?.bystander
-    if (target === 'leader') return this.fleet.nodes.find(({ server }) => server?.coordinator.isLeading === true)
+    if (target === 'leader') return this.fleet.leader
     return this.fleet.nodes.find(({ nodeId }) => nodeId === target)
   }
 
   /** Undefined when this run has no such process, or there is no leader. */
   crashableProcess(target: FaultTarget): CrashableProcess | undefined {
-    const node = this.node(target)
-    if (node !== undefined) {
-      const { name, host } = node
-      return { name, host, start: () => node.start(), process: () => node.process }
-    }
-    const victim = this.victim(target)
-    if (victim === undefined) return undefined
-    const { name, host } = victim
-    return { name, host, start: () => victim.restart(), process: () => this.world.process(name) }
+    const name = (this.node(target) ?? this.victim(target))?.name
+    return name === undefined ? undefined : this.processNamed(name)
+  }
+
+  processNamed(name: string): CrashableProcess | undefined {
+    const found = this.fleet.nodes.find((node) => node.name === name) ?? this.#victims.get(name)
+    return found && { name, host: found.host, start: () => found.start(), process: () => this.world.process(name) }
   }
 
   /** The disk of a machine, if faults may damage it. */

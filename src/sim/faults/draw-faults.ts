@@ -12,7 +12,7 @@ export interface ProcessCounts {
 export type DrawFault = (prng: Prng, cast: ProcessCounts) => FaultAction
 
 /** Each kind of fault, with its relative frequency. */
-const MAKERS: readonly (readonly [number, DrawFault])[] = [
+const MAKERS: FaultMenu['makers'] = [
   [6, (prng, cast) => ({ kind: 'crash', target: anyProcess(prng, cast), death: anyDeath(prng), downMs: downMs(prng) })],
   [1, (prng) => ({ kind: 'blackout', downMs: downMs(prng) })],
   [
@@ -102,19 +102,28 @@ const MAKERS: readonly (readonly [number, DrawFault])[] = [
   [1, (prng, cast) => wallJumpOf(anyProcess(prng, cast), prng)],
 ]
 
-/** The average pause between two faults. Each run uses one of these. */
-const GAPS_MS = [150, 500, 1_500]
+/** Kinds of faults with their relative frequencies, and the average pauses between two faults, of which a run uses one. */
+export interface FaultMenu {
+  readonly makers: readonly (readonly [number, DrawFault])[]
+  readonly gapsMs: readonly number[]
+}
+
+/** The faults of coordinators, databases and applications. */
+export const FLEET_FAULTS: FaultMenu = { makers: MAKERS, gapsMs: [150, 500, 1_500] }
 
 /**
  * Draws the faults of a run. Each run uses only some kinds, so that rare ones also occur together ("swarm testing").
+ *
+ * @param firstId the first free id
  */
-export function drawFaults(prng: Prng, cast: ProcessCounts, untilMs: number): Fault[] {
-  const makers = MAKERS.filter(() => prng.chance(0.5))
+export function drawFaults(menu: FaultMenu, prng: Prng, cast: ProcessCounts, untilMs: number, firstId = 0): Fault[] {
+  const chosen = menu.makers.filter(() => prng.chance(0.5))
+  const makers = chosen.flatMap(([weight, maker]) => Array<DrawFault>(weight).fill(maker))
   if (makers.length === 0) return []
-  const gapMs = prng.pick(GAPS_MS)
+  const gapMs = prng.pick(menu.gapsMs)
   const faults: Fault[] = []
   for (let atMs = prng.below(1_000); atMs < untilMs; atMs += 1 + prng.below(2 * gapMs)) {
-    faults.push({ id: faults.length, atMs, action: weighted(prng, makers)(prng, cast) })
+    faults.push({ id: firstId + faults.length, atMs, action: prng.pick(makers)(prng, cast) })
   }
   return faults
 }
@@ -130,15 +139,6 @@ export function drawLeaderJumps(prng: Prng, untilMs: number, firstId: number): F
 
 export function wallJumpOf(target: FaultTarget, prng: Prng): FaultAction {
   return { kind: 'wallJump', target, byMs: prng.pick([-3_600_000, -5_000, 5_000, 3_600_000]) }
-}
-
-function weighted(prng: Prng, makers: typeof MAKERS): DrawFault {
-  let left = prng.below(makers.reduce((sum, [weight]) => sum + weight, 0))
-  for (const [weight, maker] of makers) {
-    left -= weight
-    if (left < 0) return maker
-  }
-  return makers[0]![1]
 }
 
 function anyNode(prng: Prng, { nodes }: ProcessCounts): FaultTarget {

@@ -54,7 +54,7 @@ export class Injector {
     for (const victim of victims) {
       if (victim.disk !== undefined) victim.disk.conditions = HEALTHY
       world.process(victim.name)?.resume()
-      victim.restart()
+      victim.start()
     }
   }
 

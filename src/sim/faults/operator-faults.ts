@@ -178,7 +178,7 @@ function redeploy({ world, victims }: FaultContext): void {
   for (const victim of victims) {
     if (victim.kind === 'database') continue
     world.process(victim.name)?.kill('killed')
-    world.after(20, () => victim.restart())
+    world.after(20, () => victim.start())
   }
 }
 

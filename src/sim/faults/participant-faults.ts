@@ -1,14 +1,12 @@
 import type { Prng } from '../../base/index.ts'
-import { anyDeath, type DrawFault, type ProcessCounts, wallJumpOf } from './draw-faults.ts'
-import type { Fault, FaultTarget } from './fault.ts'
+import { anyDeath, type FaultMenu, type ProcessCounts, wallJumpOf } from './draw-faults.ts'
+import type { FaultTarget } from './fault.ts'
 
 /** Targets count up to this many participants. Numbers beyond those of the run start again from the first. */
 const PARTICIPANTS = 6
-/** The average pause between two faults. Each run uses one of these. */
-const GAPS_MS = [300, 1_000, 3_000]
 
 /** Each kind of fault for participants in other processes, with its relative frequency. */
-const MAKERS: readonly (readonly [number, DrawFault])[] = [
+const MAKERS: FaultMenu['makers'] = [
   [4, (prng) => ({ kind: 'crash', target: any(prng), death: anyDeath(prng), downMs: downMs(prng) })],
   [
     6,
@@ -57,19 +55,7 @@ const MAKERS: readonly (readonly [number, DrawFault])[] = [
   [1, (prng) => wallJumpOf(any(prng), prng)],
 ]
 
-/** Draws the faults for participants. Each run uses only some kinds. @param firstId the first free id */
-export function drawParticipantFaults(prng: Prng, cast: ProcessCounts, untilMs: number, firstId: number): Fault[] {
-  const makers = MAKERS.filter(() => prng.chance(0.5)).flatMap(([weight, maker]) =>
-    Array<DrawFault>(weight).fill(maker),
-  )
-  if (makers.length === 0) return []
-  const gapMs = prng.pick(GAPS_MS)
-  const faults: Fault[] = []
-  for (let atMs = prng.below(1_000); atMs < untilMs; atMs += 1 + prng.below(2 * gapMs)) {
-    faults.push({ id: firstId + faults.length, atMs, action: prng.pick(makers)(prng, cast) })
-  }
-  return faults
-}
+export const PARTICIPANT_FAULTS: FaultMenu = { makers: MAKERS, gapsMs: [300, 1_000, 3_000] }
 
 function any(prng: Prng): FaultTarget {
   return `participant:${prng.between(1, PARTICIPANTS)}`

@@ -3,9 +3,9 @@ import type { SimFleetOptions } from '../fleet/fleet.ts'
 import { seedOf } from '../kernel/hash.ts'
 import type { WorkloadSize } from '../kernel/workload.ts'
 import { drawConsensusScenes } from './consensus-scenes.ts'
-import { drawFaults, drawLeaderJumps } from './draw-faults.ts'
+import { drawFaults, drawLeaderJumps, FLEET_FAULTS } from './draw-faults.ts'
 import type { Fault } from './fault.ts'
-import { drawParticipantFaults } from './participant-faults.ts'
+import { PARTICIPANT_FAULTS } from './participant-faults.ts'
 import { drawScenes } from './scenes.ts'
 
 /** Everything that determines a run, as data. It is drawn from the seed, and shrinking reduces it. */
@@ -60,7 +60,7 @@ function withParticipants(plan: Plan): Plan {
   const { seed, faultsMs, faults } = plan
   const prng = new Prng(seedOf(seed, 'participants'))
   const cast = { nodes: plan.fleet.nodes, databases: 2, applications: plan.workload.applications }
-  const theirs = drawParticipantFaults(prng, cast, faultsMs, nextId(faults))
+  const theirs = drawFaults(PARTICIPANT_FAULTS, prng, cast, faultsMs, nextId(faults))
   return {
     ...plan,
     // Key-value stores and services need this minor version of the protocol.
@@ -106,7 +106,7 @@ function basePlanOf(seed: number): Plan {
   const applications = prng.between(1, 4)
   const nodes = prng.pick([1, 3, 3, 3, 3, 3, 5, 5])
   const cast = { nodes, databases: 3, applications }
-  const faults = drawFaults(new Prng(seedOf(seed, 'faults')), cast, faultsMs)
+  const faults = drawFaults(FLEET_FAULTS, new Prng(seedOf(seed, 'faults')), cast, faultsMs)
   const scenes = drawScenes(new Prng(seedOf(seed, 'scenes')), cast, faultsMs, faults.length)
   return {
     seed,

@@ -63,8 +63,8 @@ export interface Victim {
   readonly name: string
   readonly host: string
   readonly kind: 'database' | 'application' | 'participant'
-  /** Starts the process again with its data on disk. Does nothing while it runs. */
-  restart(): void
+  /** Starts the process with its data on disk. Does nothing while it runs. */
+  start(): void
   /** SIGTERM, if the process handles it. */
   stop?(): void
   /** The machine's disk, if faults may damage it. */

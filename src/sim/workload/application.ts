@@ -21,7 +21,7 @@ export abstract class Application implements Victim {
   /** One run of the process. */
   protected abstract main(process: Process): void | Promise<void>
 
-  restart(): void {
+  start(): void {
     const { name, host } = this
     const { world } = this.workload
     if (world.process(name) === undefined) world.spawn({ name, host, main: (process) => this.main(process) })

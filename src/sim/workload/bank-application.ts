@@ -86,7 +86,7 @@ export class BankApplication extends Application {
       if (!process.alive || !this.workload.isLoading) return
       world.mark(`application: dies at work, ${death}`)
       process.kill(death)
-      world.after(random.pick([10, 300, 3_000]), () => this.restart())
+      world.after(random.pick([10, 300, 3_000]), () => this.start())
     })
   }
 
@@ -116,7 +116,7 @@ export class BankApplication extends Application {
     if (!process.alive) return
     for (const client of clients.values()) void client.close()
     process.exit()
-    world.after(20, () => this.restart())
+    world.after(20, () => this.start())
   }
 
   async #begin(run: ApplicationRun): Promise<void> {

@@ -73,7 +73,7 @@ export class BankDatabase implements Victim, Place {
     return this.#options.engine === 'postgres' || this.#options.witness
   }
 
-  restart(): void {
+  start(): void {
     const { name, host } = this
     if (this.#world.process(name) !== undefined) return
     this.server.crash()

@@ -147,7 +147,7 @@ export class BankParticipants {
       if (process?.alive !== true || !this.#workload.isLoading) return
       world.mark(`participant: dies when it has voted, ${death}`)
       process.kill(death)
-      world.after(random.pick([10, 300, 3_000]), () => machine.restart())
+      world.after(random.pick([10, 300, 3_000]), () => machine.start())
     })
   }
 }

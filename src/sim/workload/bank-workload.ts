@@ -79,13 +79,13 @@ export class BankWorkload extends Workload implements Bank {
   }
 
   override start(): void {
-    for (const machine of this.#participants.machines) machine.restart()
+    for (const machine of this.#participants.machines) machine.start()
     const random = this.world.random('bank faults')
     for (const database of this.#databases) {
       if (!this.isCalm) Object.assign(database.server.faults, drawServerFaults(random))
-      database.restart()
+      database.start()
     }
-    for (const application of this.#applications) application.restart()
+    for (const application of this.#applications) application.start()
     for (let i = 0; i < this.#plan.meddlings; i++) {
       const database = random.pick(this.#databases)
       this.world.after(random.below(this.size.durationMs), () => database.meddle(this.oracle, random))

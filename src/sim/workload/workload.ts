@@ -39,7 +39,7 @@ export abstract class Workload implements Surroundings {
 
   /** Starts the participants and applications. Called once. */
   start(): void {
-    for (const victim of this.victims) victim.restart()
+    for (const victim of this.victims) victim.start()
   }
 
   /** Begins no more transactions. Running ones continue. Called when the faults are over. */
