@@ -1,6 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { afterAll, beforeAll, expect, test } from 'vitest'
-import { outside } from '../../src/client/index.ts'
+import { promisify } from 'node:util'
+import type { Pool, PoolConnection } from 'mysql2'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { outside, type Transaction } from '../../src/client/index.ts'
+import type { MysqlDatabase } from '../../src/resources/index.ts'
+import { newIdentity } from '../../src/resources/resource.contract.ts'
 import { AmbientWorld, noMariadb } from './ambient.support.ts'
 
 let world: AmbientWorld
@@ -89,4 +93,68 @@ test('a transaction whose time ends while it waits for a session says which pool
   })
   heard.open()
   await holding
+})
+
+describe.skipIf(noMariadb)('a connection of mysql2', () => {
+  const fail = new Error('changed my mind')
+  const take = (pool: Pool) => promisify(pool.getConnection)() as Promise<PoolConnection>
+  const dispose = (connection: object) => (connection as Disposable)[Symbol.dispose]()
+
+  /** Each writes a note, and gives the connection back in a way that the driver offers besides `release()`. */
+  const ways: Record<string, (database: MysqlDatabase<Pool>, tx: Transaction, what: string) => Promise<void>> = {
+    'await using': async ({ pool }, _tx, what) => {
+      await using connection = await pool.promise().getConnection()
+      await connection.query(insert(what))
+    },
+    using: async ({ pool }, _tx, what) => {
+      const connection = await take(pool)
+      await connection.promise().query(insert(what))
+      dispose(connection)
+    },
+    'using after enlist': async (database, tx, what) => {
+      const connection = await tx.enlist(database)
+      await connection.promise().query(insert(what))
+      dispose(connection)
+    },
+    'pool.releaseConnection': async ({ pool }, _tx, what) => {
+      const connection = await take(pool)
+      await connection.promise().query(insert(what))
+      pool.releaseConnection(connection)
+    },
+  }
+
+  test.each(Object.keys(ways))('stays out of its pool until the branch ends, also with %s', async (way) => {
+    const { database } = world.callbacks()
+    const run = world.concordat.transaction(async (tx) => {
+      await ways[way]!(database, tx, `${way}: inside`)
+      await outside(() => database.pool.promise().query(insert(`${way}: stranger`)))
+      throw fail
+    })
+    await expect(run).rejects.toBe(fail)
+    expect(await world.notes(`${way}:`)).toEqual([`${way}: stranger`])
+  })
+
+  test('calls back in its transaction', async () => {
+    const [{ database }, flights] = [world.callbacks(), world.pg().database]
+    const run = world.concordat.transaction(async (tx) => {
+      const connection = await tx.enlist(database)
+      await new Promise((resolve) => connection.query('SELECT 1', () => resolve(flights.query(insert('called back')))))
+      throw fail
+    })
+    await expect(run).rejects.toBe(fail)
+    expect(await world.notes('called back')).toEqual([])
+  })
+
+  test('that throws at a call is not busy afterwards, and its branch can only abort', async () => {
+    const branch = await world.callbacks().database.begin(newIdentity())
+    onTestFinished(() => branch.handOver())
+    expect(() => branch.session.execute('SELECT ?', [undefined as never], () => {})).toThrow(TypeError)
+    expect(branch.isBusy).toBe(false)
+    expect(await branch.prepare()).toMatchObject({ kind: 'abort', cause: expect.any(TypeError) })
+  })
+
+  test('has the methods of every object', async () => {
+    const { pool } = world.callbacks().database
+    await world.concordat.transaction(async () => expect(String(await take(pool))).toBe('[object Object]'))
+  })
 })

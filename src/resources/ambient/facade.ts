@@ -5,7 +5,7 @@ import { callSite, leadToCall } from '../stacks.ts'
 export type Method = (...args: any[]) => any
 
 /** The properties that a facade has instead of its target's. */
-export type Own = Readonly<Record<string, unknown>>
+export type Own = Readonly<Record<PropertyKey, unknown>>
 
 /**
  * A stand-in for `target`, equal in every respect (`instanceof` too) except for the properties in `own`. Properties
@@ -16,7 +16,7 @@ export function facade<T extends object>(target: T, own: Own): T {
   return new Proxy(target, {
     get(_target, key) {
       if (Object.hasOwn(marks, key)) return marks[key]
-      if (typeof key === 'string' && Object.hasOwn(own, key)) return own[key]
+      if (Object.hasOwn(own, key)) return own[key]
       return bound(target, key)
     },
     set(_target, key, value) {

@@ -1,4 +1,4 @@
-import { type BorrowedConnection, borrow, type Lender, runBorrowed } from '../ambient/borrowed-connection.ts'
+import { type BorrowedConnection, borrow, LENDABLE, type Lender, runBorrowed } from '../ambient/borrowed-connection.ts'
 import { ambientTransaction } from '../ambient/context.ts'
 import { callbackOf, calling, facade, inContext, type Method, type Own } from '../ambient/facade.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
@@ -52,7 +52,7 @@ function promisePool<Pool extends { readonly pool: unknown }>(pool: Pool, lender
 }
 
 function corePool<Pool extends object>(pool: Pool, lender: Lender<CoreConnectionShape>): Pool {
-  const plain = pool as unknown as Record<QueryMethod | 'getConnection' | 'promise', Method>
+  const plain = pool as unknown as Record<QueryMethod | 'getConnection' | 'releaseConnection' | 'promise', Method>
   const statement =
     (method: QueryMethod) =>
     (...args: unknown[]): unknown => {
@@ -69,7 +69,11 @@ function corePool<Pool extends object>(pool: Pool, lender: Lender<CoreConnection
     return calling(args, async () => coreConnection(await borrow(tx, lender)))
   }
   const promise = (...args: unknown[]): unknown => promisePool(plain.promise(...args) as { pool: unknown }, lender)
-  return facade(pool, { query: statement('query'), execute: statement('execute'), getConnection, promise })
+  // The pool would list a branch's connection as free, and give it to another caller.
+  const releaseConnection = (connection: CoreConnectionShape & { readonly [LENDABLE]?: unknown }): unknown =>
+    connection[LENDABLE] === undefined ? plain.releaseConnection(connection) : connection.release()
+  const [query, execute] = [statement('query'), statement('execute')]
+  return facade(pool, { query, execute, getConnection, releaseConnection, promise })
 }
 
 /** The branch's connection, as a promise pool would return it. */
@@ -133,7 +137,8 @@ function promises(core: object, lease: Lease): Own {
  * An ORM may close a connection after an error. Here that only returns it, because the branch knows the error itself.
  */
 function releasing(lease: Lease): Own {
-  return { release: () => lease.release(), destroy: () => lease.release() }
+  const release = (): void => lease.release()
+  return { release, destroy: release, [Symbol.dispose]: release, [Symbol.asyncDispose]: release }
 }
 
 function answered(connection: object, method: QueryMethod, args: readonly unknown[]): Promise<MysqlResult> {

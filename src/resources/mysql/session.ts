@@ -1,5 +1,6 @@
+import type { EventEmitter } from 'node:events'
 import { LENDABLE, type Lendable } from '../ambient/borrowed-connection.ts'
-import { bound, type Method } from '../ambient/facade.ts'
+import { bound, callbackOf, inContext, type Method } from '../ambient/facade.ts'
 import { LEADING } from '../statement-head.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import type { CoreConnectionShape } from './shapes.ts'
@@ -13,15 +14,13 @@ const OWNED = new Set<PropertyKey>(
 export function guardPromises<C extends object>(connection: C, queue: StatementQueue): C {
   const inner = (connection as { connection?: CoreConnectionShape }).connection
   const parts = inner === undefined ? {} : { connection: guardCallbacks(inner, queue) }
+  const run: Wrapper =
+    (method) =>
+    (...args) =>
+      runGuarded(queue, textOf(args[0]), () => method(...args))
   return proxy(connection, { client: inner, queue }, parts, {
-    query:
-      (method) =>
-      (...args) =>
-        runGuarded(queue, textOf(args[0]), () => method(...args)),
-    execute:
-      (method) =>
-      (...args) =>
-        runGuarded(queue, textOf(args[0]), () => method(...args)),
+    query: run,
+    execute: run,
     prepare:
       (method) =>
       async (...args) => {
@@ -99,11 +98,12 @@ function proxy<C extends object>(
   return new Proxy(connection, {
     get(target, key) {
       if (key === LENDABLE) return lendable
+      // The session belongs to the branch, also after the end of a `using` block.
+      if (key === Symbol.dispose || key === Symbol.asyncDispose) return () => {}
       if (OWNED.has(key)) return (...args: unknown[]) => refuse(lendable.queue, String(key), args)
       if (typeof key === 'string' && Object.hasOwn(parts, key)) return parts[key]
       const value = bound(target, key)
-      const wrapper = typeof key === 'string' ? wrappers[key] : undefined
-      return wrapper === undefined ? value : wrapper(value as Method)
+      return typeof key === 'string' && Object.hasOwn(wrappers, key) ? wrappers[key]!(value as Method) : value
     },
   })
 }
@@ -126,30 +126,41 @@ function runGuarded(queue: StatementQueue, text: string | undefined, send: () =>
 }
 
 function callGuarded(queue: StatementQueue, method: Method, args: unknown[]): unknown {
-  const refusal = queue.admit(textOf(args[0]))
+  const text = textOf(args[0])
+  const refusal = queue.admit(text)
   if (refusal !== undefined) return answer(refusal, args)
   queue.started()
-  const callback = args.at(-1)
-  if (typeof callback === 'function') {
-    return method(...args.slice(0, -1), reporting(queue, textOf(args[0]), callback as Method))
+  const report = reporting(queue, text)
+  const callback = callbackOf(inContext(args))
+  try {
+    if (callback === undefined) return followed(method(...args), queue)
+    return method(...args.slice(0, -1), (error: unknown, ...rest: unknown[]) => {
+      report(error)
+      callback(error, ...rest)
+    })
+  } catch (error) {
+    // The driver throws at values that it can't bind, and then never calls back.
+    report(error)
+    throw error
   }
-  // Without a callback the command is an emitter (a stream). It ends after its error.
-  const command = method(...args) as { once(event: string, listener: (error?: unknown) => void): unknown }
+}
+
+/** Without a callback the command is an emitter (a stream). It ends after its error. */
+function followed(command: EventEmitter, queue: StatementQueue): EventEmitter {
   command.once('error', (error) => queue.work.poison(error))
   command.once('end', () => queue.succeeded())
   return command
 }
 
-function reporting(queue: StatementQueue, text: string | undefined, callback: Method): Method {
-  let reported = false
-  return (error, ...rest) => {
-    // A text with several results calls back several times.
-    if (!reported) {
-      reported = true
+/** Tells the queue how a statement ended. A text with several results calls back several times. */
+function reporting(queue: StatementQueue, text: string | undefined): (error: unknown) => void {
+  let isReported = false
+  return (error) => {
+    if (!isReported) {
+      isReported = true
       if (error) queue.failed(error)
       else queue.succeeded(commandsOf(text), text)
     } else if (error) queue.work.poison(error)
-    callback(error, ...rest)
   }
 }
 
