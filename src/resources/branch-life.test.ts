@@ -7,20 +7,30 @@ import { StatementQueue } from './statement-queue.ts'
 
 const session = () => ({ id: '1', lost: undefined, release: vi.fn(), discard: vi.fn() })
 
-test('P7, P8: a lost PREPARE stays unknown while the pool has no session, and one that comes late goes back', async () => {
-  const [clock, gid, held, late] = [new VirtualClock(), 'x' as Gid, session(), session()]
-  const acquired = deferred<PooledSession>()
+/** Prepares a branch whose connection is lost, and whose next session never answers. */
+function prepareLost(clock: VirtualClock, held: PooledSession, next: Promise<PooledSession>) {
+  const gid = 'x' as Gid
   const errors = { isRefusal: () => false, provesNoCommit: () => false, explainAccess: () => new Error('no session') }
-  const steps = { isUntouched: () => false, prepare: () => Promise.reject(new Error('connection lost')) }
-  const vote = new BranchLife({
+  const steps = {
+    isUntouched: () => false,
+    prepare: () => Promise.reject(new Error('connection lost')),
+    find: () => deferred().promise,
+  }
+  return new BranchLife({
     gid,
     client: {},
     queue: new StatementQueue({ gid, resource: 'flights', rules: { refused: /^(?!)/ }, clock }),
-    access: { resource: 'flights', driver: { acquire: () => acquired.promise }, errors, clock },
+    access: { resource: 'flights', driver: { acquire: () => next }, errors, clock },
     held,
     steps: steps as unknown as BranchSteps<PooledSession>,
     tellsSession: true,
   }).prepare()
+}
+
+test('P7, P8: a lost PREPARE stays unknown while the pool has no session, and one that comes late goes back', async () => {
+  const [clock, held, late] = [new VirtualClock(), session(), session()]
+  const acquired = deferred<PooledSession>()
+  const vote = prepareLost(clock, held, acquired.promise)
   await settle()
   await clock.advance(5_000)
   expect(await vote).toMatchObject({ kind: 'unknown', cause: { message: 'connection lost' } })
@@ -28,4 +38,13 @@ test('P7, P8: a lost PREPARE stays unknown while the pool has no session, and on
   acquired.resolve(late)
   await settle()
   expect(late.release).toHaveBeenCalledOnce()
+})
+
+test('P7, P8: it stays unknown, too, if the next session never answers, and that one is closed', async () => {
+  const [clock, silent] = [new VirtualClock(), session()]
+  const vote = prepareLost(clock, session(), Promise.resolve(silent))
+  await settle()
+  await clock.advance(5_000)
+  expect(silent.discard).toHaveBeenCalledOnce()
+  expect(await vote).toMatchObject({ kind: 'unknown', cause: { message: 'connection lost' } })
 })

@@ -1,4 +1,4 @@
-import { type Gid, toError, waitAtMost } from '../base/index.ts'
+import { type Gid, toError, waitAtMost, withinTime } from '../base/index.ts'
 import { type Access, callIn, type PooledSession } from './access.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError } from './errors.ts'
 import type { SettleResult } from './prepared-branches.ts'
@@ -279,7 +279,7 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
         return { kind: 'unknown', cause }
       }
       this.#held = session
-      const found = await this.#steps.find(session)
+      const found = await withinTime(this.#access.clock, LOOK_MS_MAX, this.#steps.find(session), () => cause)
       if (found === undefined || !this.#steps.keepsWaitingSession || this.#phaseTwo !== undefined) this.#release()
       if (found !== undefined) return found
     } catch {
