@@ -1,6 +1,7 @@
 import { toError } from '../base/index.ts'
 import { BranchStatementRefusedError } from './errors.ts'
 import { sayRetryable } from './retryable.ts'
+import { BLANK } from './statement-head.ts'
 
 /** What tells a database's statements apart. */
 export interface StatementRules {
@@ -8,6 +9,8 @@ export interface StatementRules {
   readonly refused: RegExp
   /** Matches statements that may affect other sessions without writing anything; see `bindsOthers`. */
   readonly binding?: RegExp | undefined
+  /** Matches statements that change the session only in this database; see `changesSession`. */
+  readonly changing?: RegExp | undefined
   /** Whether a return to a savepoint undoes everything that an error of the database did. Left out: always. */
   readonly isHealed?: ((error: Error) => boolean) | undefined
 }
@@ -25,11 +28,13 @@ const SET = new RegExp(`(?<!\\bto\\s+|\\brelease\\s+)\\bsavepoint\\s+${NAME}`, '
 const RELEASE = new RegExp(`\\brelease\\s+(?:savepoint\\s+)?${NAME}`, 'i')
 const GO_BACK = new RegExp(`\\brollback\\s+(?:(?:work|transaction)\\s+)?to\\s+(?:savepoint\\s+)?${NAME}`, 'i')
 
-const START = String.raw`(?:^|;)(?:\s|;|--[^\n]*\n|#[^\n]*\n|/\*[\s\S]*?\*/)*`
+/** Matches the beginning of any statement of a text. */
+export const START = `(?:^|;)${BLANK}`
 
 /**
  * Statements whose effect outlives the transaction: settings and variables of the session, its temporary tables, locks and
- * subscriptions, the database and the user that it works as. `SET LOCAL` and `set_config(…, true)` end with the transaction.
+ * subscriptions, the database and the user that it works as. PostgreSQL's `SET LOCAL` and `set_config(…, true)` end with
+ * the transaction.
  *
  * In PostgreSQL a prepared transaction leaves its settings to the session even when it is rolled back; in MySQL all do.
  */
@@ -39,7 +44,7 @@ const CHANGES = new RegExp(
     `${START}(?:reset|listen|use|prepare|load)\\s`,
     String.raw`\bset_config\s*\((?![^()]*,\s*true\s*\))`,
     String.raw`\b(?:pg_(?:try_)?advisory_lock(?:_shared)?|get_lock)\s*\(`,
-    String.raw`\b(?:create|into)\s+(?:(?:local|global)\s+)?temp(?:orary)?\s(?![\s\S]*\bon\s+commit\s+drop\b)`,
+    String.raw`\b(?:create(?:\s+or\s+replace)?|into)\s+(?:(?:local|global)\s+)?temp(?:orary)?\s(?![\s\S]*\bon\s+commit\s+drop\b)`,
     String.raw`\bwith\s+hold\b`,
     String.raw`@\w+\s*:=|\binto\s+@`,
   ].join('|'),
@@ -99,10 +104,10 @@ export class BranchWork {
    * @returns the word for which it must not be sent
    */
   forbids(text: string | undefined): string | undefined {
-    const { refused, binding } = this.#rules
+    const { refused, binding, changing } = this.#rules
     if (binding !== undefined) this.#bindsOthers ||= text === undefined || binding.test(text)
     if (text === undefined) return undefined
-    this.#changesSession ||= changesSession(text)
+    this.#changesSession ||= changesSession(text) || changing?.test(text) === true
     const match = refused.exec(text)
     return match === null ? undefined : (match[1]?.toUpperCase() ?? 'this statement')
   }

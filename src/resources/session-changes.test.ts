@@ -1,7 +1,7 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { findMariadb, type LocalServer, LocalServers } from '../localdb/index.ts'
 import { changesSession } from './branch-work.ts'
 import { mysql, postgres } from './index.ts'
@@ -19,6 +19,7 @@ test.each([
   'select pg_try_advisory_lock_shared(1)',
   'LISTEN orders',
   'create temp table x (id int)',
+  'create or replace temporary table x (id int)',
   "SELECT GET_LOCK('x', 1)",
   'SET @seats = 1',
   'select id into @id from t',
@@ -36,6 +37,7 @@ test.each([
   "select set_config('app.tenant', $1, true)",
   'select pg_advisory_xact_lock(1)',
   'create temp table x (id int) on commit drop',
+  '/* tag */ update t /* all rows */ set x = 1',
   'select listen, use, temp from reset',
 ])('%j does not', (text) => {
   expect(changesSession(text)).toBe(false)
@@ -121,4 +123,13 @@ describe.each(noMariadb ? ['pg', 'postgres.js'] : ['pg', 'postgres.js', 'mysql2'
     await expect.poll(() => world.look(look)).toBe('111')
     await world.close()
   })
+})
+
+test.skipIf(noMariadb)('in MySQL, SET LOCAL is SET SESSION: the next user has nothing of it', async () => {
+  const world = WORLDS.mysql2!()
+  onTestFinished(async () => void (await world.close()))
+  const branch = await world.begin()
+  await world.send(branch.session, 'SET LOCAL sort_buffer_size = 65536')
+  await branch.abort()
+  expect(await world.look('SELECT @@sort_buffer_size')).not.toBe(65536)
 })

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { statementHead } from './statement-head.ts'
+import { LEADING, statementHead } from './statement-head.ts'
 
 test('a statement is shown up to the first thing that may be a value', () => {
   expect(statementHead("update seats set taken_by = 'Ann' where id = 7")).toBe('update seats set taken_by = …')
@@ -25,4 +25,18 @@ test('a statement that begins with a value, or is missing, is not shown', () => 
 
 test('a long statement is cut', () => {
   expect(statementHead(`select ${'a, '.repeat(200)}`)?.length).toBeLessThan(130)
+})
+
+test('a comment before a statement ends at its own end, not at that of a later one', () => {
+  const ends = new RegExp(`${LEADING}end\\b`)
+  expect(ends.test('/* tag */ update t set n = case when n > 0 then n /* else null */ end')).toBe(false)
+  expect(ends.test('/* a */ /** b **/ -- c\n end')).toBe(true)
+  expect(ends.test('/* PostgreSQL /* nests */ them */ end')).toBe(true)
+  expect(ends.test('/* MySQL /* does not */ end')).toBe(true)
+})
+
+test('many comments before a statement take no time', () => {
+  const startMs = performance.now()
+  expect(new RegExp(`${LEADING}end\\b`).test(`${'/* note */\n'.repeat(28)}select 1`)).toBe(false)
+  expect(performance.now() - startMs).toBeLessThan(1_000)
 })

@@ -1,5 +1,11 @@
-/** Matches white space and comments before the first word of a statement. */
-export const LEADING = String.raw`^(?:\s|;|--[^\n]*\n|#[^\n]*\n|/\*[\s\S]*?\*/)*`
+/** Ends at its first end mark. One that contains another start mark may end at any: PostgreSQL nests comments, MySQL does not. */
+const COMMENT = String.raw`/\*(?:(?!\*/|/\*)[\s\S])*(?:\*/|/(?=\*)[\s\S]*?\*/)`
+
+/** Matches white space and comments. */
+export const BLANK = String.raw`(?:\s|;|--[^\n]*\n|#[^\n]*\n|${COMMENT})*`
+
+/** Matches them before the first word of a text. */
+export const LEADING = `^${BLANK}`
 
 const CHARACTERS_MAX = 120
 

@@ -1,7 +1,7 @@
 import { type Gid, toError } from '../../base/index.ts'
 import type { Access } from '../access.ts'
 import { BranchLife, type BranchSteps, type Verb } from '../branch-life.ts'
-import type { StatementRules } from '../branch-work.ts'
+import { START, type StatementRules } from '../branch-work.ts'
 import { BranchAbortedError } from '../errors.ts'
 import type { BranchIdentity, SettleResult } from '../prepared-branches.ts'
 import type { BranchSession, PrepareResult } from '../resource.ts'
@@ -20,6 +20,8 @@ export const MYSQL_STATEMENTS: StatementRules = {
   refused: new RegExp(`${LEADING}(commit|rollback(?!\\s+(?:work\\s+)?to\\b)|begin|start\\s+transaction|xa)\\b`, 'i'),
   // SELECTs that lock what they read.
   binding: /\bfor\s+(?:update|share)\b|\bin\s+share\s+mode\b/i,
+  // LOCAL is another word for SESSION here.
+  changing: new RegExp(`${START}set\\s+local\\b`, 'i'),
   isHealed,
 }
 
