@@ -1,7 +1,7 @@
 import { assert, type Txid } from '../base/index.ts'
 import { Hasher, mix32 } from './hash.ts'
 import { type FrozenSlots, OutcomeSlots } from './outcome-slots.ts'
-import { TxidKey, textOfWords } from './txid-key.ts'
+import { TxidKey } from './txid-key.ts'
 
 /** An entry of the table. */
 export interface FinishedEntry {
@@ -55,8 +55,6 @@ class BucketPart {
  */
 export class OutcomeBucket {
   #parts: readonly BucketPart[] = [new BucketPart()]
-  /** The number of hash bits that do not select the part. */
-  #shift = 32
   #count = 0
   #sumLow = 0
   #sumHigh = 0
@@ -141,9 +139,8 @@ export class OutcomeBucket {
     for (const { tables } of this.#parts) for (const table of tables) table.validate()
   }
 
-  // In JavaScript a shift by 32 equals a shift by 0, so an undivided bucket is recognized by its single part.
   #partOf(hash: number): BucketPart {
-    return this.#parts.length === 1 ? this.#parts[0]! : this.#parts[hash >>> this.#shift]!
+    return this.#parts.length === 1 ? this.#parts[0]! : this.#parts[hash >>> (32 - PART_BITS)]!
   }
 
   #addToSums({ w0, w1, w2, w3 }: TxidKey, word: number, branchDigest: number): void {
@@ -161,7 +158,6 @@ export class OutcomeBucket {
   #divide(): void {
     const before = this.#parts
     this.#parts = Array.from({ length: 2 ** PART_BITS }, () => new BucketPart())
-    this.#shift = 32 - PART_BITS
     const key = new TxidKey()
     for (const { tables } of before) {
       for (const table of tables) {
@@ -187,9 +183,4 @@ function joined(tables: readonly OutcomeSlots[]): OutcomeSlots {
     })
   }
   return all
-}
-
-/** The txid in `key`. */
-export function txidOfKey(key: TxidKey): Txid {
-  return textOfWords(key.w0, key.w1, key.w2, key.w3)
 }

@@ -5,7 +5,7 @@ import { START_MS, txidOf } from './fixtures.test-support.ts'
 import { type FrozenSlots, OUTCOME_AT, SLOT_WORDS } from './outcome-slots.ts'
 import { BUCKET_SPAN_MS, BUCKETS_MAX, OutcomeTable } from './outcome-table.ts'
 import { NAME_UNITS_MAX, NAMES_MAX, OutcomeWords } from './outcome-word.ts'
-import { TxidKey, textOfWords } from './txid-key.ts'
+import { TxidKey, txidOfKey } from './txid-key.ts'
 
 /** What the table must do, as a map: forget by whole spans, keep nothing that is forgotten already. */
 class ReferenceTable {
@@ -162,7 +162,7 @@ test('a key gives back the txid that it read, and its time', () => {
   for (const timeMs of [0, 1, START_MS, 2 ** 48 - 1]) {
     const txid = randomTxid(prng, timeMs)
     key.read(txid)
-    expect(textOfWords(key.w0, key.w1, key.w2, key.w3)).toBe(txid)
+    expect(txidOfKey(key)).toBe(txid)
     expect(key.timeMs).toBe(timeMs)
   }
 })

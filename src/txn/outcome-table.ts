@@ -1,7 +1,7 @@
 import { assert, type Txid } from '../base/index.ts'
-import { type FinishedEntry, OutcomeBucket, txidOfKey } from './outcome-bucket.ts'
+import { type FinishedEntry, OutcomeBucket } from './outcome-bucket.ts'
 import type { FrozenSlots } from './outcome-slots.ts'
-import { TxidKey } from './txid-key.ts'
+import { TxidKey, txidOfKey } from './txid-key.ts'
 
 /** The time span of one bucket by txid, in milliseconds: 2^13, about eight seconds. */
 export const BUCKET_SPAN_MS = 8192

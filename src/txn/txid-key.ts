@@ -15,7 +15,7 @@ for (let digit = 0; digit < 16; digit++) {
 /** The position of each 16-bit group in the canonical text `8-4-4-4-12`. */
 const GROUP_AT = [0, 4, 9, 14, 19, 24, 28, 32] as const
 
-/** The buffer of `textOfWords`. The four hyphens never move. */
+/** The buffer of `txidOfKey`. The four hyphens never move. */
 const textBytes = Buffer.from('00000000-0000-0000-0000-000000000000', 'latin1')
 
 /**
@@ -57,7 +57,7 @@ export function hashWords(w0: number, w1: number, w2: number, w3: number): numbe
 }
 
 /** The canonical text of a key's words. */
-export function textOfWords(w0: number, w1: number, w2: number, w3: number): Txid {
+export function txidOfKey({ w0, w1, w2, w3 }: TxidKey): Txid {
   putGroup(w0 >>> 16, GROUP_AT[0])
   putGroup(w0, GROUP_AT[1])
   putGroup(w1 >>> 16, GROUP_AT[2])
