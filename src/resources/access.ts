@@ -144,13 +144,10 @@ export async function callIn<Session extends PooledSession, T>(
 /**
  * Whether the driver's number of a session is the database's own. Proxies give their clients other numbers, which may
  * belong to other clients' sessions in the database.
- * @param ask queries the database for its number, as column `id`
+ * @param id what the database answers when it is asked for the number
  */
-export async function tellsSession(
-  session: PooledSession,
-  ask: () => Promise<Readonly<Record<string, unknown>> | undefined>,
-): Promise<boolean> {
-  return session.id !== undefined && session.id === String((await ask())?.id)
+export function tellsSession(session: PooledSession, id: unknown): boolean {
+  return session.id !== undefined && session.id === String(id)
 }
 
 /** @throws ResourceMisconfiguredError with the first fatal problem */

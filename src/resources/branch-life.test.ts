@@ -12,14 +12,16 @@ function prepareLost(clock: VirtualClock, held: PooledSession, next: Promise<Poo
   const gid = 'x' as Gid
   const errors = { isRefusal: () => false, provesNoCommit: () => false, explainAccess: () => new Error('no session') }
   const steps = {
-    isUntouched: () => false,
     prepare: () => Promise.reject(new Error('connection lost')),
     find: () => deferred().promise,
   }
+  const queue = new StatementQueue({ gid, resource: 'flights', rules: { refused: /^(?!)/ }, clock })
+  queue.started()
+  queue.succeeded()
   return new BranchLife({
     gid,
     client: {},
-    queue: new StatementQueue({ gid, resource: 'flights', rules: { refused: /^(?!)/ }, clock }),
+    queue,
     access: { resource: 'flights', driver: { acquire: () => next }, errors, clock },
     held,
     steps: steps as unknown as BranchSteps<PooledSession>,

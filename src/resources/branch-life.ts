@@ -36,8 +36,6 @@ export interface BranchSteps<Session extends PooledSession> {
   readonly keepsWaitingSession: boolean
   /** Whether `handOver` closes the session, rather than giving it back to its pool. */
   readonly closesAtHandOver: boolean
-  /** Whether the application sent nothing, so that the branch needs no PREPARE. */
-  isUntouched(held: Session): boolean
   /**
    * Phase one. On `abort` the branch is rolled back afterwards; on `readOnly` it has been ended already.
    *
@@ -233,7 +231,8 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     // Given up meanwhile, here and below: the session was closed, and what is held now is another one.
     if (held === undefined || this.#held !== held) return { kind: 'abort', cause: new BranchEndedError(this.gid) }
     if (spoilt !== undefined) return this.#aborted(spoilt)
-    if (this.#steps.isUntouched(held)) {
+    // The application sent nothing, so the branch needs no PREPARE.
+    if (this.#queue.statements === 0) {
       await this.#rollBack()
       return { kind: 'readOnly' }
     }

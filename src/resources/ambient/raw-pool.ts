@@ -35,14 +35,14 @@ export function watchRawPool<Connection extends Taken>(
       const taking = take.apply(this, args) as Promise<Connection>
       taking.then(
         (connection) => follow(use, connection, sessionOf),
-        () => over(use),
+        () => use.end(),
       )
       return taking
     }
     return take.apply(this, [
       ...args.slice(0, -1),
       (error: unknown, connection: Connection | undefined, done: unknown) => {
-        if (connection === undefined || error) over(use)
+        if (connection === undefined || error) use.end()
         else follow(use, connection, sessionOf)
         callback(error, connection, connection?.release ?? done)
       },
@@ -71,11 +71,7 @@ function follow<Connection extends Taken>(
   const { release } = connection
   connection.release = (...args: unknown[]) => {
     connection.release = release
-    over(use)
+    use.end()
     return release.apply(connection, args)
   }
-}
-
-function over(use: RawUse): void {
-  use.isOver = true
 }

@@ -21,6 +21,10 @@ export class RawUse {
     return this.#look()
   }
 
+  end(): void {
+    this.isOver = true
+  }
+
   runsIn(look: () => UsedSession | undefined): void {
     this.#look = look
   }

@@ -1,5 +1,6 @@
 import type { Gid } from '../../base/index.ts'
 import { BranchEscapedError } from '../errors.ts'
+import { isMariadb } from '../mysql/check.ts'
 import type { MysqlDriver, MysqlPooledSession } from '../mysql/driver.ts'
 import { errnoOf, MYSQL_ERRORS, provesNoCommit } from '../mysql/errors.ts'
 import { LEADING } from '../statement-head.ts'
@@ -102,7 +103,6 @@ class MysqlLocalSession<Client> implements LocalSession<Client> {
  * locks.
  */
 async function knownLimits(held: MysqlPooledSession<unknown>): Promise<readonly string[]> {
-  const version = String((await held.run('SELECT VERSION() AS version'))[0]?.version)
   const all = ['innodb_lock_wait_timeout']
-  return /mariadb/i.test(version) ? [...all, 'idle_transaction_timeout'] : all
+  return (await isMariadb(held.run)) ? [...all, 'idle_transaction_timeout'] : all
 }

@@ -1,9 +1,7 @@
 import { type Blocked, type BlockedSession, blocked, type LockedTable } from '../inspection.ts'
 import { statementHead } from '../statement-head.ts'
+import type { Row, Run } from './driver.ts'
 import { errnoOf } from './errors.ts'
-import type { Run } from './settle.ts'
-
-type Row = Readonly<Record<string, unknown>>
 
 /** What InnoDB's prepared transactions block, and how many there are. */
 export interface InnodbBlocking extends Blocked {

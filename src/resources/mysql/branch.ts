@@ -68,10 +68,6 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     this.#xid = xidLiteral(own.identity)
   }
 
-  isUntouched(): boolean {
-    return this.#own.queue.statements === 0
-  }
-
   async prepare(held: MysqlPooledSession<unknown>): Promise<PrepareResult> {
     const failure = await this.#leaveRow(held)
     // Nothing was prepared, so this is no doubt: whatever was written goes with the session.
@@ -92,16 +88,16 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
 
   async wasCommitted(session: MysqlPooledSession<unknown>): Promise<boolean | undefined> {
     const { gid, witness } = this.#own
-    return this.#hasRow ? witness?.table.awaitEnd((sql) => session.run(sql), gid) : undefined
+    return this.#hasRow ? witness?.table.awaitEnd(session.run, gid) : undefined
   }
 
   async find(session: MysqlPooledSession<unknown>): Promise<PrepareResult | undefined> {
-    const listed = isListed(await xaRecover((sql) => session.run(sql)), this.#own.gid)
+    const listed = isListed(await xaRecover(session.run), this.#own.gid)
     return listed ? this.#voteCommit() : undefined
   }
 
   settle(session: MysqlPooledSession<unknown>, verb: Verb): Promise<SettleResult> {
-    return settlePrepared((sql) => session.run(sql), verb, this.#own.identity, this.#own.access.resource)
+    return settlePrepared(session.run, verb, this.#own.identity, this.#own.access.resource)
   }
 
   async rollBack(held: MysqlPooledSession<unknown>): Promise<void> {
@@ -118,7 +114,7 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   async #leaveRow(held: MysqlPooledSession<unknown>): Promise<Error | undefined> {
     const { gid, identity, witness, onNoWitness } = this.#own
     try {
-      await witness?.table.write((sql) => held.run(sql), gid, identity)
+      await witness?.table.write(held.run, gid, identity)
       this.#hasRow = witness !== undefined
       return undefined
     } catch (error) {

@@ -1,6 +1,7 @@
 import type { SetupProblem } from '../resource.ts'
-import { Errno, errnoOf } from './errors.ts'
-import { type Run, xaRecover } from './settle.ts'
+import type { Run } from './driver.ts'
+import { Errno, errnoOf, RECOVER_REFUSED } from './errors.ts'
+import { xaRecover } from './settle.ts'
 
 /**
  * In older versions, prepared branches roll back on disconnect (MariaDB) or can't be ended by other sessions (MySQL).
@@ -39,20 +40,24 @@ export async function surveyMysql(run: Run): Promise<readonly SetupProblem[]> {
 
 /** Exported for its tests, because a machine has few versions. */
 export function versionFindings(version: string, hasBinlog: boolean): readonly SetupProblem[] {
-  const isMariadb = /mariadb/i.test(version)
+  const onMariadb = /mariadb/i.test(version)
   // Some MariaDB servers prepend "5.5.5-" for old replicas.
   const parts = version
     .replace(/^5\.5\.5-(?=\d)/, '')
     .split(/[.-]/)
     .map(Number)
   const found: Version = [parts[0] ?? 0, parts[1] ?? 0, parts[2] ?? 0]
-  if (isBefore(found, isMariadb ? MARIADB_MIN : MYSQL_MIN)) {
-    const message = `it is ${isMariadb ? 'MariaDB' : 'MySQL'} ${version}, where prepared branches are not safe; concordat needs MariaDB 10.5.2 or MySQL 8.0.29, or newer.`
+  if (isBefore(found, onMariadb ? MARIADB_MIN : MYSQL_MIN)) {
+    const message = `it is ${onMariadb ? 'MariaDB' : 'MySQL'} ${version}, where prepared branches are not safe; concordat needs MariaDB 10.5.2 or MySQL 8.0.29, or newer.`
     return [{ severity: 'fatal', what: 'serverTooOld', message }]
   }
-  if (isMariadb || !hasBinlog || !isBefore(found, MYSQL_BINLOG_SAFE)) return []
+  if (onMariadb || !hasBinlog || !isBefore(found, MYSQL_BINLOG_SAFE)) return []
   const message = `it is MySQL ${version} with a binary log, which can disagree with XA after a crash; use 8.0.30 or newer.`
   return [{ severity: 'warning', what: 'binlogUnsafeXa', message }]
+}
+
+export async function isMariadb(run: Run): Promise<boolean> {
+  return /mariadb/i.test(String((await run('SELECT VERSION() AS version'))[0]?.version))
 }
 
 function isBefore(found: Version, wanted: Version): boolean {
@@ -73,8 +78,6 @@ async function recoverFindings(run: Run): Promise<SetupProblem[]> {
     return []
   } catch (error) {
     if (errnoOf(error) !== Errno.recoverRefused) throw error
-    const message =
-      'the user may not run XA RECOVER, so branches left behind can\'t be found. Run "GRANT XA_RECOVER_ADMIN ON *.* TO …".'
-    return [{ severity: 'warning', what: 'xaRecoverRefused', message }]
+    return [{ severity: 'warning', what: 'xaRecoverRefused', message: RECOVER_REFUSED }]
   }
 }

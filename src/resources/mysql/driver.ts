@@ -6,13 +6,18 @@ import { ownValue } from './reading.ts'
 import { guardCallbacks, guardPromises } from './session.ts'
 import type { CoreConnectionShape, CorePoolShape, PromiseConnectionShape, PromisePoolShape } from './shapes.ts'
 
+export type Row = Readonly<Record<string, unknown>>
+
+/** Sends a text without parameters. */
+export type Run = (sql: string) => Promise<readonly Row[]>
+
 /** One session from a pool. `Client` is what the application uses in a branch. */
 export interface MysqlPooledSession<Client> extends PooledSession {
   /** Whether one text may hold several statements (the pool's option `multipleStatements`). */
   readonly takesMany: boolean
   /** The application's client in a branch. Its statements pass through `queue`. */
   guarded(queue: StatementQueue): Client
-  run(sql: string): Promise<readonly Record<string, unknown>[]>
+  readonly run: Run
 }
 
 /** What Concordat needs of a MySQL driver. */
@@ -81,7 +86,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     return client as Client
   }
 
-  async run(sql: string): Promise<readonly Record<string, unknown>[]> {
+  readonly run: Run = async (sql) => {
     if (this.lost !== undefined) throw this.lost
     try {
       return await new Promise((resolve, reject) =>

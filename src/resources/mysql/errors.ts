@@ -94,6 +94,9 @@ export function isOutOfReach(error: unknown): boolean {
   return isDenied(error) || MISSING.has(errnoOf(error) ?? 0)
 }
 
+export const RECOVER_REFUSED =
+  'the user may not run XA RECOVER, so branches left behind can\'t be found. Run "GRANT XA_RECOVER_ADMIN ON *.* TO …".'
+
 /** Why there is no session, or why a statement outside a branch failed. */
 export function explainAccess(resource: string, thrown: unknown): Error {
   const cause = toError(thrown)
@@ -104,11 +107,7 @@ export function explainAccess(resource: string, thrown: unknown): Error {
     })
   }
   if (errno === Errno.recoverRefused) {
-    return new ResourceMisconfiguredError(
-      resource,
-      'the user may not run XA RECOVER, so branches left behind can\'t be found. Run "GRANT XA_RECOVER_ADMIN ON *.* TO …".',
-      { cause },
-    )
+    return new ResourceMisconfiguredError(resource, RECOVER_REFUSED, { cause })
   }
   return new ResourceUnavailableError(resource, cause.message, { cause })
 }

@@ -1,8 +1,8 @@
 import { toError } from '../../base/index.ts'
 import type { Observation } from '../inspection.ts'
 import { error, ok, warning } from '../observations.ts'
+import type { Run } from './driver.ts'
 import { errnoOf } from './errors.ts'
-import type { Run } from './settle.ts'
 import { WITHOUT_ROWS, type Witness } from './witness.ts'
 
 const GRANTEE = `CONCAT('''', REPLACE(CURRENT_USER(), '@', '''@'''), '''')`

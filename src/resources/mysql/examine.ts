@@ -2,10 +2,8 @@ import type { Clock } from '../../base/index.ts'
 import type { Observation } from '../inspection.ts'
 import { clockObservation, error, ok, warning } from '../observations.ts'
 import { surveyMysql } from './check.ts'
+import type { Row, Run } from './driver.ts'
 import { errnoOf, isDenied } from './errors.ts'
-import type { Run } from './settle.ts'
-
-type Row = Readonly<Record<string, unknown>>
 
 /** The limit of tables that a message names. */
 const NAMED_MAX = 5

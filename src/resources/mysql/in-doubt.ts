@@ -1,4 +1,4 @@
-import { type ClusterId, makeGid, systemClock } from '../../base/index.ts'
+import { type ClusterId, makeGid } from '../../base/index.ts'
 import { type Access, callIn } from '../access.ts'
 import type {
   BranchIdentity,
@@ -10,9 +10,8 @@ import type {
 } from '../prepared-branches.ts'
 import { decisive } from '../statement-points.ts'
 import { CALL_MS_MAX } from '../waiting.ts'
-import type { MysqlDriver, MysqlPooledSession } from './driver.ts'
-import { MYSQL_ERRORS } from './errors.ts'
-import { type Run, settlePrepared, xaRecover } from './settle.ts'
+import type { MysqlPooledSession, Run } from './driver.ts'
+import { settlePrepared, xaRecover } from './settle.ts'
 import type { Witness } from './witness.ts'
 import { isListed, ownBranches } from './xid.ts'
 
@@ -26,14 +25,12 @@ export class MysqlInDoubt implements PreparedBranches {
 
   /** @param callMs after this long without an answer a session is taken for lost */
   constructor(
-    resource: string,
-    driver: MysqlDriver<unknown>,
+    access: Access<MysqlPooledSession<unknown>>,
     witness: Witness | undefined,
     close: () => Promise<void>,
     callMs = CALL_MS_MAX,
-    clock = systemClock,
   ) {
-    this.#access = { resource, driver, errors: MYSQL_ERRORS, clock }
+    this.#access = access
     this.#witness = witness
     this.#close = close
     this.#callMs = callMs
@@ -81,6 +78,6 @@ export class MysqlInDoubt implements PreparedBranches {
   }
 
   #run<T>(work: (run: Run) => Promise<T>): Promise<T> {
-    return callIn(this.#access, this.#callMs, (session) => work((sql) => session.run(sql)))
+    return callIn(this.#access, this.#callMs, ({ run }) => work(run))
   }
 }

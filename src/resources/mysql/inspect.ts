@@ -1,7 +1,9 @@
 import type { ClusterId } from '../../base/index.ts'
 import { type Blocked, type InDoubtReport, NOTHING_BLOCKED } from '../inspection.ts'
 import { type InnodbBlocking, innodbBlocking, metadataWaiters } from './blocking.ts'
-import { type Run, xaRecover } from './settle.ts'
+import { isMariadb } from './check.ts'
+import type { Run } from './driver.ts'
+import { xaRecover } from './settle.ts'
 import { ownBranches } from './xid.ts'
 
 /**
@@ -16,9 +18,8 @@ export async function inspectMysql(run: Run, cluster: ClusterId): Promise<InDoub
   const rest = { slots: undefined, foreign: { here: rows.length - branches.length, elsewhere: 0 } }
   if (rows.length === 0) return { ...rest, branches: [], unattributed: NOTHING_BLOCKED, notes: [] }
 
-  const version = String((await run('SELECT VERSION() AS version'))[0]?.version)
-  const isMariadb = /mariadb/i.test(version)
-  const blocking = await innodbBlocking(run, isMariadb)
+  const onMariadb = await isMariadb(run)
+  const blocking = await innodbBlocking(run, onMariadb)
   const isCertain = rows.length === 1 && branches.length === 1 && blocking?.prepared === 1
   const { prepared: _, owners: __, ...found } = blocking ?? { ...NOTHING_BLOCKED, prepared: 0, owners: [] }
   const own: Blocked = isCertain ? found : NOTHING_BLOCKED
@@ -26,19 +27,19 @@ export async function inspectMysql(run: Run, cluster: ClusterId): Promise<InDoub
     ...rest,
     branches: branches.map((branch) => ({ ...branch, ...own, owner: undefined, vacuum: undefined })),
     unattributed: isCertain ? NOTHING_BLOCKED : found,
-    notes: notesOf(blocking, isMariadb, await metadataWaiters(run)),
+    notes: notesOf(blocking, onMariadb, await metadataWaiters(run)),
   }
 }
 
-function notesOf(blocking: InnodbBlocking | undefined, isMariadb: boolean, waiters: readonly number[]): string[] {
+function notesOf(blocking: InnodbBlocking | undefined, onMariadb: boolean, waiters: readonly number[]): string[] {
   const notes: string[] = []
   if (blocking === undefined)
     notes.push(
-      `what is blocked can't be seen: the coordinators' user lacks rights; GRANT PROCESS ON *.* ${isMariadb ? 'shows' : 'and GRANT SELECT ON performance_schema.* show'} it`,
+      `what is blocked can't be seen: the coordinators' user lacks rights; GRANT PROCESS ON *.* ${onMariadb ? 'shows' : 'and GRANT SELECT ON performance_schema.* show'} it`,
     )
-  else if (isMariadb && blocking.tableCount > blocking.tables.length)
+  else if (onMariadb && blocking.tableCount > blocking.tables.length)
     notes.push('MariaDB names a locked table only while a session waits for it')
-  const owners = isMariadb ? (blocking?.owners ?? []) : []
+  const owners = onMariadb ? (blocking?.owners ?? []) : []
   if (owners.length > 0)
     notes.push(
       `prepared by ${sessions(owners.toSorted((a, b) => a - b))}, still connected: as a rule the application is about to end these branches, and meanwhile MariaDB lets no other session do it; where it hangs, KILL CONNECTION frees its branch`,

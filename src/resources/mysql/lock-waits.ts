@@ -1,5 +1,6 @@
 import { type LockWait, sessionNumbers } from '../lock-waits.ts'
-import type { Run } from './settle.ts'
+import { isMariadb } from './check.ts'
+import type { Run } from './driver.ts'
 
 /**
  * Row locks of InnoDB. MariaDB refreshes these tables only when no session has read them for a tenth of a second, so a
@@ -19,8 +20,6 @@ const MYSQL = `SELECT r.trx_mysql_thread_id AS session, b.trx_mysql_thread_id AS
   JOIN information_schema.innodb_trx r ON r.trx_id = w.REQUESTING_ENGINE_TRANSACTION_ID
   JOIN information_schema.innodb_trx b ON b.trx_id = w.BLOCKING_ENGINE_TRANSACTION_ID
   WHERE r.trx_wait_started IS NOT NULL`
-
-const WHICH = 'SELECT VERSION() AS version'
 
 /**
  * Which connections wait for a row lock, and for which other connections. Includes all connections, because a foreign
@@ -62,8 +61,4 @@ async function statementOf(run: Run, id: number): Promise<number | undefined> {
   const rows = await run(`SELECT query_id AS statement FROM information_schema.processlist WHERE id = ${id}`)
   const statement = Number(rows[0]?.statement)
   return Number.isSafeInteger(statement) ? statement : undefined
-}
-
-async function isMariadb(run: Run): Promise<boolean> {
-  return /mariadb/i.test(String((await run(WHICH))[0]?.version))
 }

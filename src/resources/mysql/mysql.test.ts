@@ -1,7 +1,7 @@
 import mysql2, { type Pool, type PoolConnection } from 'mysql2'
 import promiseMysql, { type PoolConnection as PromiseConnection, type Pool as PromisePool } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { parseBranchId, parseClusterId } from '../../base/index.ts'
+import { parseBranchId, parseClusterId, systemClock } from '../../base/index.ts'
 import { isLongRun } from '../../base/testing/extent.ts'
 import { type LocalServer, LocalServers } from '../../localdb/index.ts'
 import { CuttingProxy } from '../cutting-proxy.contract.ts'
@@ -10,6 +10,7 @@ import { CONTRACT_CLUSTER, type ContractWorld, newIdentity, resourceContract } f
 import type { Resource } from '../resource.ts'
 import { versionFindings } from './check.ts'
 import { mysqlDriver } from './driver.ts'
+import { MYSQL_ERRORS } from './errors.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
 import { mysql, mysqlInDoubtFromUrl } from './index.ts'
 import { eachProduct } from './products.support.ts'
@@ -268,7 +269,8 @@ eachProduct((product) => {
         uri: server.url().replace(String(server.port), String(proxy.port)),
         connectionLimit: 1,
       })
-      const inDoubt = new MysqlInDoubt('far', mysqlDriver(small), undefined, () => small.end(), 2_000)
+      const access = { resource: 'far', driver: mysqlDriver(small), errors: MYSQL_ERRORS, clock: systemClock }
+      const inDoubt = new MysqlInDoubt(access, undefined, () => small.end(), 2_000)
       proxy.stallAt('XA RECOVER')
       await expect(inDoubt.list(CONTRACT_CLUSTER)).rejects.toThrow(ResourceUnavailableError)
       expect(await inDoubt.list(parseClusterId('other'))).toEqual([])

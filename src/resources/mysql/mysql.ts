@@ -20,7 +20,7 @@ import { examineWitness } from './examine-witness.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
 import { inspectMysql } from './inspect.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './lock-waits.ts'
-import { type Run, xaRecover } from './settle.ts'
+import { xaRecover } from './settle.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { Witness } from './witness.ts'
 import { xidLiteral } from './xid.ts'
@@ -113,8 +113,8 @@ export class MysqlResource<Client> implements Resource<Client> {
   readonly #preparedMax: number | undefined
   /** Once: the first branch surveys the server, in its own session before it begins. */
   readonly #survey = once(async (held: HeldSession<Client>) => {
-    assertUsable(this.name, await surveyMysql((sql) => held.run(sql)))
-    return tellsSession(held, async () => (await held.run('SELECT CONNECTION_ID() AS id'))[0])
+    assertUsable(this.name, await surveyMysql(held.run))
+    return tellsSession(held, (await held.run('SELECT CONNECTION_ID() AS id'))[0]?.id)
   })
 
   constructor(
@@ -129,19 +129,19 @@ export class MysqlResource<Client> implements Resource<Client> {
     this.#gate = preparedMax === undefined ? undefined : new SlotGate(name, clock)
     this.#access = { resource: name, driver, errors: MYSQL_ERRORS, clock, pool }
     this.#witness = witness === false ? undefined : new Witness(name, witness, clock)
-    this.inDoubt = new MysqlInDoubt(name, driver, this.#witness, close, CALL_MS_MAX, clock)
     const access = this.#access
+    this.inDoubt = new MysqlInDoubt(access, this.#witness, close)
     this.inspection = {
-      inDoubt: (cluster) => callIn(access, CALL_MS_MAX, (held) => inspectMysql((sql) => held.run(sql), cluster)),
+      inDoubt: (cluster) => callIn(access, CALL_MS_MAX, ({ run }) => inspectMysql(run, cluster)),
       examine: () =>
-        examineIn(access, CALL_MS_MAX, async (held) => {
-          const run: Run = (sql) => held.run(sql)
-          return [...(await examineMysql(run, clock)), await examineWitness(run, this.#witness)]
-        }),
+        examineIn(access, CALL_MS_MAX, async ({ run }) => [
+          ...(await examineMysql(run, clock)),
+          await examineWitness(run, this.#witness),
+        ]),
     }
     this.lockWaits = {
-      list: (sessions) => callIn(access, LOOK_MS_MAX, (held) => mysqlLockWaits((sql) => held.run(sql), sessions)),
-      cancel: (wait) => callIn(access, LOOK_MS_MAX, (held) => cancelMysqlWait((sql) => held.run(sql), wait)),
+      list: (sessions) => callIn(access, LOOK_MS_MAX, ({ run }) => mysqlLockWaits(run, sessions)),
+      cancel: (wait) => callIn(access, LOOK_MS_MAX, ({ run }) => cancelMysqlWait(run, wait)),
     }
   }
 
@@ -159,7 +159,7 @@ export class MysqlResource<Client> implements Resource<Client> {
     const signal = LazyBeginOptions.signalOf(options)
     return beginIn(this.#access, identity.txid, signal, async (held) => {
       const tellsSession = await this.#survey(held)
-      const witness = await this.#witness?.rowFor((sql) => held.run(sql))
+      const witness = await this.#witness?.rowFor(held.run)
       if (this.#gate !== undefined) await this.#gate.admit(() => this.#slots(held), signal)
       const { isolation } = options
       // For the next transaction only: the session goes back as it was.
@@ -182,13 +182,13 @@ export class MysqlResource<Client> implements Resource<Client> {
   }
 
   async #slots(held: HeldSession<Client>): Promise<Slots> {
-    return { used: (await xaRecover((sql) => held.run(sql))).length, limit: this.#preparedMax! }
+    return { used: (await xaRecover(held.run)).length, limit: this.#preparedMax! }
   }
 
   check(): Promise<readonly SetupProblem[]> {
-    return checkIn(this.#access, async (session) => {
-      const run: Run = (sql) => session.run(sql)
-      return [...(await surveyMysql(run)), ...((await this.#witness?.check(run)) ?? [])]
-    })
+    return checkIn(this.#access, async ({ run }) => [
+      ...(await surveyMysql(run)),
+      ...((await this.#witness?.check(run)) ?? []),
+    ])
   }
 }

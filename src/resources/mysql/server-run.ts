@@ -1,5 +1,5 @@
+import type { Run } from './driver.ts'
 import { isRefusal } from './errors.ts'
-import type { Run } from './settle.ts'
 
 /** Both times are of the moment in which the statement begins, so their difference is exact, and the same in every session. */
 const startedIn = (schema: string): string =>

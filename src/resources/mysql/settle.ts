@@ -2,10 +2,9 @@ import { makeGid } from '../../base/index.ts'
 import type { Verb } from '../branch-life.ts'
 import type { BranchIdentity, SettleResult } from '../prepared-branches.ts'
 import { decisive, stepOf } from '../statement-points.ts'
+import type { Run } from './driver.ts'
 import { Errno, errnoOf } from './errors.ts'
 import { isListed, type RecoverRow, xidLiteral } from './xid.ts'
-
-export type Run = (sql: string) => Promise<readonly Record<string, unknown>[]>
 
 const ROLLED_BACK: ReadonlySet<number> = new Set([
   Errno.rolledBack,

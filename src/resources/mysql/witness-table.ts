@@ -1,8 +1,8 @@
 import { type ClusterId, GID_PREFIX, type Gid, txidTimeMs } from '../../base/index.ts'
 import { ResourceMisconfiguredError } from '../errors.ts'
 import type { BranchIdentity } from '../prepared-branches.ts'
+import type { Run } from './driver.ts'
 import { Errno, errnoOf, isDenied, isOutOfReach } from './errors.ts'
-import type { Run } from './settle.ts'
 
 /** The table that is used unless another one is named. */
 export const DEFAULT_TABLE = 'concordat_witness'

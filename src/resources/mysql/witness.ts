@@ -1,9 +1,9 @@
 import { type Clock, type ClusterId, type Gid, withoutWitnessMark, withWitnessMark } from '../../base/index.ts'
 import type { BranchIdentity, WitnessRows } from '../prepared-branches.ts'
 import type { SetupProblem } from '../resource.ts'
+import type { Run } from './driver.ts'
 import { isOutOfReach, isReadOnly, isRefusal } from './errors.ts'
 import { serverRun } from './server-run.ts'
-import type { Run } from './settle.ts'
 import { DEFAULT_TABLE, WitnessTable } from './witness-table.ts'
 
 /** The evidence of earlier releases, which does not tell the table. */

@@ -105,10 +105,6 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     this.#leavesRow = witness !== undefined
   }
 
-  isUntouched(): boolean {
-    return this.#queue.statements === 0
-  }
-
   prepare(held: DriverSession<unknown>): Promise<PrepareResult> {
     const { mayHaveWritten, bindsOthers } = this.#queue.work
     return mayHaveWritten || bindsOthers ? this.#prepareNow(held) : this.#prepareUnlessRead(held)
@@ -127,14 +123,14 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   async find(session: DriverSession<unknown>): Promise<PrepareResult | undefined> {
-    const found = await findPrepared((sql) => session.run(sql), this.#gid)
+    const found = await findPrepared(session.run, this.#gid)
     if (found === undefined) return undefined
     const place = (await session.run(`SELECT 1${this.#withPlace}`)).rows[0]?.place
     return this.#voteCommit(found.xid, place)
   }
 
   settle(session: DriverSession<unknown>, verb: Verb): Promise<SettleResult> {
-    return settlePrepared((sql) => session.run(sql), verb, this.#gid, this.#resource)
+    return settlePrepared(session.run, verb, this.#gid, this.#resource)
   }
 
   async rollBack(held: DriverSession<unknown>): Promise<void> {
@@ -192,9 +188,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   async #dropPrepared(held: DriverSession<unknown>): Promise<boolean> {
-    const result = await settlePrepared((sql) => held.run(sql), 'ROLLBACK', this.#gid, this.#resource).catch(
-      () => undefined,
-    )
+    const result = await settlePrepared(held.run, 'ROLLBACK', this.#gid, this.#resource).catch(() => undefined)
     return result?.kind === 'done'
   }
 }

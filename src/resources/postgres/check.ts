@@ -1,5 +1,5 @@
 import type { SetupProblem } from '../resource.ts'
-import type { PostgresResult } from './driver.ts'
+import type { Run } from './driver.ts'
 import { PREPARED_OFF } from './errors.ts'
 
 /** pg_current_xact_id_if_assigned and xid8 came with PostgreSQL 13. */
@@ -11,7 +11,7 @@ const SURVEY = `SELECT current_setting('server_version_num')::int AS version, cu
   pg_is_in_recovery() AS standby`
 
 /** The problems of a PostgreSQL server, worst first. */
-export async function surveyPostgres(run: (sql: string) => Promise<PostgresResult>): Promise<readonly SetupProblem[]> {
+export async function surveyPostgres(run: Run): Promise<readonly SetupProblem[]> {
   const row = (await run(SURVEY)).rows[0] ?? {}
   const findings: SetupProblem[] = []
   const add = (severity: SetupProblem['severity'], what: string, message: string): void => {

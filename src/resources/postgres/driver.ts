@@ -1,20 +1,24 @@
 import type { PooledSession } from '../access.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 
+export type Row = Readonly<Record<string, unknown>>
+
 /** The result of a text with one or more statements. */
 export interface PostgresResult {
   /** The command tag of the last statement, for example `COMMIT` or `PREPARE`. */
   readonly command: string
   /** The rows of the first statement. */
-  readonly rows: readonly Readonly<Record<string, unknown>>[]
+  readonly rows: readonly Row[]
 }
+
+/** Sends a text of one or more statements without parameters, in one round trip. */
+export type Run = (sql: string) => Promise<PostgresResult>
 
 /** One session from a pool. `Client` is what the application uses in a branch. */
 export interface DriverSession<Client> extends PooledSession {
   /** The application's client in the running transaction. Its statements pass through `queue`. */
   guarded(queue: StatementQueue): Client
-  /** Sends a text of one or more statements without parameters, in one round trip. */
-  run(sql: string): Promise<PostgresResult>
+  readonly run: Run
 }
 
 /** What Concordat needs of a PostgreSQL driver. */

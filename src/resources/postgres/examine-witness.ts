@@ -1,15 +1,12 @@
 import { toError } from '../../base/index.ts'
 import type { Observation } from '../inspection.ts'
 import { error, ok } from '../observations.ts'
-import type { PostgresResult } from './driver.ts'
+import type { Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 import type { PostgresWitness } from './witness.ts'
 
 /** Whether the coordinators can compare and remove witness rows. Changes nothing. */
-export async function examineWitness(
-  run: (sql: string) => Promise<PostgresResult>,
-  witness: PostgresWitness | undefined,
-): Promise<readonly Observation[]> {
+export async function examineWitness(run: Run, witness: PostgresWitness | undefined): Promise<readonly Observation[]> {
   // Off by default: the server itself proves how branches ended.
   if (witness === undefined) return []
   const { name } = witness

@@ -2,11 +2,9 @@ import type { Clock } from '../../base/index.ts'
 import type { Observation } from '../inspection.ts'
 import { clockObservation, error, ok, warning } from '../observations.ts'
 import { surveyPostgres } from './check.ts'
-import type { PostgresResult } from './driver.ts'
+import type { Row, Run } from './driver.ts'
+import { elementsOf } from './reading.ts'
 import { mayActAs } from './rights.ts'
-
-type Run = (sql: string) => Promise<PostgresResult>
-type Row = PostgresResult['rows'][number]
 
 const SERVER = `SELECT current_setting('server_version') AS version,
   current_setting('max_prepared_transactions')::int AS slots, current_setting('max_connections')::int AS connections,
@@ -110,7 +108,7 @@ const RAISE = 'Raise max_prepared_transactions and restart PostgreSQL.'
 /** A prepared branch is ended by the user that prepared it, by members of that user, and by superusers. */
 function ownership({ username, superuser }: Row, users: Row): readonly Observation[] {
   if (superuser === true) return [ok('ownership', `User ${username} is a superuser: it may end every prepared branch.`)]
-  const owners = list(users.owners)
+  const owners = elementsOf(users.owners)
   if (owners.length > 0)
     return [
       error(
@@ -119,7 +117,7 @@ function ownership({ username, superuser }: Row, users: Row): readonly Observati
         `GRANT ${owners.join(', ')} TO ${username}; or use the same user in the applications' pools and in the configuration.`,
       ),
     ]
-  const others = list(users.users)
+  const others = elementsOf(users.users)
   const rule = `User ${username} is not a superuser, so it ends only what it prepared itself, or a role that it is a member of`
   if (others.length === 0) return [ok('ownership', `${rule}; no other user is connected.`)]
   return [
@@ -136,7 +134,7 @@ function ownership({ username, superuser }: Row, users: Row): readonly Observati
  * statement ended there.
  */
 function deadlockVictims({ username, superuser, signals_all }: Row, users: Row): readonly Observation[] {
-  const strangers = list(users.strangers)
+  const strangers = elementsOf(users.strangers)
   if (superuser === true || signals_all === true || strangers.length === 0) return []
   return [
     warning(
@@ -196,12 +194,4 @@ function replicas({ replicas: count, standby_names }: Row): readonly Observation
       'Set synchronous_standby_names, or never fail over to a replica that lacks a part of the log.',
     ),
   ]
-}
-
-/** Drivers give a text[] as an array, or as its text `{a,b}`. */
-function list(value: unknown): readonly string[] {
-  if (Array.isArray(value)) return value.map(String)
-  return String(value ?? '')
-    .split(/[{},]/)
-    .filter((part) => part !== '')
 }

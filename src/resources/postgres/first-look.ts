@@ -16,9 +16,9 @@ export interface FirstLook {
 const SESSION = `SELECT pg_backend_pid() AS id, current_setting('role') AS role`
 
 export async function firstLook(resource: string, session: DriverSession<unknown>): Promise<FirstLook> {
-  const run = (sql: string) => session.run(sql)
+  const { run } = session
   const { id, role } = (await run(SESSION)).rows[0] ?? {}
-  const known = { tellsSession: await tellsSession(session, async () => ({ id })), role: String(role) }
+  const known = { tellsSession: tellsSession(session, id), role: String(role) }
   const warning = await powerlessCoordinators(run)
   if (warning !== undefined) {
     process.emitWarning(`database "${resource}": ${warning}`, 'ConcordatWarning')

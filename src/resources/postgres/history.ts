@@ -1,4 +1,4 @@
-import type { PostgresResult } from './driver.ts'
+import type { Run } from './driver.ts'
 import { firstRowIfAllowed } from './rights.ts'
 
 // A transaction number is evidence only on the server that assigned it. After a failover to a standby that lacked the
@@ -50,14 +50,14 @@ export const WITH_RUN = `, ${RUN} AS place`
 export const UNKNOWN_PLACE = 'unknown'
 
 /** Whether `noted`, the place of an earlier branch, is in the past of the server at the other end of `run`. False also when that can't be told. */
-export async function isOfThisServer(run: (sql: string) => Promise<PostgresResult>, noted: string): Promise<boolean> {
+export async function isOfThisServer(run: Run, noted: string): Promise<boolean> {
   if (noted.startsWith('run ')) return (await run(`SELECT ${RUN} AS run`)).rows[0]?.run === noted
   const place = parsePlace(noted)
   return place !== undefined && containsPlace(run, place)
 }
 
 /** Whether the server tells its place: some hosted ones don't. Not inside a transaction: a refusal would fail it. */
-export async function tellsPlace(run: (sql: string) => Promise<PostgresResult>): Promise<boolean> {
+export async function tellsPlace(run: Run): Promise<boolean> {
   return parsePlace(String((await firstRowIfAllowed(run, `SELECT 1${WITH_PLACE}`))?.place)) !== undefined
 }
 
@@ -80,7 +80,7 @@ const PAST = `${PLACE} AS place, pg_last_wal_replay_lsn()::text AS recovered,
   FROM pg_control_system(), pg_control_checkpoint()`
 
 /** Whether the server's log contains `noted`. Also false when that can't be found out. */
-export async function containsPlace(run: (sql: string) => Promise<PostgresResult>, noted: LogPlace): Promise<boolean> {
+export async function containsPlace(run: Run, noted: LogPlace): Promise<boolean> {
   const row = (await run(`SELECT ${PAST}`)).rows[0] ?? {}
   const place = parsePlace(String(row.place))
   if (place === undefined) return false

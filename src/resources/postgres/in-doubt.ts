@@ -1,4 +1,4 @@
-import { type ClusterId, type Gid, makeGid, parseGid, systemClock, withoutWitnessMark } from '../../base/index.ts'
+import { type ClusterId, type Gid, makeGid, parseGid, withoutWitnessMark } from '../../base/index.ts'
 import { type Access, callIn } from '../access.ts'
 import type { Verb } from '../branch-life.ts'
 import type {
@@ -11,14 +11,12 @@ import type {
 } from '../prepared-branches.ts'
 import { decisive } from '../statement-points.ts'
 import { CALL_MS_MAX } from '../waiting.ts'
-import type { DriverSession, PostgresDriver, PostgresResult } from './driver.ts'
-import { POSTGRES_ERRORS, sqlStateOf } from './errors.ts'
+import type { DriverSession, Run } from './driver.ts'
+import { sqlStateOf } from './errors.ts'
 import { isOfThisServer, WITH_PLACE, WITH_RUN } from './history.ts'
 import { firstRowIfAllowed } from './rights.ts'
 import { settlePrepared } from './settle.ts'
 import type { PostgresWitness } from './witness.ts'
-
-type Run = (sql: string) => Promise<PostgresResult>
 
 /** PreparedBranches over PostgreSQL's pg_prepared_xacts and pg_xact_status. */
 export class PostgresInDoubt implements PreparedBranches {
@@ -30,14 +28,12 @@ export class PostgresInDoubt implements PreparedBranches {
 
   /** @param callMs after this long without an answer a session is taken for lost */
   constructor(
-    resource: string,
-    driver: PostgresDriver<unknown>,
+    access: Access<DriverSession<unknown>>,
+    witness: PostgresWitness | undefined,
     close: () => Promise<void>,
     callMs = CALL_MS_MAX,
-    clock = systemClock,
-    witness?: PostgresWitness,
   ) {
-    this.#access = { resource, driver, errors: POSTGRES_ERRORS, clock }
+    this.#access = access
     this.#close = close
     this.#callMs = callMs
     this.#witness = witness
@@ -104,7 +100,7 @@ export class PostgresInDoubt implements PreparedBranches {
   }
 
   #run<T>(work: (run: Run) => Promise<T>): Promise<T> {
-    return callIn(this.#access, this.#callMs, (session) => work((sql) => session.run(sql)))
+    return callIn(this.#access, this.#callMs, ({ run }) => work(run))
   }
 }
 

@@ -2,10 +2,8 @@ import { type ClusterId, type Gid, parseGid } from '../../base/index.ts'
 import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED } from '../inspection.ts'
 import { statementHead } from '../statement-head.ts'
 import { blockedBy, type PreparedLock, type Waiter } from './blocking.ts'
-import type { PostgresResult } from './driver.ts'
-
-type Run = (sql: string) => Promise<PostgresResult>
-type Row = PostgresResult['rows'][number]
+import type { Row, Run } from './driver.ts'
+import { elementsOf } from './reading.ts'
 
 const SLOTS = `SELECT current_setting('max_prepared_transactions')::int AS max,
   pg_has_role(current_user, 'pg_read_all_stats', 'USAGE') AS sees_all`
@@ -113,7 +111,7 @@ function toWaiter(row: Row): Waiter {
     id: Number(row.pid),
     tag: String(row.tag),
     mode: String(row.mode),
-    blockers: numbers(row.blockers),
+    blockers: elementsOf(row.blockers).map(Number),
     user: text(row.usename),
     client: text(row.application_name) ?? text(row.address),
     waitMs: row.waited === null ? undefined : Math.max(0, Number(row.waited)),
@@ -127,15 +125,6 @@ function waitsFor(locktype: string, relation: string | undefined): string {
   if (locktype === 'tuple' || locktype === 'transactionid')
     return relation === undefined ? 'the end of the branch (a row, or a key that it wrote)' : `a row of ${relation}`
   return `a lock (${locktype})${relation === undefined ? '' : ` of ${relation}`}`
-}
-
-/** Drivers give an integer[] as an array, or as its text `{1,2}`. */
-function numbers(value: unknown): readonly number[] {
-  if (Array.isArray(value)) return value.map(Number)
-  return String(value ?? '')
-    .split(/[{},]/)
-    .filter((part) => part !== '')
-    .map(Number)
 }
 
 function text(value: unknown): string | undefined {

@@ -1,6 +1,6 @@
 import { DriverMissingError } from '../errors.ts'
 import type { StatementQueue } from '../statement-queue.ts'
-import type { DriverSession, PostgresDriver, PostgresResult } from './driver.ts'
+import type { DriverSession, PostgresDriver, PostgresResult, Run } from './driver.ts'
 import { isReadOnly, sqlStateOf } from './errors.ts'
 import { JsReservations } from './js-reservations.ts'
 import { guardSql } from './js-session.ts'
@@ -66,9 +66,7 @@ class JsSession<Client> implements DriverSession<Client> {
     return guardSql(this.#sql, queue) as Client
   }
 
-  run(sql: string): Promise<PostgresResult> {
-    return this.#send(sql)
-  }
+  readonly run: Run = (sql) => this.#send(sql)
 
   release(): void {
     if (this.#lost !== undefined || isReadOnly(this.#queue?.work.poisonedBy)) return this.discard()

@@ -83,11 +83,11 @@ function note(query: Sent): void {
   use.runsIn(() => sessionOf(query))
   const application = intercept(query, {
     resolve: (result) => {
-      over(use)
+      use.end()
       application.resolve(result)
     },
     reject: (error) => {
-      over(use)
+      use.end()
       application.reject(error)
     },
   })
@@ -119,7 +119,7 @@ function watchSessions(sql: RawSql, resource: string): void {
       const running = begin(...args.map((arg) => following(use, arg))) as Promise<unknown>
       return withMethodsOf(
         running,
-        running.finally(() => over(use)),
+        running.finally(() => use.end()),
       )
     } finally {
       beginning = undefined
@@ -152,7 +152,7 @@ function followed(use: RawUse, session: RawSql): RawSql {
     const release = Reflect.get(session, key) as Made | undefined
     if (release === undefined) continue
     Reflect.set(session, key, () => {
-      over(use)
+      use.end()
       return release()
     })
   }
@@ -176,8 +176,4 @@ function neverSent(sql: RawSql): Sent {
 
 function sessionOf({ state }: Sent): UsedSession | undefined {
   return state ? { id: state.pid?.toString() } : undefined
-}
-
-function over(use: RawUse): void {
-  use.isOver = true
 }

@@ -1,7 +1,6 @@
 import { type LockWait, sessionNumbers } from '../lock-waits.ts'
-import type { PostgresResult } from './driver.ts'
-
-type Run = (sql: string) => Promise<PostgresResult>
+import type { Run } from './driver.ts'
+import { literal } from './settle.ts'
 
 /**
  * A wait's name: the transaction in its session (a virtual id is unique between two starts of the server), what it
@@ -37,7 +36,7 @@ export async function cancelPostgresWait(run: Run, { session, wait }: LockWait):
   if (pid === undefined) return false
   const { rows } = await run(
     `SELECT pg_cancel_backend(l.pid) AS cancelled FROM pg_locks l
-      WHERE NOT l.granted AND l.pid = ${pid} AND ${WAIT} = '${wait.replaceAll("'", "''")}'`,
+      WHERE NOT l.granted AND l.pid = ${pid} AND ${WAIT} = ${literal(wait)}`,
   )
   return rows.length > 0
 }

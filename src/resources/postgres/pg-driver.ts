@@ -1,5 +1,5 @@
 import type { StatementQueue } from '../statement-queue.ts'
-import type { DriverSession, PostgresDriver, PostgresResult } from './driver.ts'
+import type { DriverSession, PostgresDriver, Run } from './driver.ts'
 import { isReadOnly, sqlStateOf } from './errors.ts'
 import { guardPgClient } from './pg-session.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './pg-shapes.ts'
@@ -56,7 +56,7 @@ class PgSession<Client> implements DriverSession<Client> {
     return guardPgClient(this.#client, queue) as Client
   }
 
-  run(sql: string): Promise<PostgresResult> {
+  readonly run: Run = (sql) => {
     return new Promise((resolve, reject) => {
       if (this.#lost !== undefined) return reject(this.#lost)
       const query = WITHOUT_ROWS.test(sql) ? sql : { text: sql, types: OWN_TYPES }

@@ -2,7 +2,7 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import postgresJs4 from 'postgres-4'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { makeGid, parseBranchId, parseClusterId } from '../../base/index.ts'
+import { makeGid, parseBranchId, parseClusterId, systemClock } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../localdb/index.ts'
 import { CuttingProxy } from '../cutting-proxy.contract.ts'
 import {
@@ -13,6 +13,7 @@ import {
 } from '../errors.ts'
 import { CONTRACT_CLUSTER, type ContractWorld, newIdentity, resourceContract } from '../resource.contract.ts'
 import type { Resource } from '../resource.ts'
+import { POSTGRES_ERRORS } from './errors.ts'
 import { findPrepared, PostgresInDoubt, widen } from './in-doubt.ts'
 import { postgres, postgresInDoubtFromUrl } from './index.ts'
 import { pgDriver } from './pg-driver.ts'
@@ -424,7 +425,13 @@ describe.each(['pg', 'postgres.js'] as const)('a PostgreSQL connection lost, ove
       connectionString: server.url().replace(String(server.port), String(proxy.port)),
       max: 1,
     })
-    const inDoubt = new PostgresInDoubt('far', pgDriver(small as unknown as PgPoolShape), () => small.end(), 2_000)
+    const access = {
+      resource: 'far',
+      driver: pgDriver(small as unknown as PgPoolShape),
+      errors: POSTGRES_ERRORS,
+      clock: systemClock,
+    }
+    const inDoubt = new PostgresInDoubt(access, undefined, () => small.end(), 2_000)
     proxy.stallAt('pg_prepared_xacts')
     await expect(inDoubt.list(CONTRACT_CLUSTER)).rejects.toThrow(ResourceUnavailableError)
     expect(await inDoubt.list(parseClusterId('other'))).toEqual([])

@@ -146,11 +146,11 @@ export class PostgresResource<Client> implements Resource<Client> {
   #canPrepare = false
   /** The first branch surveys the server in its own session; a second one would need a second place in the pool. */
   readonly #survey = once(async (session: DriverSession<Client>) => {
-    const problems = await surveyPostgres((sql) => session.run(sql))
+    const problems = await surveyPostgres(session.run)
     const ofOnePhase = problems.filter(({ what }) => what !== 'preparedTransactionsOff')
     assertUsable(this.name, ofOnePhase)
     this.#canPrepare = ofOnePhase.length === problems.length
-    await this.#witness?.ensure((sql) => session.run(sql))
+    await this.#witness?.ensure(session.run)
     return firstLook(this.name, session)
   })
 
@@ -167,19 +167,19 @@ export class PostgresResource<Client> implements Resource<Client> {
     this.#access = { resource: name, driver, errors: POSTGRES_ERRORS, clock, pool }
     this.#phaseTwo = settle === undefined ? undefined : postgresDriver(settle)
     this.#witness = PostgresWitness.of(name, witness)
-    this.inDoubt = new PostgresInDoubt(name, this.#phaseTwo ?? driver, close, CALL_MS_MAX, clock, this.#witness)
     const access = this.#access
+    this.inDoubt = new PostgresInDoubt({ ...access, driver: this.#phaseTwo ?? driver }, this.#witness, close)
     this.inspection = {
-      inDoubt: (cluster) => callIn(access, CALL_MS_MAX, (held) => inspectPostgres((sql) => held.run(sql), cluster)),
+      inDoubt: (cluster) => callIn(access, CALL_MS_MAX, ({ run }) => inspectPostgres(run, cluster)),
       examine: () =>
-        examineIn(access, CALL_MS_MAX, async (held) => {
-          const run = (sql: string) => held.run(sql)
-          return [...(await examinePostgres(run, clock)), ...(await examineWitness(run, this.#witness))]
-        }),
+        examineIn(access, CALL_MS_MAX, async ({ run }) => [
+          ...(await examinePostgres(run, clock)),
+          ...(await examineWitness(run, this.#witness)),
+        ]),
     }
     this.lockWaits = {
-      list: (sessions) => callIn(access, LOOK_MS_MAX, (held) => postgresLockWaits((sql) => held.run(sql), sessions)),
-      cancel: (wait) => callIn(access, LOOK_MS_MAX, (held) => cancelPostgresWait((sql) => held.run(sql), wait)),
+      list: (sessions) => callIn(access, LOOK_MS_MAX, ({ run }) => postgresLockWaits(run, sessions)),
+      cancel: (wait) => callIn(access, LOOK_MS_MAX, ({ run }) => cancelPostgresWait(run, wait)),
     }
   }
 
@@ -221,7 +221,7 @@ export class PostgresResource<Client> implements Resource<Client> {
 
   /** Asks again each time, because the operator may have changed the setting. */
   async #assertCanPrepare(session: DriverSession<Client>): Promise<void> {
-    assertUsable(this.name, await surveyPostgres((sql) => session.run(sql)))
+    assertUsable(this.name, await surveyPostgres(session.run))
     this.#canPrepare = true
   }
 
@@ -234,9 +234,9 @@ export class PostgresResource<Client> implements Resource<Client> {
   }
 
   check(): Promise<readonly SetupProblem[]> {
-    return checkIn(this.#access, async (session) => {
-      const run = (sql: string) => session.run(sql)
-      return [...(await surveyPostgres(run)), ...((await this.#witness?.check(run)) ?? [])]
-    })
+    return checkIn(this.#access, async ({ run }) => [
+      ...(await surveyPostgres(run)),
+      ...((await this.#witness?.check(run)) ?? []),
+    ])
   }
 }

@@ -15,6 +15,14 @@ function valueFrom(type: number, text: string): unknown {
   return NUMBERS.has(type) ? Number(text) : text
 }
 
+/** Drivers give an array as one, or as its text `{a,b}`. */
+export function elementsOf(value: unknown): readonly string[] {
+  if (Array.isArray(value)) return value.map(String)
+  return String(value ?? '')
+    .split(/[{},]/)
+    .filter((part) => part !== '')
+}
+
 /** The option `types` of a `pg` query. */
 export const OWN_TYPES = { getTypeParser: (type: number) => (text: string) => valueFrom(type, text) }
 

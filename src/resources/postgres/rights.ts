@@ -1,4 +1,4 @@
-import type { PostgresResult } from './driver.ts'
+import type { Row, Run } from './driver.ts'
 import { isRefusal } from './errors.ts'
 
 /** What the coordinators' sessions call themselves. */
@@ -15,10 +15,7 @@ const POWERLESS = `SELECT DISTINCT a.usename::text AS coordinator, current_user:
     AND NOT r.rolsuper AND NOT ${mayActAs('a.usename', 'current_user')}`
 
 /** The first row that `sql` answers. Undefined also where the server refuses it: hosted ones lack views and functions, users lack rights. */
-export async function firstRowIfAllowed(
-  run: (sql: string) => Promise<PostgresResult>,
-  sql: string,
-): Promise<PostgresResult['rows'][number] | undefined> {
+export async function firstRowIfAllowed(run: Run, sql: string): Promise<Row | undefined> {
   try {
     return (await run(sql)).rows[0]
   } catch (error) {
@@ -28,9 +25,7 @@ export async function firstRowIfAllowed(
 }
 
 /** Why connected coordinators can't end the branches that this session's user prepares; undefined when all can. */
-export async function powerlessCoordinators(
-  run: (sql: string) => Promise<PostgresResult>,
-): Promise<string | undefined> {
+export async function powerlessCoordinators(run: Run): Promise<string | undefined> {
   const row = await firstRowIfAllowed(run, POWERLESS)
   if (row === undefined) return undefined
   const { coordinator, owner } = row

@@ -2,10 +2,8 @@ import type { Gid } from '../../base/index.ts'
 import type { Verb } from '../branch-life.ts'
 import type { SettleResult } from '../prepared-branches.ts'
 import { decisive, stepOf } from '../statement-points.ts'
-import type { PostgresResult } from './driver.ts'
+import type { Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
-
-type Run = (sql: string) => Promise<PostgresResult>
 
 /**
  * COMMIT PREPARED or ROLLBACK PREPARED.

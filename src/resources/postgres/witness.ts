@@ -2,10 +2,8 @@ import { type ClusterId, GID_PREFIX, type Gid } from '../../base/index.ts'
 import { ResourceMisconfiguredError } from '../errors.ts'
 import type { WitnessRows } from '../prepared-branches.ts'
 import type { SetupProblem } from '../resource.ts'
-import type { PostgresResult } from './driver.ts'
+import type { Run } from './driver.ts'
 import { isReadOnly, isRefusal } from './errors.ts'
-
-type Run = (sql: string) => Promise<PostgresResult>
 
 const DEFAULT_TABLE = 'concordat_witness'
 

@@ -40,10 +40,6 @@ export class SimSteps implements BranchSteps<DatabaseConnection> {
     this.closesAtHandOver = parts.rules.sessionsOwnBranches
   }
 
-  isUntouched(): boolean {
-    return this.#parts.queue.statements === 0
-  }
-
   async prepare(held: DatabaseConnection): Promise<PrepareResult> {
     const { resource, gid, queue, rules, witness } = this.#parts
     if (rules.votesReadOnly && !queue.work.mayHaveWritten && !queue.work.bindsOthers) {
