@@ -36,9 +36,10 @@ export function columnsOf(kind: SqlKind): Columns {
 
 /** The database's clock in ms since 1970, because the clocks of processes differ. */
 export function nowOf(kind: SqlKind): string {
+  // UNIX_TIMESTAMP(NOW()) would pass through local time, and be wrong in the hour that the end of summer time repeats.
   return kind === 'postgres'
     ? '(extract(epoch FROM clock_timestamp()) * 1000)::bigint'
-    : 'CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)'
+    : "(TIMESTAMPDIFF(MICROSECOND, '1970-01-01 00:00:00', UTC_TIMESTAMP(3)) DIV 1000)"
 }
 
 /** The database's number of the session that runs the statement. */
