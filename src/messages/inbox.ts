@@ -1,6 +1,6 @@
 import { option } from '../base/index.ts'
 import { type Concordat, currentTransaction, InvalidOptionsError, type Transaction } from '../client/index.ts'
-import type { Resource } from '../resources/index.ts'
+import { ambientTransaction, type Resource } from '../resources/index.ts'
 import {
   ApplicationTables,
   checkConcordat,
@@ -54,6 +54,7 @@ export function inbox(concordat: Concordat, options: InboxOptions): Inbox {
 /** The messages that one consumer has worked through. */
 export class Inbox {
   readonly #concordat: Concordat
+  readonly #database: Resource<unknown>
   readonly #table: InboxTable
   readonly #name: string
   readonly #create: boolean
@@ -63,6 +64,7 @@ export class Inbox {
     const { database, create, table } = checkOptions(options)
     checkText('the name of an inbox', options.name, 100)
     this.#concordat = concordat
+    this.#database = database
     this.#table = new Table(concordat, database, table)
     this.#name = options.name
     this.#create = create
@@ -92,7 +94,13 @@ export class Inbox {
       return true
     }
     const tx = currentTransaction()
-    if (tx !== undefined) return take().catch((error: unknown) => abortFor(tx, error))
+    if (tx !== undefined) {
+      // The transaction must not commit the note without the rest of the work because this call was not awaited.
+      const done = ambientTransaction()?.started(this.#database.name)
+      return take()
+        .catch((error: unknown) => abortFor(tx, error))
+        .finally(done)
+    }
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#concordat.transaction({ attempts: ATTEMPTS }, take)

@@ -6,10 +6,12 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { deferred } from '../base/index.ts'
 import { isLongRun } from '../base/testing/extent.ts'
 import { Concordat } from '../client/index.ts'
 import { findMariadb, findMysql, LocalServers } from '../localdb/index.ts'
 import { mysql, postgres, type Resource } from '../resources/index.ts'
+import { nowOf } from '../tables/index.ts'
 import { sendIn } from '../tables/send.ts'
 import { inbox, type Outbox, type OutboxOptions, outbox, type WaitingMessage } from './index.ts'
 import { OutboxTable } from './outbox-table.ts'
@@ -416,6 +418,44 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     expect(await words.all()).not.toContain('half')
     expect(await caught.once('1', () => {})).toBe(true)
   })
+
+  test('a transaction that does not await the work of a message does not note it as done', async () => {
+    const hasty = inbox(concordat, { database: words.resource, name: 'hasty', create: true })
+    const [begun, ended] = [deferred(), deferred()]
+    const batch = concordat.transaction(async () => {
+      void hasty.once('1', () => {
+        begun.resolve()
+        return ended.promise
+      })
+      await begun.promise
+    })
+    await expect(batch.finally(ended.resolve)).rejects.toMatchObject({ reason: 'notAwaited' })
+    expect(await hasty.once('1', () => {})).toBe(true)
+  })
+
+  test.runIf(driver === 'MariaDB' || driver === 'MySQL')(
+    'the database’s clock goes on steadily in the hour that the end of summer time repeats',
+    async () => {
+      const { plainly } = new OutboxTable(concordat, words.resource, 'unused')
+      const changeSeconds = 1_800_000_000
+      await plainly("INSERT INTO mysql.time_zone VALUES (9999, 'N')")
+      await plainly("INSERT INTO mysql.time_zone_name VALUES ('Summer', 9999)")
+      await plainly(
+        "INSERT INTO mysql.time_zone_transition_type VALUES (9999, 0, 7200, 1, 'S'), (9999, 1, 3600, 0, 'W')",
+      )
+      await plainly(`INSERT INTO mysql.time_zone_transition VALUES (9999, 1, 0), (9999, ${changeSeconds}, 1)`)
+      await concordat.transaction(async () => {
+        const read: number[] = []
+        const moments = [changeSeconds - 60.25, changeSeconds + 60.25]
+        for (const seconds of moments) {
+          await plainly(`SET time_zone = 'Summer', timestamp = ${seconds}`)
+          read.push(Number((await plainly(`SELECT ${nowOf('mysql')}`)).rows[0]?.[0]) / 1_000)
+        }
+        await plainly('SET time_zone = DEFAULT, timestamp = DEFAULT')
+        expect(read).toEqual(moments)
+      })
+    },
+  )
 
   test('a message can be worked through and answered in one commit', async () => {
     const broker = new Broker()

@@ -31,7 +31,8 @@ export class Publisher {
   #timer: Timer | undefined
   #looking: Promise<void> | undefined
   #looksAgain = false
-  #isClosed = false
+  #renewing: Promise<void> | undefined
+  #closing: Promise<void> | undefined
   #failures = 0
   /** Whether the table of keys may have rows that are not needed any more. */
   #isUntidy = false
@@ -45,6 +46,7 @@ export class Publisher {
   }
 
   start(): void {
+    if (this.#isClosed) return
     const { clock } = this.#parts
     this.#timer ??= clock.every(LOOK_MS, () => this.look())
     // A process that does nothing else must not end while it waits for messages.
@@ -68,13 +70,22 @@ export class Publisher {
   }
 
   /** Lets a batch under way end, and leaves the others to another process at once. */
-  async close(): Promise<void> {
-    if (this.#isClosed) return
-    this.#isClosed = true
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  get #isClosed(): boolean {
+    return this.#closing !== undefined
+  }
+
+  async #close(): Promise<void> {
     const { table, clock, id } = this.#parts
     if (this.#timer === undefined) return
     clock.cancel(this.#timer)
     await this.#looking
+    // A late renewal would take the lease again.
+    await this.#renewing
     await table.leave(table.plainly, id).catch((error: unknown) => this.#warn(error, 'could not end its lease'))
     this.#release?.()
   }
@@ -100,12 +111,11 @@ export class Publisher {
   async #publish(rows: readonly WaitingRow[]): Promise<boolean> {
     const messages = rows.map(({ message }) => message)
     const { table, clock, publish } = this.#parts
-    let renewing: Promise<unknown> | undefined
     const renewed = (): void => {
-      renewing = undefined
+      this.#renewing = undefined
     }
     const renewal = clock.every(BEAT_MS, () => {
-      if (renewing === undefined) renewing = this.#lease().then(renewed, renewed)
+      this.#renewing ??= this.#lease().then(renewed, renewed)
     })
     try {
       const late = (): Error => new Error(`no confirmation within ${PUBLISH_MS_MAX} ms`)

@@ -1,0 +1,43 @@
+import { expect, test, vi } from 'vitest'
+import { deferred, silentLogger } from '../base/index.ts'
+import { settle, VirtualClock } from '../base/testing/virtual-clock.ts'
+import { BEAT_MS } from '../tables/index.ts'
+import { Publisher } from './publisher.ts'
+
+/** A publisher with one waiting message, which the broker confirms when the test says so. */
+function publishing() {
+  const clock = new VirtualClock()
+  const confirmed = deferred()
+  const table = {
+    waiting: async () => [{ number: 1, message: {} }],
+    remove: async () => 1,
+    lease: vi.fn(async () => true),
+    leave: vi.fn(async () => {}),
+  }
+  const parts = { table: table as never, publish: () => confirmed.promise, clock, logger: silentLogger, id: 'one' }
+  return { clock, confirmed, table, publisher: new Publisher(parts) }
+}
+
+test('a start that ends after close() leaves no timer', async () => {
+  const { clock, publisher } = publishing()
+  await publisher.close()
+  publisher.start()
+  expect(clock.timers).toBe(0)
+})
+
+test('each close() waits for the batch, and no renewal takes the lease again afterwards', async () => {
+  const { clock, confirmed, table, publisher } = publishing()
+  publisher.start()
+  await settle()
+  const renewed = deferred<boolean>()
+  table.lease.mockReturnValueOnce(renewed.promise)
+  await clock.advance(BEAT_MS)
+  const closed = vi.fn()
+  const closing = [publisher.close().then(closed), publisher.close().then(closed)]
+  confirmed.resolve()
+  await settle()
+  expect([closed.mock.calls.length, table.leave.mock.calls.length]).toEqual([0, 0])
+  renewed.resolve(true)
+  await Promise.all(closing)
+  expect(table.leave).toHaveBeenCalledOnce()
+})
