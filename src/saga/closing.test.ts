@@ -1,8 +1,9 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { type Clock, sleep, systemClock } from '../base/index.ts'
 import { BEAT_MS } from '../tables/index.ts'
 import { sendIn } from '../tables/send.ts'
 import { useApplication } from './application.support.ts'
+import { SagaJournal } from './journal/saga-journal.ts'
 import { overPg } from './ledgers.support.ts'
 import { Signal } from './signal.ts'
 
@@ -92,4 +93,80 @@ test('another runner hears of the closing with its next heartbeat, and does not 
       return taken.isFired
     })
     .toBe(true)
+})
+
+const newJournal = () => new SagaJournal(application.concordat, application.ledger.resource, 'concordat_saga')
+
+/** A journal whose first answer to this method comes only after `goOn` was fired. */
+function delayed(method: 'begin' | 'addStep' | 'ofRunner') {
+  const journal = newJournal()
+  const [reached, goOn] = [new Signal(), new Signal()]
+  const send = journal[method].bind(journal) as (...given: unknown[]) => Promise<never>
+  vi.spyOn(journal, method).mockImplementationOnce(async (...given: unknown[]) => {
+    const answer = await send(...given)
+    reached.fire()
+    await goOn.fired
+    return answer
+  })
+  return { journal, reached, goOn }
+}
+
+test('a runner that waits for a call while it closes keeps its sagas, and a second close() waits too', async () => {
+  const journal = newJournal()
+  const beat = vi.spyOn(journal, 'beat')
+  const trips = application.start({ journal })
+  const [called, answered] = [new Signal(), new Signal()]
+  const slow = trips.define('slow', (saga) =>
+    saga.call('pay', () => {
+      called.fire()
+      return answered.fired
+    }),
+  )
+  await trips.start()
+  await slow.begin('1', {})
+  await called.fired
+  const closed = vi.fn()
+  const closing = [trips.close().then(closed), trips.close().then(closed)]
+  beat.mockClear()
+  await expect.poll(() => beat.mock.calls.length).toBeGreaterThan(0)
+  expect(closed).not.toHaveBeenCalled()
+  answered.fire()
+  await Promise.all(closing)
+})
+
+test.each(['begin', 'addStep'] as const)('no call leaves after close() when %s is answered late', async (method) => {
+  const { journal, reached, goOn } = delayed(method)
+  const trips = application.start({ journal })
+  const pay = vi.fn()
+  const late = trips.define(`late ${method}`, (saga) => saga.call('pay', pay))
+  await trips.start()
+  const ran = late.run('1', {}, { waitMs: 0 }).catch(() => {})
+  await reached.fired
+  await trips.close()
+  goOn.fire()
+  await Promise.all([ran, sleep(systemClock, 100)])
+  expect(pay).not.toHaveBeenCalled()
+})
+
+test('no step begins after close(), also while a search for other sagas takes long', async () => {
+  const { journal, reached, goOn } = delayed('ofRunner')
+  const trips = application.start({ journal })
+  const [called, answered] = [new Signal(), new Signal()]
+  const second = vi.fn()
+  const two = trips.define('two', async (saga) => {
+    await saga.call('first', () => {
+      called.fire()
+      return answered.fired
+    })
+    await saga.call('second', second)
+  })
+  await trips.start()
+  const ran = two.run('1', {}, { waitMs: 0 }).catch(() => {})
+  await Promise.all([reached.fired, called.fired, ran])
+  const closing = trips.close()
+  answered.fire()
+  await sleep(systemClock, 100)
+  goOn.fire()
+  await closing
+  expect(second).not.toHaveBeenCalled()
 })

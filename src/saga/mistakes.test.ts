@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../base/index.ts'
+import { sleep, systemClock } from '../base/index.ts'
 import { quiet, useApplication } from './application.support.ts'
-import { type CrashedSaga, everyCrash, type Saga, Sagas, sagas } from './index.ts'
+import { type CrashedSaga, everyCrash, Refused, type Saga, Sagas, sagas } from './index.ts'
 import { overPg } from './ledgers.support.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'mistakes'))
@@ -140,4 +140,50 @@ test('everyCrash logs none of its own deaths, and loses none to an application t
   ).finally(() => clearInterval(looking))
   await trips.close()
   expect({ seats, warnings }).toEqual({ seats: [0, 1, 2, 3, 4], warnings: [] })
+})
+
+test('a burst of run() keeps to the option concurrency', async () => {
+  const trips = sagas(application.concordat, { journal: application.ledger.resource, create: true, concurrency: 2 })
+  onTestFinished(() => trips.close())
+  let [running, most] = [0, 0]
+  const burst = trips.define('burst', (saga) =>
+    saga.call('pay', async () => {
+      most = Math.max(most, ++running)
+      await sleep(systemClock, 50)
+      running -= 1
+    }),
+  )
+  await trips.start()
+  await Promise.all(['1', '2', '3', '4', '5'].map((id) => burst.run(id, {})))
+  expect(most).toBeLessThanOrEqual(2)
+})
+
+test('a saga turns back although the reason has a character that PostgreSQL can’t store', async () => {
+  const trips = application.start()
+  const binary = (): never => {
+    throw new Error('"\0" is not valid JSON')
+  }
+  const garbled = trips.define('garbled', async (saga) => {
+    await saga.step('seat', binary, { attempts: 1 }).catch((error) => expect(error).toBeInstanceOf(Refused))
+    await saga.call('pay', binary, { attempts: 1 })
+  })
+  await trips.start()
+  await expect(garbled.run('1', {}, { waitMs: 4_000 })).rejects.toMatchObject({ code: 'SAGA_COMPENSATED' })
+})
+
+test('a saga that was stuck at a step with a colon in its name ends with its own reason', async () => {
+  const trips = application.start()
+  let isBroken = true
+  const compensate = (): void => {
+    if (isBroken) throw new Refused('locked')
+  }
+  const named = trips.define('named', async (saga) => {
+    await saga.step('seat:7', () => {}, { compensate })
+    throw new Refused('declined')
+  })
+  await trips.start()
+  await expect(named.run('1', {})).rejects.toMatchObject({ code: 'SAGA_STUCK' })
+  isBroken = false
+  await named.retry('1')
+  await expect(named.run('1', {})).rejects.toMatchObject({ cause: { message: 'declined' } })
 })

@@ -1,5 +1,5 @@
 const JOINT = '; but '
-const OBSTACLE = /; but (?:step \S[^:]* can't be compensated: |its code no longer reaches )[\s\S]*$/
+const OBSTACLE = /; but (?:step .+? can't be compensated: |its code no longer reaches )[\s\S]*$/
 
 /** The problem of a stuck saga: why it turned back, and why that can't go on. */
 export function withObstacle(reason: string, obstacle: string): string {

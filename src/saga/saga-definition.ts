@@ -60,10 +60,7 @@ export class SagaDefinition<Input, Result> {
       const { journal, runner } = this.#parts
       const text = this.#check(id, input)
       if (Number.isNaN(Number(waitMs))) throw new InvalidOptionsError('waitMs', 'a number of milliseconds', waitMs)
-      const owner = runner.isAtWork ? runner.id : undefined
-      const row = await journal.runPlain((send) => this.#insert(send, id, text, owner))
-      if (row?.runner !== undefined) runner.run(row, [])
-      else if (row !== undefined) runner.look()
+      await runner.begin((owner) => journal.runPlain((send) => this.#insert(send, id, text, owner)))
       return this.#wait(id, waitMs)
     })
   }

@@ -36,7 +36,10 @@ export class SagaRunner {
   #isWanted = false
   /** Whether sagas may be waiting for room. */
   #hasBacklog = false
+  /** How many sagas it is beginning or taking over now. Each has its room already. */
+  #arriving = 0
   #isClosed = false
+  #closing: Promise<void> | undefined
   /** Lets the process end. */
   #release: (() => void) | undefined
 
@@ -54,9 +57,9 @@ export class SagaRunner {
     return this.#timer !== undefined && !this.#isClosed
   }
 
-  /** Whether it takes one more saga. */
-  get isAtWork(): boolean {
-    return this.isStarted && this.#running.size < this.#parts.concurrency
+  /** How many more sagas it takes. */
+  get #room(): number {
+    return this.#parts.concurrency - this.#running.size - this.#arriving
   }
 
   async start(): Promise<void> {
@@ -86,11 +89,37 @@ export class SagaRunner {
     })
   }
 
-  /** Runs a saga that this runner has taken. */
-  run(row: SagaRow, steps: readonly StepRow[]): void {
+  /**
+   * Begins a saga, and runs it if there is room. Otherwise the next runner with room does.
+   *
+   * @param insert adds the row with this runner in it, or with none. Returns undefined when the saga exists
+   */
+  async begin(insert: (runner: string | undefined) => Promise<SagaRow | undefined>): Promise<void> {
+    if (this.isStarted && this.#room > 0) {
+      return this.#arrive(async () => {
+        const row = await insert(this.id)
+        if (row !== undefined) this.#run(row, [])
+      })
+    }
+    this.#hasBacklog = true
+    if ((await insert(undefined)) !== undefined) this.look()
+  }
+
+  /** Keeps room for a saga while `work` writes this runner into its row. */
+  async #arrive(work: () => Promise<void>): Promise<void> {
+    this.#arriving += 1
+    try {
+      await work()
+    } finally {
+      this.#arriving -= 1
+    }
+  }
+
+  /** Runs a saga that this runner has taken. After `close()` the others find it abandoned. */
+  #run(row: SagaRow, steps: readonly StepRow[]): void {
     const key = keyOf(row)
     const code = this.#parts.codeOf(row.name)
-    if (code === undefined || this.#running.has(key)) return
+    if (code === undefined || this.#isClosed || this.#running.has(key)) return
     const run = new SagaRun(this.#parts, row, steps)
     const over = run.finish(code.run, code.options).then((isOver) => {
       this.#running.delete(key)
@@ -111,16 +140,17 @@ export class SagaRunner {
   }
 
   /** Lets steps under way end, and leaves its sagas to other runners at once. */
-  async close(limitMs: number): Promise<void> {
-    if (this.#isClosed) return
-    this.#isClosed = true
-    const { journal, runner, clock } = this.#parts
+  close(limitMs: number): Promise<void> {
+    this.#closing ??= this.#close(limitMs)
+    return this.#closing
+  }
+
+  async #close(limitMs: number): Promise<void> {
+    this.#stopTaking()
     if (this.#timer === undefined) return
-    clock.cancel(this.#timer)
-    this.#release?.()
-    await Promise.all([this.#heartbeat.stop(), this.#looking])
+    // The heartbeat goes on meanwhile. Otherwise another runner would take the sagas, and repeat these steps.
     await Promise.all([...this.#running.values()].map(({ run }) => run.close(limitMs)))
-    await journal.runPlain((send) => journal.leave(send, runner)).catch((error) => this.#warn(error))
+    await this.#leave().catch((error) => this.#warn(error))
   }
 
   /**
@@ -129,20 +159,29 @@ export class SagaRunner {
    * @param isKilled false: it goes on with them, like a process that stood still
    */
   async vanish(isKilled: boolean): Promise<void> {
-    this.#isClosed = true
-    const { journal, runner, clock } = this.#parts
-    if (this.#timer !== undefined) clock.cancel(this.#timer)
-    this.#release?.()
+    this.#stopTaking()
     if (isKilled) for (const { run } of this.#running.values()) run.halt()
-    await Promise.all([this.#heartbeat.stop(), this.#looking])
-    await journal.runPlain((send) => journal.leave(send, runner))
+    await this.#leave()
+  }
+
+  #stopTaking(): void {
+    this.#isClosed = true
+    if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
+    this.#release?.()
+  }
+
+  /** The others don't wait for the last look, which may wait for a lock. */
+  async #leave(): Promise<void> {
+    const { journal, runner } = this.#parts
+    await this.#heartbeat.stop()
+    await journal.runPlain((send) => journal.leave(send, runner)).finally(() => this.#looking)
   }
 
   async #look(): Promise<void> {
-    const { journal, runner, names, concurrency } = this.#parts
+    const { journal, runner, names } = this.#parts
     try {
       const known = names()
-      const room = concurrency - this.#running.size
+      const room = this.#room
       const { mine, free } = await journal.runPlain(async (send) => {
         const mine = await journal.ofRunner(send, runner)
         if (known.length === 0 || room <= 0) return { mine, free: [] as SagaRow[] }
@@ -170,7 +209,9 @@ export class SagaRunner {
     const takeSome = async (): Promise<void> => {
       for (const row of left) {
         if (this.#isClosed || this.#running.has(keyOf(row)) || !this.#parts.names().includes(row.name)) continue
-        await this.#take(row).catch((error) => this.#warn(error))
+        // New sagas may have filled the room. But no other runner takes a saga that has this one in its row.
+        if (this.#room <= 0 && row.runner !== this.id) this.#hasBacklog = true
+        else await this.#arrive(() => this.#take(row)).catch((error) => this.#warn(error))
       }
     }
     await Promise.all(Array.from({ length: Math.min(TAKES_MAX, free.length) }, takeSome))
@@ -186,7 +227,7 @@ export class SagaRunner {
     // The old runner may have turned or returned since `row` was read.
     const owned = await journal.runPlain((send) => journal.look(send, row.name, row.id))
     const isOpen = owned?.state === 'running' || owned?.state === 'turning'
-    if (isOpen && owned.epoch === row.epoch + 1) this.run(owned, steps)
+    if (isOpen && owned.epoch === row.epoch + 1) this.#run(owned, steps)
   }
 
   #warn(error: unknown): void {

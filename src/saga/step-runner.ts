@@ -161,6 +161,7 @@ export class StepRunner {
   ): Promise<string> {
     const saga = this.#saga
     for (let failures = 1; ; failures++) {
+      await saga.unlessClosing()
       try {
         const result = await this.#during(attempt())
         saga.failure = undefined

@@ -177,13 +177,13 @@ export class SagaJournal extends ApplicationTables {
     const { name, id, epoch } = owned
     // After a saga was cancelled nothing new begins. What was refused before is still noted.
     const text = state === 'refused' ? this.#sql.addRefusal : this.#sql.addStep
-    written(await send(text, step, place, state, hasUndo ? 1 : 0, result, name, id, epoch))
+    written(await send(text, step, place, state, hasUndo ? 1 : 0, storable(result), name, id, epoch))
   }
 
   /** @throws NotWritten, also when the receipt has this state: an earlier attempt has committed after all */
   async changeStep(send: Send, owned: Owned, step: string, state: StepState, result: string): Promise<void> {
     const { name, id, epoch } = owned
-    written(await send(this.#sql.changeStep, state, result, name, id, step, state, name, id, epoch))
+    written(await send(this.#sql.changeStep, state, storable(result), name, id, step, state, name, id, epoch))
   }
 
   /**
@@ -215,7 +215,9 @@ export class SagaJournal extends ApplicationTables {
     result: string,
     problem?: string,
   ): Promise<void> {
-    written(await send(this.#sql.change, state, result, problem ?? null, name, id, epoch))
+    written(
+      await send(this.#sql.change, state, result, problem === undefined ? null : storable(problem), name, id, epoch),
+    )
   }
 
   /** Says that a runner lives. */
@@ -235,6 +237,11 @@ export class SagaJournal extends ApplicationTables {
   async leave(send: Send, runner: string): Promise<void> {
     await send(`DELETE FROM ${this.#tables.runner} WHERE id IN (?, ?)`, runner, runner + SESSION)
   }
+}
+
+/** A reason may quote any error, and PostgreSQL refuses a text with a NUL. JSON has none. */
+function storable(text: string): string {
+  return text.replaceAll('\0', '\uFFFD')
 }
 
 function written({ count }: { readonly count: number }): void {
