@@ -1,9 +1,6 @@
 import type { Clock, Timer } from '../base/index.ts'
 import type { SagaRow } from './journal/saga-rows.ts'
 
-/** Timers of Node can't be longer than 24 days. */
-const TIMER_MS_MAX = 2 ** 31 - 1
-
 /** Calls `pass` when a saga has run for too long. */
 export class Deadline {
   /** By the database's clock. */
@@ -28,6 +25,7 @@ export class Deadline {
   #look(): void {
     const leftMs = this.#untilMs - this.#clock.monotonicMs()
     if (leftMs <= 0) return this.#pass()
-    this.#timer = this.#clock.after(Math.min(leftMs, TIMER_MS_MAX), () => this.#look())
+    // A timer ends after 24 days at the latest, so it looks again.
+    this.#timer = this.#clock.after(leftMs, () => this.#look())
   }
 }

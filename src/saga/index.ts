@@ -1,6 +1,5 @@
 export type { SagaCheck, StoppingSaga } from './check.ts'
 export { beginChecking } from './checking.ts'
-export type { SagaCount } from './counts.ts'
 export {
   Refused,
   SagaCheckError,
@@ -15,6 +14,7 @@ export {
   SagaValueError,
 } from './errors.ts'
 export { type CrashCheck, type CrashedSaga, type EveryCrashOptions, everyCrash } from './every-crash.ts'
+export type { SagaCount } from './journal/operations.ts'
 export type { SagaState } from './journal/saga-rows.ts'
 export type { Override, OverrideAuthor } from './override-plan.ts'
 export type {

@@ -1,6 +1,7 @@
 import { mustBeUndone } from './afterwards.ts'
 import { SagaOverrideError } from './errors.ts'
 import type { SagaRow, StepRow } from './journal/saga-rows.ts'
+import { confirmationOf } from './step-runner.ts'
 
 /** What a person decides about one step of a stuck saga. */
 export type Override =
@@ -38,7 +39,9 @@ export function planOverride(
   }
   const { hasReturned } = saga
   const open = steps.filter((row) => (hasReturned ? row.state === 'due' : mustBeUndone(row)))
-  const answerable = hasReturned ? steps.filter(({ step }) => open.some((due) => due.step === `${step}#confirm`)) : open
+  const answerable = hasReturned
+    ? steps.filter(({ step }) => open.some((due) => due.step === confirmationOf(step)))
+    : open
   const choice = override.action === 'skip' ? open : answerable
   const row = choice.find(({ step }) => step === override.step)
   if (row === undefined) {

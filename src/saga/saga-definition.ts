@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { awake, type Clock, ConcordatError, sleep } from '../base/index.ts'
+import { awake, type Clock, ConcordatError, sleep, waitAtMost } from '../base/index.ts'
 import { currentTransaction, InvalidOptionsError } from '../client/index.ts'
 import type { Send } from '../tables/index.ts'
 import { assertNotChecking } from './checking.ts'
@@ -197,13 +197,7 @@ export class SagaDefinition<Input, Result> {
   /** Waits while the saga runs in this process. Asks the database unless it ended here. */
   async #look(id: string, waitMs: number): Promise<{ readonly row: SagaEnd | undefined; readonly cause?: unknown }> {
     const { journal, runner, clock } = this.#parts
-    const row = await new Promise<SagaEnd | undefined>((resolve) => {
-      const timer = clock.after(Math.min(waitMs, WAIT_MS), () => resolve(undefined))
-      void runner.ended(this.name, id).then((end) => {
-        clock.cancel(timer)
-        resolve(end)
-      })
-    })
+    const row = await waitAtMost(clock, Math.min(waitMs, WAIT_MS), runner.ended(this.name, id))
     if (row !== undefined) return { row }
     return journal.runPlain((send) => journal.look(send, this.name, id)).then((row) => ({ row }), passing)
   }

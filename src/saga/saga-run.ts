@@ -1,4 +1,4 @@
-import { sleep } from '../base/index.ts'
+import { sleep, waitAtMost } from '../base/index.ts'
 import type { Transaction } from '../client/index.ts'
 import { supervised } from '../resources/index.ts'
 import { compensate, confirm, type FollowUp } from './afterwards.ts'
@@ -88,7 +88,7 @@ export class SagaRun implements Saga {
   /** Lets the attempts under way end, for at most `limitMs`, and begins nothing more. */
   async close(limitMs: number): Promise<void> {
     this.#saga.close()
-    await Promise.race([this.#steps.ended(), sleep(this.#parts.clock, limitMs)])
+    await waitAtMost(this.#parts.clock, limitMs, this.#steps.ended())
     this.#saga.halt()
   }
 

@@ -5,7 +5,7 @@ import { checkConcordat, databaseOption, tableOptions } from '../tables/index.ts
 import { checkKeys } from './call-checks.ts'
 import { checkSagas, type SagaCheck } from './check.ts'
 import { assertNotChecking, checking } from './checking.ts'
-import { countSagas, type SagaCount } from './counts.ts'
+import type { SagaCount } from './journal/operations.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import type { SagaRow, SagaState } from './journal/saga-rows.ts'
 import { DEFAULT_TABLE } from './journal/tables.ts'
@@ -164,8 +164,7 @@ export class Sagas {
 
   /** Counts the sagas that have not ended, of all processes, for metrics. Reads the whole table: ask at most every few seconds. */
   counts(): Promise<readonly SagaCount[]> {
-    const { journal, table = DEFAULT_TABLE } = this.#options
-    return this.#journal.run((send) => countSagas(send, journal.kind, table))
+    return this.#journal.run((send) => this.#journal.operations.counts(send))
   }
 
   /**

@@ -1,4 +1,4 @@
-import { type ConcordatError, systemClock, toError } from '../base/index.ts'
+import { type ConcordatError, systemClock, toError, withinTime } from '../base/index.ts'
 import { type Concordat, commitLast, InvalidOptionsError, outside, type Transaction } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { findSession, insertNew } from './dialect.ts'
@@ -175,10 +175,7 @@ export function checkConcordat(concordat: Concordat): void {
 }
 
 function answeredInTime<T>(answer: Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = systemClock.after(ANSWER_MS_MAX, () => reject(new Error('the database did not answer')))
-    answer.then(resolve, reject).finally(() => systemClock.cancel(timer))
-  })
+  return withinTime(systemClock, ANSWER_MS_MAX, answer, () => new Error('the database did not answer'))
 }
 
 /** Whether an error leaves open if a commit took effect. */

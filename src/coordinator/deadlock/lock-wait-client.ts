@@ -1,5 +1,4 @@
-import type { Logger } from '../../base/index.ts'
-import { type Clock, type Txid, toError } from '../../base/index.ts'
+import { type Clock, type Logger, type Txid, toError } from '../../base/index.ts'
 import type { LockWait, LockWaitSource } from '../../resources/index.ts'
 import type { ReportedTransaction } from './wait-registry.ts'
 

@@ -5,6 +5,15 @@ import type { SagaTables } from './tables.ts'
 const DELETED_AT_ONCE = 500
 const READ_AT_ONCE = 100
 
+/** The sagas of one name that are in one state. */
+export interface SagaCount {
+  readonly name: string
+  readonly state: Exclude<SagaState, 'done' | 'compensated'>
+  readonly count: number
+  /** How long ago the oldest of them began. */
+  readonly oldestMs: number
+}
+
 /** What people and applications do with sagas from outside. None of it needs the saga's runner. */
 export class Operations {
   readonly #tables: SagaTables
@@ -23,6 +32,22 @@ export class Operations {
       ...values,
     )
     return rows.map(sagaOf)
+  }
+
+  /** Counts the sagas that have not ended. Reads the whole table, because no index has the waiting and the stuck ones. */
+  async counts(send: Send): Promise<readonly SagaCount[]> {
+    const { saga, now } = this.#tables
+    const state = `CASE state WHEN '${UNCONFIRMED}' THEN 'stuck' ELSE state END`
+    const { rows } = await send(
+      `SELECT name, ${state}, count(*), ${now} - min(begun_ms) FROM ${saga}
+      WHERE state NOT IN ('done', 'compensated') GROUP BY name, ${state} ORDER BY 1, 2`,
+    )
+    return rows.map(([name, state, count, oldestMs]) => ({
+      name: String(name),
+      state: state as SagaCount['state'],
+      count: Number(count),
+      oldestMs: Math.max(0, Number(oldestMs)),
+    }))
   }
 
   /** Some sagas that have not ended, in the order of names and ids, behind the one that is given. */
