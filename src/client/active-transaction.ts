@@ -85,6 +85,11 @@ export class ActiveTransaction implements Transaction {
     return this.cancellation.signal
   }
 
+  /** Whether it is the part of a service in its caller's transaction. */
+  get isJoined(): boolean {
+    return this.#parts.numbers !== undefined
+  }
+
   /** Why the transaction can only abort; undefined while it may commit. */
   get abortCause(): Error | undefined {
     return this.#abortCause

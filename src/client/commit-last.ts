@@ -9,3 +9,8 @@ import type { Transaction } from './transaction.ts'
 export function commitLast(tx: Transaction, resource: Resource<unknown>, listener: () => void): void {
   if (tx instanceof ActiveTransaction) tx.commitLast(resource, listener)
 }
+
+/** For messages: whether a service joined `tx`. Its part ends with its answer, and not with a callback. */
+export function isJoined(tx: Transaction): boolean {
+  return tx instanceof ActiveTransaction && tx.isJoined
+}

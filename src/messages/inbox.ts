@@ -1,5 +1,5 @@
 import { option } from '../base/index.ts'
-import { type Concordat, currentTransaction, InvalidOptionsError, type Transaction } from '../client/index.ts'
+import { type Concordat, currentTransaction, InvalidOptionsError, isJoined, type Transaction } from '../client/index.ts'
 import { ambientTransaction, type Resource } from '../resources/index.ts'
 import {
   ApplicationTables,
@@ -96,7 +96,8 @@ export class Inbox {
     const tx = currentTransaction()
     if (tx !== undefined) {
       // The transaction must not commit the note without the rest of the work because this call was not awaited.
-      const done = ambientTransaction()?.started(this.#database.name)
+      // A service that joined may answer within the work, which would count as not awaited.
+      const done = isJoined(tx) ? undefined : ambientTransaction()?.started(this.#database.name)
       return take()
         .catch((error: unknown) => abortFor(tx, error))
         .finally(done)

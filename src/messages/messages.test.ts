@@ -6,9 +6,11 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../base/index.ts'
+import { deferred, parseBranchId, parseCallReport, parseClusterId } from '../base/index.ts'
 import { isLongRun } from '../base/testing/extent.ts'
-import { Concordat } from '../client/index.ts'
+import { VirtualClock } from '../base/testing/virtual-clock.ts'
+import { TXIDS } from '../base/txids.support.ts'
+import { Concordat, JoinedTransaction, JoinedWork } from '../client/index.ts'
 import { findMariadb, findMysql, LocalServers } from '../localdb/index.ts'
 import { mysql, postgres, type Resource } from '../resources/index.ts'
 import { nowOf } from '../tables/index.ts'
@@ -431,6 +433,29 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     })
     await expect(batch.finally(ended.resolve)).rejects.toMatchObject({ reason: 'notAwaited' })
     expect(await hasty.once('1', () => {})).toBe(true)
+  })
+
+  test('a service that joined a transaction may answer within the work of a message', async () => {
+    const served = inbox(concordat, { database: words.resource, name: 'served', create: true })
+    const clock = new VirtualClock()
+    const work = new JoinedWork(clock, () => 0, silent)
+    const settler = work.settler({ ack: () => {}, abort: async () => {} } as never)
+    const joined = new JoinedTransaction({
+      ticket: {
+        cluster: parseClusterId('shop'),
+        txid: TXIDS[0]!,
+        call: 1,
+        numbers: [parseBranchId(63)],
+        timeoutMs: 30_000,
+      },
+      work,
+      slackMs: 0,
+      resource: () => ({ participant: 'shop', settler, ack: () => {} }) as never,
+    })
+    onTestFinished(() => joined.giveUp('the test is over'))
+    let report = ''
+    await joined.call(() => served.once('1', () => (report = joined.seal(true))))
+    expect(parseCallReport(report).state).not.toBe('failed')
   })
 
   test.runIf(driver === 'MariaDB' || driver === 'MySQL')(
