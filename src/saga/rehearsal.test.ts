@@ -53,6 +53,19 @@ test('code that throws with the stored results is named, because it would be tri
   expect(await rehearse([step('seat')], broken)).toMatch(/^its code throws TypeError: /)
 })
 
+test('an error of the code does not stop a saga that turns back, once its steps are reached', async () => {
+  const paid = async (saga: Saga): Promise<void> => {
+    await code('seat')(saga)
+    const { charge } = await saga.call('pay', () => ({ charge: 7 }), { compensate })
+    charge.toFixed()
+  }
+  // The call was compensated without ever having a result.
+  const steps = [step('seat'), step('pay', { state: 'undone', result: '' })]
+  const stuck = { state: 'stuck', problem: 'cancelled' } as const
+  expect(await rehearse(steps, paid, stuck)).toBeUndefined()
+  expect(await rehearse([...steps, step('room')], paid, stuck)).toMatch(/^its code throws TypeError: /)
+})
+
 test('a saga that turns back hears a no where it had not finished, and so reaches what its code does then', async () => {
   const instead = async (saga: Saga): Promise<void> => {
     await saga.step('seat', compensate).catch((error: unknown) => {

@@ -63,7 +63,9 @@ export class Rehearsal implements Saga {
         (error: unknown) => (refusalOf(error) === undefined ? `throws ${String(toError(error))}` : 'turns back'),
       )
     const end = await Promise.race([ended, this.#passed.fired.then(() => undefined), this.#idle()])
-    if (end?.startsWith('throws') === true) return `its code ${end}`
+    // A saga that turns back needs only the compensations that its function has named, however that ends.
+    const canTurn = this.#missing.size === 0 && !this.#row.hasReturned && this.#row.problem !== undefined
+    if (end?.startsWith('throws') === true && !canTurn) return `its code ${end}`
     if (this.#missing.size === 0) return undefined
     const where =
       this.#stoppedAt === undefined
