@@ -455,7 +455,7 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     onTestFinished(() => joined.giveUp('the test is over'))
     let report = ''
     await joined.call(() => served.once('1', () => (report = joined.seal(true))))
-    expect(parseCallReport(report).state).not.toBe('failed')
+    expect(parseCallReport(report)).toMatchObject({ state: 'joined' })
   })
 
   test.runIf(driver === 'MariaDB' || driver === 'MySQL')(
