@@ -67,7 +67,7 @@ async function traced(server: CoordinatorServer, transfer: () => Promise<void>):
 test('the source map names every file on the way from transaction() to the log, and they are few', async () => {
   const database = await testServers().startPostgres()
   const [flights, hotels] = ['flights', 'hotels'].map((name) =>
-    postgres(testPool({ connectionString: database.url() }), { name }),
+    postgres(testPool({ connectionString: database.url() }), { name, admission: false }),
   )
   await flights!.query('create table seats (taken int)')
   const members = [{ id: 1, address: '127.0.0.1:7400' }]
@@ -86,6 +86,8 @@ test('the source map names every file on the way from transaction() to the log, 
   for (let tries = 0; ways.length < 5 && tries < 200; tries++) {
     const way = await traced(server, transfer)
     if (way.has('wal/node-disk.ts') && way.has('client/request-table.ts')) ways.push(way)
+    // Otherwise the record of its end would be written during the next one.
+    await expect.poll(() => server.coordinator.isBusy).toBe(false)
   }
   expect(ways).toHaveLength(5)
   const usual = [...ways[0]!].filter((file) => ways.every((way) => way.has(file)))
