@@ -53,7 +53,8 @@ interface QueueParts {
 export class StatementQueue {
   readonly gid: Gid
   readonly work: BranchWork
-  readonly #resource: string
+  /** The name of the database. */
+  readonly resource: string
   readonly #clock: Clock
   readonly #waiting: Waiting[] = []
   #owner: Sender
@@ -69,7 +70,7 @@ export class StatementQueue {
   constructor({ gid, resource, rules, clock = systemClock }: QueueParts) {
     this.gid = gid
     this.work = new BranchWork(rules)
-    this.#resource = resource
+    this.resource = resource
     this.#clock = clock
   }
 
@@ -234,7 +235,7 @@ export class StatementQueue {
       }
       const look = (mayRefuse: boolean, waitedMs: number): void => {
         // A long statement, or many of them, are no reason to refuse the next one.
-        if (mayRefuse && !this.#mayPass(sender)) refuse(new NestedTransactionOpenError(this.#resource, waitedMs))
+        if (mayRefuse && !this.#mayPass(sender)) refuse(new NestedTransactionOpenError(this.resource, waitedMs))
         else timer = this.#clock.after(NESTED_WAIT_MS, () => look(true, NESTED_WAIT_MS))
       }
       const waiting: Waiting = { sender, nests, go, refuse }

@@ -84,6 +84,38 @@ describe.each([
     await expect(reading).rejects.toMatchObject({ code: '22012' })
   })
 
+  test.each(['cursor', 'forEach'] as const)('the callback of %s works in the transaction', async (method) => {
+    const { sql } = open(driver)
+    const { database: flights } = world.pg()
+    const notes = await notesOf(async () => {
+      const writes: Promise<unknown>[] = []
+      await sql`SELECT 1`[method](() => void writes.push(flights.query("INSERT INTO notes VALUES ('a')")))
+      await Promise.all(writes)
+    })
+    expect(notes).toEqual(['a'])
+  })
+
+  test.each([1, 2])("an error of a cursor's callback aborts the transaction, with %i rows at a time", async (rows) => {
+    const { sql } = open(driver)
+    const reading = transaction(() => sql`SELECT 1`.cursor(rows, () => expect.unreachable('no such seat')))
+    await expect(reading).rejects.toThrow('no such seat')
+  })
+
+  test("a cursor's callback may read its own database beside the branch, and is refused a write", async () => {
+    const { sql } = open(driver, { max: 2 })
+    const notes = await notesOf(async () => {
+      const later: PromiseLike<unknown>[] = []
+      await sql`SELECT 1`.cursor(async () => {
+        const [row] = await sql`SELECT 'a' AS note`
+        later.push(sql`INSERT INTO notes VALUES (${row!.note})`)
+        await expect(sql`INSERT INTO notes VALUES ('b')`).rejects.toMatchObject(REFUSED)
+        await expect(sql`WITH gone AS (DELETE FROM notes) SELECT 1`).rejects.toMatchObject(REFUSED)
+      })
+      await Promise.all(later)
+    })
+    expect(notes).toEqual(['a'])
+  })
+
   test('P7: an abort frees the session of a loop that waits for a statement behind its own cursor', async () => {
     const { sql } = open(driver)
     const stop = new AbortController()

@@ -1,11 +1,12 @@
 import { type BorrowedConnection, borrow, type Lender, runBorrowed } from '../ambient/borrowed-connection.ts'
-import { ambience, ambientTransaction } from '../ambient/context.ts'
+import { ambience, ambientTransaction, detached } from '../ambient/context.ts'
 import type { Method, Own } from '../ambient/facade.ts'
 import { LEVEL_OPTION, levelStatement } from '../ambient/levels.ts'
 import type { AmbientTransaction } from '../ambient/transaction.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
 import { LEADING } from '../statement-head.ts'
+import { isInCursor, READS } from './js-cursor.ts'
 import { commandsOf, isQuery, leadRejectionToCall, redirect, relay, textOf } from './js-query.ts'
 import { leaveOut } from './js-raw.ts'
 import type { JsHandler, JsQueryShape, JsReservedShape } from './js-shapes.ts'
@@ -35,8 +36,10 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
   }
   const sendIn =
     (tx: AmbientTransaction, handlerOf: HandlerOf): JsHandler =>
-    (query) =>
+    (query) => {
+      if (isInCursor(tx, resource.name)) return sendBesideCursor(query, handlerOf(sql as JsReservedShape))
       relay(query, (send) => runBorrowed(tx, lender, textOf(query), (client) => send(handlerOf(client))))
+    }
   const plain = sql as unknown as Record<'begin' | 'reserve' | 'notify', Method>
   const begin = async (tx: AmbientTransaction, args: readonly unknown[]): Promise<unknown> => {
     const [options] = args
@@ -50,7 +53,7 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
     const lease = await borrow(tx, lender)
     const release = (): void => lease.release()
     const ends = { release, [Symbol.dispose]: release, [Symbol.asyncDispose]: release }
-    return tagged(sql, senderOver(tx, resource.name, lease), { ...ends, notify })
+    return tagged(sql, resource.name, senderOver(tx, resource.name, lease), { ...ends, notify })
   }
   const own: Own = {
     begin: (...args: unknown[]) => {
@@ -65,6 +68,7 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
   }
   return tagged(
     sql,
+    resource.name,
     (handlerOf, query) => {
       // The place where a query was created counts, not where it is awaited. If it was created before the transaction,
       // the place where it is awaited counts.
@@ -80,6 +84,13 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
       return true
     },
   )
+}
+
+/** The cursor has the branch's session. A read can use another one of the pool, but a write there would commit by itself. */
+function sendBesideCursor(query: JsQueryShape, pool: JsHandler): void {
+  if (READS.test(textOf(query) ?? '')) return detached(() => pool(query))
+  const what = "a write from the callback of a cursor in the same database (write after the cursor's end)"
+  query.reject(new BranchStatementRefusedError(what))
 }
 
 /** In a branch. The driver would send it over another connection, and PostgreSQL could not prepare it in this one. */
@@ -99,6 +110,7 @@ function uncancellable<T>(work: Promise<T>): Promise<T> {
  */
 function tagged<Sql extends object>(
   sql: Sql,
+  resource: string,
   sender: Sender,
   own: Own,
   later?: (handlerOf: HandlerOf, query: JsQueryShape) => boolean,
@@ -112,7 +124,7 @@ function tagged<Sql extends object>(
       return made
     }
     if (chosen !== undefined) leadRejectionToCall(made)
-    redirect(made, chosen ?? ((query) => later!(handlerOf, query) || original(query)))
+    redirect(made, resource, chosen ?? ((query) => later!(handlerOf, query) || original(query)))
     return made
   }
   const usual: HandlerOf = (session) =>
@@ -171,7 +183,7 @@ async function nested(
   lease: Lease,
   work: Made,
 ): Promise<unknown> {
-  const scope: object = tagged(sql, senderOver(tx, resource, lease), {
+  const scope: object = tagged(sql, resource, senderOver(tx, resource, lease), {
     savepoint: (...args: unknown[]) => savepoint(lease, scope, args.at(-1) as Made),
     begin: () => Promise.reject(new BranchStatementRefusedError('sql.begin() inside sql.begin()')),
     notify,

@@ -1,6 +1,8 @@
 import { Stream } from 'node:stream'
+import { inContext, type Method } from '../ambient/facade.ts'
 import { leadToCall, neededSite, usualSite } from '../stacks.ts'
 import { POSTGRES_STATEMENTS } from './branch.ts'
+import { cursorCallback } from './js-cursor.ts'
 import type { JsHandler, JsQueryShape } from './js-shapes.ts'
 
 /** The two methods through which the driver answers a query. */
@@ -16,15 +18,22 @@ export function isQuery(made: unknown): made is JsQueryShape {
 }
 
 /** Lets `handler` send the query. The driver reads its options from the properties of a query's handler. */
-export function redirect(query: JsQueryShape, handler: JsHandler): void {
+export function redirect(query: JsQueryShape, resource: string, handler: JsHandler): void {
   query.handler = Object.assign(handler, query.handler)
-  query.cursor = cursor
+  query.cursor = (...args) => cursor(query, resource, args)
+  query.forEach = forEach
+}
+
+/** The driver would call the callback outside of the transaction. */
+function forEach(this: JsQueryShape, ...args: unknown[]): unknown {
+  return (Object.getPrototypeOf(this) as JsQueryShape).forEach.call(this, ...inContext(args))
 }
 
 /** A `break` does not wait until the driver has closed the cursor. Here it does, or the query would count as not awaited. */
-function cursor(this: JsQueryShape, ...args: unknown[]): unknown {
-  const made = (Object.getPrototypeOf(this) as JsQueryShape).cursor.apply(this, args)
-  return made === this ? made : untilClosed(this, made as AsyncIterable<unknown>)
+function cursor(query: JsQueryShape, resource: string, args: readonly unknown[]): unknown {
+  const kept = args.map((arg) => (typeof arg === 'function' ? cursorCallback(arg as Method, resource) : arg))
+  const made = (Object.getPrototypeOf(query) as JsQueryShape).cursor.apply(query, kept)
+  return made === query ? made : untilClosed(query, made as AsyncIterable<unknown>)
 }
 
 async function* untilClosed(query: JsQueryShape, rows: AsyncIterable<unknown>): AsyncIterable<unknown> {

@@ -15,7 +15,7 @@ export function guardSql(sql: JsReservedShape, queue: StatementQueue): JsReserve
     if (!isQuery(made)) return made
     const { handler } = made
     leadRejectionToCall(made)
-    redirect(made, (query) =>
+    redirect(made, queue.resource, (query) =>
       relay(query, (send) => queue.run({ text: textOf(query), send: () => send(handler), commandsOf })),
     )
     return made

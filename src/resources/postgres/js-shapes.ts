@@ -62,6 +62,7 @@ export interface JsQueryShape {
   /** Whether it became a part of another query. */
   fragment?: boolean
   cursor(...args: unknown[]): unknown
+  forEach(...args: unknown[]): unknown
   resolve(result: unknown): void
   reject(error: unknown): void
 }
