@@ -1,5 +1,11 @@
-/** The controllers that follow each signal. One listener serves them all, so many calls cause no warning of a leak. */
-const followers = new WeakMap<AbortSignal, Set<WeakRef<AbortController>>>()
+/** The controllers that follow one signal. One listener serves them all, so many calls cause no warning of a leak. */
+class Followers extends Set<WeakRef<AbortController>> {
+  handleEvent({ target }: Event): void {
+    for (const follower of this) follower.deref()?.abort((target as AbortSignal).reason)
+  }
+}
+
+const followersOf = new WeakMap<AbortSignal, Followers>()
 const collected = new FinalizationRegistry<() => void>((forget) => forget())
 
 /**
@@ -8,19 +14,14 @@ const collected = new FinalizationRegistry<() => void>((forget) => forget())
  */
 export function followSignal(signal: AbortSignal, controller: AbortController): void {
   if (signal.aborted) return controller.abort(signal.reason)
-  const all = followersOf(signal)
+  const followers = followersOf.get(signal) ?? new Followers()
+  followersOf.set(signal, followers)
+  if (followers.size === 0) signal.addEventListener('abort', followers)
   const follower = new WeakRef(controller)
-  all.add(follower)
-  collected.register(controller, () => all.delete(follower))
-}
-
-function followersOf(signal: AbortSignal): Set<WeakRef<AbortController>> {
-  const known = followers.get(signal)
-  if (known !== undefined) return known
-  const all = new Set<WeakRef<AbortController>>()
-  followers.set(signal, all)
-  signal.addEventListener('abort', () => {
-    for (const follower of all) follower.deref()?.abort(signal.reason)
+  followers.add(follower)
+  collected.register(controller, () => {
+    followers.delete(follower)
+    // Node keeps a combined signal for as long as it has a listener.
+    if (followers.size === 0) signal.removeEventListener('abort', followers)
   })
-  return all
 }

@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -95,6 +96,14 @@ describe('a signal that the application passes to all its calls', () => {
     await collectGarbage()
     const sizes = Reflect.ownKeys(signal).map((key) => Reflect.get(signal, key)?.size ?? 0)
     expect(Math.max(...sizes)).toBeLessThanOrEqual(1)
+  })
+
+  test('has no listener left when the calls are over', async () => {
+    const { signal } = new AbortController()
+    await concordat.transaction(async (tx) => void (await (await tx.fetch(url, { signal })).text()))
+    await expect
+      .poll(() => collectGarbage().then(() => getEventListeners(signal, 'abort')), { timeout: 30_000 })
+      .toEqual([])
   })
 
   test('still ends the reading of an answer after the transaction', async () => {
