@@ -1,4 +1,5 @@
 import { pipeline } from 'node:stream/promises'
+import { setTimeout } from 'node:timers/promises'
 import postgresJs3 from 'postgres'
 import postgresJs4 from 'postgres-4'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -95,6 +96,20 @@ describe.each([
     expect(notes).toEqual(['a'])
   })
 
+  test('a cursor ends when its callback has worked through the last rows', async () => {
+    const { sql } = open(driver)
+    const { database: flights } = world.pg()
+    const notes = await notesOf(() =>
+      sql`SELECT generate_series(1, 3) AS n`.cursor(2, async ([row]) => {
+        await setTimeout(20)
+        await flights.query('INSERT INTO notes VALUES ($1)', [`from ${row!.n}`])
+      }),
+    )
+    expect(notes).toEqual(['from 1', 'from 3'])
+    const failing = transaction(() => sql`SELECT 1`.cursor(2, () => Promise.reject(new Error('no such seat'))))
+    await expect(failing).rejects.toThrow('no such seat')
+  })
+
   test.each([1, 2])("an error of a cursor's callback aborts the transaction, with %i rows at a time", async (rows) => {
     const { sql } = open(driver)
     const reading = transaction(() => sql`SELECT 1`.cursor(rows, () => expect.unreachable('no such seat')))
@@ -106,10 +121,17 @@ describe.each([
     const notes = await notesOf(async () => {
       const later: PromiseLike<unknown>[] = []
       await sql`SELECT 1`.cursor(async () => {
-        const [row] = await sql`SELECT 'a' AS note`
+        const [row] = await sql`SELECT 'a' AS note, 'delete from' AS words`
         later.push(sql`INSERT INTO notes VALUES (${row!.note})`)
-        await expect(sql`INSERT INTO notes VALUES ('b')`).rejects.toMatchObject(REFUSED)
-        await expect(sql`WITH gone AS (DELETE FROM notes) SELECT 1`).rejects.toMatchObject(REFUSED)
+        const refused = [
+          sql`INSERT INTO notes VALUES ('b')`,
+          sql`WITH gone AS (DELETE FROM notes) SELECT 1`,
+          sql`WITH changed AS (UPDATE ${sql('notes')} SET note = 'b') SELECT 1`,
+          sql`SELECT 1 INTO copies`,
+          sql.begin(() => {}),
+          sql.reserve(),
+        ]
+        await Promise.all(refused.map((each) => expect(each).rejects.toMatchObject(REFUSED)))
       })
       await Promise.all(later)
     })

@@ -6,7 +6,7 @@ import type { AmbientTransaction } from '../ambient/transaction.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
 import { LEADING } from '../statement-head.ts'
-import { isInCursor, READS } from './js-cursor.ts'
+import { isInCursor, onlyReads } from './js-cursor.ts'
 import { commandsOf, isQuery, leadRejectionToCall, redirect, relay, textOf } from './js-query.ts'
 import { leaveOut } from './js-raw.ts'
 import type { JsHandler, JsQueryShape, JsReservedShape } from './js-shapes.ts'
@@ -41,16 +41,20 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
       relay(query, (send) => runBorrowed(tx, lender, textOf(query), (client) => send(handlerOf(client))))
     }
   const plain = sql as unknown as Record<'begin' | 'reserve' | 'notify', Method>
+  const lend = async (tx: AmbientTransaction, what: string): Promise<Lease> => {
+    if (isInCursor(tx, resource.name)) throw refusedInCursor(what)
+    return borrow(tx, lender)
+  }
   const begin = async (tx: AmbientTransaction, args: readonly unknown[]): Promise<unknown> => {
     const [options] = args
     const level = typeof options === 'string' ? levelStatement(`BEGIN ${options}`)?.level : undefined
     if (args.length > 1 && (level === undefined || level !== tx.isolationOf?.(resource.name))) {
       throw new BranchStatementRefusedError(`sql.begin() with options (${LEVEL_OPTION})`)
     }
-    return nested(sql, tx, resource.name, await borrow(tx, lender), args.at(-1) as Made)
+    return nested(sql, tx, resource.name, await lend(tx, 'sql.begin()'), args.at(-1) as Made)
   }
   const reserve = async (tx: AmbientTransaction): Promise<Sql> => {
-    const lease = await borrow(tx, lender)
+    const lease = await lend(tx, 'sql.reserve()')
     const release = (): void => lease.release()
     const ends = { release, [Symbol.dispose]: release, [Symbol.asyncDispose]: release }
     return tagged(sql, resource.name, senderOver(tx, resource.name, lease), { ...ends, notify })
@@ -88,9 +92,14 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
 
 /** The cursor has the branch's session. A read can use another one of the pool, but a write there would commit by itself. */
 function sendBesideCursor(query: JsQueryShape, pool: JsHandler): void {
-  if (READS.test(textOf(query) ?? '')) return detached(() => pool(query))
-  const what = "a write from the callback of a cursor in the same database (write after the cursor's end)"
-  query.reject(new BranchStatementRefusedError(what))
+  if (onlyReads(textOf(query))) return detached(() => pool(query))
+  query.reject(refusedInCursor('a write'))
+}
+
+function refusedInCursor(what: string): Error {
+  return new BranchStatementRefusedError(
+    `${what} in the callback of a cursor of the same database (do it after the cursor's end)`,
+  )
 }
 
 /** In a branch. The driver would send it over another connection, and PostgreSQL could not prepare it in this one. */

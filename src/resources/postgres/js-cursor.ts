@@ -8,13 +8,20 @@ interface InCursor extends AmbientTransaction {
   isInCursorOf?(resource: string): boolean
 }
 
-const WRITE = String.raw`\b(?:insert\s+into|delete\s+from|merge\s+into|update(?:\s+\S+){1,4}\s+set)\b`
+const READ = new RegExp(String.raw`${LEADING}[(\s]*(?:select|with|values|table|show|explain)\b`, 'i')
+const WRITE = /\b(?:into|delete\s+from|update(?:\s+\S+){0,4}\s+set)\b/i
 
-/** Matches a text that only reads, unless it calls a function that writes. */
-export const READS = new RegExp(String.raw`${LEADING}[(\s]*(?:select|with|values|table|show)\b(?![\s\S]*${WRITE})`, 'i')
+/** Whether a text only reads, unless it calls a function that writes. */
+export function onlyReads(text = ''): boolean {
+  return READ.test(text) && !WRITE.test(text.replace(/'[^']*'/g, "''"))
+}
 
-/** Keeps the callback of a cursor in its caller's transaction. The driver would call it in none, and its calls would commit by themselves. */
-export function cursorCallback(callback: Method, resource: string): Method {
+/**
+ * Keeps the callback of a cursor in its caller's transaction. The driver would call it in none, and its calls would commit by themselves.
+ *
+ * @param called gets the end of each call that goes on after it has returned
+ */
+export function cursorCallback(callback: Method, resource: string, called: (end: Promise<unknown>) => void): Method {
   const tx = ambientTransaction()
   if (tx === undefined) return callback
   // Not async: version 3 does not await the call for the last rows, and notices only an error that is thrown at once.
@@ -25,9 +32,13 @@ export function cursorCallback(callback: Method, resource: string): Method {
       isRunning = false
     }
     const result = calledWithin(facade(tx, { isInCursorOf }), () => callback(...args))
-    if (typeof result?.then === 'function') return calledWithin(tx, () => Promise.resolve(result).finally(over))
-    over()
-    return result
+    if (typeof result?.then !== 'function') {
+      over()
+      return result
+    }
+    const end = calledWithin(tx, () => Promise.resolve(result).finally(over))
+    called(end)
+    return end
   }
 }
 

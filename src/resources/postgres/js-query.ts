@@ -12,6 +12,8 @@ type Answer = Pick<JsQueryShape, 'resolve' | 'reject'>
 export type SendQuery = (handler: JsHandler) => Promise<unknown>
 
 const cursorEnds = new WeakMap<JsQueryShape, Promise<void>>()
+/** The latest call of a cursor's callback. Version 3 ends the query without waiting for the call with the last rows. */
+const lastCalls = new WeakMap<JsQueryShape, Promise<unknown>>()
 
 export function isQuery(made: unknown): made is JsQueryShape {
   return typeof (made as { handler?: unknown } | null)?.handler === 'function'
@@ -31,7 +33,8 @@ function forEach(this: JsQueryShape, ...args: unknown[]): unknown {
 
 /** A `break` does not wait until the driver has closed the cursor. Here it does, or the query would count as not awaited. */
 function cursor(query: JsQueryShape, resource: string, args: readonly unknown[]): unknown {
-  const kept = args.map((arg) => (typeof arg === 'function' ? cursorCallback(arg as Method, resource) : arg))
+  const called = (end: Promise<unknown>): void => void lastCalls.set(query, end)
+  const kept = args.map((arg) => (typeof arg === 'function' ? cursorCallback(arg as Method, resource, called) : arg))
   const made = (Object.getPrototypeOf(query) as JsQueryShape).cursor.apply(query, kept)
   return made === query ? made : untilClosed(query, made as AsyncIterable<unknown>)
 }
@@ -48,12 +51,16 @@ async function* untilClosed(query: JsQueryShape, rows: AsyncIterable<unknown>): 
 export function relay(query: JsQueryShape, work: (send: SendQuery) => Promise<unknown>): void {
   let application: Answer = query
   markParts(query)
-  const end = work(
+  const answered = work(
     (handler) =>
       new Promise((resolve, reject) => {
         application = intercept(query, { resolve, reject })
         handler(query)
       }),
+  )
+  const isCursor = query.cursorFn !== undefined
+  const end = (
+    isCursor ? answered.then((result) => lastCalls.get(query)?.then(() => result) ?? result) : answered
   ).then(
     (result) => {
       // An abort destroys the stream of an open COPY, and that must not end the process.
@@ -62,7 +69,7 @@ export function relay(query: JsQueryShape, work: (send: SendQuery) => Promise<un
     },
     (error) => application.reject(error),
   )
-  if (query.cursorFn !== undefined) cursorEnds.set(query, end)
+  if (isCursor) cursorEnds.set(query, end)
 }
 
 /** Makes the driver answer to `ours`. @returns the way to answer the application */
