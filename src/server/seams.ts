@@ -35,7 +35,7 @@ export interface ServerSeams {
   readonly tuning: Partial<ReplicaTuning>
   /** Options of the coordinator that the configuration file does not offer. */
   readonly coordination: Partial<CoordinatorOptions>
-  /** Replaces the connections to participants in other processes. */
+  /** Replaces the registry of participants: those that connect, services with URLs, and databases that the coordinators ask. */
   readonly participants: ParticipantClient | undefined
   /** Replaces `node:http` for services with URLs. */
   readonly httpExchange: ((place: HttpPlace) => HttpExchange) | undefined
