@@ -24,7 +24,9 @@ async function startThree(cacheBytesMax = 1024 * 1024): Promise<TestNode> {
     capacities.set(nodeId, options)
     return new MemoryDisk(options)
   }
-  fleet = new ReplicaGroup({ tuning: { segmentBytesMax: SEGMENT_BYTES, cacheBytesMax }, newDisk })
+  // As with the defaults, less is in flight than the reserve takes. Otherwise one burst can use it up before the follower notices.
+  const flow = { inFlightBytesMax: SEGMENT_BYTES / 4, messageBytesMax: SEGMENT_BYTES / 8 }
+  fleet = new ReplicaGroup({ tuning: { segmentBytesMax: SEGMENT_BYTES, cacheBytesMax, ...flow }, newDisk })
   sent.length = 0
   const tap = { opened() {}, stepped() {}, sent: (message: RaftMessage) => void sent.push(message) }
   for (const { nodeId } of fleet.members) fleet.more.set(nodeId, { tap })
