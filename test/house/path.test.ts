@@ -11,6 +11,9 @@ import { testFolder, testPool, testServers } from '../support/fixtures.support.t
 
 const FILES_MAX = 40
 
+/** These send the transfer's statements and its commit request. A slow transfer also causes reports, which are not on its way. */
+const SENDERS = ['resources/postgres/pg-driver.ts', 'resources/postgres/pg-session.ts', 'client/request-table.ts']
+
 /** The files of the section "From `transaction()` to the log". */
 function listedFiles(): readonly string[] {
   const page = readFileSync(new URL('../../docs/internals/source-map.md', import.meta.url), 'utf8')
@@ -31,13 +34,15 @@ async function traced(server: CoordinatorServer, transfer: () => Promise<void>):
     return new Set([...(callers.get(executionAsyncId()) ?? []), ...frames])
   }
   let isDecided = false
-  const note = (files: ReadonlySet<string>, from: string): void => {
-    if (!isDecided && files.has(from)) for (const file of files) found.add(file)
+  const note = (files: ReadonlySet<string>, from: string, through: readonly string[]): void => {
+    if (isDecided || !files.has(from) || !through.some((file) => files.has(file))) return
+    for (const file of files) found.add(file)
   }
   const hook = createHook({
     init(id, type) {
       callers.set(id, here())
-      if (type === 'FSREQCALLBACK') note(callers.get(id)!, 'server/client-session.ts')
+      if (type === 'FSREQCALLBACK')
+        note(callers.get(id)!, 'server/client-session.ts', ['coordinator/proposal-queue.ts'])
     },
   })
   const { write } = Socket.prototype
@@ -48,7 +53,7 @@ async function traced(server: CoordinatorServer, transfer: () => Promise<void>):
     },
   })
   Socket.prototype.write = function (this: Socket, ...args: never[]) {
-    note(here(), 'client/concordat.ts')
+    note(here(), 'client/concordat.ts', SENDERS)
     return Reflect.apply(write, this, args)
   }
   Error.stackTraceLimit = 200
