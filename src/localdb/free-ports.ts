@@ -1,16 +1,33 @@
-import { once } from 'node:events'
-import { createServer } from 'node:net'
+import { randomInt } from 'node:crypto'
+import { createServer, type Server } from 'node:net'
 
-/** Free ports. All are held open at the same time, so that no two are equal. */
-export async function freePorts(count: number): Promise<readonly number[]> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, async () => {
-      const server = createServer().listen(0, '127.0.0.1')
-      await once(server, 'listening')
-      return server
-    }),
-  )
-  const ports = servers.map((server) => (server.address() as { port: number }).port)
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
-  return ports
+/**
+ * Below the ports that systems give to connections and to `listen(0)`. Another process would often get one of those before the server
+ * that it was meant for listens, or while that server is down.
+ */
+const PORT_MIN = 12_000
+const PORT_END = 32_000
+
+/** Different ports on loopback that are free now. */
+export async function freePorts(count: number): Promise<number[]> {
+  const held = new Map<number, Server>()
+  try {
+    while (held.size < count) {
+      const port = randomInt(PORT_MIN, PORT_END)
+      const server = await listenIfFree(port)
+      if (server !== undefined) held.set(port, server)
+    }
+    return [...held.keys()]
+  } finally {
+    await Promise.all([...held.values()].map((server) => new Promise((resolve) => server.close(resolve))))
+  }
+}
+
+function listenIfFree(port: number): Promise<Server | undefined> {
+  return new Promise((resolve, reject) => {
+    const server = createServer().listen(port, '127.0.0.1', () => resolve(server))
+    server.once('error', (error: NodeJS.ErrnoException) =>
+      error.code === 'EADDRINUSE' || error.code === 'EACCES' ? resolve(undefined) : reject(error),
+    )
+  })
 }
