@@ -123,6 +123,23 @@ test('snapshots are taken one at a time, while entries are applied', async () =>
   expect(await node.files()).toEqual(['snapshot-10-1.snap'])
 })
 
+test('a snapshot that falls due while another one is written follows it, even if nothing more is applied', async () => {
+  const held: (() => void)[] = []
+  let hold = false
+  const delayWrite = (complete: () => void) => void (hold ? held.push(complete) : queueMicrotask(complete))
+  node = await Node.on(new MemoryDisk({ delayWrite }))
+  hold = true
+  for (const count of [10, 100]) {
+    await node.apply(count)
+    node.taker.check()
+  }
+  hold = false
+  expect(node.taken).toEqual([])
+  for (const complete of held) complete()
+  await eventually('both taken', () => node.taken.length === 2)
+  expect(node.taken).toEqual([10, 110])
+})
+
 test('no snapshot gets its name before the log is on disk up to its entry', async () => {
   const held: (() => void)[] = []
   let hold = false

@@ -46,8 +46,11 @@ export class SnapshotTaker {
   /** Called when entries were applied: takes a snapshot if it is due. Cheap enough to be called often. */
   check(): void {
     if (this.#running !== undefined || this.#retry !== undefined || this.#stopped || !this.#isDue()) return
+    const indexBefore = this.#indexBefore
     this.#running = this.#take().finally(() => {
       this.#running = undefined
+      // The next one may have fallen due meanwhile, and an idle log would not ask again.
+      if (this.#indexBefore > indexBefore) this.check()
     })
   }
 
