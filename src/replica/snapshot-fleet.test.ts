@@ -57,6 +57,15 @@ async function compactedUnderLoad(leader: TestNode, through: number): Promise<vo
   while (baseOf(leader) < through) await load(leader, 50)
 }
 
+/** The same for every node. A recorder's state grows, so the distance to a node's next snapshot depends on where its last one fell. */
+async function allCompactedUnderLoad(leader: TestNode, through: (at: number) => number): Promise<void> {
+  while (fleet.running.some((node, at) => baseOf(node) < through(at))) {
+    await load(leader, 50)
+    // For a follower that is slow the leader would keep more.
+    await fleet.applied(leader.recorder.applied.length)
+  }
+}
+
 async function allEqual(): Promise<void> {
   const leader = await fleet.leader()
   leader.propose(`end ${proposed++}`)
@@ -73,11 +82,7 @@ async function allEqual(): Promise<void> {
 
 test('the log is compacted after snapshots, and a restart begins at the newest one', async () => {
   const leader = await startThree()
-  await load(leader, 900)
-  // For a follower that is slow the leader would keep more.
-  await fleet.applied(900)
-  await load(leader, 100)
-  for (const node of fleet.running) await compacted(node, 850)
+  await allCompactedUnderLoad(leader, () => 850)
   const before = leader.replica.status()
   expect(before.bytesOnDisk).toBeLessThan(10 * 16 * 1024)
   expect(before.snapshot).toMatchObject({ index: expect.any(Number), bytes: expect.any(Number) })
@@ -310,6 +315,5 @@ test('every member must have connected before the first compaction, because it m
   await fleet.stop(parseNodeId(1))
   await fleet.start(1, 2)
   const before = fleet.running.map(baseOf)
-  await load(await fleet.leader(), 300)
-  for (const [at, node] of fleet.running.entries()) await compacted(node, (before[at] ?? 0) + 100)
+  await allCompactedUnderLoad(await fleet.leader(), (at) => (before[at] ?? 0) + 100)
 })
