@@ -1,5 +1,5 @@
 import { type Clock, type NodeId, sleep, toError } from '../base/index.ts'
-import type { Member, MembersRequest, Replica } from '../replica/index.ts'
+import { type Member, type MembersRequest, type Replica, TransferFailedError } from '../replica/index.ts'
 import { LogMembersError } from './errors.ts'
 
 /** The pause before a request is repeated. */
@@ -18,12 +18,19 @@ const PASSING: ReadonlySet<string> = new Set([
 ])
 
 export interface LogMembersOptions {
-  readonly replica: Pick<Replica, 'changeMembers' | 'transferLeadership' | 'leader'>
+  readonly replica: Pick<Replica, 'changeMembers' | 'transferLeadership' | 'members' | 'leader'>
   readonly clock: Clock
   readonly isLeading: () => boolean
   readonly isStopped: () => boolean
   /** Asks the leader in another process. */
   readonly ask: (method: string, json: string) => Promise<string>
+}
+
+interface TransferRequest {
+  /** Undefined: the node with the most complete log. */
+  readonly to: NodeId | undefined
+  /** How long the leader waits for an answer of that node. */
+  readonly waitMs?: number
 }
 
 /** Changes the members and the leader, from any node. Only the leader can do it, so followers ask it. */
@@ -37,18 +44,20 @@ export class LogMembers {
   /** Adds a node; when it has the log, makes it a voter. @throws LogMembersError */
   async add(member: Member, timeoutMs: number): Promise<void> {
     const deadlineMs = this.#options.clock.monotonicMs() + timeoutMs
-    await this.#request('change', { kind: 'add', ...member }, deadlineMs)
-    await this.#request('change', { kind: 'promote', nodeId: member.nodeId }, deadlineMs)
+    await this.#change({ kind: 'add', ...member }, deadlineMs)
+    await this.#change({ kind: 'promote', nodeId: member.nodeId }, deadlineMs)
   }
 
   /** @throws LogMembersError */
   async remove(nodeId: NodeId, timeoutMs: number): Promise<void> {
-    await this.#request('change', { kind: 'remove', nodeId }, this.#options.clock.monotonicMs() + timeoutMs)
+    await this.#change({ kind: 'remove', nodeId }, this.#options.clock.monotonicMs() + timeoutMs)
   }
 
   /** @param to undefined: the node with the most complete log @throws LogMembersError */
   async transfer(to: NodeId | undefined, timeoutMs: number): Promise<void> {
-    await this.#request('transfer', { to }, this.#options.clock.monotonicMs() + timeoutMs)
+    const { clock } = this.#options
+    const deadlineMs = clock.monotonicMs() + timeoutMs
+    await this.#request('transfer', () => ({ to, waitMs: deadlineMs - clock.monotonicMs() }), deadlineMs)
   }
 
   /** Carries out a request of another node. @returns JSON */
@@ -56,24 +65,46 @@ export class LogMembers {
     const { replica } = this.#options
     const question = JSON.parse(json)
     if (method === 'change') await replica.changeMembers(question as MembersRequest)
-    else if (method === 'transfer') await this.#transferHere((question as { readonly to?: NodeId }).to)
+    else if (method === 'transfer') await this.#transferHere(question as TransferRequest)
     else throw new LogMembersError('UNKNOWN_METHOD', `this release does not know the request ${method}`, false)
     return '{}'
   }
 
-  async #transferHere(to: NodeId | undefined): Promise<void> {
-    const { replica, isLeading } = this.#options
-    if (to === undefined || to !== replica.leader || !isLeading()) await replica.transferLeadership(to)
+  /** A leader refuses a voter that has not answered it yet, as after an election or that voter's start. So it waits. */
+  async #transferHere({ to, waitMs = 0 }: TransferRequest): Promise<void> {
+    const { replica, clock, isLeading, isStopped } = this.#options
+    const deadlineMs = clock.monotonicMs() + waitMs
+    while (to === undefined || to !== replica.leader || !isLeading()) {
+      try {
+        await replica.transferLeadership(to)
+        return
+      } catch (error) {
+        const isSilent = error instanceof TransferFailedError && error.reason === 'noTarget' && this.#hasVoter(to)
+        if (!isSilent || clock.monotonicMs() >= deadlineMs || isStopped()) throw error
+      }
+      await sleep(clock, RETRY_MS)
+    }
+  }
+
+  /** Whether `node`, or else any node but the leader, is a voter. */
+  #hasVoter(node: NodeId | undefined): boolean {
+    const { replica } = this.#options
+    const voters = replica.members().members.filter(({ role }) => role === 'voter')
+    return voters.some(({ nodeId }) => (node === undefined ? nodeId !== replica.leader : nodeId === node))
+  }
+
+  #change(request: MembersRequest, deadlineMs: number): Promise<void> {
+    return this.#request('change', () => request, deadlineMs)
   }
 
   async #request(
     method: 'change' | 'transfer',
-    question: MembersRequest | { readonly to: NodeId | undefined },
+    question: () => MembersRequest | TransferRequest,
     deadlineMs: number,
   ): Promise<void> {
     const { clock, isLeading, isStopped, ask } = this.#options
-    const json = JSON.stringify(question)
     for (;;) {
+      const json = JSON.stringify(question())
       try {
         await (isLeading() ? this.answer(method, json) : ask(method, json))
         return
@@ -99,5 +130,6 @@ function wording(code: string, message: string, isLate: boolean): string {
   if (code === 'MEMBERS_UNKNOWN_MEMBER') return 'there is no such member; see status().members. Nothing was changed'
   if (code === 'MEMBERS_QUORUM_UNSAFE')
     return 'afterwards, too few of the members would be alive to make a majority, and the log would stand still. Nothing was changed; start the other nodes first'
+  if (code === 'TRANSFER_FAILED') return message
   return isLate ? `the change is not complete yet, and may still take effect; call it again. ${message}` : message
 }

@@ -91,7 +91,8 @@ test('a node reads its own writes at once', async () => {
 })
 
 test('the leadership moves on request from any node, and every node hears of it', async () => {
-  const nodes = await open(3)
+  // The other node must take over within an election timeout, also on a busy machine.
+  const nodes = await open(3, { electionTimeoutMs: 3_000 })
   await nodes[0]!.log.propose({ push: 'a' })
   const leader = nodes[0]!.log.leader!
   const next = (leader % 3) + 1
@@ -100,6 +101,24 @@ test('the leadership moves on request from any node, and every node hears of it'
   expect(nodes.map(({ log }) => log.isLeader)).toEqual([1, 2, 3].map((node) => node === next))
   for (const { leaders } of nodes) expect(leaders.at(-1)).toBe(next)
   expect((await nodes[leader - 1]!.log.propose({ push: 'b' })).length).toBe(2)
+})
+
+test('a transfer waits for a voter that has not answered the leader yet, but not for a node that is no voter', async () => {
+  const ports = await freePorts(3)
+  members = Object.fromEntries(ports.map((port, at) => [at + 1, `127.0.0.1:${port}`]))
+  const patient = { electionTimeoutMs: 3_000 }
+  const [{ log }] = await Promise.all([start(1, patient), start(2, patient)])
+  await log.propose({ push: 'a' })
+  const refusal = { code: 'LOG_MEMBERS', reason: 'TRANSFER_FAILED' }
+  await expect(log.transferLeadership(9, { timeoutMs: 3_600_000 })).rejects.toMatchObject(refusal)
+  await expect(log.transferLeadership(3, { timeoutMs: 200 })).rejects.toMatchObject(refusal)
+  await Promise.all([log.transferLeadership(3), start(3, patient)])
+  await expect.poll(() => log.leader).toBe(3)
+})
+
+test('a single node refuses a transfer at once', async () => {
+  const [node] = await open(1)
+  await expect(node!.log.transferLeadership(undefined, { timeoutMs: 3_600_000 })).rejects.toThrow('no live voter')
 })
 
 test('after a restart of all nodes the state is there, from snapshot and log', async () => {

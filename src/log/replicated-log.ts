@@ -164,12 +164,16 @@ export class ReplicatedLog<Command, Result> {
   }
 
   /**
-   * Makes another node lead, `to` or the one with the most complete log. @throws LogMembersError: the leader remains
+   * Makes another node lead, `to` or the one with the most complete log. Waits up to `timeoutMs` for a voter that has
+   * not answered the leader yet.
+   *
+   * @throws LogMembersError: the leader remains
    */
-  async transferLeadership(to?: number): Promise<void> {
+  async transferLeadership(to?: number, options: CallOptions = {}): Promise<void> {
     const nodeId: NodeId | undefined = to === undefined ? undefined : checkNode(to, 'to')
+    const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)
     this.#check()
-    await this.#call(() => this.#node.members.transfer(nodeId, this.#options.timeoutMs), this.transferLeadership)
+    await this.#call(() => this.#node.members.transfer(nodeId, timeoutMs), this.transferLeadership)
   }
 
   /** Hands the leadership over, waits up to two seconds for calls under way, then closes port and directory. */
