@@ -59,11 +59,14 @@ export class SnapshotTaker {
     if (this.#isRunning || leadership.isOver) return
     if (live.bytes < snapshotBytes && live.count < snapshotBatches) return
     if (live.bytes < (this.#newest?.place.bytes ?? 0) * WORTH_PART) return
+    const before = this.#newest
     this.#isRunning = true
     void this.#take()
       .catch((error: unknown) => this.#failed(error))
       .finally(() => {
         this.#isRunning = false
+        // The next one may have fallen due meanwhile, and an idle log would not ask again.
+        if (this.#newest !== before) this.check()
       })
   }
 
