@@ -20,7 +20,7 @@ import type { ParticipantClient } from './participant-client.ts'
 import { type OnDropped, PendingDecision, type ReplyTo } from './pending-decision.ts'
 import { ProposalQueue, type Schedule } from './proposal-queue.ts'
 import { guardedRefusal, ledgerRefusal, refusal } from './refusals.ts'
-import { checkAbortBranches, checkCommitBranches, nameSameBranches, shortName } from './request-checks.ts'
+import { causeName, checkAbortBranches, checkCommitBranches, nameSameBranches } from './request-checks.ts'
 import type { AbortRequest, CommitRequest, InquireRequest, Refusal, Reply } from './requests.ts'
 import type { RunningTransactions } from './running-transactions.ts'
 import { TxidTimes } from './txid-times.ts'
@@ -163,7 +163,7 @@ export class LeadingCoordinator {
     const malformed = checkAbortBranches(branches)
     if (malformed !== undefined) return malformed
     if (this.#parts.ledger.isGuarded(txid)) return guardedRefusal()
-    const participant = shortName(request.participant)
+    const participant = causeName(request.participant)
     const open = this.#open.get(txid)
     if (open !== undefined) {
       open.wait(this.#telling(txid, branches, reply))
@@ -280,7 +280,7 @@ export class LeadingCoordinator {
     const stranger = branches.find(({ kind, participant }) => kind !== 'local' && !participants.knows(participant))
     if (stranger !== undefined) {
       // This participant can neither vote nor get the decision. To abort now, not at the deadline, frees the other branches' locks.
-      return { kind: 'aborted', txid, reason: 'unreachable', participant: stranger.participant, branches }
+      return { kind: 'aborted', txid, reason: 'unreachable', participant: causeName(stranger.participant), branches }
     }
     if (branches.every(({ vote }) => vote !== undefined)) return { kind: 'commit', txid, branches }
     open.round = new VoteRound(this.#roundParts, txid, timeoutMs, branches)
@@ -350,8 +350,9 @@ export class LeadingCoordinator {
   #verdict(txid: Txid, verdict: VoteResult): void {
     // `prepared` names the branches and precedes both records in the log. A commit repeats them with their votes, so
     // that a later leader does not ask readers again and the resolver has the evidence.
-    if (verdict.kind === 'commit') this.propose({ kind: 'commit', txid, branches: verdict.branches })
-    else this.propose({ kind: 'aborted', txid, reason: verdict.reason, participant: verdict.participant, branches: [] })
+    if (verdict.kind === 'commit') return this.propose({ kind: 'commit', txid, branches: verdict.branches })
+    const participant = causeName(verdict.participant)
+    this.propose({ kind: 'aborted', txid, reason: verdict.reason, participant, branches: [] })
   }
 
   #decided(txid: Txid, outcome: Outcome, branches: readonly BranchRecord[]): void {

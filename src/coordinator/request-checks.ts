@@ -1,4 +1,4 @@
-import { BRANCHES_MAX } from '../base/index.ts'
+import { BRANCHES_MAX, resourceOfJoined } from '../base/index.ts'
 import type { BranchRecord } from '../txn/index.ts'
 import { refusal } from './refusals.ts'
 import type { Refusal } from './requests.ts'
@@ -50,9 +50,13 @@ export function nameSameBranches(a: readonly BranchRecord[], b: readonly BranchR
   )
 }
 
-/** A participant's name, shortened if necessary, to record it as the cause of an abort. */
-export function shortName(participant: string | undefined): string | undefined {
-  return participant?.slice(0, PARTICIPANT_CHARACTERS_MAX)
+/**
+ * The name to record as the cause of an abort. For a joined participant it is that of its database: its own name is new
+ * after each start, and the ledger has room for few names (txn/outcome-word.ts).
+ */
+export function causeName(participant: string | undefined): string | undefined {
+  if (participant === undefined) return undefined
+  return resourceOfJoined(participant) ?? participant.slice(0, PARTICIPANT_CHARACTERS_MAX)
 }
 
 function incomplete(what: string): Refusal {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { BranchId } from '../base/index.ts'
+import { type BranchId, joinedName } from '../base/index.ts'
 import { branch, CLUSTER, MIXED, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
 
 test('PREPARE goes out in the moment in which `prepared` is proposed, only to branches without a vote', async () => {
@@ -109,6 +109,25 @@ test('the first abort vote decides at once, and what comes later changes nothing
     { kind: 'outcome', outcome: { kind: 'aborted', reason: 'votedAbort', participant: 'stock' } },
   ])
   expect(bench.kinds().filter((kind) => kind !== 'watermark')).toEqual(['prepared', 'aborted'])
+})
+
+test('an abort names the database of a joined participant, whose own name is new after each start', async () => {
+  const bench = await TestCoordinator.leading()
+  const names = ['00000000000a', '00000000000b', '00000000000c'].map((run) => joinedName(run, 'stock'))
+  const [voted, requested] = [newTxid(), newTxid()]
+  const branchesOf = (at: number) => [branch(0, 'flights'), branch(1, names[at]!, 'service')]
+  bench.participants.strangers.add(names[2]!)
+  const answers = [bench.commit(voted, branchesOf(0)), bench.commit(newTxid(), branchesOf(2))]
+  const request = { clusterId: CLUSTER, txid: requested, participant: names[1], branches: branchesOf(1) }
+  bench.coordinator.abort(request, () => {})
+  await settle()
+  bench.vote(voted, 1, 'abort')
+  await settle()
+  expect(answers.flatMap(({ replies }) => replies)).toMatchObject([
+    { outcome: { reason: 'votedAbort', participant: 'stock' } },
+    { outcome: { reason: 'unreachable', participant: 'stock' } },
+  ])
+  expect(bench.coordinator.transaction(requested)?.outcome).toMatchObject({ reason: 'requested', participant: 'stock' })
 })
 
 test('a participant that is gone for good, and has not voted, aborts at once what waits for it, and nothing else', async () => {
