@@ -7,14 +7,10 @@ import { StatementQueue } from './statement-queue.ts'
 
 const session = () => ({ id: '1', lost: undefined, release: vi.fn(), discard: vi.fn() })
 
-/** Prepares a branch whose connection is lost, and whose next session never answers. */
-function prepareLost(clock: VirtualClock, held: PooledSession, next: Promise<PooledSession>) {
+/** A branch with one statement. `next` is the session that its pool gives afterwards. */
+function branchOf(clock: VirtualClock, held: PooledSession, next: Promise<PooledSession>, steps: object) {
   const gid = 'x' as Gid
   const errors = { isRefusal: () => false, provesNoCommit: () => false, explainAccess: () => new Error('no session') }
-  const steps = {
-    prepare: () => Promise.reject(new Error('connection lost')),
-    find: () => deferred().promise,
-  }
   const queue = new StatementQueue({ gid, resource: 'flights', rules: { refused: /^(?!)/ }, clock })
   queue.started()
   queue.succeeded()
@@ -26,7 +22,13 @@ function prepareLost(clock: VirtualClock, held: PooledSession, next: Promise<Poo
     held,
     steps: steps as unknown as BranchSteps<PooledSession>,
     tellsSession: true,
-  }).prepare()
+  })
+}
+
+/** Prepares a branch whose connection is lost, and whose next session never answers. */
+function prepareLost(clock: VirtualClock, held: PooledSession, next: Promise<PooledSession>) {
+  const steps = { prepare: () => Promise.reject(new Error('connection lost')), find: () => deferred().promise }
+  return branchOf(clock, held, next, steps).prepare()
 }
 
 test('P7, P8: a lost PREPARE stays unknown while the pool has no session, and one that comes late goes back', async () => {
@@ -49,4 +51,34 @@ test('P7, P8: it stays unknown, too, if the next session never answers, and that
   await clock.advance(5_000)
   expect(silent.discard).toHaveBeenCalledOnce()
   expect(await vote).toMatchObject({ kind: 'unknown', cause: { message: 'connection lost' } })
+})
+
+test.each(['commit', 'abort'] as const)(
+  'P7, P8: a session that never answers the %s of a prepared branch is closed, and the next attempt takes another one',
+  async (end) => {
+    const [clock, silent, next] = [new VirtualClock(), session(), session()]
+    const branch = branchOf(clock, silent, Promise.resolve(next), {
+      prepare: async () => ({ kind: 'commit' }),
+      settle: async (used: PooledSession) => (used === silent ? deferred().promise : { kind: 'done' }),
+    })
+    await branch.prepare()
+    const first = branch[end]().catch((error: unknown) => error)
+    await settle()
+    await clock.advance(30_000)
+    expect(silent.discard).toHaveBeenCalledOnce()
+    expect(await first).toBeInstanceOf(Error)
+    expect(await branch[end]()).toEqual({ kind: 'done' })
+    expect(next.release).toHaveBeenCalledOnce()
+  },
+)
+
+test('P8: a session that never answers a rollback is closed', async () => {
+  const [clock, silent] = [new VirtualClock(), session()]
+  const ended = branchOf(clock, silent, deferred<PooledSession>().promise, {
+    rollBack: () => deferred().promise,
+  }).abort()
+  await settle()
+  await clock.advance(30_000)
+  expect(silent.discard).toHaveBeenCalledOnce()
+  expect(await ended).toEqual({ kind: 'done' })
 })

@@ -21,6 +21,9 @@ const ABORT_WAIT_MS = 500
 /** How long an abort waits for the answer to a PREPARE that is under way. */
 const PREPARE_WAIT_MS = 2_000
 
+/** After this time without an answer to phase two or to a rollback, the session counts as lost. */
+const END_MS_MAX = 30_000
+
 /** How long a session that can't be closed is kept: more than twice as long as a command to end its statement may take. */
 const RETIRE_MS = 5_000
 
@@ -334,7 +337,7 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     try {
       if (this.#held?.lost !== undefined) this.#discard()
       this.#held ??= await (this.#phaseTwo ?? driver).acquire()
-      const result = await this.#steps.settle(this.#held, verb)
+      const result = await this.#inTime(this.#steps.settle(this.#held, verb))
       if (result.kind === 'done') {
         this.#settled = verb
         if (this.#vote?.kind === 'commit') this.#slots?.gave()
@@ -359,11 +362,16 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     const held = this.#held
     if (held === undefined) return
     try {
-      await this.#steps.rollBack(held)
+      await this.#inTime(this.#steps.rollBack(held))
       this.#release()
     } catch {
       this.#discard()
     }
+  }
+
+  /** P8: the socket to a machine that is gone reports nothing for many minutes, and would keep its place in the pool. */
+  #inTime<T>(answer: Promise<T>): Promise<T> {
+    return withinTime(this.#access.clock, END_MS_MAX, answer, () => new Error(`no answer within ${END_MS_MAX} ms`))
   }
 
   #release(): void {
