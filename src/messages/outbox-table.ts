@@ -138,9 +138,9 @@ ${end}`,
   }
 
   /** Forgets keys without waiting messages, unless a transaction sends with them now. @returns whether more may be left */
-  async removeKeys(): Promise<boolean> {
+  async removeKeys(plainly: Send): Promise<boolean> {
     // Before the transaction, whose snapshot in InnoDB must not be older than its locks.
-    const { rows } = await this.plainly(`SELECT message_key FROM ${this.#keys} LIMIT ${KEYS_MAX}`)
+    const { rows } = await plainly(`SELECT message_key FROM ${this.#keys} LIMIT ${KEYS_MAX}`)
     const keys = rows.map(([key]) => String(key))
     if (keys.length > 0) await this.run((send) => this.#removeIdle(send, keys))
     return rows.length === KEYS_MAX

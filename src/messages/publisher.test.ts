@@ -2,6 +2,7 @@ import { expect, test, vi } from 'vitest'
 import { deferred, silentLogger } from '../base/index.ts'
 import { settle, VirtualClock } from '../base/testing/virtual-clock.ts'
 import { BEAT_MS } from '../tables/index.ts'
+import { OutboxTable } from './outbox-table.ts'
 import { Publisher } from './publisher.ts'
 
 /** A publisher with one waiting message, which the broker confirms when the test says so. */
@@ -9,6 +10,7 @@ function publishing() {
   const clock = new VirtualClock()
   const confirmed = deferred()
   const table = {
+    sendInTime: () => {},
     waiting: async () => [{ number: 1, message: {} }],
     remove: async () => 1,
     lease: vi.fn(async () => true),
@@ -40,4 +42,25 @@ test('each close() waits for the batch, and no renewal takes the lease again aft
   renewed.resolve(true)
   await Promise.all(closing)
   expect(table.leave).toHaveBeenCalledOnce()
+})
+
+test('a statement without an answer stops the publisher for 30 s, and takes only one session of the pool', async () => {
+  const clock = new VirtualClock()
+  const late = deferred<object>()
+  const empty = { rows: [], rowCount: 0 }
+  const pool = { query: vi.fn(async (): Promise<object> => empty).mockReturnValueOnce(late.promise) }
+  const branch = { query: vi.fn(async () => empty) }
+  const concordat = { transaction: (_: object, work: (tx: object) => unknown) => work({ enlist: async () => branch }) }
+  const table = new OutboxTable(concordat as never, { kind: 'postgres', pool } as never, 'outbox')
+  const publisher = new Publisher({ table, publish: async () => {}, clock, logger: silentLogger, id: 'one' })
+  publisher.start()
+  await clock.advance(29_000)
+  expect(branch.query).not.toHaveBeenCalled()
+  await clock.advance(2_000)
+  expect(branch.query).toHaveBeenCalled()
+  expect(pool.query).toHaveBeenCalledOnce()
+  late.resolve(empty)
+  await clock.advance(1_000)
+  expect(pool.query.mock.calls.length).toBeGreaterThan(1)
+  await publisher.close()
 })

@@ -1,6 +1,6 @@
 import { type Clock, type Timer, toError, withinTime } from '../base/index.ts'
 import { type Logger, outside } from '../client/index.ts'
-import { BEAT_MS } from '../tables/index.ts'
+import { BEAT_MS, type Send } from '../tables/index.ts'
 import type { WaitingMessage } from './message.ts'
 import type { OutboxTable, WaitingRow } from './outbox-table.ts'
 
@@ -28,6 +28,7 @@ const PAUSE_MS_MAX = 30_000
 /** Publishes the waiting messages of an outbox, while no other process does. */
 export class Publisher {
   readonly #parts: PublisherParts
+  readonly #send: Send
   #timer: Timer | undefined
   #looking: Promise<void> | undefined
   #looksAgain = false
@@ -43,6 +44,7 @@ export class Publisher {
 
   constructor(parts: PublisherParts) {
     this.#parts = parts
+    this.#send = parts.table.sendInTime(parts.clock)
   }
 
   start(): void {
@@ -86,7 +88,7 @@ export class Publisher {
     await this.#looking
     // A late renewal would take the lease again.
     await this.#renewing
-    await table.leave(table.plainly, id).catch((error: unknown) => this.#warn(error, 'could not end its lease'))
+    await table.leave(this.#send, id).catch((error: unknown) => this.#warn(error, 'could not end its lease'))
     this.#release?.()
   }
 
@@ -95,10 +97,10 @@ export class Publisher {
     if (clock.monotonicMs() < this.#pausedUntilMs) return
     try {
       // A process that has the lease looks at once. Others look first, because asking for the lease is a write.
-      if (!this.#isLeased && (await table.waiting(table.plainly, 1)).length === 0) return this.#tidy()
+      if (!this.#isLeased && (await table.waiting(this.#send, 1)).length === 0) return this.#tidy()
       while (!this.#isClosed && (this.#isLeased || (await this.#lease()))) {
         // After a failure one at a time, so that a message that its broker refuses holds up none before it.
-        const rows = await table.waiting(table.plainly, this.#failures > 0 ? 1 : BATCH)
+        const rows = await table.waiting(this.#send, this.#failures > 0 ? 1 : BATCH)
         if (rows.length === 0) return this.#tidy()
         if (!(await this.#publish(rows))) return
       }
@@ -133,7 +135,7 @@ export class Publisher {
     }
     this.#failures = 0
     await table.remove(
-      table.plainly,
+      this.#send,
       rows.map(({ number }) => number),
     )
     this.#isUntidy ||= messages.some(({ key }) => key !== undefined)
@@ -145,7 +147,7 @@ export class Publisher {
     const { table } = this.#parts
     if (!this.#isUntidy) return
     // MariaDB before 10.6 has no SKIP LOCKED.
-    this.#isUntidy = await table.removeKeys().catch(() => false)
+    this.#isUntidy = await table.removeKeys(this.#send).catch(() => false)
   }
 
   /** Whether the lease lasts until it is renewed while a batch is published. */
@@ -158,7 +160,7 @@ export class Publisher {
     const { table, clock, id } = this.#parts
     // Counted from before the statement, so it never lasts longer here than in the database.
     const untilMs = clock.monotonicMs() + LEASE_MS
-    const isOurs = await table.lease(table.plainly, id, LEASE_MS)
+    const isOurs = await table.lease(this.#send, id, LEASE_MS)
     this.#leasedUntilMs = isOurs ? untilMs : 0
     return isOurs
   }

@@ -1,4 +1,4 @@
-import { type ConcordatError, systemClock, toError, withinTime } from '../base/index.ts'
+import { type Clock, type ConcordatError, systemClock, toError, withinTime } from '../base/index.ts'
 import { type Concordat, commitLast, InvalidOptionsError, outside, type Transaction } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { findSession, insertNew } from './dialect.ts'
@@ -80,6 +80,23 @@ export class ApplicationTables {
   /** Sends like a plain call of the application: in the transaction around it, or else at once. */
   get plainly(): Send {
     return sendIn(this.#resource.kind, (this.#resource as unknown as { readonly pool: unknown }).pool)
+  }
+
+  /**
+   * For work in the background: each statement commits by itself, and fails when it has no answer in time. Such a statement keeps its
+   * session. Until it ends, the next ones run in transactions, which close theirs: so a locked table does not empty the pool.
+   */
+  sendInTime(clock: Clock): Send {
+    let overdue = 0
+    return (...statement) => {
+      if (overdue > 0) return this.runOnce((send) => send(...statement))
+      const answer = outside(() => this.plainly(...statement))
+      return withinTime(clock, ANSWER_MS_MAX, answer, () => {
+        overdue++
+        void Promise.allSettled([answer]).then(() => overdue--)
+        return noAnswer()
+      })
+    }
   }
 
   /** Runs `work` in a transaction of its own, and again after a passing error or a lost answer: so it may take effect twice. */
@@ -175,7 +192,11 @@ export function checkConcordat(concordat: Concordat): void {
 }
 
 function answeredInTime<T>(answer: Promise<T>): Promise<T> {
-  return withinTime(systemClock, ANSWER_MS_MAX, answer, () => new Error('the database did not answer'))
+  return withinTime(systemClock, ANSWER_MS_MAX, answer, noAnswer)
+}
+
+function noAnswer(): Error {
+  return new Error('the database did not answer')
 }
 
 /** Whether an error leaves open if a commit took effect. */
