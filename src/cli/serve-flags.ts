@@ -23,6 +23,7 @@ const CONFIG_FLAGS: readonly (readonly [flag: string, key: string, help: string]
     'raft.electionTimeoutMs',
     'Raft election timeout; the actual one is random, up to twice as long',
   ],
+  ['--segment-bytes <n>', 'raft.segmentBytes', 'size of each new file of the log'],
   ['--open-max <n>', 'transactions.openMax', 'limit of open transactions'],
   ['--client-open-max <n>', 'clients.openMax', 'limit of open transactions of one application'],
   ['--client-branches-max <n>', 'clients.branchesMax', 'limit of the branches in them'],

@@ -99,6 +99,12 @@ test('a file that sets only a short election timeout gets heartbeats that suit i
   expect(raft(3_000)).toEqual({ heartbeatMs: 100, electionTimeoutMs: 3_000 })
 })
 
+test('files of the log that are too small for the largest entry are refused', () => {
+  expect(mistakeIn(`${good}raft: { segmentBytes: 16 }\n`)).toContain(
+    'raft.segmentBytes: expected at least 4194304 (4 MiB)',
+  )
+})
+
 test('a key that is missing is called missing', () => {
   expect(mistakeIn(good.replace('cluster: trips\n', ''))).toMatch(
     /concordat\.yaml: cluster: is missing.*expected: string/,

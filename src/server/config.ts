@@ -11,6 +11,7 @@ import { checkHttp, serviceUrl } from './services/config-checks.ts'
 
 /** The default interval of the leader's heartbeats. */
 const HEARTBEAT_MS = 100
+const MIB = 1024 * 1024
 
 const milliseconds = z.int('expected whole milliseconds').min(1)
 const count = z.int('expected a whole number').min(1)
@@ -118,18 +119,23 @@ export const configSchema = z
       .strictObject({
         heartbeatMs: milliseconds.optional(),
         electionTimeoutMs: milliseconds.default(300),
+        // The largest entry of any leader must fit in.
+        segmentBytes: count
+          .min(4 * MIB, 'expected at least 4194304 (4 MiB)')
+          .max(1024 * MIB, 'expected at most 1073741824 (1 GiB)')
+          .optional(),
       })
       // A file that sets only a short election timeout stays valid.
-      .transform(({ heartbeatMs, electionTimeoutMs }) => ({
-        heartbeatMs: heartbeatMs ?? Math.min(HEARTBEAT_MS, Math.floor(electionTimeoutMs / 3)),
-        electionTimeoutMs,
+      .transform(({ heartbeatMs, ...rest }) => ({
+        heartbeatMs: heartbeatMs ?? Math.min(HEARTBEAT_MS, Math.floor(rest.electionTimeoutMs / 3)),
+        ...rest,
       }))
       .prefault({}),
     snapshots: z
       .strictObject({
-        bytes: count.default(64 * 1024 * 1024),
+        bytes: count.default(64 * MIB),
         entries: count.default(250_000),
-        tailBytes: count.default(16 * 1024 * 1024),
+        tailBytes: count.default(16 * MIB),
         tailEntries: count.default(50_000),
       })
       .prefault({}),

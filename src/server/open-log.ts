@@ -38,7 +38,7 @@ export async function openLog(config: ServerConfig, seams: ChosenSeams, given: G
     network: seams.network,
     seed: drawSeed(seams),
     randomFill: seams.randomFill,
-    options: { ...config.raft, ...snapshotTuning(config), ...seams.tuning },
+    options: { ...tuningOf(config), ...seams.tuning },
     tap: seams.tap,
     protocolMinor: seams.protocolMinor,
     ...given,
@@ -73,7 +73,8 @@ function etcdOptions(config: ServerConfig): Configured {
   }
 }
 
-function snapshotTuning({ snapshots }: ServerConfig): Partial<ReplicaTuning> {
+function tuningOf({ raft, snapshots }: ServerConfig): Partial<ReplicaTuning> {
+  const { segmentBytes: segmentBytesMax, ...timing } = raft
   const { bytes, entries, tailBytes, tailEntries } = snapshots
-  return { snapshotBytes: bytes, snapshotEntries: entries, tailBytes, tailEntries }
+  return { ...timing, segmentBytesMax, snapshotBytes: bytes, snapshotEntries: entries, tailBytes, tailEntries }
 }

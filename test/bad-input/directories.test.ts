@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto'
-import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { expect, test } from 'vitest'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { asCluster, BOTH, Decisions, newTxid } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { concordat } from '../support/program.support.ts'
+import { concordat, SMALL_LOG } from '../support/program.support.ts'
 
 /** Every file of a directory with the hash of its bytes. Locks come and go with every start. */
 function snapshot(directory: string): Record<string, string> {
@@ -43,6 +43,17 @@ async function workingFleet(size = 3): Promise<{ fleet: Fleet; decisions: Decisi
   }
   return { fleet, decisions, goesOn }
 }
+
+test('the files of the log have the configured size, and a log opens whole after that was changed', async () => {
+  const { fleet, goesOn } = await workingFleet(1)
+  await fleet.end(1, 'SIGTERM')
+  const segments = readdirSync(fleet.dataOf(1)).filter((name) => name.endsWith('.wal'))
+  const sizes = new Set(segments.map((name) => statSync(join(fleet.dataOf(1), name)).size))
+  expect([...sizes]).toEqual([SMALL_LOG.raft.segmentBytes])
+  fleet.rewrite(1, { raft: {} })
+  fleet.start(1)
+  await goesOn()
+})
 
 test("a node does not start with another node's directory, and leaves it as it is", async () => {
   const { fleet, goesOn } = await workingFleet()

@@ -9,7 +9,7 @@ import type { ServiceOrders } from '../participants/booking-service.ts'
 import type { PurseOrders } from '../participants/purse-service.ts'
 import type { Banks } from '../support/banks.support.ts'
 import { javascriptOf } from '../support/javascript.support.ts'
-import { plainEnvironment, quickProgram } from '../support/program.support.ts'
+import { plainEnvironment, quickProgram, SMALL_LOG } from '../support/program.support.ts'
 import type { JoinedServiceOrders } from './joined-service.ts'
 import type { Orders } from './orders.ts'
 
@@ -38,7 +38,7 @@ export function makeFleet(directory: string, at: Addresses, banks: Banks, orders
   return new Coordinators({
     directory,
     addresses: at.coordinators,
-    config: fleetConfig(banks, at.savings),
+    config: { ...SMALL_LOG, ...fleetConfig(banks, at.savings) },
     program: quickProgram(),
     env: { ...plainEnvironment(), ...orders.environmentOf('coordinator') },
   })

@@ -6,7 +6,7 @@ import {
   storeProcess,
   storeStatus,
 } from '../../src/localfleet/index.ts'
-import { plainEnvironment, program, programInModules, quickProgram } from '../support/program.support.ts'
+import { plainEnvironment, program, programInModules, quickProgram, SMALL_LOG } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 import type { StoreAddress } from './messages.ts'
 
@@ -26,7 +26,7 @@ export class HistoryProcesses {
     const addresses = free.slice(0, COORDINATORS)
     this.stores = STORES.map((name, at) => ({ name, address: free[COORDINATORS + at]! }))
     const env = plainEnvironment()
-    const config = { cluster: CLUSTER, participants: STORES }
+    const config = { cluster: CLUSTER, participants: STORES, ...SMALL_LOG }
     this.coordinators = new Coordinators({ directory, addresses, config, program: quickProgram(), env })
     const main = participantFlags.length === 0 ? program() : programInModules()
     const shared = { cluster: CLUSTER, coordinators: addresses, limits: { lockTimeoutMs: LOCK_TIMEOUT_MS } }

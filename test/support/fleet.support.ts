@@ -11,7 +11,7 @@ import { askLeader, type NodeStatus, type ServerConfigInput } from '../../src/se
 import { tcpNetwork } from '../../src/transport/index.ts'
 import type { Knowledge } from '../../src/txn/index.ts'
 import { atEndOfFile } from './end-of-file.support.ts'
-import { type CommandEnd, concordat, plainEnvironment, quickProgram } from './program.support.ts'
+import { type CommandEnd, concordat, plainEnvironment, quickProgram, SMALL_LOG } from './program.support.ts'
 import { until } from './waiting.support.ts'
 
 /** What differs from a plain fleet of three without databases. */
@@ -98,7 +98,7 @@ export class Fleet {
       directory,
       addresses,
       firstId,
-      config: { cluster, resolver: { scanMs: 500, graceMs: 500 }, ...config },
+      config: { cluster, resolver: { scanMs: 500, graceMs: 500 }, ...SMALL_LOG, ...config },
       program: quickProgram(),
       env: { ...plainEnvironment(), ...env },
     })

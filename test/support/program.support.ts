@@ -47,6 +47,9 @@ export function quickProgram(): readonly string[] {
       format: 'cjs',
       platform: 'node',
       target: 'node20.19',
+      minifyWhitespace: true,
+      lineLimit: 160,
+      legalComments: 'none',
       external: ['lmdb', 'mysql2', 'mysql2/*', 'pg', 'postgres'],
       // Scripts with a code cache have no import().
       supported: { 'dynamic-import': false },
@@ -60,6 +63,9 @@ export function quickProgram(): readonly string[] {
   }
   return [join(root, 'test/support/quick-start.cjs'), QUICK]
 }
+
+/** Configuration for those processes. A new coordinator writes three files of its log to the disk, 48 MiB by default. */
+export const SMALL_LOG = { raft: { segmentBytes: 4 * 1024 * 1024 } } as const
 
 /** The same program with each module in a file of its own: what Node loads before it (`--import`) can change parts of it. */
 export function programInModules(): string {
