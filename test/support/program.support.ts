@@ -31,8 +31,8 @@ export function program(): string {
 }
 
 /**
- * The same program for processes that tests start by the hundred, as arguments for Node: one file, made of the built modules, that
- * starts with half the work.
+ * The same program for processes that tests start by the hundred, as arguments for Node: one file, made of the built modules and the
+ * drivers, that starts with half the work.
  */
 export function quickProgram(): readonly string[] {
   program()
@@ -50,7 +50,7 @@ export function quickProgram(): readonly string[] {
       minifyWhitespace: true,
       lineLimit: 160,
       legalComments: 'none',
-      external: ['lmdb', 'mysql2', 'mysql2/*', 'pg', 'postgres'],
+      external: ['lmdb', 'pg-native', 'postgres'],
       // Scripts with a code cache have no import().
       supported: { 'dynamic-import': false },
       define: { 'import.meta.url': 'moduleUrl' },

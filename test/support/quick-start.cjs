@@ -5,6 +5,9 @@ const { createRequire } = require('node:module')
 const { dirname } = require('node:path')
 const { Script } = require('node:vm')
 
+// As from Node 21 on. Without it `pg` loads all of fetch() to find out where it runs.
+globalThis.navigator ??= { userAgent: `Node.js/${process.versions.node}` }
+
 process.argv.splice(1, 1)
 const [, program] = process.argv
 const cache = `${program}.cache`
