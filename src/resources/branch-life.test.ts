@@ -82,3 +82,17 @@ test('P8: a session that never answers a rollback is closed', async () => {
   expect(silent.discard).toHaveBeenCalledOnce()
   expect(await ended).toEqual({ kind: 'done' })
 })
+
+test('P8: a session that never answers a one-phase commit is closed 30 s after its caller stopped waiting', async () => {
+  const [clock, silent] = [new VirtualClock(), session()]
+  const branch = branchOf(clock, silent, deferred<PooledSession>().promise, {
+    commitOnePhase: () => deferred().promise,
+  })
+  const ended = branch.commitOnePhase(60_000).catch((error: unknown) => error)
+  await settle()
+  await clock.advance(89_000)
+  expect(silent.discard).not.toHaveBeenCalled()
+  await clock.advance(1_000)
+  expect(silent.discard).toHaveBeenCalledOnce()
+  expect(await ended).toMatchObject({ code: 'BRANCH_OUTCOME_UNKNOWN' })
+})

@@ -21,7 +21,7 @@ const ABORT_WAIT_MS = 500
 /** How long an abort waits for the answer to a PREPARE that is under way. */
 const PREPARE_WAIT_MS = 2_000
 
-/** After this time without an answer to phase two or to a rollback, the session counts as lost. */
+/** After this time without an answer to a commit or a rollback, the session counts as lost. */
 const END_MS_MAX = 30_000
 
 /** How long a session that can't be closed is kept: more than twice as long as a command to end its statement may take. */
@@ -170,7 +170,7 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     return this.#prepared
   }
 
-  async commitOnePhase(): Promise<void> {
+  async commitOnePhase(waitMs?: number): Promise<void> {
     const held = this.#held
     if (held === undefined || this.#prepared !== undefined || this.#settled !== undefined) {
       throw new BranchEndedError(this.gid)
@@ -182,7 +182,7 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
       await this.#rollBack()
       throw new BranchAbortedError(this.gid, { cause: spoilt })
     }
-    const failure = await this.#commitOnePhaseIn(held)
+    const failure = await this.#commitOnePhaseIn(held, waitMs)
     this.#release()
     if (failure !== undefined) throw failure
   }
@@ -246,9 +246,10 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     return vote
   }
 
-  async #commitOnePhaseIn(held: Session): Promise<Error | undefined> {
+  async #commitOnePhaseIn(held: Session, waitMs: number | undefined): Promise<Error | undefined> {
     try {
-      return await this.#steps.commitOnePhase(held)
+      const answer = this.#steps.commitOnePhase(held)
+      return await (waitMs === undefined ? answer : this.#inTime(answer, waitMs + END_MS_MAX))
     } catch (cause) {
       if (cause instanceof BranchAbortedError || this.#access.errors.provesNoCommit(cause)) {
         await this.#rollBack()
@@ -370,8 +371,8 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
   }
 
   /** P8: the socket to a machine that is gone reports nothing for many minutes, and would keep its place in the pool. */
-  #inTime<T>(answer: Promise<T>): Promise<T> {
-    return withinTime(this.#access.clock, END_MS_MAX, answer, () => new Error(`no answer within ${END_MS_MAX} ms`))
+  #inTime<T>(answer: Promise<T>, ms = END_MS_MAX): Promise<T> {
+    return withinTime(this.#access.clock, ms, answer, () => new Error(`no answer within ${ms} ms`))
   }
 
   #release(): void {

@@ -100,10 +100,11 @@ export interface BranchSession<Session> {
   /**
    * One-phase commit of a lone branch, without coordinator.
    *
+   * @param waitMs how long the caller waits. A session that is still silent 30 s later counts as lost. Default: no limit
    * @throws BranchAbortedError when it was rolled back instead
    * @throws BranchOutcomeUnknownError when the connection was lost while it committed
    */
-  commitOnePhase(): Promise<void>
+  commitOnePhase(waitMs?: number): Promise<void>
 
   /** Phase two after PREPARE. Repeats are harmless. @throws ResourceUnavailableError when it must be tried again */
   commit(): Promise<SettleResult>

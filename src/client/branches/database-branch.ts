@@ -99,7 +99,7 @@ export class DatabaseBranch implements Branch {
   async commitOnePhase(waitMs: number, clock: Clock): Promise<OnePhaseResult> {
     // From here on the database decides alone, and the client must not roll back.
     this.#phase = 'ended'
-    const committed = this.opening.then((session) => session.commitOnePhase())
+    const committed = this.opening.then((session) => session.commitOnePhase(waitMs))
     try {
       await withinTime(clock, waitMs, committed, () => new Error(`no answer within ${waitMs} ms`))
       return { kind: 'committed' }
