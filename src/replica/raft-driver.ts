@@ -2,6 +2,7 @@ import { assert, hit, isArmed, packed, toError, unreachable, withPoints } from '
 import {
   ENTRY_OVERHEAD_BYTES,
   type Entry,
+  entriesBytes,
   type Raft,
   type RaftEffect,
   type RaftEvent,
@@ -62,6 +63,8 @@ export class RaftDriver {
   #events: RaftEvent[] = []
   #proposals: Uint8Array[] = []
   #proposedBytes = 0
+  /** The leader's entries that this turn has taken. The storage gets them at its end. */
+  #takenBytes = 0
   #ticks = 0
   /** The newest durable write. Its completion covers all earlier ones. */
   #durable: WriteEffect | undefined
@@ -83,6 +86,11 @@ export class RaftDriver {
   tick(count: number): void {
     this.#ticks += count
     this.schedule()
+  }
+
+  /** Whether the disk has room for this proposal, after those that were accepted in this turn. */
+  fitsOnDisk(payload: Uint8Array): boolean {
+    return this.#options.storage.hasRoomFor(this.#proposedBytes + payload.length + ENTRY_OVERHEAD_BYTES)
   }
 
   /**
@@ -145,6 +153,7 @@ export class RaftDriver {
     if (durable !== undefined) step({ kind: 'written', writeId: durable.writeId, term: durable.term })
     const events = this.#events
     this.#events = []
+    this.#takenBytes = 0
     for (const event of events) {
       // Proposals accepted earlier are stepped before the transfer, so that they are not lost with the leadership.
       if (event.kind === 'transferLeadership') this.#stepProposals(step)
@@ -213,7 +222,10 @@ export class RaftDriver {
     const { applier, storage } = this.#options
     const { entries } = event.message
     if (entries.length === 0) return event
-    const taken = applier.hasRoom && !storage.reserveLow ? withOwnMemory(entries) : []
+    const bytes = this.#takenBytes + entriesBytes(entries)
+    const hasRoom = applier.hasRoom && storage.hasRoomFor(bytes)
+    if (hasRoom) this.#takenBytes = bytes
+    const taken = hasRoom ? withOwnMemory(entries) : []
     return { kind: 'receive', message: { ...event.message, entries: taken } }
   }
 

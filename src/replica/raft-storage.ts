@@ -94,9 +94,9 @@ export class RaftStorage {
     return this.#wal.spaceLow
   }
 
-  /** True when even the space reserved for decisions is nearly used up. */
-  get reserveLow(): boolean {
-    return this.#wal.reserveLow
+  /** False when entries of so many bytes would nearly use up even the space that is reserved for decisions. */
+  hasRoomFor(bytes: number): boolean {
+    return this.#wal.hasRoomFor(bytes)
   }
 
   /** The durable facts about this node's peers. */

@@ -221,8 +221,8 @@ export class Replica implements DecisionLog {
     if (!this.#applier.isLeading) return this.#refused('notLeader')
     const bytesMax = Math.min(PAYLOAD_BYTES_MAX, (this.#tuning.segmentBytesMax ?? Infinity) - SEGMENT_OVERHEAD_BYTES)
     if (payload.length > bytesMax) throw new ProposalTooLargeError(payload.length, bytesMax)
-    const { spaceLow, reserveLow } = this.#storage
-    if (reserveLow || (spaceLow && options.reserve !== true)) return this.#refused('diskFull')
+    const hasRoom = !this.#storage.spaceLow || (options.reserve === true && this.#driver.fitsOnDisk(payload))
+    if (!hasRoom) return this.#refused('diskFull')
     return this.#driver.propose(payload) ? { kind: 'accepted' } : this.#refused('backPressure')
   }
 

@@ -175,12 +175,15 @@ export class Wal {
   }
 
   /**
-   * Whether the reserve is nearly used up: less than half a segment is left, and there is no space for another one. The
-   * owner should now append only small, urgent records: when nothing is left, the log fails.
+   * Whether the owner may append so many more bytes. When there is no space for another segment, half a segment must be
+   * left before them, and a quarter after them. That rest is for small, urgent records: when nothing is left, the log
+   * fails.
    */
-  get reserveLow(): boolean {
+  hasRoomFor(bytes: number): boolean {
+    if (!this.#spares.low) return true
     const last = this.#segments.at(-1)!
-    return this.#spares.low && last.base + last.size - this.#endOfPending() < this.#segmentBytesMax / 2
+    const left = last.base + last.size - this.#endOfPending()
+    return left >= this.#segmentBytesMax / 2 && left - bytes >= this.#segmentBytesMax / 4
   }
 
   /**
