@@ -65,6 +65,10 @@ test('a path that is no directory is an error', async () => {
 test('a disk that has less room than the log may take is a warning', async () => {
   const greedy = { snapshots: { bytes: 1e18, tailBytes: 1 } }
   expect(worse(await checkMachine(configOf(folder(), greedy), Date.now()))).toEqual(['warning diskNearlyFull'])
+  // Larger than a configuration may say, so that no disk has room.
+  const config = configOf(folder())
+  const large = { ...config, raft: { ...config.raft, segmentBytes: 1e18 } }
+  expect(worse(await checkMachine(large, Date.now()))).toEqual(['warning diskNearlyFull'])
 })
 
 test('TLS files that are missing, or are no certificates, are errors; without an authority any client may connect', async () => {

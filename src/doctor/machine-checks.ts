@@ -10,7 +10,7 @@ import { type Finding, Findings } from './finding.ts'
 
 /** statfs types of tmpfs and ramfs. */
 const IN_MEMORY: ReadonlySet<number> = new Set([0x01021994, 0x858458f6])
-/** Space for log segments that are allocated in advance. */
+/** Space for the three log segments that are allocated in advance, at their default size. */
 export const AHEAD_BYTES = 50e6
 
 /** A data directory, and the demands on its disk. */
@@ -23,8 +23,9 @@ export interface DataDirectory {
 
 /** Checks a coordinator's disk and TLS files. */
 export async function checkMachine(config: ServerConfig, nowMs: number): Promise<readonly Finding[]> {
-  const { data, snapshots } = config
-  const growthBytes = snapshots.bytes + snapshots.tailBytes + AHEAD_BYTES
+  const { data, snapshots, raft } = config
+  const aheadBytes = raft.segmentBytes === undefined ? AHEAD_BYTES : 3 * raft.segmentBytes
+  const growthBytes = snapshots.bytes + snapshots.tailBytes + aheadBytes
   const judge: DataDirectory['judge'] = (times, findings) => judgeWrites(times, config, findings)
   // With a log in etcd, a coordinator writes nothing to its disk.
   const disk = config.log.kind === 'etcd' ? [] : await checkDisk({ data, growthBytes, judge })
