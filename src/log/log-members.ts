@@ -29,6 +29,8 @@ export interface LogMembersOptions {
 interface TransferRequest {
   /** Undefined: the node with the most complete log. */
   readonly to: NodeId | undefined
+  /** The leader that the caller wants replaced. A repeated request may reach its successor. */
+  readonly from?: NodeId | undefined
   /** How long the leader waits for an answer of that node. */
   readonly waitMs?: number
 }
@@ -55,9 +57,14 @@ export class LogMembers {
 
   /** @param to undefined: the node with the most complete log @throws LogMembersError */
   async transfer(to: NodeId | undefined, timeoutMs: number): Promise<void> {
-    const { clock } = this.#options
+    const { clock, replica } = this.#options
     const deadlineMs = clock.monotonicMs() + timeoutMs
-    await this.#request('transfer', () => ({ to, waitMs: deadlineMs - clock.monotonicMs() }), deadlineMs)
+    let from: NodeId | undefined
+    const question = (): TransferRequest => {
+      from ??= replica.leader
+      return { to, from, waitMs: deadlineMs - clock.monotonicMs() }
+    }
+    await this.#request('transfer', question, deadlineMs)
   }
 
   /** Carries out a request of another node. @returns JSON */
@@ -71,26 +78,35 @@ export class LogMembers {
   }
 
   /** A leader refuses a voter that has not answered it yet, as after an election or that voter's start. So it waits. */
-  async #transferHere({ to, waitMs = 0 }: TransferRequest): Promise<void> {
+  async #transferHere({ to, from, waitMs = 0 }: TransferRequest): Promise<void> {
     const { replica, clock, isLeading, isStopped } = this.#options
     const deadlineMs = clock.monotonicMs() + waitMs
-    while (to === undefined || to !== replica.leader || !isLeading()) {
+    const isDone = (): boolean =>
+      to === undefined ? (from ?? replica.leader) !== replica.leader : to === replica.leader
+    while (!isLeading() || !isDone()) {
       try {
         await replica.transferLeadership(to)
         return
       } catch (error) {
-        const isSilent = error instanceof TransferFailedError && error.reason === 'noTarget' && this.#hasVoter(to)
-        if (!isSilent || clock.monotonicMs() >= deadlineMs || isStopped()) throw error
+        if (!this.#isSilent(to, error) || clock.monotonicMs() >= deadlineMs || isStopped()) throw error
       }
       await sleep(clock, RETRY_MS)
     }
   }
 
-  /** Whether `node`, or else any node but the leader, is a voter. */
-  #hasVoter(node: NodeId | undefined): boolean {
+  /** Whether a transfer failed only because `to`, or else each other voter, does not answer. */
+  #isSilent(to: NodeId | undefined, error: unknown): boolean {
+    if (!(error instanceof TransferFailedError)) return false
     const { replica } = this.#options
-    const voters = replica.members().members.filter(({ role }) => role === 'voter')
-    return voters.some(({ nodeId }) => (node === undefined ? nodeId !== replica.leader : nodeId === node))
+    const targets = replica
+      .members()
+      .members.filter(
+        ({ nodeId, role }) => role === 'voter' && (to === undefined ? nodeId !== replica.leader : nodeId === to),
+      )
+    if (error.reason === 'noTarget') return targets.length > 0
+    return (
+      error.reason === 'unfit' && targets.some(({ problems }) => problems?.some(({ kind }) => kind === 'unreachable'))
+    )
   }
 
   #change(request: MembersRequest, deadlineMs: number): Promise<void> {

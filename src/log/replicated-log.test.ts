@@ -1,11 +1,13 @@
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, expect, test } from 'vitest'
-import { InvalidOptionsError, silentLogger, systemClock, waitAtMost } from '../base/index.ts'
+import { afterEach, expect, test, vi } from 'vitest'
+import { awake, InvalidOptionsError, parseNodeId, silentLogger, systemClock, waitAtMost } from '../base/index.ts'
 import { isLongRun } from '../base/testing/extent.ts'
 import { freePorts } from '../localdb/free-ports.ts'
+import { TransferFailedError } from '../replica/index.ts'
 import { LogMembersError, type LogOptions, LogStoppedError, LogUnavailableError, ReplicatedLog } from './index.ts'
+import { LogMembers } from './log-members.ts'
 
 type Command = { readonly push: string } | { readonly bad: true }
 
@@ -62,6 +64,10 @@ async function stop(node: number): Promise<void> {
   running.delete(node)
 }
 
+function hasSnapshot(node: number): boolean {
+  return readdirSync(join(folder, `${node}`, 'snapshots')).some((name) => name.endsWith('.snap'))
+}
+
 /** Opens a log of so many nodes. */
 async function open(count: number, more: Partial<LogOptions<never, never, never>> = {}): Promise<ListNode[]> {
   const ports = await freePorts(count)
@@ -116,6 +122,30 @@ test('a transfer waits for a voter that has not answered the leader yet, but not
   await expect.poll(() => log.leader).toBe(3)
 })
 
+test('a transfer waits for a voter that the others report as unreachable', async () => {
+  const unreachable = [{ nodeId: 3, role: 'voter', problems: [{ kind: 'unreachable' }] }]
+  const transferLeadership = vi.fn().mockRejectedValueOnce(new TransferFailedError('unfit'))
+  const replica = { leader: 1, members: () => ({ members: unreachable }), transferLeadership }
+  const options = { replica, clock: systemClock, isLeading: () => true, isStopped: () => false }
+  await awake(systemClock, () => new LogMembers(options as never).transfer(parseNodeId(3), 60_000))
+  expect(transferLeadership).toHaveBeenCalledTimes(2)
+})
+
+test('a transfer to any node, asked of a follower, changes the leader once', async () => {
+  const nodes = await open(3, { electionTimeoutMs: 3_000 })
+  await nodes[0]!.log.propose({ push: 'a' })
+  for (let round = 0; round < 3; round++) {
+    await Promise.all(nodes.map(({ log }) => log.readBarrier()))
+    const before = nodes.find(({ log }) => log.isLeader)!
+    const { term } = before.log.status()
+    // The first of the followers takes over, and the other one does not.
+    const asking = nodes.filter((node) => node !== before)[round % 2]!
+    await asking.log.transferLeadership(undefined, { timeoutMs: 20_000 })
+    await asking.log.readBarrier()
+    expect([before.log.isLeader, asking.log.status().term]).toEqual([false, term + 1])
+  }
+})
+
 test('a single node refuses a transfer at once', async () => {
   const [node] = await open(1)
   await expect(node!.log.transferLeadership(undefined, { timeoutMs: 3_600_000 })).rejects.toThrow('no live voter')
@@ -124,7 +154,8 @@ test('a single node refuses a transfer at once', async () => {
 test('after a restart of all nodes the state is there, from snapshot and log', async () => {
   const nodes = await open(3, { snapshotEntries: 20 })
   for (let at = 0; at < 50; at++) await nodes[at % 3]!.log.propose({ push: `${at}` })
-  await expect.poll(() => existsSync(join(folder, '1'))).toBe(true)
+  // A node that stops gives up the snapshot that it is writing.
+  await expect.poll(() => [1, 2, 3].map(hasSnapshot)).toEqual([true, true, true])
   for (const node of [1, 2, 3]) await stop(node)
   const again = await Promise.all([1, 2, 3].map((node) => start(node)))
   const { list } = await again[1]!.log.propose({ push: 'after' })
