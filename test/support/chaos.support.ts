@@ -27,14 +27,25 @@ interface RandomKills {
   readonly counts: { kills: number }
 }
 
-/** Kills a random participant, and every fifth time the leader, until the killer is stopped or the test ends. */
+/**
+ * Kills a random participant, and every fifth time the leader, until the killer is stopped or the test ends.
+ * The killer fails when a process has ended by itself.
+ */
 export function killAtRandom({ fleet, participants, prng, pauseMs, counts }: RandomKills): Killer {
-  const killer = new Killer({ victims: [...fleet.processes, ...participants] })
+  const killed = new Set<Victim>()
+  const onFault = (fault: 'kill' | 'start', victim: Victim): void => {
+    if (fault === 'kill' ? !victim.isRunning : !killed.delete(victim)) throw new Error(`${victim.name} ended by itself`)
+    if (fault === 'kill') killed.add(victim)
+  }
+  const killer = new Killer({ victims: [...fleet.processes, ...participants], onFault })
   onTestFinished(() => killer.stop())
   killer.repeat(pauseMs, async () => {
     counts.kills += 1
-    if (counts.kills % 5 === 0) await killer.bounce(await fleet.leaderProcess(), 500)
-    else await killer.bounce(prng.pick(participants), prng.below(500))
+    if (counts.kills % 5 !== 0) return killer.bounce(prng.pick(participants), prng.below(500))
+    // Participants are also killed while this coordinator is down, or starts.
+    const leader = await fleet.leaderProcess()
+    await killer.kill(leader)
+    killer.startLater(leader, 500, () => {})
   })
   return killer
 }
