@@ -145,7 +145,7 @@ test('a client configured for another cluster is told so, with both names, and n
 })
 
 test('a coordinator of another cluster that is pointed at our ports joins nothing and changes nothing', async () => {
-  const ours = await Fleet.start()
+  const ours = await Fleet.start({ isSteady: true })
   const decisions = new Decisions(ours)
   const port = ours.port()
   const foreign = await Fleet.prepare({ size: 1, cluster: 'other' })

@@ -31,9 +31,8 @@ function jsonError(stdout: string): unknown {
 }
 
 test('status shows every coordinator side by side, those that do not answer too', async () => {
-  const fleet = await Fleet.start()
+  const fleet = await Fleet.start({ isSteady: true })
   const { node: leader } = await fleet.leader()
-  await fleet.whole()
   const port = fleet.port()
   expect(await port.commit({ clusterId, txid: newTxid(), timeoutMs: 5_000, branches: BOTH })).toMatchObject({
     outcome: { kind: 'committed' },
@@ -74,9 +73,8 @@ test('status shows every coordinator side by side, those that do not answer too'
 })
 
 test('status of followers alone names the leader, and does not say that there is none', async () => {
-  const fleet = await Fleet.start()
+  const fleet = await Fleet.start({ isSteady: true })
   const { node: leader } = await fleet.leader()
-  await fleet.whole()
   const followers = fleet.ids.filter((id) => id !== leader).map((id) => fleet.addressOf(id))
   for (const asked of [followers.slice(0, 1), followers]) {
     const { code, stdout } = await concordat(['status', '--coordinators', asked.join(',')])
@@ -93,7 +91,7 @@ test('a coordinator without databases says once at its start that what is in dou
 })
 
 test('outcome tells what became of a transaction; --settle decides an unknown one', async () => {
-  const fleet = await Fleet.start()
+  const fleet = await Fleet.start({ isSteady: true })
   const port = fleet.port()
   const [committed, aborted, unknown] = [newTxid(), newTxid(), newTxid()]
   await port.commit({ clusterId, txid: committed, timeoutMs: 5_000, branches: BOTH })
@@ -120,7 +118,7 @@ test('outcome tells what became of a transaction; --settle decides an unknown on
 })
 
 test('list shows what is open and hides what is done; --state and --limit choose', async () => {
-  const fleet = await Fleet.start()
+  const fleet = await Fleet.start({ isSteady: true })
   const port = fleet.port()
   expect(await ask(fleet, 'list')).toEqual({ code: 0, stdout: 'No such transactions.\n', stderr: '' })
   const [first, second, done] = [newTxid(), newTxid(), newTxid()]
@@ -149,7 +147,7 @@ test('list shows what is open and hides what is done; --state and --limit choose
 })
 
 test('the coordinators may come from the environment, and any one of them leads to the leader', async () => {
-  const fleet = await Fleet.start()
+  const fleet = await Fleet.start({ isSteady: true })
   const txid = newTxid()
   await fleet.port().commit({ clusterId, txid, timeoutMs: 5_000, branches: BOTH })
   const env = { CONCORDAT_COORDINATORS: fleet.addresses.toReversed().join(' , ') }
@@ -157,7 +155,7 @@ test('the coordinators may come from the environment, and any one of them leads 
 })
 
 test('in-doubt and settle take a --timeout of minutes, although a leader waits for one at most', async () => {
-  const fleet = await Fleet.start()
+  const fleet = await Fleet.start({ isSteady: true })
   for (const command of [['in-doubt'], ['settle', newTxid()]]) {
     const end = await ask(fleet, ...command, '--timeout', '300000', '--json')
     expect(json(end)).toMatchObject({ cluster: clusterId })

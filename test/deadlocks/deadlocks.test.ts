@@ -60,7 +60,7 @@ class Application {
 /** A fleet that may ask both databases. */
 function startFleet(): Promise<Fleet> {
   const resources = NAMES.map((name, index) => ({ name, kind: 'postgres' as const, url: urls[index]! }))
-  return Fleet.start({ config: { resources, participants: ['accounts'] } })
+  return Fleet.start({ isSteady: true, config: { resources, participants: ['accounts'] } })
 }
 
 /** Resolves for all callers when so many have called it. */

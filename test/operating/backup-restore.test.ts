@@ -8,7 +8,7 @@ import { until } from '../support/waiting.support.ts'
 import { addVoter, operate, votersAre } from './operating.support.ts'
 
 test('a backup that was taken under load is restored onto a new fleet, which gives the same answers', async () => {
-  const old = await Fleet.start()
+  const old = await Fleet.start({ isSteady: true })
   const decisions = new Decisions(old)
   decisions.start(old.port(), 10)
   await until('there are decisions', () => decisions.answers.size > 300)

@@ -11,7 +11,7 @@ async function answered(fleet: Fleet): Promise<{ readonly code: number | null; r
 }
 
 test('a branch in doubt in a key-value store is listed with what it blocks, also while the participant is away', async () => {
-  const fleet = await Fleet.start()
+  const fleet = await Fleet.start({ isSteady: true })
   const concordat = new Concordat({ coordinators: fleet.addresses })
   onTestFinished(() => concordat.close())
   const stock = await KvProcess.start(fleet, 'stock')

@@ -74,7 +74,7 @@ async function answered(fleet: Fleet): Promise<InDoubtAnswer> {
 }
 
 test('in-doubt shows branches that were left behind, what is decided of them, and what they block, until they are settled', async () => {
-  const fleet = await Fleet.start({ config: { resources: resources(), resolver: NEVER } })
+  const fleet = await Fleet.start({ isSteady: true, config: { resources: resources(), resolver: NEVER } })
   const quiet = await fleet.operator('in-doubt')
   expect(quiet).toMatchObject({ code: 0, stderr: '' })
   expect(quiet.stdout).toMatch(/^No branch is in doubt\.\n/)

@@ -29,8 +29,7 @@ test.runIf(isLongRun)(
 )
 
 test('a node that would leave fewer living voters than decide is not removed, unless it is forced with a reason', async () => {
-  const fleet = await Fleet.start()
-  await fleet.whole()
+  const fleet = await Fleet.start({ isSteady: true })
   const { node: leader } = await fleet.leader()
   const [one, other] = fleet.ids.filter((id) => id !== leader)
   await fleet.kill(one!)

@@ -5,10 +5,9 @@ import { until } from '../support/waiting.support.ts'
 import { members, operate } from './operating.support.ts'
 
 test('a removed node that is started again is refused, and disturbs no other', async () => {
-  const fleet = await Fleet.start()
+  const fleet = await Fleet.start({ isSteady: true })
   const decisions = new Decisions(fleet)
   const port = fleet.port()
-  await fleet.whole()
   const { node: leader } = await fleet.leader()
   const gone = fleet.ids.find((id) => id !== leader)!
   await operate(fleet, 'members', 'remove', String(gone))

@@ -5,7 +5,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { type BranchId, makeGid, type Txid } from '../../src/base/index.ts'
 import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
-import type { ForceAnswer, InDoubtAnswer, NodeStatus, SettleAnswer } from '../../src/server/index.ts'
+import type { ForceAnswer, InDoubtAnswer, SettleAnswer } from '../../src/server/index.ts'
 import type { BranchRecord, Settlement } from '../../src/txn/index.ts'
 import { noMariadb } from '../support/banks.support.ts'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
@@ -104,7 +104,7 @@ async function inDoubt(fleet: Fleet): Promise<InDoubtAnswer> {
 }
 
 test('a branch is looked at, and ended as its transaction was decided; the book says who and why, also after a leader change', async () => {
-  const fleet = await Fleet.start({ config: { resources: resources().slice(0, 1), resolver: NEVER } })
+  const fleet = await Fleet.start({ isSteady: true, config: { resources: resources().slice(0, 1), resolver: NEVER } })
   const [committed, aborted, unknown] = [newTxid(), newTxid(), newTxid()]
   await leaveInPostgres(committed, 'Ann')
   await leaveInPostgres(aborted, 'Bob')
@@ -160,7 +160,7 @@ test('a branch is looked at, and ended as its transaction was decided; the book 
 })
 
 test('P1, P2: against its decision a branch is ended only when that is meant; it is shown as mixed until an operator acknowledges it', async () => {
-  const fleet = await Fleet.start({ config: { resources: resources().slice(0, 1), resolver: NEVER } })
+  const fleet = await Fleet.start({ isSteady: true, config: { resources: resources().slice(0, 1), resolver: NEVER } })
   const [committed, aborted] = [newTxid(), newTxid()]
   await leaveInPostgres(committed, 'Ann')
   await leaveInPostgres(aborted, 'Bob')
@@ -184,7 +184,7 @@ test('P1, P2: against its decision a branch is ended only when that is meant; it
 
   const { node: old } = await fleet.leader()
   await fleet.kill(old)
-  const { transactions } = (await fleet.leader(old)) as NodeStatus
+  const { transactions } = await fleet.steadyLeader()
   expect(transactions).toMatchObject({ heuristics: 2, settlements: 2 })
   expect(await operate(fleet, 'status')).toMatch(/2 orders by hand went against the decision/)
   const human = await operate(fleet, 'in-doubt')

@@ -7,7 +7,7 @@ import type { Txid } from '../../src/base/index.ts'
 import { systemClock } from '../../src/base/index.ts'
 import { RemoteCoordinators } from '../../src/client/index.ts'
 import { Coordinators, freePorts, type ProcessEnd, type ServerProcess } from '../../src/localfleet/index.ts'
-import { askLeader, type NodeStatus, type ServerConfigInput } from '../../src/server/index.ts'
+import { askLeader, askStatus, type NodeStatus, type ServerConfigInput } from '../../src/server/index.ts'
 import { tcpNetwork } from '../../src/transport/index.ts'
 import type { Knowledge } from '../../src/txn/index.ts'
 import { atEndOfFile } from './end-of-file.support.ts'
@@ -21,6 +21,8 @@ export interface FleetOptions {
   readonly firstId?: number
   readonly cluster?: string
   readonly config?: Partial<ServerConfigInput>
+  /** The leader keeps its place when a process or a disk stands still for two seconds; see `steadyLeader`. */
+  readonly isSteady?: boolean
   /** Environment of the coordinators, for secrets in their configuration. */
   readonly env?: Readonly<Record<string, string>>
   /** Where each coordinator listens; 127.0.0.1 for all when left out. */
@@ -28,6 +30,12 @@ export interface FleetOptions {
   /** A program that each coordinator is started through; see `start`. */
   readonly through?: (id: number) => readonly string[]
 }
+
+/** The configuration of a steady fleet's coordinators, except the first one. */
+const PATIENT = { raft: { ...SMALL_LOG.raft, electionTimeoutMs: 3_000 } } as const
+
+/** How long a status or a command's answer may take, in ms. Their defaults are too short for a busy machine. */
+const ANSWER_MS = 10_000
 
 /** By their options. */
 const idleFleets = new Map<string, Fleet>()
@@ -77,7 +85,8 @@ export class Fleet {
     chmodSync(fleet.#directory, 0o755)
     onTestFinished(({ task }) => fleet.#testFinished(task.result?.state === 'fail', key))
     fleet.startAll()
-    await fleet.leader()
+    if (options.isSteady === true) await fleet.steady()
+    else await fleet.leader()
     fleet.#isUntouched = true
     return fleet
   }
@@ -99,6 +108,7 @@ export class Fleet {
       addresses,
       firstId,
       config: { cluster, resolver: { scanMs: 500, graceMs: 500 }, ...SMALL_LOG, ...config },
+      configAt: (index) => (options.isSteady === true && index > 0 ? PATIENT : {}),
       program: quickProgram(),
       env: { ...plainEnvironment(), ...env },
     })
@@ -193,7 +203,8 @@ export class Fleet {
   /** Runs a command of an operator against this fleet. */
   operator(...args: readonly string[]): Promise<CommandEnd> {
     this.#isUntouched = false
-    return concordat([...args, '--coordinators', this.addresses.join(',')])
+    const patience = args.includes('--timeout') ? [] : ['--timeout', String(ANSWER_MS)]
+    return concordat([...args, ...patience, '--coordinators', this.addresses.join(',')])
   }
 
   startAll(): void {
@@ -233,12 +244,43 @@ export class Fleet {
 
   /** One coordinator's own view, or undefined when it does not answer. */
   status(id: number): Promise<NodeStatus | undefined> {
-    return this.#coordinators.status(id)
+    return askStatus(this.addressOf(id), { timeoutMs: ANSWER_MS }).catch(() => undefined)
   }
 
   /** The view of the coordinator that leads and serves, once there is one. `not`: one that is stopped or about to be. */
   leader(not?: number): Promise<NodeStatus> {
     return this.#coordinators.led(not)
+  }
+
+  /**
+   * Waits for a leader with a long election timeout, in a fleet with `isSteady`. The first coordinator has the usual short
+   * one, so that elections end soon. When it has won, it hands the leadership over. As a follower it deposes no leader,
+   * because the others refuse its pre-vote.
+   */
+  steadyLeader(): Promise<NodeStatus> {
+    return this.#transferUntil((node) => node !== this.ids[0], undefined)
+  }
+
+  /** Waits until a fleet with `isSteady` is whole, and all follow its steady leader. */
+  async steady(): Promise<void> {
+    await this.steadyLeader()
+    await this.whole()
+  }
+
+  /** Makes this coordinator the leader. */
+  transferTo(id: number): Promise<NodeStatus> {
+    return this.#transferUntil((node) => node === id, id)
+  }
+
+  #transferUntil(isWanted: (node: number) => boolean, to: number | undefined): Promise<NodeStatus> {
+    return until('the leadership is transferred', async () => {
+      const leader = await this.leader()
+      if (isWanted(leader.node)) return leader
+      // The leader refuses until its successor has answered it.
+      const question = { method: 'transfer', node: to } as const
+      await askLeader([this.addressOf(leader.node)], question, { timeoutMs: ANSWER_MS }).catch(() => {})
+      return undefined
+    })
   }
 
   /** Waits until every coordinator runs, and has applied all that the leader has. */

@@ -64,8 +64,7 @@ test('under mutual TLS a branch is ended by hand: the others say over TLS what t
   fleet.startAll()
   const [ca, cert, key] = ['authority.pem', 'client.pem', 'client-key.pem'].map(fixture) as [string, string, string]
   const flags = ['--tls-ca', ca, '--tls-cert', cert, '--tls-key', key, '--json']
-  const ask = (...args: readonly string[]) =>
-    concordat([...args, ...flags, '--coordinators', fleet.addresses.join(',')])
+  const ask = (...args: readonly string[]) => fleet.operator(...args, ...flags)
   await until('all have joined', async () => {
     const { code, stdout } = await ask('members', 'list')
     const { members = [] } = code === 0 ? JSON.parse(stdout) : {}
