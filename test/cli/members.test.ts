@@ -12,14 +12,15 @@ type Members = LeaderQuestions['members.list']['answer']
 const clusterId = asCluster('test')
 
 /** A fleet of three, and nodes that may be added to it. */
-async function startThree(guests: number): Promise<Fleet> {
-  const fleet = await Fleet.prepare({ size: 3 + guests })
+async function startThree(guests: number, { isSteady = false } = {}): Promise<Fleet> {
+  const fleet = await Fleet.prepare({ size: 3 + guests, isSteady })
   const members = [1, 2, 3].map((id) => ({ id, address: fleet.addressOf(id) }))
   for (const id of fleet.ids) {
     const join = id > 3
     fleet.rewrite(id, join ? { members, join, listen: fleet.addressOf(id) } : { members })
   }
   for (const { id } of members) fleet.start(id)
+  if (isSteady) await fleet.steadyLeader()
   await allAreThere(fleet)
   return fleet
 }
@@ -50,7 +51,7 @@ async function decide(fleet: Fleet): Promise<void> {
 }
 
 test('a node is added, catches up, votes, and another one is removed for good', async () => {
-  const fleet = await startThree(1)
+  const fleet = await startThree(1, { isSteady: true })
   await decide(fleet)
   fleet.start(4)
   await until('it runs', async () => (await fleet.status(4)) !== undefined)
@@ -76,7 +77,7 @@ test('a node is added, catches up, votes, and another one is removed for good', 
 })
 
 test('the address of another member is refused, and the id stays free', async () => {
-  const fleet = await startThree(1)
+  const fleet = await startThree(1, { isSteady: true })
   const taken = await ask(fleet, 'members', 'add', `4=${fleet.addressOf(2)}`)
   expect(taken.code).toBe(1)
   expect(taken.stderr).toMatch(/is the address of member 2\..*\[ADMIN_REFUSED: MEMBERS_ADDRESS_TAKEN\]/)
@@ -150,23 +151,24 @@ test.runIf(isLongRun)('five nodes lose two for good and are five again, with the
 })
 
 test('transfer makes another coordinator lead, the one that is named or the one that is furthest', async () => {
-  const fleet = await startThree(0)
+  const fleet = await startThree(0, { isSteady: true })
   const { node: leader } = await fleet.leader()
-  const to = fleet.ids.find((id) => id !== leader)!
+  // Not the first one, which would not be steady.
+  const to = fleet.ids.findLast((id) => id !== leader)!
   const moved = await ask(fleet, 'transfer', String(to))
   expect(moved).toEqual({ code: 0, stdout: `Node ${to} is now the leader.\n`, stderr: '' })
   expect(await fleet.leader()).toMatchObject({ node: to })
-  const { code, stdout } = await ask(fleet, 'transfer', '--json')
-  expect(code).toBe(0)
-  expect(JSON.parse(stdout).leader).not.toBe(to)
   const stranger = await ask(fleet, 'transfer', '77')
   expect(stranger.code).toBe(1)
   expect(stranger.stderr).toMatch(
     /node 77 can't lead because it is not a voter: it is not a member.*\[ADMIN_REFUSED: MEMBERS_UNKNOWN_MEMBER\]/,
   )
-  const { node: present } = await fleet.leader()
-  const same = await ask(fleet, 'transfer', String(present))
-  expect(same).toEqual({ code: 0, stdout: `Node ${present} is already the leader.\n`, stderr: '' })
+  const same = await ask(fleet, 'transfer', String(to))
+  expect(same).toEqual({ code: 0, stdout: `Node ${to} is already the leader.\n`, stderr: '' })
+  const { code, stdout } = await ask(fleet, 'transfer', '--json')
+  expect(code).toBe(0)
+  const { leader: present } = JSON.parse(stdout)
+  expect(present).not.toBe(to)
   const dead = fleet.ids.find((id) => id !== present)!
   await fleet.kill(dead)
   await until('it is known to be dead', async () => {
@@ -193,7 +195,10 @@ test('the list of members does not say that a killed node runs', async () => {
   const victim = (leader % 3) + 1
   const member = async () => (await fleet.leader()).members.find(({ node }) => node === victim)
   // Members report their health once a second, and the leader keeps the last report for five.
-  await until('it has reported', async () => (await fleet.leader()).uptimeMs > 2_500)
+  await until('it has reported', async () => {
+    const statuses = await Promise.all(fleet.ids.map((id) => fleet.status(id)))
+    return statuses.every((status) => status !== undefined && status.uptimeMs > 2_500)
+  })
   await fleet.kill(victim)
   await until('its last report meets those of the others', async () => (await member())?.problems?.length === 1)
   const { stdout } = await ask(fleet, 'members', 'list')
