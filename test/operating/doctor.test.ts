@@ -46,14 +46,15 @@ const worse = ({ findings }: DoctorReport): readonly string[] =>
     .map(({ level, what, subject }) => `${level} ${what} (${subject})`)
 
 test('a fleet and databases that are well: nothing but ok, exit code 0, and nothing was changed', async () => {
-  const fleet = await Fleet.start({ config: { resources: resources() } })
-  await fleet.whole()
+  const fleet = await Fleet.start({ isSteady: true, config: { resources: resources() } })
+  // The doctor judges the disk by the election timeout, and that of node 2 is long.
+  const id = 2
   // The node that runs there makes its next segments meanwhile.
-  const names = () => readdirSync(fleet.dataOf(1)).filter((name) => !/^\d+\.(wal|tmp)$/.test(name))
+  const names = () => readdirSync(fleet.dataOf(id)).filter((name) => !/^\d+\.(wal|tmp)$/.test(name))
   const before = names()
   // A member that has just started, on a busy machine, may be unfit to lead for a moment.
   const { code, found } = await until('the doctor finds nothing wrong', async () => {
-    const examined = await examine(fleet)
+    const examined = await examine(fleet, id)
     return worse(examined.found).length === 0 && examined
   })
   expect(code).toBe(0)
@@ -63,12 +64,12 @@ test('a fleet and databases that are well: nothing but ok, exit code 0, and noth
   expect(seen.filter((what) => DISK.includes(what))).toHaveLength(1)
   expect(names()).toEqual(before)
 
-  const human = await concordat(['doctor', '--config', fleet.configOf(1)])
+  const human = await concordat(['doctor', '--config', fleet.configOf(id)])
   expect(human).toMatchObject({ code: 0, stderr: '' })
   expect(human.stdout).toMatch(/^database flights$/m)
   expect(human.stdout).toMatch(/3 of 3 voters answer/)
   expect(human.stdout).toMatch(/\n\d+ ok, [01] warnings?, 0 errors\n$/)
-  const quiet = await concordat(['doctor', '--config', fleet.configOf(1), '--quiet'])
+  const quiet = await concordat(['doctor', '--config', fleet.configOf(id), '--quiet'])
   expect(quiet.stdout).toMatch(/\d+ ok, [01] warnings?, 0 errors\n$/)
   expect(quiet.stdout).not.toMatch(/3 of 3 voters answer/)
 })
@@ -88,6 +89,9 @@ test('problems are reported with advice, and end with 1; the password appears no
   await fleet.leader()
   await fleet.whole()
   await fleet.kill(2)
+  await until('node 1 has tried its databases', async () =>
+    (await fleet.status(1))?.resources.some(({ error }) => error !== undefined),
+  )
   const { code, found } = await examine(fleet)
   expect(code).toBe(1)
   expect(found.ok).toBe(false)
