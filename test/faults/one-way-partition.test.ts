@@ -37,7 +37,8 @@ test.skipIf(obstacle !== undefined)(
     for (const id of others) net.cut(leader, id)
     const next = await world.leader(leader)
     expect(next.term).toBeGreaterThan(term)
-    expect(await world.decides(others)).toBe(true)
+    // Two nodes have no leader while one of them stands still, and the command does not wait for an election.
+    await until('the others decide', () => world.decides(others))
     await until('the old leader knows that it leads no more', async () => {
       const status = await world.status(leader)
       return status?.serving === false
@@ -52,10 +53,9 @@ test.skipIf(obstacle !== undefined)(
 
 async function withLeader() {
   const world = await CutFleet.start()
-  const { node: leader, term } = await world.leader()
-  await until('every node is connected', async () => {
-    const { members } = await world.leader()
-    return members.every(({ connected, lag }) => connected && lag === 0)
+  const { node: leader, term } = await until('every node is connected', async () => {
+    const status = await world.leader()
+    return status.members.every(({ connected, lag }) => connected && lag === 0) && status
   })
   return { world, net: world.net, fleet: world.fleet, leader, term }
 }

@@ -9,9 +9,14 @@ import { pause, until } from '../support/waiting.support.ts'
 
 test('three coordinators elect one leader, and all of them agree who it is', async () => {
   const fleet = await Fleet.start()
-  const leader = await fleet.leader()
   await fleet.whole()
-  const statuses = await Promise.all(fleet.ids.map((id) => fleet.status(id)))
+  // A busy machine may cause another election at any time.
+  const { leader, statuses } = await until('no election is under way', async () => {
+    const leader = await fleet.leader()
+    const statuses = await Promise.all(fleet.ids.map((id) => fleet.status(id)))
+    const isCalm = statuses.every((status) => status?.term === leader.term && status.leader !== undefined)
+    return isCalm && { leader, statuses }
+  })
   expect(statuses.map((status) => status?.leader)).toEqual([leader.node, leader.node, leader.node])
   expect(statuses.filter((status) => status?.serving)).toHaveLength(1)
   expect(new Set(statuses.map((status) => status?.term)).size).toBe(1)
@@ -36,9 +41,13 @@ test('P2, P3: what was answered before, during and after kill -9 of the leader h
     const { node } = await fleet.leader()
     if (!asked.has(node)) await decisions.holdAtLeader(port)
     asked.add(node)
-    for (const id of fleet.ids) fleet.start(id)
+    fleet.startAll()
     await fleet.whole()
-    if (asked.size < 3) await fleet.kill((await fleet.leader()).node)
+    const [next] = fleet.ids.filter((id) => !asked.has(id))
+    if (next === undefined) break
+    // Two nodes could win all elections between them.
+    await fleet.kill(node)
+    await fleet.transferTo(next)
   }
   expect([...asked].sort()).toEqual([1, 2, 3])
 })
@@ -67,6 +76,7 @@ test('P6, P8: one of three decides nothing and says so; with a second one back i
   const port = fleet.port()
   const decisions = new Decisions(fleet)
   for (let i = 0; i < 20; i++) await decisions.decide(port, 60_000)
+  await fleet.whole()
   const { node: leader } = await fleet.leader()
   const survivor = fleet.ids.find((id) => id !== leader)!
   await fleet.kill(...fleet.ids.filter((id) => id !== survivor))

@@ -14,14 +14,20 @@ test('a planned restart of each node in turn under load loses no request', async
   decisions.start(port, 20)
   let handedOver = 0
   for (let round = 0; round < ROUNDS; round++) {
-    for (const id of fleet.ids) {
+    const left = new Set(fleet.ids)
+    while (left.size > 0) {
       await fleet.whole()
-      if ((await fleet.leader()).node === id) handedOver++
+      const { node: leader } = await fleet.leader()
+      // The leader goes first: in a fixed order the leadership may move to a node that has had its turn.
+      const id = left.size === fleet.ids.length ? leader : Math.min(...left)
+      left.delete(id)
+      if (leader === id) handedOver++
       expect(await fleet.end(id, 'SIGTERM')).toEqual({ code: 0, signal: null })
       fleet.start(id)
     }
   }
   await fleet.whole()
+  await until('there are enough decisions', () => decisions.answers.size > 200)
   await decisions.stop()
   const unanswered = [...decisions.answers.values()].filter(
     (reply) => reply.kind === 'refused' || !['committed', 'aborted'].includes(reply.outcome.kind),

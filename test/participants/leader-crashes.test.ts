@@ -87,7 +87,8 @@ test('P8: with a majority of the coordinators lost, branches stay in doubt and t
   expect(open.flat().map(({ state }) => state)).toEqual(['inDoubt', 'inDoubt'])
   expect((await fleet.operator('outcome', trip.txid, '--timeout', '1000')).code).toBe(3)
 
-  fleet.start(leader)
+  // Another coordinator may have led by then.
+  fleet.start(fleet.ids.find((id) => fleet.pidOf(id) === orders.taken('coordinator')?.pid)!)
   const booked = await trip.booked()
   expect([0, 2]).toContain(booked)
   expect(await fleet.outcome(trip.txid)).toMatchObject({ kind: booked === 2 ? 'committed' : 'aborted' })
