@@ -6,7 +6,7 @@ export interface ApplicationOrders {
   readonly timeoutMs: number
   /** Which service, where, and what to ask of it. */
   readonly calls: readonly { readonly name: string; readonly url: string; readonly seat: string }[]
-  /** Where it kills itself. */
+  /** Where it dies. After its commit request the test kills it. */
   readonly die: 'beforeCommit' | 'afterCommitRequest'
 }
 
@@ -26,7 +26,5 @@ await concordat.transaction(async (tx) => {
   }
   console.log(tx.txid)
   if (die === 'beforeCommit') await kill()
-  // The request has left by then, and the services are still busy with PREPARE.
-  else setTimeout(kill, 300)
 })
 console.log('the application survived its crash point')

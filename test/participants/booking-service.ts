@@ -5,7 +5,8 @@ import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { armFromEnvironment } from '../../src/cli/armed-failpoint.ts'
+import { armFailpoints } from '../../src/base/index.ts'
+import { armFromEnvironment, dieOrWait } from '../../src/cli/armed-failpoint.ts'
 import { BRANCH_HEADER, ConcordatError, participant } from '../../src/participant/index.ts'
 
 /** What a test tells an instance. */
@@ -20,7 +21,9 @@ export interface ServiceOrders {
   /** What all instances share: `aside` and `booked` hold a file for each branch, `calls` a line for each handler's call. */
   readonly store: string
   readonly prepareMs?: number
-  /** Where it kills itself: amid PREPARE, so long after its vote, or at the first `commit`. */
+  /** It votes only when the store has the file `vote`. */
+  readonly holdsVote?: boolean
+  /** Where it kills itself: amid PREPARE, when it has sent its vote, or at the first `commit`. */
   readonly die?: 'inPrepare' | 'afterVote' | 'inCommit' | undefined
 }
 
@@ -41,6 +44,12 @@ function kill(): Promise<never> {
   return new Promise(() => {})
 }
 
+if (die === 'afterVote') {
+  armFailpoints((hit) => {
+    if (hit.name === 'service.vote.sent') dieOrWait(hit, [], '')
+  })
+}
+
 function unlessMissing(error: NodeJS.ErrnoException): void {
   if (error.code !== 'ENOENT') throw error
 }
@@ -53,11 +62,10 @@ const taking = await participant({
   async prepare({ gid }) {
     noteCall('prepare', gid)
     if (orders.prepareMs !== undefined) await pause(orders.prepareMs)
+    while (orders.holdsVote === true && !existsSync(join(store, 'vote'))) await pause(20)
     if (die === 'inPrepare') await kill()
     const seat = await readFile(aside(gid), 'utf8')
     if (seat === 'taken') throw new Error('the seat is taken')
-    // The vote is on disk and on its way long before.
-    if (die === 'afterVote') setTimeout(kill, 200)
     return seat === 'look' ? 'readOnly' : undefined
   },
   async commit({ gid }) {

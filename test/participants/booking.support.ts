@@ -6,6 +6,7 @@ import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import type { OpenBranchView } from '../../src/participant/index.ts'
 import type { Fleet } from '../support/fleet.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
+import { until } from '../support/waiting.support.ts'
 import type { ApplicationOrders } from './booking-application.ts'
 import type { ServiceOrders } from './booking-service.ts'
 
@@ -13,7 +14,7 @@ const SERVICE = fileURLToPath(new URL('./booking-service.ts', import.meta.url))
 const APPLICATION = fileURLToPath(new URL('./booking-application.ts', import.meta.url))
 
 /** What differs from an instance that does its work. */
-export type InstanceOrders = Pick<ServiceOrders, 'prepareMs' | 'die'>
+export type InstanceOrders = Pick<ServiceOrders, 'prepareMs' | 'holdsVote' | 'die'>
 
 /** A service whose instances are processes, and the store that they share. */
 export class BookingService {
@@ -41,7 +42,17 @@ export class BookingService {
       store: this.store,
       ...given,
     }
-    return Instance.start(this.name, SERVICE, orders)
+    const started = await Instance.start(this.name, SERVICE, orders)
+    // A leader aborts a transaction at once if it has not met the service yet.
+    await until(`the leader knows ${this.name}`, async () =>
+      (await this.#fleet.leader()).participants?.some(({ name }) => name === this.name),
+    )
+    return started
+  }
+
+  /** Lets the instances with `holdsVote` vote. */
+  releaseVote(): void {
+    writeFileSync(join(this.store, 'vote'), '')
   }
 
   /** Branches whose work became real. */
@@ -92,9 +103,13 @@ export class Instance {
   }
 }
 
-/** Runs an application until it kills itself, and answers its transaction's id. */
+/** Runs an application until it is killed at its crash point, and answers its transaction's id. */
 export async function crashApplication(fleet: Fleet, orders: Omit<ApplicationOrders, 'coordinators'>): Promise<string> {
   const crashing = TestProcess.ordered(APPLICATION, { coordinators: fleet.addresses, ...orders })
+  if (orders.die === 'afterCommitRequest') {
+    await until('the log has the request', async () => (await fleet.leader()).transactions.preparing === 1)
+    await crashing.kill()
+  }
   await crashing.outputAt('SIGKILL')
   return crashing.firstLine()
 }

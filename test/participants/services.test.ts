@@ -14,7 +14,7 @@ let payments: BookingService
 let hotels: BookingService
 
 beforeEach(async () => {
-  fleet = await Fleet.start()
+  fleet = await Fleet.start({ isSteady: true })
   concordat = application(fleet)
   payments = new BookingService(fleet, 'payments')
   hotels = new BookingService(fleet, 'hotels')
@@ -96,13 +96,14 @@ test.runIf(isLongRun)(
 
 test('P1: work that a service has lost after its vote is shown to operators, and the rest of the transaction is committed', async () => {
   const [doomed] = await Promise.all([payments.start('doomed', { die: 'afterVote' }), payments.start('other')])
-  const hotel = await hotels.start('slow', { prepareMs: 1_000 })
+  const hotel = await hotels.start('slow', { holdsVote: true })
   const work = concordat.transaction(async (tx) => {
     await doomed.book(tx, 'seat')
     await hotel.book(tx, 'room')
   })
   await doomed.process.ended
   for (const gid of payments.aside) rmSync(join(payments.store, 'aside', gid))
+  hotels.releaseVote()
   await work
   await until('it is booked', () => hotels.booked.length === 1)
   const findings = async (): Promise<string> => (await fleet.operator('list', '--state', 'heuristic')).stdout
@@ -178,7 +179,7 @@ test.runIf(isLongRun)(
 )
 
 test('P6: kill -9 of the leader and of the application while votes are gathered: services in doubt learn the outcome', async () => {
-  const [payment, hotel] = await Promise.all([payments.start('one'), hotels.start('slow', { prepareMs: 1_500 })])
+  const [payment, hotel] = await Promise.all([payments.start('one'), hotels.start('slow', { holdsVote: true })])
   const calls = [
     { name: 'payments', url: payment.url, seat: 'seat' },
     { name: 'hotels', url: hotel.url, seat: 'room' },
@@ -186,6 +187,7 @@ test('P6: kill -9 of the leader and of the application while votes are gathered:
   const txid = await crashApplication(fleet, { timeoutMs: 30_000, calls, die: 'afterCommitRequest' })
   const { node } = await fleet.leader()
   await fleet.kill(node)
+  hotels.releaseVote()
   await bookedOnce()
   expect(await fleet.outcome(txid)).toMatchObject({ kind: 'committed' })
 })
@@ -193,12 +195,13 @@ test('P6: kill -9 of the leader and of the application while votes are gathered:
 test.runIf(isLongRun)(
   'kill -9 of the application after its commit request: the coordinators finish without it',
   async () => {
-    const [payment, hotel] = await Promise.all([payments.start('one'), hotels.start('slow', { prepareMs: 1_000 })])
+    const [payment, hotel] = await Promise.all([payments.start('one'), hotels.start('slow', { holdsVote: true })])
     const calls = [
       { name: 'payments', url: payment.url, seat: 'seat' },
       { name: 'hotels', url: hotel.url, seat: 'room' },
     ]
     await crashApplication(fleet, { timeoutMs: 30_000, calls, die: 'afterCommitRequest' })
+    hotels.releaseVote()
     await bookedOnce()
   },
 )
