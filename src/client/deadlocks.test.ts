@@ -225,15 +225,15 @@ test('a transaction whose time is over while it waits leaves no statement behind
   const released = new Promise<void>((resolve) => {
     release = resolve
   })
+  const taken = meet(2)
   const holder = outcomeOf(async (tx) => {
     await north.take(tx, 30)
+    await taken()
     await released
   })
+  await taken()
   const late = concordat
-    .transaction({ timeoutMs: 1_000 }, async (tx) => {
-      await new Promise((resolve) => setTimeout(resolve, 100))
-      await north.take(tx, 30)
-    })
+    .transaction({ timeoutMs: 1_000 }, (tx) => north.take(tx, 30))
     .catch((error: { reason?: unknown }) => error.reason)
   expect(await late).toBe('deadline')
   const admin = new pg.Client(northUrl)

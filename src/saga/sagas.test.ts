@@ -11,6 +11,7 @@ import { postgres } from '../resources/index.ts'
 import { everyCrash, Refused, type Saga, Sagas } from './index.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import { drivers, type Ledger, overPg } from './ledgers.support.ts'
+import { never, Signal } from './signal.ts'
 
 const servers = new LocalServers()
 const directory = mkdtempSync(join(tmpdir(), 'cdt-sagas-'))
@@ -180,14 +181,19 @@ describe.each(drivers)('sagas over $driver', ({ open }) => {
 
   test('new code that no longer reaches a finished step compensates nothing until it does', async () => {
     const [old, current] = [application(), application()]
+    const called = new Signal()
     const before = old.define('changed', async (saga, { word }: { word: string }) => {
       await saga.step('seat', () => ledger.add(word).then(() => undefined), { compensate: () => ledger.remove(word) })
-      await saga.call('wait', () => new Promise(() => {}))
+      await saga.call('wait', () => {
+        called.fire()
+        return never()
+      })
     })
     await old.start()
     await expect(before.run('changed', { word: 'changed' }, { waitMs: 500 })).rejects.toMatchObject({
       code: 'SAGA_PENDING',
     })
+    await called.fired
     await old.runner.vanish(true)
     const after = current.define('changed', (_saga, _input: { word: string }) => {
       throw new Refused('we stopped that')

@@ -39,7 +39,7 @@ test('a commit whose votes are incomplete is refused, names the branch, and may 
 })
 
 test('a second commit with other branches is refused, with the same ones it has the same answer', async () => {
-  const fleet = await Fleet.start()
+  const fleet = await Fleet.start({ isSteady: true })
   const port = fleet.port()
   const commit = { clusterId, txid: newTxid(), timeoutMs: 5_000 }
   expect(await port.commit({ ...commit, branches: BOTH })).toMatchObject({ outcome: { kind: 'committed' } })
@@ -143,17 +143,18 @@ test('a branch that is used after its end sends nothing, and says that it has en
 
 test('a fleet that can not decide: the transaction is aborted, leaves nothing behind, and says what was missing', async () => {
   const fleet = await Fleet.start({ config: { resources: banks.configured } })
-  const client = new Concordat({ coordinators: fleet.addresses, timeoutMs: 1_500, decisionTimeoutMs: 1_500 })
+  const client = new Concordat({ coordinators: fleet.addresses, decisionTimeoutMs: 1_500 })
   onTestFinished(() => client.close())
   const [north, south] = banks.banks
-  const move = (transfer: string): Promise<void> =>
-    client.transaction(async (tx) => {
+  const move = (transfer: string, timeoutMs = 30_000): Promise<void> =>
+    client.transaction({ timeoutMs }, async (tx) => {
       await north!.book(tx, transfer, 2, -10)
       await south!.book(tx, transfer, 2, 10)
     })
   await move('before')
   await fleet.kill(...fleet.ids)
-  const error = await move('meanwhile').catch((thrown: unknown) => thrown)
+  // Its time must suffice for PREPARE, which waits for the disks.
+  const error = await move('meanwhile', 3_000).catch((thrown: unknown) => thrown)
   expect(error).toBeInstanceOf(TransactionAbortedError)
   expect(error).toMatchObject({ reason: 'unavailable', retryable: true })
   expect(String(error)).toMatch(

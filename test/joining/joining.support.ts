@@ -78,6 +78,18 @@ export class Places {
     return rows.map(({ gid }) => gid)
   }
 
+  /** Whether each branch that is still prepared has its COMMIT under way, which may wait long for a disk. */
+  async isCommitting(): Promise<boolean> {
+    const { rows } = await this.stockPool.query(
+      `select from pg_prepared_xacts
+       where not exists (select from pg_stat_activity where starts_with(query, 'COMMIT PREPARED ' || quote_literal(gid)))`,
+    )
+    const inMail = async (sql: string): Promise<number> =>
+      (((await this.mailPool?.query(sql))?.[0] ?? []) as unknown[]).length
+    const committing = await inMail("select 1 from information_schema.processlist where info like 'XA COMMIT%'")
+    return rows.length === 0 && (await inMail('xa recover')) <= committing
+  }
+
   /** Sessions of PostgreSQL that are inside a transaction. */
   async inTransaction(): Promise<number> {
     const sql = "select count(*)::int as n from pg_stat_activity where state like 'idle in transaction%'"

@@ -91,7 +91,8 @@ test('P1: caller, called service and the service that this one calls commit toge
   })
   const all = noMariadb ? ['caller', 'last', 'middle'] : ['caller', 'last', 'mailed', 'middle']
   // Well below the resolver's grace time: the called services carry the decision out themselves.
-  await until('the called services have committed', async () => (await places.entries()).length === all.length, 900)
+  await until('the called services commit', () => places.isCommitting(), 900)
+  await until('they have committed', async () => (await places.entries()).length === all.length)
   expect(await places.entries()).toEqual(all)
   await until('nothing is open there', () => middle.joins.openCount + last.joins.openCount === 0)
   await until('every branch has acknowledged', () => fleet.decided === 0)
@@ -291,7 +292,12 @@ describe('a call that was not reported', () => {
   })
 
   test('P1: a call that a proxy made twice counts once', async () => {
-    const [one, other] = [await noting(), await noting((_tx, what) => pause(what === 'slow' ? 1_500 : 0))]
+    let [isRunning, isRepeated] = [false, false]
+    const waitForRepeat = (): Promise<boolean> => {
+      isRunning = true
+      return until('the call is repeated', () => isRepeated)
+    }
+    const [one, other] = [await noting(), await noting((_tx, what) => what === 'slow' && waitForRepeat())]
     const proxy = await serve(async (request, response) => {
       const body = await text(request)
       const headers = { 'concordat-tx': String(request.headers['concordat-tx']) }
@@ -311,8 +317,9 @@ describe('a call that was not reported', () => {
     const twice = await serve(async (request, response) => {
       const headers = { 'concordat-tx': String(request.headers['concordat-tx']) }
       const first = fetch(other.url, { method: 'POST', body: 'slow', headers })
-      await pause(100)
+      await until('the first call runs', () => isRunning)
       const second = await fetch(other.url, { method: 'POST', body: 'again', headers })
+      isRepeated = true
       await first
       response.writeHead(second.status, Object.fromEntries(second.headers)).end(await second.text())
     })

@@ -247,13 +247,15 @@ test.runIf(isLongRun)(
 
 test('a deadlock fails the younger with a retryable code; run again it commits', async () => {
   let deadlocks = 0
+  let firstLocks = 0
   const move = async (first: string, second: string): Promise<void> => {
     for (;;) {
       try {
         await concordat.transaction(async (tx) => {
           const branch = await tx.enlist(accountsStore)
           await branch.add(first, 1)
-          await pause(100)
+          firstLocks += 1
+          await until('both have had their first lock', () => firstLocks >= 2)
           await branch.add(second, 1)
         })
         return

@@ -169,11 +169,12 @@ describe.each(Object.keys(FRAMEWORKS))('behind %s', (name) => {
 
   test('a branch is listed, votes, is in doubt, and commits; repeats get the same answers', async () => {
     const txid = newTxid()
+    const begunMs = performance.now()
     const { gid } = await mail.work(ticketOf(txid), (key) => key)
     const identity = { txid, branch, gid }
     const [joined] = (await caller.list()).body.branches as Record<string, unknown>[]
     expect(joined).toMatchObject({ ...identity, state: 'joined' })
-    expect(joined?.dueInMs).toBeGreaterThan(39_000)
+    expect(joined?.dueInMs).toBeGreaterThan(39_900 - (performance.now() - begunMs))
     for (let i = 0; i < 2; i++) {
       expect(await caller.prepare(txid)).toEqual({ status: 200, body: { ...identity, vote: 'commit' } })
     }
@@ -192,6 +193,7 @@ describe.each(Object.keys(FRAMEWORKS))('behind %s', (name) => {
 
   test('a branch votes with the answer to its call; until the transaction’s time is over it may not be settled', async () => {
     const txid = newTxid()
+    const begunMs = performance.now()
     const { gid } = await mail.work(ticketOf(txid), (key) => key)
     expect(await mail.vote(ticketOf(txid))).toEqual({
       'concordat-vote': `${gid};commit;${voteProof({ secret }, 'mail', gid)}`,
@@ -202,7 +204,7 @@ describe.each(Object.keys(FRAMEWORKS))('behind %s', (name) => {
     await expect(mail.work(ticketOf(txid), () => {})).rejects.toMatchObject({ code: 'BRANCH_OVER' })
     const [voted] = (await caller.list()).body.branches as Record<string, unknown>[]
     expect(voted).toMatchObject({ gid, state: 'prepared' })
-    expect(voted?.dueInMs).toBeGreaterThan(39_000)
+    expect(voted?.dueInMs).toBeGreaterThan(39_900 - (performance.now() - begunMs))
     // A coordinator asks for a vote only after a commit request, so from now on the branch is in doubt.
     expect((await caller.prepare(txid)).body).toMatchObject({ gid, vote: 'commit' })
     expect((await caller.list()).body.branches).toMatchObject([{ gid, state: 'prepared', dueInMs: 0 }])
