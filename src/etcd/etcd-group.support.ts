@@ -1,6 +1,8 @@
 import { randomFillSync } from 'node:crypto'
-import { type ClusterId, type Logger, type NodeId, systemClock } from '../base/index.ts'
+import { onTestFinished } from 'vitest'
+import { type Clock, type ClusterId, type Logger, type NodeId, systemClock } from '../base/index.ts'
 import { findEtcd, LocalEtcd } from '../localdb/index.ts'
+import { EtcdClient, type EtcdPlace } from './client.ts'
 import { EtcdLog } from './etcd-log.ts'
 import type { EtcdLogOptions } from './options.ts'
 
@@ -29,6 +31,17 @@ export class SharedEtcd {
   }
 }
 
+/** A coordinator reads who runs and who leads four times per lease. Tests that wait for that use this lease. */
+export const SHORT_LEASE = { leaseSeconds: 8 }
+
+/** A client for the test's own calls. It waits a minute for each answer, because no test repeats a call. */
+export function openClient(place: EtcdPlace): EtcdClient {
+  const clock: Clock = { ...systemClock, after: (_, task) => systemClock.after(60_000, task) }
+  const client = new EtcdClient(place, clock)
+  onTestFinished(() => client.close())
+  return client
+}
+
 /** The log of node `id` of three. */
 export function openLog(
   id: number,
@@ -37,7 +50,8 @@ export function openLog(
 ): EtcdLog {
   const port = (nodeId: number): number => 7400 + nodeId
   return new EtcdLog({
-    leaseSeconds: 2,
+    // A leader keeps its lease while the process or etcd's disk stalls.
+    leaseSeconds: 60,
     compacts: false,
     snapshotBytes: 16 * 1024 * 1024,
     snapshotBatches: 10_000,

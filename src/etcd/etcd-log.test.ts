@@ -1,16 +1,19 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
-import type { NodeId } from '../base/index.ts'
+import { type Clock, type NodeId, systemClock } from '../base/index.ts'
 import { decisionLogContract, type LogGroup } from '../replica/decision-log.contract.ts'
 import { Recorder } from '../replica/recorder.support.ts'
 import { eventually } from '../replica/replica-group.support.ts'
-import { etcdObstacle, openLog, SharedEtcd } from './etcd-group.support.ts'
+import { etcdObstacle, openLog, SHORT_LEASE, SharedEtcd } from './etcd-group.support.ts'
 
 const etcd = new SharedEtcd()
 afterAll(() => etcd.stop())
 
+/** A read barrier fails when etcd does not answer within a second. With these timers it waits for three. */
+const clock: Clock = { ...systemClock, after: (delayMs, task) => systemClock.after(3 * delayMs, task) }
+
 async function openGroup(count: number, prefix = etcd.newPrefix()): Promise<LogGroup> {
   const { endpoints } = await etcd.get()
-  const logs = Array.from({ length: count }, (_, at) => openLog(at + 1, { endpoints, prefix }))
+  const logs = Array.from({ length: count }, (_, at) => openLog(at + 1, { endpoints, prefix }, { clock }))
   const close = async (): Promise<void> => {
     await Promise.all(logs.map((log) => log.close()))
   }
@@ -34,7 +37,7 @@ test.skipIf(etcdObstacle !== undefined)(
   async () => {
     const { endpoints } = await etcd.get()
     const prefix = etcd.newPrefix()
-    const logs = [1, 2].map((id) => openLog(id, { endpoints, prefix }))
+    const logs = [1, 2].map((id) => openLog(id, { endpoints, prefix }, SHORT_LEASE))
     const recorders = logs.map(() => new Recorder())
     onTestFinished(async () => {
       await Promise.all(logs.map((log) => log.close()))

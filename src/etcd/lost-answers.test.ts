@@ -6,7 +6,7 @@ import { isLongRun } from '../base/testing/extent.ts'
 import { Recorder } from '../replica/recorder.support.ts'
 import { eventually } from '../replica/replica-group.support.ts'
 import { EtcdClient } from './client.ts'
-import { etcdObstacle, openLog, SharedEtcd } from './etcd-group.support.ts'
+import { etcdObstacle, openClient, openLog, SharedEtcd } from './etcd-group.support.ts'
 import type { EtcdLog } from './etcd-log.ts'
 import { Keys } from './keys.ts'
 
@@ -84,8 +84,7 @@ test.skipIf(etcdObstacle !== undefined)('a leader whose key is gone changes noth
   onTestFinished(() => log.close())
   await log.start(recorder)
   await eventually('it leads', () => recorder.leads)
-  const client = new EtcdClient({ endpoints }, systemClock)
-  onTestFinished(() => client.close())
+  const client = openClient({ endpoints })
   const keys = new Keys(prefix)
   // Another coordinator took over while this one stood still.
   const { revision } = await client.transact({ success: [{ kind: 'delete', key: keys.leader }] })

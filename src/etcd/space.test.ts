@@ -4,7 +4,7 @@ import { LocalEtcd } from '../localdb/index.ts'
 import { Recorder } from '../replica/recorder.support.ts'
 import { eventually } from '../replica/replica-group.support.ts'
 import { EtcdClient } from './client.ts'
-import { etcdObstacle, openLog, SharedEtcd } from './etcd-group.support.ts'
+import { etcdObstacle, openClient, openLog, SHORT_LEASE, SharedEtcd } from './etcd-group.support.ts'
 import type { EtcdLog } from './etcd-log.ts'
 import { GrpcConnection } from './grpc-connection.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
@@ -60,8 +60,7 @@ describe.skipIf(etcdObstacle !== undefined)('the store of etcd', () => {
     await leads(one)
     const follower = await run(2, { endpoints, prefix }, limits)
     await append(one, 110)
-    const client = new EtcdClient({ endpoints }, systemClock)
-    onTestFinished(() => client.close())
+    const client = openClient({ endpoints })
     const keys = new Keys(prefix)
     const count = async (key: string, end: string): Promise<number> =>
       (await client.transact({ success: [{ kind: 'range', key, end }] })).results[0]!.keyValues.length
@@ -86,8 +85,7 @@ describe.skipIf(etcdObstacle !== undefined)('the store of etcd', () => {
     await append(leader, 20)
     await own.members[0]!.kill()
     await own.members[0]!.start()
-    const client = new EtcdClient(own, systemClock)
-    onTestFinished(() => client.close())
+    const client = openClient(own)
     const { revision } = await client.transact({ success: [{ kind: 'put', key: 'other', value: 'x' }] })
     await client.compact(revision)
     const now = await eventually('one of them leads', () => [leader, follower].find(({ recorder }) => recorder.leads))
@@ -104,8 +102,7 @@ describe.skipIf(etcdObstacle !== undefined)('the store of etcd', () => {
     const leader = await run(1, { endpoints: own.endpoints, prefix: '/test/' }, { snapshotBytes: 1e9 })
     await leads(leader)
     await append(leader, 5)
-    const client = new EtcdClient(own, systemClock)
-    onTestFinished(() => client.close())
+    const client = openClient(own)
     const junk = Buffer.alloc(1024 * 1024)
     const fill = async (): Promise<void> => {
       for (;;) await client.transact({ success: [{ kind: 'put', key: 'junk', value: junk }] })
@@ -131,7 +128,7 @@ describe.skipIf(etcdObstacle !== undefined)('the store of etcd', () => {
     const { endpoints } = await etcd.get()
     const prefix = etcd.newPrefix()
     const keys = new Keys(prefix)
-    const leader = await run(1, { endpoints, prefix })
+    const leader = await run(1, { endpoints, prefix }, SHORT_LEASE)
     await leads(leader)
     const { transact } = EtcdClient.prototype
     onTestFinished(() => void vi.restoreAllMocks())
@@ -143,8 +140,7 @@ describe.skipIf(etcdObstacle !== undefined)('the store of etcd', () => {
     leader.log.propose(Buffer.from('finds no room'))
     await eventually('it notices', () => leader.log.status().spaceLow)
     // As when its lease ends while an operator defragments the store.
-    const client = new EtcdClient({ endpoints }, systemClock)
-    onTestFinished(() => client.close())
+    const client = openClient({ endpoints })
     await client.transact({ success: [{ kind: 'delete', key: keys.leader }] })
     await eventually('it leads again', () => leader.recorder.terms.length > 1 && leader.recorder.leads)
     vi.restoreAllMocks()
