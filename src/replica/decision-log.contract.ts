@@ -124,8 +124,11 @@ function propose({ log }: Member, text: string): string {
   return log.propose(Buffer.from(text)).kind
 }
 
+/** The leader, once all members follow it. Until then one of them may still campaign in a later term. */
 function leaderOf(members: readonly Member[]): Promise<Member> {
-  return eventually('a leader serves', () => members.find(({ recorder }) => recorder.leads))
+  const isFollowed = ({ log }: Member) =>
+    members.every((member) => member.log.status().raft.leader === log.status().raft.nodeId)
+  return eventually('a leader serves', () => members.find((member) => member.recorder.leads && isFollowed(member)))
 }
 
 async function allApplied(members: readonly Member[], count: number): Promise<void> {

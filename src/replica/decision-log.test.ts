@@ -1,6 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { type Clock, systemClock } from '../base/index.ts'
 import { freePorts } from '../localdb/index.ts'
 import { memoryNetwork, type Network, tcpNetwork } from '../transport/index.ts'
 import { type Disk, MemoryDisk, nodeDisk } from '../wal/index.ts'
@@ -15,12 +16,38 @@ interface World {
   readonly remove: () => Promise<void>
 }
 
+/** A heartbeat every 200 ms, and an election timeout of 3 s, while the clock is slow. */
+const TUNING = { heartbeatMs: 20, electionTimeoutMs: 300 }
+const SLOWDOWN = 10
+
+/** A clock that runs SLOWDOWN times slower while `isSlow` holds. */
+function slowingClock(isSlow: () => boolean): Clock {
+  const slowdown = () => (isSlow() ? SLOWDOWN : 1)
+  let readMs = systemClock.monotonicMs()
+  let behindMs = 0
+  const monotonicMs = (): number => {
+    const nowMs = systemClock.monotonicMs()
+    behindMs += (nowMs - readMs) * (1 - 1 / slowdown())
+    readMs = nowMs
+    return nowMs - behindMs
+  }
+  return {
+    ...systemClock,
+    monotonicMs,
+    wallMs: () => Math.round(performance.timeOrigin + monotonicMs()),
+    after: (delayMs, task) => systemClock.after(delayMs * slowdown(), task),
+  }
+}
+
 /** All nodes of `world`, opened and listening, but not started. */
 async function openGroup(world: World): Promise<LogGroup> {
   const { network, members } = world
   const nodes: TestNode[] = []
+  // The contract needs one leader for a whole test. So the election is quick, and the leader outlasts a disk that stalls.
+  const clock = slowingClock(() => nodes.some(({ replica }) => replica.leader !== undefined))
+  const shared = { network, members, tuning: TUNING, more: { clock } }
   for (const member of members) {
-    nodes.push(await TestNode.open({ network, members, nodeId: member.nodeId, ...world.placeOf(member) }))
+    nodes.push(await TestNode.open({ ...shared, nodeId: member.nodeId, ...world.placeOf(member) }))
   }
   const stop = async () => {
     for (const node of nodes) await node.stop()
