@@ -14,20 +14,28 @@ async function start(...minors: readonly number[]): Promise<TestNode> {
   for (const [at, protocolMinor] of minors.entries()) fleet.more.set(parseNodeId(at + 1), { protocolMinor })
   await fleet.start()
   const leader = await fleet.leader()
-  await eventually('all are connected', () =>
-    fleet.running.every(({ replica }) => replica.status().peers.every(({ connected }) => connected)),
-  )
+  await allConnected()
   return leader
 }
 
-/** Lets a certain node lead, by a plain election. */
+async function allConnected(): Promise<void> {
+  await eventually('all are connected', () =>
+    fleet.running.every(({ replica }) => replica.status().peers.every(({ connected }) => connected)),
+  )
+}
+
+/** Lets a certain node lead, by a plain election, and waits until the others have answered it. */
 async function lead(nodeId: NodeId): Promise<TestNode> {
   for (;;) {
     const leader = await fleet.leader()
+    await eventually('all have answered', () =>
+      leader.replica.status().raft.followers.every(({ matchIndex }) => matchIndex > 0),
+    )
     if (leader.nodeId === nodeId) return leader
     await fleet.stop(leader.nodeId)
     await fleet.leader()
     await fleet.start(leader.nodeId)
+    await allConnected()
   }
 }
 
