@@ -167,7 +167,8 @@ test('a node on its own refuses to start with a damaged snapshot whose members a
   await forceAlone()
   await load(400)
   const alone = await fleet.leader()
-  await eventually('it compacted', () => alone.replica.status().raft.baseIndex > 400)
+  // The state grows, so the distance to the next snapshot depends on where the last one fell.
+  while (alone.replica.status().raft.baseIndex <= 400) await load(50)
   await fleet.stopAll()
   rot('.snap', -1, 5000)
   const before = contents()

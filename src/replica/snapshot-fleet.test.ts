@@ -122,7 +122,7 @@ test('a follower within the tail gets entries, not a snapshot', async () => {
   const away = fleet.followers(leader)[0]!
   await fleet.crash(away.nodeId)
   await load(leader, 500)
-  await eventually('a snapshot was taken', () => snapshotIndexOf(leader) > 400)
+  while (snapshotIndexOf(leader) <= 400) await load(leader, 50)
   await fleet.start(away.nodeId)
   await allEqual()
   expect(fleet.nodes.get(away.nodeId)!.recorder.restores).toBe(0)
@@ -291,8 +291,9 @@ async function upgradeOld(): Promise<void> {
   await fleet.stop(OLD)
   fleet.more.delete(OLD)
   await fleet.start(OLD)
-  await load(await fleet.leader(), 300)
-  for (const node of fleet.running) await compacted(node, 500)
+  const leader = await fleet.leader()
+  await load(leader, 300)
+  await allCompactedUnderLoad(leader, () => 500)
 }
 
 test('no log is compacted while a member uses a protocol version without snapshots', async () => {
