@@ -56,11 +56,7 @@ test.each([
       const away = fleet.members.map(({ nodeId }) => nodeId).filter((nodeId) => !fleet.nodes.has(nodeId))
       await fleet.start(...away)
     }
-    const last = await fleet.leader()
-    last.propose('the end')
-    await eventually('all applied the end', () =>
-      fleet.running.every(({ recorder }) => recorder.applied.at(-1) === 'the end'),
-    )
+    await applyEnd(fleet)
     for (const node of fleet.running) history.check(node)
     expect(history.longest.length).toBeGreaterThan(1)
     for (const { recorder } of fleet.running) expect(recorder.applied).toEqual(history.longest)
@@ -69,6 +65,23 @@ test.each([
     await fleet.stopAll()
   }
 })
+
+/**
+ * Waits until all nodes have applied a last entry. A leader whose followers both crashed may be about to step down, and its
+ * proposal is then lost. So each new leader proposes its own.
+ */
+async function applyEnd(fleet: ReplicaGroup): Promise<void> {
+  for (let isApplied = false; !isApplied; ) {
+    const leader = await fleet.leader()
+    const term = leader.recorder.terms.at(-1)
+    const end = `the end of term ${term}`
+    leader.propose(end)
+    await eventually('all applied the end, or its leader stepped down', () => {
+      isApplied = fleet.running.every(({ recorder }) => recorder.applied.at(-1) === end)
+      return isApplied || !leader.recorder.leads || leader.recorder.terms.at(-1) !== term
+    })
+  }
+}
 
 /** State machine safety (Figure 3) over all nodes and all their lives: what was applied at a place stays the same. */
 class History {
