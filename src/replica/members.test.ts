@@ -1,17 +1,20 @@
 import { afterEach, expect, test } from 'vitest'
-import { type NodeId, parseNodeId } from '../base/index.ts'
+import { type NodeId, parseNodeId, systemClock } from '../base/index.ts'
+import { type MemoryNetwork, memoryNetwork } from '../transport/index.ts'
 import type { MembersRequest } from './members-request.ts'
 import type { ReplicaTuning } from './options.ts'
 import { eventually, membersUpTo, ReplicaGroup, type TestNode } from './replica-group.support.ts'
 
 let fleet: ReplicaGroup
+let network: MemoryNetwork
 
 const id = parseNodeId
 
 afterEach(() => fleet.stopAll())
 
 async function start(count: number, tuning: Partial<ReplicaTuning> = {}): Promise<TestNode> {
-  fleet = new ReplicaGroup({ members: membersUpTo(count), tuning })
+  network = memoryNetwork()
+  fleet = new ReplicaGroup({ members: membersUpTo(count), tuning, network })
   await fleet.start()
   return await fleet.leader()
 }
@@ -220,6 +223,8 @@ test('each request that does not fit is refused with its own code and changes no
   expect(await codeOf({ kind: 'remove', nodeId: id(7) })).toBe('MEMBERS_UNKNOWN_MEMBER')
   expect(await codeOf({ kind: 'replaceAll', voters: [], learners: [] })).toBe('MEMBERS_MALFORMED')
   const away = { nodeId: id(8), host: '127.0.0.1', port: 7008 }
+  // Connects hang. Two seconds after a refused connect, the code would be MEMBERS_NO_ANSWER.
+  network.cut(away.port)
   await fleet.changeMembers({ kind: 'add', ...away })
   expect(await codeOf({ kind: 'promote', nodeId: id(8) })).toBe('MEMBERS_NOT_CAUGHT_UP')
   const follower = fleet.followers(leader)[0]!
@@ -230,7 +235,10 @@ test('each request that does not fit is refused with its own code and changes no
 })
 
 test('a learner that has not answered yet counts as not caught up, also where its vote would be half of a majority', async () => {
-  await start(1)
+  fleet = new ReplicaGroup({ members: membersUpTo(1) })
+  // The leader's time stands still: after two seconds it would refuse with MEMBERS_NO_ANSWER.
+  fleet.more.set(id(1), { clock: { ...systemClock, monotonicMs: () => 0 } })
+  await fleet.start()
   await fleet.changeMembers({ kind: 'add', nodeId: id(8), host: '127.0.0.1', port: 7008 })
   expect(await refusal({ kind: 'promote', nodeId: id(8) })).toMatchObject({
     code: 'MEMBERS_NOT_CAUGHT_UP',
