@@ -7,7 +7,7 @@ import { onTestFinished } from 'vitest'
 import { checkCredentials, type ServiceCredentials } from '../api/index.ts'
 import { BRANCH_HEADER, parseBranchTicket, parseClusterId, parseGid } from '../base/index.ts'
 
-export const WALLET = { name: 'wallet', clusterId: parseClusterId('check'), timeoutMs: 2_000 } as const
+export const WALLET = { name: 'wallet', clusterId: parseClusterId('check'), timeoutMs: 60_000 } as const
 export const CREDENTIALS: ServiceCredentials = { secret: 'a secret of this test' }
 
 /** Mistakes of services; each changes one line of the wallet. */

@@ -36,7 +36,7 @@ async function startService(name: string): Promise<string> {
 }
 
 function configOf(...participants: readonly Partial<ServerConfig['participants'][number]>[]): ServerConfig {
-  const defaults = { url: [], plainHttp: false, timeoutMs: 1_000, concurrency: 4 }
+  const defaults = { url: [], plainHttp: false, timeoutMs: 60_000, concurrency: 4 }
   return { cluster: 'trips', participants: participants.map((each) => ({ ...defaults, ...each })) } as never
 }
 

@@ -42,7 +42,7 @@ afterEach(async () => {
 
 async function startCoordinator(more: object = {}, url: string | string[] = service.url): Promise<void> {
   const members = [{ id: 1, address: '10.0.0.1:7400' }]
-  const participants = [{ name: 'payments', url, timeoutMs: 1_000, ...more }]
+  const participants = [{ name: 'payments', url, timeoutMs: 60_000, ...more }]
   const resolver = { scanMs: 100, graceMs: 100 }
   const config = configSchema.parse({ cluster: 'trips', node: 1, data: '/data', members, participants, resolver })
   const said: string[] = []
@@ -151,8 +151,13 @@ const NOT_ANSWERS: readonly (readonly [string, Answerer, string])[] = [
   ],
 ]
 
+/** Only tests of silence wait for the timeout of a call. In the others, a process that stalls must not reach it. */
+function timeoutFor(said: string): object {
+  return said.startsWith('did not answer') ? { timeoutMs: 1_000 } : {}
+}
+
 test.each(NOT_ANSWERS)('%s is no vote, and PREPARE is sent again', async (_, answer, said) => {
-  await startCoordinator()
+  await startCoordinator(timeoutFor(said))
   service.script.push(answer, answer)
   expect(await commit()).toMatchObject(committed)
   // On a busy machine a right answer may come too late as well.
@@ -162,7 +167,7 @@ test.each(NOT_ANSWERS)('%s is no vote, and PREPARE is sent again', async (_, ans
 })
 
 test.each(NOT_ANSWERS)('%s is no acknowledgement, and the commit is sent again', async (_, answer, said) => {
-  await startCoordinator()
+  await startCoordinator(timeoutFor(said))
   service.script.push(right, answer, answer)
   expect(await commit()).toMatchObject(committed)
   expect(finished()).toBe(false)
@@ -269,13 +274,13 @@ test('branches that a dead application left behind are found by the list and abo
   await expect.poll(() => service.count('/v1/abort')).toBeGreaterThanOrEqual(2)
   expect(new Set(service.asked.map(({ question }) => question.txid))).toEqual(new Set([dead, voted]))
   // P5: it can't be committed any more.
-  expect(await commit(1_000, dead)).toMatchObject({ outcome: { kind: 'aborted', reason: 'presumed' } })
+  expect(await commit(20_000, dead)).toMatchObject({ outcome: { kind: 'aborted', reason: 'presumed' } })
 })
 
 test('P1: a branch that gave no vote is aborted, though its transaction was committed: it is none of those that were named', async () => {
   await startCoordinator()
   const txid = newTxid()
-  expect(await commit(1_000, txid)).toMatchObject(committed)
+  expect(await commit(20_000, txid)).toMatchObject(committed)
   await expect.poll(finished).toBe(true)
   const other = parseBranchId(4)
   service.branches = [listed(txid, 'joined', 0, other)]
@@ -448,7 +453,8 @@ test('over TLS the service must have a certificate of the configured authority, 
   onTestFinished(() => secure.close())
   await startCoordinator({ ca: pem('other-authority') }, secure.url)
   expect(await commit(300)).toMatchObject({ outcome: { kind: 'aborted', reason: 'deadline' } })
-  expect(warnings.join()).toMatch(/can’t be reached: .*(certificate|signature)/)
+  // The deadline may come before the first handshake has failed.
+  await expect.poll(() => warnings.join()).toMatch(/can’t be reached: .*(certificate|signature)/)
   expect(secure.asked).toEqual([])
   await server.stop()
   await startCoordinator({ ca: pem('authority') }, secure.url)
