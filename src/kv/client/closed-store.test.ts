@@ -49,7 +49,10 @@ describe.each(channels)('a store %s that was closed', (_, open) => {
     const store = storeOver(open())
     await store.put('a', 1)
     await store.close()
-    const begunMs = performance.now()
+    let hasWaited = false
+    setImmediate(() => {
+      hasWaited = true
+    })
     const ticket = { cluster: clusterId, txid: TXIDS[0]!, branch: 0 as never, timeoutMs: 5_000 }
     const calls = [
       () => store.get('a'),
@@ -63,7 +66,7 @@ describe.each(channels)('a store %s that was closed', (_, open) => {
       await expect(call()).rejects.toMatchObject({ code: 'KV_CLOSED', retryable: false, participant: 'stock' })
     }
     expect(await store.settle(TXIDS[0]!, 5_000)).toBe('unknown')
-    expect(performance.now() - begunMs).toBeLessThan(1_000)
+    expect(hasWaited, 'all calls end within one turn of the event loop').toBe(false)
     expect(await at.kv.get('a')).toBe(1)
     await store.close()
   })

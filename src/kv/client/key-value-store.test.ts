@@ -29,8 +29,11 @@ async function openPort(): Promise<void> {
   listener = await listenForKv({ ...place, branches, incarnation: 1, logger: silent })
 }
 
-function storeOf(name: string, timeoutMs = 5_000, settleMs = 5_000): KeyValueStore {
-  const channel = new RemoteChannel({ name, host: 'kv', port: PORT, tls: undefined, clusterId: undefined, network })
+function channelTo(name: string): RemoteChannel {
+  return new RemoteChannel({ name, host: 'kv', port: PORT, tls: undefined, clusterId: undefined, network })
+}
+
+function storeOf(name: string, timeoutMs = 5_000, settleMs = 5_000, channel = channelTo(name)): KeyValueStore {
   return new KeyValueStore({ name, address: `kv:${PORT}`, channel, timeoutMs, settleMs })
 }
 
@@ -100,7 +103,10 @@ test('a write that did not arrive is known to have left nothing, and never does 
 })
 
 test('when the participant can’t be asked, neither success nor failure is claimed', async () => {
-  store = storeOf('stock', 1_000, 300)
+  // The short timeout must not end the call before the write is sent.
+  const channel = channelTo('stock')
+  await channel.line(60_000)
+  store = storeOf('stock', 1_000, 300, channel)
   const writing = failure(store.put('a', 1))
   await loseTheAnswer('a')
   await listener.close()
