@@ -34,6 +34,26 @@ export function askOnce<M extends LeaderQuestionName>(
 }
 
 /**
+ * Like `askOnce`, but waits up to `--timeout` for an election. When no coordinator answers at all, it fails at once: the
+ * address is probably wrong.
+ */
+export async function askElected<M extends LeaderQuestionName>(
+  flags: CoordinatorFlags,
+  question: Question<M>,
+): Promise<LeaderQuestions[M]['answer']> {
+  const begin = performance.now()
+  for (;;) {
+    try {
+      return await askOnce<M>(flags, question)
+    } catch (error) {
+      const isElecting = error instanceof CoordinatorUnreachableError && error.cause instanceof AdminRefusedError
+      if (!isElecting || performance.now() - begin >= flags.timeout) throw error
+      await pause(PAUSE_MS)
+    }
+  }
+}
+
+/**
  * Repeats a question until the leader answers it for good. During an election, or while a learner catches up, "not now"
  * does not help an operator. It waits for a leader for `--timeout`, which is long enough for an election. Every
  * question passed here must be idempotent.

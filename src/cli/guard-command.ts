@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { LeaderQuestions } from '../server/asking/index.ts'
 import { stdoutColors } from '../terminal/index.ts'
-import { askOnce, insist } from './ask-fleet.ts'
+import { askElected, insist } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ReasonMissingError } from './force-option.ts'
 import { report } from './output.ts'
@@ -15,7 +15,7 @@ export function addGuardCommand(program: Command): void {
     )
   addCoordinatorOptions(guard.command('show', { isDefault: true }))
     .description('show which transactions are guarded, and how to settle them')
-    .action(async (flags: CoordinatorFlags) => report(flags, await askOnce(flags, { method: 'guard' }), print))
+    .action(async (flags: CoordinatorFlags) => report(flags, await askElected(flags, { method: 'guard' }), print))
   addCoordinatorOptions(guard.command('lift'))
     .description(
       'lift the guard. Settle the guarded branches first: those that are still prepared stay until `concordat settle` ends them',

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import type { TransactionView } from '../txn/index.ts'
-import { askOnce } from './ask-fleet.ts'
+import { askElected } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { wholeNumber } from './flag-values.ts'
 import { printTable, report } from './output.ts'
@@ -27,7 +27,7 @@ export function addListCommand(program: Command): void {
     )
     .option('--limit <n>', 'list at most this many', wholeNumber, 50)
     .action(async (flags: ListFlags) => {
-      report(flags, await askOnce(flags, { method: 'list', state: flags.state, limit: flags.limit }), print)
+      report(flags, await askElected(flags, { method: 'list', state: flags.state, limit: flags.limit }), print)
     })
 }
 

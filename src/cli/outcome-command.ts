@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { Knowledge } from '../txn/index.ts'
-import { askOnce } from './ask-fleet.ts'
+import { askElected } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
 import { parseTarget } from './flag-values.ts'
@@ -27,7 +27,7 @@ export function addOutcomeCommand(program: Command): void {
     .option('--settle', 'abort it for good if no coordinator has a record of it (presumed abort)')
     .action(async (text: string, flags: OutcomeFlags) => {
       const { txid, cluster } = parseTarget(text)
-      const found = await askOnce(flags, { method: 'outcome', txid, cluster, settle: flags.settle === true })
+      const found = await askElected(flags, { method: 'outcome', txid, cluster, settle: flags.settle === true })
       if (flags.json) printJson({ txid, ...found })
       else console.log(`${txid}: ${describe(found)}`)
       if (found.kind === 'unknown') process.exitCode = ExitCode.failed

@@ -74,7 +74,8 @@ export async function askOwnInDoubt(
 /**
  * Asks one coordinator after the other until the leader answers, and follows their hints to the leader.
  *
- * @throws CoordinatorUnreachableError if no leader answers, AdminRefusedError if the leader refuses
+ * @throws CoordinatorUnreachableError if no leader answers; if another coordinator did, its refusal is the `cause`.
+ * AdminRefusedError if the leader refuses
  */
 export async function askLeader<M extends LeaderQuestionName>(
   addresses: readonly string[],
@@ -84,6 +85,7 @@ export async function askLeader<M extends LeaderQuestionName>(
   const { method, ...parameters }: { readonly method: M } = question
   const failures: string[] = []
   let denial: HandshakeRejectedError | undefined
+  let notLeader: AdminRefusedError | undefined
   // A Set keeps the order, and iteration includes addresses added during the loop.
   const candidates = new Set(addresses)
   for (const address of candidates) {
@@ -91,6 +93,7 @@ export async function askLeader<M extends LeaderQuestionName>(
       return (await ask(address, method, parameters, options)) as LeaderQuestions[M]['answer']
     } catch (error) {
       if (error instanceof AdminRefusedError && error.refusal !== 'NOT_LEADER') throw error
+      if (error instanceof AdminRefusedError) notLeader = error
       if (error instanceof AdminRefusedError && error.leader !== undefined) candidates.add(error.leader)
       const { message, cause } = toError(error)
       if (cause instanceof HandshakeRejectedError && cause.peerCode === 'ACCESS_DENIED') denial = cause
@@ -101,6 +104,7 @@ export async function askLeader<M extends LeaderQuestionName>(
   if (denial !== undefined) throw new CoordinatorUnreachableError(denial.message, { cause: denial })
   throw new CoordinatorUnreachableError(
     `no leader answered. Check that a majority of the coordinators runs, and give the addresses of all of them:\n  ${failures.join('\n  ')}`,
+    notLeader && { cause: notLeader },
   )
 }
 

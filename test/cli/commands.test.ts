@@ -7,7 +7,7 @@ import type { NodeStatus } from '../../src/server/index.ts'
 import { asCluster, BOTH, newTxid, votedBranch } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { type CommandEnd, concordat } from '../support/program.support.ts'
-import { until } from '../support/waiting.support.ts'
+import { pause, until } from '../support/waiting.support.ts'
 
 const clusterId = asCluster('test')
 /** What a terminal takes for colours and the like. */
@@ -144,6 +144,18 @@ test('list shows what is open and hides what is done; --state and --limit choose
   expect(json(await ask(fleet, 'list', '--json', '--limit', '1'))).toHaveLength(1)
   expect((await ask(fleet, 'list', '--state', 'aborted')).stdout).toBe('No such transactions.\n')
   expect((await ask(fleet, 'list', '--state', 'heuristic')).stdout).toBe('No such transactions.\n')
+})
+
+test('outcome, list and guard wait for an election', async () => {
+  const fleet = await Fleet.prepare()
+  fleet.start(1)
+  await until('the first one answers', () => fleet.status(1))
+  const commands = [['outcome', newTxid()], ['list'], ['guard']]
+  const ends = commands.map((command) => fleet.operator(...command, '--timeout', '240000'))
+  // Alone it has no majority. The commands must not give up meanwhile.
+  expect(await Promise.race([...ends, pause(2_000)])).toBeUndefined()
+  fleet.start(2)
+  expect((await Promise.all(ends)).map(({ stderr }) => stderr)).toEqual(['', '', ''])
 })
 
 test('the coordinators may come from the environment, and any one of them leads to the leader', async () => {
