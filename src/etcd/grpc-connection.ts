@@ -45,7 +45,10 @@ export class GrpcConnection {
       settings: { initialWindowSize: WINDOW_BYTES, enablePush: false },
       ...(tls === undefined ? {} : TlsMaterial.of(tls).current),
     })
-    this.#session.once('connect', () => this.#session.setLocalWindowSize(WINDOW_BYTES))
+    this.#session.once('connect', () => {
+      // Node also reports the connect of a session that was closed meanwhile, and this call would throw.
+      if (!this.#session.destroyed) this.#session.setLocalWindowSize(WINDOW_BYTES)
+    })
     this.#session.on('error', (error) => this.#fail(error.message, error))
     this.#session.once('goaway', () => this.#fail('it closes the connection'))
     this.#session.once('close', () => this.#fail('the connection ended'))
