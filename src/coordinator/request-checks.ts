@@ -1,4 +1,4 @@
-import { BRANCHES_MAX, resourceOfJoined } from '../base/index.ts'
+import { BRANCHES_MAX, joinedName, resourceOfJoined } from '../base/index.ts'
 import type { BranchRecord } from '../txn/index.ts'
 import { refusal } from './refusals.ts'
 import type { Refusal } from './requests.ts'
@@ -6,6 +6,7 @@ import type { Refusal } from './requests.ts'
 /** The limits of a participant's name and its evidence in the log, in characters. */
 const PARTICIPANT_CHARACTERS_MAX = 255
 const EVIDENCE_CHARACTERS_MAX = 1_024
+const ANY_RUN = '000000000000'
 
 /** Why these branches can't be committed; undefined when they can. Nothing has been done at this point. */
 export function checkCommitBranches(branches: readonly BranchRecord[]): Refusal | undefined {
@@ -51,12 +52,13 @@ export function nameSameBranches(a: readonly BranchRecord[], b: readonly BranchR
 }
 
 /**
- * The name to record as the cause of an abort. For a joined participant it is that of its database: its own name is new
- * after each start, and the ledger has room for few names (txn/outcome-word.ts).
+ * The name to record as the cause of an abort. A joined participant's name is new after each start, and the ledger has
+ * room for few names (txn/outcome-word.ts). So all its runs are recorded as one.
  */
 export function causeName(participant: string | undefined): string | undefined {
   if (participant === undefined) return undefined
-  return resourceOfJoined(participant) ?? participant.slice(0, PARTICIPANT_CHARACTERS_MAX)
+  const resource = resourceOfJoined(participant)
+  return resource === undefined ? participant.slice(0, PARTICIPANT_CHARACTERS_MAX) : joinedName(ANY_RUN, resource)
 }
 
 function incomplete(what: string): Refusal {

@@ -111,9 +111,10 @@ test('the first abort vote decides at once, and what comes later changes nothing
   expect(bench.kinds().filter((kind) => kind !== 'watermark')).toEqual(['prepared', 'aborted'])
 })
 
-test('an abort names the database of a joined participant, whose own name is new after each start', async () => {
+test('aborts have one name for all runs of a joined participant, whose own name is new after each start', async () => {
   const bench = await TestCoordinator.leading()
   const names = ['00000000000a', '00000000000b', '00000000000c'].map((run) => joinedName(run, 'stock'))
+  const participant = 'joined.000000000000.stock'
   const [voted, requested] = [newTxid(), newTxid()]
   const branchesOf = (at: number) => [branch(0, 'flights'), branch(1, names[at]!, 'service')]
   bench.participants.strangers.add(names[2]!)
@@ -124,10 +125,10 @@ test('an abort names the database of a joined participant, whose own name is new
   bench.vote(voted, 1, 'abort')
   await settle()
   expect(answers.flatMap(({ replies }) => replies)).toMatchObject([
-    { outcome: { reason: 'votedAbort', participant: 'stock' } },
-    { outcome: { reason: 'unreachable', participant: 'stock' } },
+    { outcome: { reason: 'votedAbort', participant } },
+    { outcome: { reason: 'unreachable', participant } },
   ])
-  expect(bench.coordinator.transaction(requested)?.outcome).toMatchObject({ reason: 'requested', participant: 'stock' })
+  expect(bench.coordinator.transaction(requested)?.outcome).toMatchObject({ reason: 'requested', participant })
 })
 
 test('a participant that is gone for good, and has not voted, aborts at once what waits for it, and nothing else', async () => {
