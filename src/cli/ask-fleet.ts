@@ -23,6 +23,8 @@ interface Patience {
   readonly onRefused?: (refusal: AdminRefusedError) => void | Promise<void>
   /** The answer may take so many times `--timeout`. Default 1. */
   readonly steps?: number
+  /** Fail at once when no coordinator answers at all: the address is probably wrong. Default false. */
+  readonly needsAnswer?: boolean
 }
 
 /** Asks the leader among the coordinators that the flags name. @throws CoordinatorUnreachableError, AdminRefusedError */
@@ -31,26 +33,6 @@ export function askOnce<M extends LeaderQuestionName>(
   question: Question<M>,
 ): Promise<LeaderQuestions[M]['answer']> {
   return askLeader<M>(flags.coordinators, question, askOptions(flags))
-}
-
-/**
- * Like `askOnce`, but waits up to `--timeout` for an election. When no coordinator answers at all, it fails at once: the
- * address is probably wrong.
- */
-export async function askElected<M extends LeaderQuestionName>(
-  flags: CoordinatorFlags,
-  question: Question<M>,
-): Promise<LeaderQuestions[M]['answer']> {
-  const begin = performance.now()
-  for (;;) {
-    try {
-      return await askOnce<M>(flags, question)
-    } catch (error) {
-      const isElecting = error instanceof CoordinatorUnreachableError && error.cause instanceof AdminRefusedError
-      if (!isElecting || performance.now() - begin >= flags.timeout) throw error
-      await pause(PAUSE_MS)
-    }
-  }
 }
 
 /**
@@ -63,7 +45,7 @@ export async function askElected<M extends LeaderQuestionName>(
 export async function insist<M extends LeaderQuestionName>(
   flags: CoordinatorFlags,
   question: Question<M>,
-  { refusedMs = 0, onRefused, steps = 1 }: Patience = {},
+  { refusedMs = 0, onRefused, steps = 1, needsAnswer = false }: Patience = {},
 ): Promise<LeaderQuestions[M]['answer']> {
   const begin = performance.now()
   for (;;) {
@@ -71,11 +53,21 @@ export async function insist<M extends LeaderQuestionName>(
       return await askOnce<M>({ ...flags, timeout: flags.timeout * steps }, question)
     } catch (error) {
       const passedMs = performance.now() - begin
+      const isLeaderless =
+        error instanceof CoordinatorUnreachableError && (!needsAnswer || error.cause instanceof AdminRefusedError)
       if (error instanceof AdminRefusedError && error.retryable && passedMs < refusedMs) await onRefused?.(error)
-      else if (!(error instanceof CoordinatorUnreachableError && passedMs < flags.timeout)) throw error
+      else if (!isLeaderless || passedMs >= flags.timeout) throw error
       await pause(PAUSE_MS)
     }
   }
+}
+
+/** `insist` for quick questions: it waits for an election, but not for a fleet that does not run. */
+export function askElected<M extends LeaderQuestionName>(
+  flags: CoordinatorFlags,
+  question: Question<M>,
+): Promise<LeaderQuestions[M]['answer']> {
+  return insist<M>(flags, question, { needsAnswer: true })
 }
 
 /**
