@@ -15,6 +15,12 @@ groups:
         annotations:
           summary: A prepared branch in {{ $labels.participant }} keeps its locks for more than a minute
           description: "`concordat in-doubt` shows it, the sessions that wait for it, and what happens next."
+      - alert: ConcordatOrphanedBranch
+        expr: max by (job, participant) (concordat_orphaned_branches) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A prepared branch in {{ $labels.participant }} belongs to no reachable log, and only an operator can end it
+          description: '`concordat in-doubt` shows it. Follow "Orphaned branches" in docs/incidents.md.'
       - alert: ConcordatHalfDone
         expr: max by (job) (concordat_findings_unacknowledged) > 0
         labels: { severity: critical }

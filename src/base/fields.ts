@@ -10,6 +10,7 @@ import {
   txidFromBytes,
   txidToBytes,
 } from './ids.ts'
+import type { IssuerId } from './issuer.ts'
 
 /**
  * How a value lies in bytes: one declaration writes and reads it. The formats on the wire and on disk are tables of
@@ -76,6 +77,8 @@ export const branchIdField: Field<BranchId> = {
   write: (writer, branch) => writer.u8(checkedBranch(branch)),
   read: (reader) => checkedBranch(reader.u8()),
 }
+
+export const issuerField = u32 as Field<IssuerId>
 
 export const nodeIdField: Field<NodeId> = {
   write: (writer, node) => writer.u16(node),

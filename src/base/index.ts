@@ -41,6 +41,7 @@ export {
   type Field,
   flag,
   inFormat,
+  issuerField,
   type Layout,
   list,
   nameField,
@@ -80,9 +81,11 @@ export {
 } from './ids.ts'
 export { InvalidOptionsError } from './invalid-options.ts'
 export { isLoopback } from './is-loopback.ts'
+export { type IssuerId, issuerOf, issueTxid, SEQUENCE_COUNT } from './issuer.ts'
 export { JOINED_RESOURCE_CHARACTERS_MAX, joinedName, resourceOfJoined } from './joined-name.ts'
-export { consoleLogger, type Logger, silentLogger } from './logger.ts'
+export { consoleLogger, type Logger, silentLogger, warn } from './logger.ts'
 export * as option from './option.ts'
+export { describeSiblings, type Sibling, untilOrphanMs } from './orphans.ts'
 export { packed } from './packed.ts'
 export { isParticipantName, PARTICIPANT_NAME_RULE } from './participant-name.ts'
 export { Prng } from './prng.ts'

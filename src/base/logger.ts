@@ -16,3 +16,9 @@ export const consoleLogger: Logger = {
   warn: (details, message) => console.warn(`concordat: ${message}`, details),
   error: (details, message) => console.error(`concordat: ${message}`, details),
 }
+
+/** Logs a warning that must not go unseen. Without a logger it becomes a warning of the process. */
+export function warn(logger: Logger, details: object, message: string): void {
+  if (logger === silentLogger) process.emitWarning(message, { type: 'ConcordatWarning' })
+  else logger.warn(details, message)
+}

@@ -6,9 +6,11 @@ import { ExitCode } from './exit-code.ts'
 import { wholeNumber } from './flag-values.ts'
 import { printInDoubt } from './in-doubt-print.ts'
 import { report } from './output.ts'
+import { databaseOption, listOrphans } from './without-fleet.ts'
 
 interface InDoubtFlags extends CoordinatorFlags {
   readonly limit: number
+  readonly database?: readonly string[]
 }
 
 /** `concordat in-doubt`: lists prepared branches, with their decisions and what they block. */
@@ -18,7 +20,10 @@ export function addInDoubtCommand(program: Command): void {
       'list branches in doubt in databases, services and key-value stores: age, decision, and what they block',
     )
     .option('--limit <n>', 'list at most this many branches, oldest first', wholeNumber, 50)
+    .addOption(databaseOption())
     .action(async (flags: InDoubtFlags) => {
+      const { database } = flags
+      if (database !== undefined) return await listOrphans({ ...flags, database }, flags.limit)
       const answer = await ask(flags)
       report(flags, answer, printInDoubt)
       if (!isComplete(answer)) process.exitCode = ExitCode.failed

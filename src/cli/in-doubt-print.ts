@@ -1,4 +1,9 @@
-import type { InDoubtAnswer, InDoubtBranch, InDoubtResource } from '../server/asking/index.ts'
+import {
+  describeSiblingsOf,
+  type InDoubtAnswer,
+  type InDoubtBranch,
+  type InDoubtResource,
+} from '../server/asking/index.ts'
 import { stdoutColors } from '../terminal/index.ts'
 import type { Settlement } from '../txn/index.ts'
 import { describeMs, printTable } from './output.ts'
@@ -21,6 +26,9 @@ const MEANING: Readonly<Record<InDoubtBranch['decision']['kind'], string>> = {
 
 const GUARDED =
   'A part of the log was lost, perhaps with this decision, so the branch waits for an operator. See: concordat guard'
+
+export const ORPHAN =
+  'Only the log that it was begun against knows its decision. If that log is lost, see "Orphaned branches" in docs/incidents.md'
 
 const NOTHING_KNOWN =
   'No databases are configured (`resources`) and no participants are known, so the coordinators neither find nor settle branches that an application leaves behind. See: docs/reference/configuration.md'
@@ -51,13 +59,20 @@ export function printInDoubt(answer: InDoubtAnswer): void {
     printAttention(answer)
     return
   }
-  if (answer.branches.length === 0) console.log(nothingIn(answer.resources))
-  else printBranches(answer)
-  printUnattributed(answer.resources)
-  console.log('')
-  printResources(answer.resources)
+  printBranchesAndPlaces(answer)
   if (!answer.resources.some(isDatabase)) console.log(NO_DATABASES)
   printAttention(answer)
+}
+
+type Listing = Pick<InDoubtAnswer, 'branches' | 'branchCount' | 'resources'>
+
+/** @param nothing what to say if there is no branch */
+export function printBranchesAndPlaces(listing: Listing, nothing = nothingIn(listing.resources)): void {
+  if (listing.branches.length === 0) console.log(nothing)
+  else printBranches(listing)
+  printUnattributed(listing.resources)
+  console.log('')
+  printResources(listing.resources)
 }
 
 function isDatabase({ kind }: InDoubtResource): boolean {
@@ -94,7 +109,7 @@ function printLines(head: string, hint: string, lines: readonly string[]): void 
   for (const line of lines) console.log(stdoutColors.red(`  ${line}`))
 }
 
-function printBranches({ branches, branchCount }: InDoubtAnswer): void {
+function printBranches({ branches, branchCount }: Listing): void {
   printTable(
     ['TXID', 'BRANCH', 'RESOURCE', 'AGE', 'DECISION', 'BLOCKS'],
     branches.map((each) => [
@@ -102,14 +117,23 @@ function printBranches({ branches, branchCount }: InDoubtAnswer): void {
       String(each.branch),
       each.resource,
       `${each.ageIsBound ? '< ' : ''}${describeMs(each.ageMs)}`,
-      `${each.decision.kind}${each.guarded ? ' (guarded)' : ''}`,
+      `${each.decision.kind}${each.orphan ? ' (orphan)' : each.guarded ? ' (guarded)' : ''}`,
       describeHeld(each),
     ]),
   )
   if (branchCount > branches.length) console.log(`… and ${branchCount - branches.length} younger ones: raise --limit`)
   for (const each of branches) if (hasDetails(each)) printDetails(`${each.txid}, branch ${each.branch}`, each)
+  printSiblings(branches)
   console.log('')
   printMeanings(branches)
+}
+
+/** For each transaction whose decision is not known, what its other branches tell. */
+export function printSiblings(branches: readonly InDoubtBranch[]): void {
+  for (const each of branches) {
+    if (each.guarded && each === branches.find(({ txid }) => txid === each.txid))
+      console.log(`\n${stdoutColors.bold(each.gid)} in ${each.resource}\n  ${describeSiblingsOf(each, branches)}`)
+  }
 }
 
 /** A summary of what a branch blocks. */
@@ -166,7 +190,8 @@ function printMeanings(branches: readonly InDoubtBranch[]): void {
   for (const [kind, meaning] of Object.entries(MEANING)) {
     if (branches.some(({ decision, guarded }) => decision.kind === kind && !guarded)) console.log(`${kind}: ${meaning}`)
   }
-  if (branches.some(({ guarded }) => guarded)) console.log(stdoutColors.red(`guarded: ${GUARDED}`))
+  if (branches.some(({ orphan }) => orphan)) console.log(stdoutColors.red(`orphan: ${ORPHAN}`))
+  if (branches.some(({ guarded, orphan }) => guarded && !orphan)) console.log(stdoutColors.red(`guarded: ${GUARDED}`))
   if (branches.some(({ ageIsBound }) => ageIsBound))
     console.log(
       'AGE <: the database or service stores no prepare time, so this is the age of the transaction, by its client’s clock',

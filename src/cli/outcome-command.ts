@@ -19,6 +19,9 @@ const MEANING: Readonly<Record<string, string>> = {
   forgotten: 'forgotten. It ended long ago, either aborted or committed on every branch',
 }
 
+const FOREIGN =
+  'unknown. It was not begun against this log, and another log may have committed it. To see its branches: concordat settle TXID'
+
 /** `concordat outcome TXID`: shows how one transaction ended. */
 export function addOutcomeCommand(program: Command): void {
   addCoordinatorOptions(program.command('outcome'))
@@ -34,6 +37,7 @@ export function addOutcomeCommand(program: Command): void {
     })
 }
 
-function describe(found: Knowledge): string {
+function describe(found: Knowledge & { readonly foreign?: true }): string {
+  if (found.foreign) return FOREIGN
   return found.kind === 'aborted' ? `aborted (${describeAbort(found)})` : (MEANING[found.kind] ?? found.kind)
 }

@@ -12,6 +12,7 @@ import { aloneOf, aloneOption } from './force-option.ts'
 import { reasonOf, whoIs } from './operator.ts'
 import { printJson, report } from './output.ts'
 import { printForced, printKnown, printSettlements } from './settle-print.ts'
+import { databaseOption, settleOrphan } from './without-fleet.ts'
 
 interface SettleFlags extends CoordinatorFlags {
   readonly branch?: BranchId
@@ -26,6 +27,7 @@ interface SettleFlags extends CoordinatorFlags {
   readonly approve?: string
   readonly alone?: boolean
   readonly limit: number
+  readonly database?: readonly string[]
 }
 
 /** The flags of `settle` contradict each other, or one is missing. */
@@ -60,7 +62,7 @@ export function addSettleCommand(program: Command): void {
     .option('--against-decision', 'allow a branch to end against the decision on its transaction')
     .option(
       '--without-decision',
-      'allow it although the decision is lost; use it only if you know the decision from elsewhere',
+      'allow it although the decision is not known; use it only if you know the decision from elsewhere',
     )
     .addOption(
       new Option('--approve <code>', "allow another operator's order that waits for a second person").conflicts([
@@ -70,7 +72,9 @@ export function addSettleCommand(program: Command): void {
       ]),
     )
     .addOption(aloneOption())
+    .addOption(databaseOption().conflicts(['acknowledge', 'approve', 'alone']))
     .action(async (text: string | undefined, flags: SettleFlags) => {
+      if (flags.database !== undefined) return await withoutFleet(text, flags, flags.database)
       if (flags.approve !== undefined) return await allow(flags.approve, text, flags)
       if (text === undefined) return await list(flags)
       const target = withBranch(parseTarget(text), flags.branch)
@@ -79,6 +83,17 @@ export function addSettleCommand(program: Command): void {
       else if (action === undefined) await show(target, flags)
       else await force(target, action, flags)
     })
+}
+
+async function withoutFleet(text: string | undefined, flags: SettleFlags, database: readonly string[]): Promise<void> {
+  if (text === undefined)
+    throw new SettleCallError(
+      'this needs a transaction: give its txid or gid. concordat in-doubt --database URL lists them',
+    )
+  const target = withBranch(parseTarget(text), flags.branch)
+  const action = actionOf(flags)
+  const order = action && { branch: branchOf(target), action, mean: meantBy(flags) }
+  await settleOrphan({ ...flags, database }, target, order)
 }
 
 async function allow(code: string, target: string | undefined, flags: SettleFlags): Promise<void> {
@@ -104,9 +119,8 @@ async function show(target: Target, flags: SettleFlags): Promise<void> {
 }
 
 async function force(target: Target, action: Decision, flags: SettleFlags): Promise<void> {
-  const { txid, branch } = target
-  if (branch === undefined)
-    throw new SettleCallError('this needs a branch: add --branch N. concordat settle TXID lists the branches')
+  const { txid } = target
+  const branch = branchOf(target)
   const known = await ask(target, flags)
   if (!flags.json) printKnown(known)
   const mean = meantBy(flags)
@@ -134,6 +148,11 @@ function ask({ txid, cluster }: Target, flags: SettleFlags): Promise<SettleAnswe
 
 function isAsOrdered({ settlement: { action, found } }: ForceAnswer): boolean {
   return found === (action === 'commit' ? 'committed' : 'aborted')
+}
+
+function branchOf({ branch }: Target): BranchId {
+  if (branch !== undefined) return branch
+  throw new SettleCallError('this needs a branch: add --branch N. concordat settle TXID lists the branches')
 }
 
 function withBranch(target: Target, branch: BranchId | undefined): Target {

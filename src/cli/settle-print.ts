@@ -1,7 +1,7 @@
 import type { ForceAnswer, ForceStanding, InDoubtBranch, SettleAnswer } from '../server/asking/index.ts'
 import { stdoutColors } from '../terminal/index.ts'
 import type { BranchRecord, Decision, Knowledge, Settlement } from '../txn/index.ts'
-import { describeHeld, printDetails } from './in-doubt-print.ts'
+import { describeHeld, ORPHAN, printDetails, printSiblings } from './in-doubt-print.ts'
 import { describeMs, printTable } from './output.ts'
 import { describeAbort, describeSettlement, FOUND } from './settle-words.ts'
 
@@ -13,20 +13,25 @@ const DECISION: Readonly<Record<Knowledge['kind'], string>> = {
   forgotten: 'it ended long ago. Committed ones are only forgotten without open branches, so it was aborted',
 }
 
-const GUARDED = 'the decision may be lost with a part of the log. See: concordat guard'
+const GUARDED = 'the decision may be in another log, or in a lost part of this one. See: concordat guard'
 
 const STANDING: Readonly<Record<ForceStanding, string>> = {
   asDecided: 'follows the decision.',
   against: 'goes AGAINST the decision: the transaction would be half done. Needs --against-decision.',
-  noDecision: 'may be wrong, because the decision is lost. Needs --without-decision.',
+  noDecision: 'may be wrong, because the decision is not known. Needs --without-decision.',
   tooEarly: 'is not possible yet: votes are still missing.',
 }
 
+/** The same with and without a fleet. */
+type Known = Omit<SettleAnswer, 'node'>
+
 /** Prints a transaction's decision and branches, before anything is changed. */
-export function printKnown(known: SettleAnswer): void {
+export function printKnown(known: Known): void {
   const { red, bold } = stdoutColors
-  console.log(`${bold(known.txid)}: ${known.guarded ? red(GUARDED) : DECISION[known.decision.kind]}${cause(known)}`)
+  const unknown = known.prepared.some(({ orphan }) => orphan) ? `an orphan. ${ORPHAN}` : GUARDED
+  console.log(`${bold(known.txid)}: ${known.guarded ? red(unknown) : DECISION[known.decision.kind]}${cause(known)}`)
   printBranches(known)
+  printSiblings(known.prepared)
   for (const { resource, error } of known.unseen)
     console.log(red(`${resource} could not be read, so it may hold more branches: ${error}`))
   if (known.transaction?.heuristicMixed) console.log(red('MIXED: its branches ended differently'))
@@ -73,7 +78,7 @@ export function printForced({ settlement, unasked }: ForceAnswer): void {
 }
 
 /** Prints which branches an operator can end, and which only their participant can. */
-function printOptions({ prepared, forcing }: SettleAnswer): void {
+function printOptions({ prepared, forcing }: Known): void {
   const others = new Set(prepared.filter(({ endedBy }) => endedBy === 'participant').map(({ resource }) => resource))
   if (prepared.length > 0) console.log('')
   for (const name of others)
@@ -84,7 +89,7 @@ function printOptions({ prepared, forcing }: SettleAnswer): void {
     for (const action of ['commit', 'abort'] as const) printStanding(action, forcing[action])
 }
 
-function cause({ decision }: SettleAnswer): string {
+function cause({ decision }: Known): string {
   return decision.kind === 'aborted' ? ` (${describeAbort(decision)})` : ''
 }
 
@@ -93,7 +98,7 @@ function printStanding(action: Decision, standing: ForceStanding): void {
   console.log(standing === 'asDecided' ? line : stdoutColors.red(line))
 }
 
-function printBranches(known: SettleAnswer): void {
+function printBranches(known: Known): void {
   const numbers = new Set([
     ...(known.transaction?.branches ?? []).map(({ branch }) => branch as number),
     ...known.prepared.map(({ branch }) => branch),
@@ -109,7 +114,7 @@ function printBranches(known: SettleAnswer): void {
   )
 }
 
-function row(number: number, { transaction, prepared, ended, settlements, unseen }: SettleAnswer): readonly string[] {
+function row(number: number, { transaction, prepared, ended, settlements, unseen }: Known): readonly string[] {
   const record = transaction?.branches.find(({ branch }) => branch === number)
   const held = prepared.find(({ branch }) => branch === number)
   const finding = transaction?.heuristics.find(({ branch }) => branch === number)

@@ -35,6 +35,7 @@ function print(answers: readonly StatusAnswer[]): void {
   printTransactions(leader)
   printDatabases(leader)
   printParticipants(leader)
+  printOrphans(leader)
   printGuard(leader)
 }
 
@@ -58,6 +59,19 @@ function describeLate(name: string, { count, oldestMs }: LateDecisions): string 
       ? `a decision for ${describeMs(oldestMs)}`
       : `${count} decisions, the oldest for ${describeMs(oldestMs)}`
   return `${name} has not acknowledged ${what}: its branches keep their locks. See: concordat in-doubt`
+}
+
+function printOrphans({ orphans = [], logId }: NodeStatus): void {
+  for (const { name, count } of orphans) {
+    const what = count === 1 ? '1 orphaned branch keeps its' : `${count} orphaned branches keep their`
+    console.log(
+      stdoutColors.red(`\n${what} locks in ${name}, and only an operator can end them. See: concordat in-doubt`),
+    )
+  }
+  if (logId === null)
+    console.log(
+      '\nThis log has no identity yet, so it can’t tell its own transactions from those of another log. Upgrade and start every coordinator.',
+    )
 }
 
 function printGuard({ guard }: NodeStatus): void {
@@ -91,9 +105,9 @@ function roleOf({ removed, role, serving }: NodeStatus): string {
   return role === 'leader' && !serving ? 'leader (starting)' : role
 }
 
-function printTransactions({ cluster, transactions }: NodeStatus): void {
+function printTransactions({ cluster, logId, transactions }: NodeStatus): void {
   const { preparing, decided, finished, committed, aborted, heuristics, settlements = 0 } = transactions
-  console.log(`\n${stdoutColors.bold(`Transactions of ${cluster}`)}`)
+  console.log(`\n${stdoutColors.bold(`Transactions of ${cluster}`)}${logId ? ` (log ${logId})` : ''}`)
   console.log(`  open: ${preparing} waiting for votes, ${decided} decided but not acknowledged by every branch`)
   console.log(`  finished and remembered: ${finished}; decided in this log: ${committed} committed, ${aborted} aborted`)
   if (heuristics > 0)

@@ -22,7 +22,7 @@ export function votedAbort(txid: Txid, participant: string, cause: unknown): Tra
   })
 }
 
-/** The coordinators refused the commit request, and no attempt of it can take effect. */
+/** The coordinators refused the claim or the commit request, and no attempt of it can take effect. */
 export function refusedAbort(txid: Txid, refusal: Refusal): TransactionAbortedError {
   const { code, message, retryable } = refusal
   if (code === 'NOT_LEADER' || code === 'SHUTTING_DOWN') {
@@ -32,7 +32,13 @@ export function refusedAbort(txid: Txid, refusal: Refusal): TransactionAbortedEr
   }
   const what = `the coordinators refused it with ${code} (${message})`
   const cause = new RequestRefusedError(refusal)
-  return new TransactionAbortedError(what, { txid, reason: 'refused', retryable, cause })
+  // A new transaction is claimed in the present log, so it is not foreign.
+  return new TransactionAbortedError(what, {
+    txid,
+    reason: 'refused',
+    retryable: retryable || code === 'TXN_FOREIGN',
+    cause,
+  })
 }
 
 /** A retry would hit these reasons again. The coordinators' other reasons are retryable. */

@@ -13,6 +13,7 @@ import {
 import type { DeadlockVictim } from '../coordinator/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../kv/index.ts'
 import { Cancellation, detached, type IsolationLevel, type RawUse, type Resource } from '../resources/index.ts'
+import { refusedAbort } from './aborts.ts'
 import type { AnswerHeaders } from './answer-headers.ts'
 import { BranchNumbers } from './branch-numbers.ts'
 import type { Branch, WorkingBranch } from './branches/branch.ts'
@@ -26,6 +27,7 @@ import {
   type TransactionAbortReason,
   TransactionEndedError,
 } from './errors.ts'
+import type { Issuer } from './issuer.ts'
 import type { Unawaited } from './not-awaited.ts'
 import { type CallOptions, OutgoingCalls } from './outgoing-calls.ts'
 import { noteRawUse } from './raw-uses.ts'
@@ -34,6 +36,8 @@ import type { Transaction, TransactionOptions } from './transaction.ts'
 
 export interface TransactionParts {
   readonly txid: Txid
+  /** Claims the txid in the coordinators' log. Undefined if that is not needed, or was done by the caller of a joined service. */
+  readonly issuer?: Issuer | undefined
   readonly timeoutMs: number
   /** The `signal` option of the caller. */
   readonly signal: AbortSignal | undefined
@@ -53,6 +57,8 @@ export interface TransactionParts {
  *    throws at once.
  * 2. After `end()` the transaction takes no more branches.
  * 3. After `startDecision()` the client must not abort the transaction: the coordinators, or its only database, may have committed it.
+ * 4. P9: no branch is prepared, and no service gets a ticket, before the log has confirmed the claim of the txid. Otherwise that log
+ *    could not end the branch after a crash of this process.
  */
 export class ActiveTransaction implements Transaction {
   readonly txid: Txid
@@ -62,7 +68,7 @@ export class ActiveTransaction implements Transaction {
   readonly #numbers: BranchNumbers
   #calls: OutgoingCalls | undefined
   readonly #parts: TransactionParts
-  readonly #deadline: Timer
+  #deadline: Timer
   /** Rejects what `unlessAborted` returned last. */
   #stopWaiting: (error: Error) => void = () => {}
   #abortCause: Error | undefined
@@ -158,6 +164,35 @@ export class ActiveTransaction implements Transaction {
   cluster(): ClusterId | Promise<ClusterId> {
     // Ends before the deadline, because the error "no coordinator answers" tells the caller more than "deadline exceeded".
     return detached(() => this.#parts.clusterId(this.remainingMs * 0.9, this.cancellation))
+  }
+
+  /** The same for a ticket. A service may vote as soon as it is called, so this also waits for the claim. */
+  ticketCluster(): ClusterId | Promise<ClusterId> {
+    const cluster = this.cluster()
+    if (this.isClaimed) return cluster
+    return Promise.resolve(cluster).then(async (known) => {
+      await this.#claim(this.remainingMs * 0.9)
+      return known
+    })
+  }
+
+  /** Whether branches may be prepared. */
+  get isClaimed(): boolean {
+    return this.#parts.issuer?.isClaimed(this.txid) ?? true
+  }
+
+  /**
+   * Waits for the claim after the callback has ended. This may take an election, so the deadline is suspended as it is for the decision.
+   *
+   * @param graceMs the time that is left afterwards, if as much was left before
+   * @throws TransactionAbortedError when the coordinators don't confirm it in time; the abort cause
+   */
+  async awaitClaim(graceMs: number): Promise<void> {
+    const { clock } = this.#parts
+    const leftMs = this.remainingMs
+    clock.cancel(this.#deadline)
+    await this.unlessAborted(this.#claim(Math.max(leftMs, graceMs)))
+    this.#deadline = clock.after(Math.max(this.remainingMs, Math.min(leftMs, graceMs)), () => this.expire())
   }
 
   /** Marks the transaction abort-only. Its callback goes on. */
@@ -293,6 +328,11 @@ export class ActiveTransaction implements Transaction {
   readonly #cancelled = (): void => {
     const cause: unknown = this.#parts.signal?.reason
     this.#abortNow(this.#abortedError('cancelled', "the caller's signal fired", false, cause))
+  }
+
+  async #claim(timeoutMs: number): Promise<void> {
+    const refusal = await this.#parts.issuer?.claim(this.txid, timeoutMs)
+    if (refusal !== undefined) throw refusedAbort(this.txid, refusal)
   }
 
   #calling(): OutgoingCalls {

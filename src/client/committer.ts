@@ -10,10 +10,12 @@ import type { GroupCommit } from './group-commit.ts'
 import { notAwaited } from './not-awaited.ts'
 import type { Settler, TransactionBranches } from './settler.ts'
 import { contextOf, type Tracing } from './tracing.ts'
+import type { TxidSource } from './txid-source.ts'
 import type { UnknownOutcomes } from './unknown-outcomes.ts'
 
 export interface CommitterParts {
   readonly coordinators: CoordinatorClient
+  readonly txids: Pick<TxidSource, 'refused'>
   readonly settler: Settler
   readonly groupCommit: GroupCommit
   readonly unknownOutcomes: UnknownOutcomes
@@ -61,6 +63,7 @@ export class Committer {
     if (second === undefined && only.commitOnePhase !== undefined)
       return tracing.step('commit', txid, only.record.participant, () => this.#commitOnePhase(tx, only))
 
+    if (!tx.isClaimed && !(await tx.unlessAborted(isReadOnly(tx)))) await tx.awaitClaim(this.#parts.decisionTimeoutMs)
     hit('client.prepare.before', txid)
     await groupCommit.join(tx.unlessAborted(this.#prepareDatabases(tx)))
     hit('client.prepare.voted', txid)
@@ -186,6 +189,7 @@ export class Committer {
   }
 
   async #refused(all: TransactionBranches, refusal: Refusal): Promise<Error> {
+    if (refusal.code === 'TXN_FOREIGN') this.#parts.txids.refused(all.txid)
     // OUTCOME_PENDING: the coordinators may still decide the transaction. TXN_OTHER_BRANCHES: another transaction used this txid, and
     // the resolver would apply that transaction's outcome to our branches.
     if (refusal.code === 'OUTCOME_PENDING' || refusal.code === 'TXN_OTHER_BRANCHES') {
@@ -210,4 +214,10 @@ export class Committer {
   #decisionWaitMs(tx: ActiveTransaction): number {
     return Math.ceil(Math.max(tx.remainingMs, this.#parts.decisionTimeoutMs))
   }
+}
+
+/** Such a transaction prepares nothing, so it commits without the coordinators. */
+async function isReadOnly({ branches }: ActiveTransaction): Promise<boolean> {
+  for (const branch of branches) if ((await branch.isReadOnly?.()) !== true) return false
+  return true
 }

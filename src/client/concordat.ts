@@ -42,8 +42,8 @@ import { UnknownOutcomes } from './unknown-outcomes.ts'
 /**
  * How a transaction ended.
  *
- * - `unknown`: it still runs, is not decided yet, or its outcome can't be proven: its only database has no evidence, or the coordinators
- *   lost the part of their log with the decision. Ask again, and don't run the transaction again.
+ * - `unknown`: it still runs, is not decided yet, or its outcome can't be proven: its only database has no evidence, the coordinators
+ *   lost the part of their log with the decision, or it was not begun against their log. Ask again, and don't run the transaction again.
  * - `forgotten`: it ended so long ago that the coordinators no longer know how. If it was committed, every branch committed.
  */
 export type TransactionOutcome = 'committed' | 'aborted' | 'unknown' | 'forgotten'
@@ -78,6 +78,7 @@ export class Concordat {
   readonly #coordinators: CoordinatorClient
   readonly #background: Background
   readonly #unknownOutcomes: UnknownOutcomes
+  readonly #txids: TxidSource
   readonly #transactions: TransactionRunner
   #clusterId: ClusterId | undefined
   #closing: Promise<void> | undefined
@@ -98,6 +99,8 @@ export class Concordat {
     const background = new Background({ clock, random, logger })
     const settler = new Settler({ coordinators, background, clock, logger })
     const unknownOutcomes = new UnknownOutcomes({ coordinators, settler, background })
+    const txids = new TxidSource({ coordinators, clock, logger, randomFill })
+    this.#txids = txids
     this.#settings = settings
     this.#clock = clock
     this.#coordinators = coordinators
@@ -108,10 +111,11 @@ export class Concordat {
       coordinators,
       clock,
       random,
-      txids: new TxidSource(() => clock.wallMs(), randomFill),
+      txids,
       committer: new Committer({
         groupCommit: new GroupCommit(clock),
         coordinators,
+        txids,
         settler,
         unknownOutcomes,
         clock,
@@ -183,8 +187,8 @@ export class Concordat {
   }
 
   /**
-   * Asks how a transaction ended, for example after an OutcomeUnknownError. If no coordinator knows the transaction, and no connected
-   * application reports that it still runs it, this question aborts it durably (presumed abort).
+   * Asks how a transaction ended, for example after an OutcomeUnknownError. If it was begun against this log, has no decision, and no
+   * connected application reports that it still runs it, this question aborts it durably (presumed abort).
    *
    * A transaction over a single database commits there without the coordinators, so they would answer "aborted" although it may be
    * committed. Ask about one only after an OutcomeUnknownError with a `participant`, and ask the same `Concordat` that ran it.
@@ -241,8 +245,10 @@ export class Concordat {
     const startMs = this.#clock.monotonicMs()
     const signal = new AbortController().signal
     const clusterId = this.#clusterId ?? (await this.#askClusterId(timeoutMs, signal))
-    const leftMs = Math.max(1, timeoutMs - (this.#clock.monotonicMs() - startMs))
-    const reply = await this.#coordinators.inquire({ clusterId, txid, settle }, leftMs)
+    const leftMs = (): number => Math.max(1, timeoutMs - (this.#clock.monotonicMs() - startMs))
+    // A transaction that ended at once may be asked about before its claim has arrived.
+    await this.#txids.issuerOf(txid)?.claim(txid, leftMs())
+    const reply = await this.#coordinators.inquire({ clusterId, txid, settle }, leftMs())
     if (reply.kind === 'outcome') {
       const { kind } = reply.outcome
       return kind === 'preparing' ? 'unknown' : kind

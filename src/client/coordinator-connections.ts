@@ -54,6 +54,8 @@ export interface CoordinatorEvents {
 /** Messages that a coordinator sends to a participant without a request. */
 export type ParticipantOrder = Extract<ServerMessage, { kind: 'prepare' | 'decision' | 'askInDoubt' }>
 
+const REPLIES: ReadonlySet<Message['kind']> = new Set(['outcome', 'claimed', 'refused', 'adminResult'])
+
 /** Maximum number of coordinators to dial, so that a faulty one can't make this process dial any number of addresses. */
 const MEMBERS_MAX = 16
 
@@ -245,8 +247,8 @@ export class CoordinatorConnections {
   #receive(member: Member, message: Message): void {
     const { connection } = member
     if (connection === undefined) return
-    if (message.kind === 'outcome' || message.kind === 'refused' || message.kind === 'adminResult') {
-      this.#events.onReply(message, connection)
+    if (REPLIES.has(message.kind)) {
+      this.#events.onReply(message as ServerMessage, connection)
     } else if (message.kind === 'prepare' || message.kind === 'decision' || message.kind === 'askInDoubt') {
       this.#events.onOrder(message, connection)
     } else if (message.kind === 'deadlock') {

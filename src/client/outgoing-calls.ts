@@ -34,7 +34,7 @@ export interface CallingTransaction {
   readonly remainingMs: number
   /** False when the transaction has ended or can only abort. */
   readonly isOpen: boolean
-  cluster(): ClusterId | Promise<ClusterId>
+  ticketCluster(): ClusterId | Promise<ClusterId>
   /** Adds branches that a service reported. */
   accept(branches: readonly ReportedBranch[]): void
   abortWith(error: Error): void
@@ -170,7 +170,7 @@ export class OutgoingCalls {
     if (branches !== undefined && !(Number.isInteger(branches) && branches >= 1 && branches <= 64)) {
       throw new InvalidOptionsError('branches', 'a whole number from 1 to 64', branches)
     }
-    const cluster = await this.#tx.cluster()
+    const cluster = await this.#tx.ticketCluster()
     const { txid, remainingMs: timeoutMs } = this.#tx
     if (!this.#tx.isOpen) throw new TransactionEndedError(txid)
     const numbers = this.#count < CALLS_MAX ? this.#numbers.share(branches) : undefined

@@ -1,6 +1,8 @@
 import type { BranchId, ClusterId, Timer, Txid } from '../base/index.ts'
 import type {
   AbortRequest,
+  ClaimReply,
+  ClaimRequest,
   CommitRequest,
   CoordinatorClient,
   InquireRequest,
@@ -104,6 +106,16 @@ export class RemoteCoordinators implements CoordinatorClient {
     this.#start()
     const requestId = this.#requests.nextId()
     return this.#requests.submit({ kind: 'inquire', requestId, clusterId, txid, settle }, timeoutMs)
+  }
+
+  claim(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply> {
+    if (this.#isClosed) return Promise.reject(new ConcordatClosedError())
+    this.#start()
+    return this.#requests.submit({ kind: 'claim', requestId: this.#requests.nextId(), ...request }, timeoutMs)
+  }
+
+  describe(): string {
+    return this.#fleet.describe()
   }
 
   ack(txid: Txid, branches: readonly BranchId[]): void {

@@ -1,10 +1,12 @@
 import { ChurnMap, type Clock, hit, type Timer } from '../base/index.ts'
-import type { Refusal, RefusalCode, Reply } from '../coordinator/index.ts'
-import type { ClientMessage, Connection, ServerMessage } from '../transport/index.ts'
+import type { ClaimReply, Refusal, RefusalCode, Reply } from '../coordinator/index.ts'
+import { CLAIMS_MINOR, type ClientMessage, type Connection, type ServerMessage } from '../transport/index.ts'
 import { backoffMs } from './defaults.ts'
 
 /** Messages to which the coordinators reply. */
 export type RequestMessage = Extract<ClientMessage, { kind: 'commit' | 'abort' | 'inquire' }>
+
+type ClaimMessage = Extract<ClientMessage, { kind: 'claim' }>
 
 type Refused = Extract<ServerMessage, { kind: 'refused' }>
 
@@ -20,11 +22,12 @@ export interface RequestTableParts {
 /** Retryable refusals that end the request at once: a full disk stays full for longer than databases should hold locks. */
 const NOT_RETRIED_HERE: ReadonlySet<string> = new Set<RefusalCode>(['DISK_FULL'])
 
-/** Crash points of a request's first attempt. `inquire` has none, because it changes nothing here. */
+/** Crash points of a request's first attempt. `inquire` and `claim` have none, because they change no branch. */
 const POINTS = {
   commit: { before: 'client.commit.before-send', after: 'client.commit.sent' },
   abort: { before: 'client.abort.before-send', after: 'client.abort.sent' },
   inquire: undefined,
+  claim: undefined,
 } as const
 
 /** A request without an answer yet. */
@@ -32,8 +35,8 @@ interface Request {
   readonly deadline: Timer
   /** The time until which a coordinator may collect the votes of a commit. */
   readonly votesDueMs: number
-  readonly resolve: (reply: Reply) => void
-  message: RequestMessage
+  readonly resolve: (reply: Reply | ClaimReply) => void
+  message: RequestMessage | ClaimMessage
   /** The connection of the last attempt; undefined while the request waits for a leader. */
   sentOn: Connection | undefined
   /** The connections of earlier attempts without an answer. They may still take effect, even if the last attempt is refused. */
@@ -72,7 +75,9 @@ export class RequestTable {
   }
 
   /** Sends `message` to the leader, and again to each new one, until an answer comes or `timeoutMs` is over. Never rejects. */
-  submit(message: RequestMessage, timeoutMs: number): Promise<Reply> {
+  submit(message: RequestMessage, timeoutMs: number): Promise<Reply>
+  submit(message: ClaimMessage, timeoutMs: number): Promise<ClaimReply>
+  submit(message: Request['message'], timeoutMs: number): Promise<Reply | ClaimReply> {
     return new Promise((resolve) => {
       const { clock } = this.#parts
       const request: Request = {
@@ -108,9 +113,18 @@ export class RequestTable {
     if (message.kind === 'outcome') {
       const request = this.#requests.get(message.requestId)
       if (request !== undefined) this.#finish(request, { kind: 'outcome', outcome: message.outcome })
+    } else if (message.kind === 'claimed') {
+      const request = this.#requests.get(message.requestId)
+      if (request !== undefined) this.#claimed(request, message.logId)
     } else if (message.kind === 'refused') {
       this.#refused(message, from)
     }
+  }
+
+  #claimed(request: Request, logId: string | undefined): void {
+    // This answer is that of one attempt.
+    const openCount = request.unanswered.length + (request.sentOn === undefined ? 0 : 1)
+    this.#finish(request, { kind: 'claimed', logId, hasUnanswered: request.isPending || openCount > 1 })
   }
 
   #expire(request: Request): void {
@@ -129,18 +143,22 @@ export class RequestTable {
   #send(request: Request): void {
     const connection = this.#connection
     if (connection === undefined) return
+    // A log that an older release leads has no identity, and needs no claims.
+    if (request.message.kind === 'claim' && connection.protocolMinor < CLAIMS_MINOR)
+      return this.#claimed(request, undefined)
     // The coordinator counts its time for the votes from the arrival of this message.
     if (request.attempts > 0) request.message = this.#withRemainingTime(request)
     request.attempts += 1
     const { message } = request
     const points = request.attempts === 1 ? POINTS[message.kind] : undefined
-    if (points !== undefined) hit(points.before, message.txid)
+    const txid = message.kind === 'claim' ? undefined : message.txid
+    if (points !== undefined) hit(points.before, txid)
     if (connection.send(message)) request.sentOn = connection
     else this.#sendLater(request)
-    if (points !== undefined) hit(points.after, message.txid)
+    if (points !== undefined) hit(points.after, txid)
   }
 
-  #withRemainingTime({ message, votesDueMs }: Request): RequestMessage {
+  #withRemainingTime({ message, votesDueMs }: Request): Request['message'] {
     if (message.kind !== 'commit') return message
     return { ...message, timeoutMs: Math.max(1, Math.ceil(votesDueMs - this.#parts.clock.monotonicMs())) }
   }
@@ -175,11 +193,11 @@ export class RequestTable {
     if (request.sentOn === undefined) this.#sendLater(request)
   }
 
-  #finish(request: Request, reply: Reply): void {
+  #finish(request: Request, reply: Reply | ClaimReply): void {
     this.#requests.delete(request.message.requestId)
     this.#parts.clock.cancel(request.deadline)
     const mayTakeEffect = request.isPending || request.sentOn !== undefined || request.unanswered.length > 0
-    if (reply.kind === 'outcome' || !mayTakeEffect) {
+    if (reply.kind !== 'refused' || !mayTakeEffect) {
       request.resolve(reply)
       return
     }

@@ -119,10 +119,7 @@ export class Settler {
       const reply = await this.#coordinators.abort(request, DEFAULTS.outcomeTimeoutMs)
       if (reply.kind === 'refused') {
         if (reply.retryable) return false
-        this.#logger.warn(
-          { txid, code: reply.code },
-          'the coordinators refused to record an abort; they presume it anyway',
-        )
+        this.#logger.warn({ txid, code: reply.code }, `the coordinators refused to record an abort: ${reply.message}`)
         return true
       }
       // These branches ended before the coordinators knew the transaction. For the others, `#retry` sends the ACK.

@@ -96,7 +96,8 @@ export class TransactionRunner {
   #begin({ timeoutMs, signal, isolation }: CheckedTransactionOptions): ActiveTransaction {
     if (this.#isClosing) throw new ConcordatClosedError()
     const { txids, clock, clusterId } = this.#parts
-    const tx = new ActiveTransaction({ txid: txids.next(), timeoutMs, signal, isolation, clock, clusterId })
+    const { txid, issuer } = txids.next()
+    const tx = new ActiveTransaction({ txid, issuer, timeoutMs, signal, isolation, clock, clusterId })
     this.#running.set(tx.txid, tx)
     this.#lockWaits?.start()
     this.#reporter.start()

@@ -1,32 +1,68 @@
 import { randomFillSync } from 'node:crypto'
-import { makeTxid, type Txid } from '../base/index.ts'
+import { type Clock, issuerOf, type Logger, makeTxid, type Txid, warn } from '../base/index.ts'
+import type { CoordinatorClient } from '../coordinator/index.ts'
+import { type ClaimTaker, Issuer, type IssuerParts } from './issuer.ts'
 
-/** Random bytes in one txid. */
-const RANDOM_BYTES = 10
+export interface TxidSourceParts {
+  readonly coordinators: Pick<CoordinatorClient, 'clusterId' | 'claim' | 'describe'>
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Writes random bytes; in the simulator, seeded ones. */
+  readonly randomFill?: ((bytes: Uint8Array) => void) | undefined
+}
 
-/**
- * Makes txids. It gets the random bytes for 400 txids at once, because a call of the generator for each would cost more than the rest of a
- * transaction's start.
- */
+/** A new txid. No branch of it may be prepared, and no service called, before its issuer has claimed it. */
+export interface IssuedTxid {
+  readonly txid: Txid
+  /** Undefined if the coordinators take no claims. */
+  readonly issuer: Issuer | undefined
+}
+
+/** Makes the txids of a client. It replaces its issuer when that can't go on, which is rare. */
 export class TxidSource {
-  readonly #wallMs: () => number
-  readonly #fill: (bytes: Uint8Array) => void
-  readonly #random = new Uint8Array(RANDOM_BYTES * 400)
-  #used = this.#random.length
+  readonly #parts: TxidSourceParts
+  readonly #issuerParts: IssuerParts | undefined
+  #issuer: Issuer | undefined
+  #isRetired = false
 
-  /** @param fill writes unguessable bytes; in the simulator, seeded ones */
-  constructor(wallMs: () => number, fill: (bytes: Uint8Array) => void = randomFillSync) {
-    this.#wallMs = wallMs
-    this.#fill = fill
-  }
-
-  next(): Txid {
-    if (this.#used === this.#random.length) {
-      this.#fill(this.#random)
-      this.#used = 0
+  constructor(parts: TxidSourceParts) {
+    const { coordinators, clock, logger } = parts
+    this.#parts = parts
+    const onLogChanged = (from: string, to: string): void => {
+      const message = `the coordinators answer from log ${to} instead of log ${from}: their log was replaced, or the addresses lead to two fleets. Check for orphaned branches with concordat in-doubt`
+      warn(logger, { from, to }, message)
     }
-    const start = this.#used
-    this.#used += RANDOM_BYTES
-    return makeTxid(this.#wallMs(), this.#random.subarray(start, this.#used))
+    if (takesClaims(coordinators)) this.#issuerParts = { coordinators, clock, onLogChanged }
   }
+
+  next(): IssuedTxid {
+    const nowMs = Math.floor(this.#parts.clock.wallMs())
+    if (this.#issuerParts === undefined) return { txid: makeTxid(nowMs, this.#random(10)), issuer: undefined }
+    if (this.#issuer?.canIssue(nowMs) !== true || this.#isRetired) {
+      this.#issuer = new Issuer(this.#issuerParts, this.#random(6), nowMs, this.#issuer?.logId)
+      this.#isRetired = false
+    }
+    return { txid: this.#issuer.issue(nowMs), issuer: this.#issuer }
+  }
+
+  /** The present issuer, if it made `txid`. */
+  issuerOf(txid: Txid): Issuer | undefined {
+    return issuerOf(txid) === this.#issuer?.id ? this.#issuer : undefined
+  }
+
+  /** The log lacks the claim of `txid`, so it would also refuse the next txids of that issuer. */
+  refused(txid: Txid): void {
+    if (this.issuerOf(txid) !== undefined) this.#isRetired = true
+  }
+
+  #random(length: number): Buffer {
+    const { randomFill = randomFillSync } = this.#parts
+    const bytes = Buffer.alloc(length)
+    randomFill(bytes)
+    return bytes
+  }
+}
+
+function takesClaims(coordinators: TxidSourceParts['coordinators']): coordinators is ClaimTaker {
+  return coordinators.claim !== undefined
 }

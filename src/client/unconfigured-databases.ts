@@ -1,4 +1,4 @@
-import { type Logger, silentLogger } from '../base/index.ts'
+import { type Logger, warn } from '../base/index.ts'
 
 /** Maximum number of databases to warn about. */
 const NAMED_MAX = 100
@@ -23,8 +23,7 @@ export class UnconfiguredDatabases {
       const known = configured.length === 0 ? 'none' : configured.join(', ')
       const message = `the coordinators do not know the database "${database}" (they know: ${known}). Transactions commit, but when this application dies during one, the work that it left prepared there keeps its locks until an operator ends it. ${this.#advice}`
       // Warn even without a logger. Otherwise the mistake shows only when an application has died.
-      if (this.#logger === silentLogger) process.emitWarning(message, { type: 'ConcordatWarning' })
-      else this.#logger.warn({ resource: database, configured }, message)
+      warn(this.#logger, { resource: database, configured }, message)
     }
   }
 }

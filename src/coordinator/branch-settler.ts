@@ -11,6 +11,7 @@ export type ResolverCoordinator = Pick<
   Coordinator,
   | 'isLeading'
   | 'knowledge'
+  | 'needsOperator'
   | 'transaction'
   | 'inquire'
   | 'ack'

@@ -34,5 +34,7 @@ export interface CoordinatorStatus {
    * guard.
    */
   readonly guard: Guard | undefined
+  /** Undefined until every member supports claims. */
+  readonly logId: string | undefined
   readonly log: DecisionLogStatus
 }

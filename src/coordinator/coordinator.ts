@@ -1,3 +1,4 @@
+import { randomFillSync } from 'node:crypto'
 import {
   assert,
   type BranchId,
@@ -41,7 +42,15 @@ import type { ReplyTo } from './pending-decision.ts'
 import type { Schedule } from './proposal-queue.ts'
 import { hitRecord, type RecordMoment } from './record-points.ts'
 import { refusal } from './refusals.ts'
-import type { AbortRequest, CommitRequest, InquireRequest, Refusal, Reply } from './requests.ts'
+import type {
+  AbortRequest,
+  ClaimReply,
+  ClaimRequest,
+  CommitRequest,
+  InquireRequest,
+  Refusal,
+  Reply,
+} from './requests.ts'
 import { RunningTransactions } from './running-transactions.ts'
 import { LEADER_POINTS, PARTICIPANT_POINTS } from './seam-points.ts'
 
@@ -52,6 +61,8 @@ export interface CoordinatorParts {
   readonly clock: Clock
   /** Seeds the jitter of re-sends. */
   readonly seed: number
+  /** Draws the id of a new log. Default: the system's generator. */
+  readonly randomFill?: (bytes: Uint8Array) => void
   readonly options?: Partial<CoordinatorOptions>
   readonly logger?: Logger
   /** Sends to participants in other processes. Without it, a commit that needs their votes aborts as `unreachable`. */
@@ -125,6 +136,13 @@ export class Coordinator {
     const now = this.#refuse(request.clusterId) ?? this.#leadership?.commit(request, reply)
     if (now !== undefined) this.#answer(reply, now)
     else for (const observer of this.#observers) observer.requested?.(request.txid, request.branches, request.trace)
+  }
+
+  /** Records that an issuer's txids are begun against this log (P9). */
+  claim(request: ClaimRequest, reply: (reply: ClaimReply) => void): void {
+    const refused = this.#refuse(request.clusterId)
+    if (refused !== undefined) this.#answer(reply, refused)
+    else this.#leadership?.claim(request, (answer) => this.#answer(reply, answer))
   }
 
   /** Decides abort durably, unless the transaction is decided already. The answer contains the decision. */
@@ -205,6 +223,17 @@ export class Coordinator {
   /** What this node has applied. Outcomes are final; `preparing` and `unknown` may be out of date, so ask with `inquire`. */
   knowledge(txid: Txid): Knowledge {
     return this.#ledger.answer(txid)
+  }
+
+  /** Whether `txid` was begun against another log, as far as this node has applied its own (P9). */
+  isForeign(txid: Txid): boolean {
+    return this.#ledger.isForeign(txid)
+  }
+
+  /** Whether the decision may be in another log, or in a lost part of this one. Then only an operator may end the branches. */
+  needsOperator(txid: Txid): boolean {
+    const ledger = this.#ledger
+    return ledger.isGuarded(txid) || ledger.isLost(txid) || ledger.isForeign(txid)
   }
 
   /** The branches of a decided transaction that have not acknowledged; undefined unless this coordinator leads. */
@@ -343,6 +372,7 @@ export class Coordinator {
       abortedCount: ledger.abortedCount,
       watermarkMs: ledger.watermarkMs,
       guard: ledger.guard,
+      logId: ledger.identity?.logId,
       log: this.#parts.log.status(),
     }
   }
@@ -441,7 +471,13 @@ export class Coordinator {
   #lead(term: number): void {
     if (this.#closed) return
     this.#stepDown(undefined)
-    const { log, clock, participants = noParticipants, schedule = queueMicrotask } = this.#parts
+    const {
+      log,
+      clock,
+      participants = noParticipants,
+      schedule = queueMicrotask,
+      randomFill = randomFillSync,
+    } = this.#parts
     this.#time ??= new TrustedTime(clock, this.#ledger.newestMs)
     const leadership = new LeadingCoordinator({
       term,
@@ -451,6 +487,8 @@ export class Coordinator {
       running: this.running,
       clock,
       prng: this.#prng,
+      randomFill,
+      logger: this.#logger,
       options: this.#options,
       participants: withPoints(participants, PARTICIPANT_POINTS),
       schedule,
@@ -493,7 +531,7 @@ export class Coordinator {
   }
 
   /** Catches errors of a caller's callback, so that other callers get their answers and the state machine goes on. */
-  #answer(reply: ReplyTo, answer: Reply): void {
+  #answer<Answer extends Reply | ClaimReply>(reply: (answer: Answer) => void, answer: Answer): void {
     if (answer.kind === 'refused') for (const observer of this.#observers) observer.refused?.(answer.code)
     try {
       reply(answer)

@@ -21,17 +21,17 @@ export class FakeDatabase implements PreparedBranches {
   readonly busy = new Set<Gid>()
 
   /** @param age `unknown`: the database does not record times */
-  prepare(txid: Txid, branch: number, age: number | 'unknown' = 60_000, isPromised = true): Gid {
+  prepare(txid: Txid, branch: number, age: number | 'unknown' = 60_000, isPromised = true, cluster = CLUSTER): Gid {
     const ageMs = age === 'unknown' ? undefined : age
-    const gid = makeGid(CLUSTER, txid, branch as BranchId)
-    this.prepared.set(gid, { gid, cluster: CLUSTER, txid, branch: branch as BranchId, ageMs, isPromised })
+    const gid = makeGid(cluster, txid, branch as BranchId)
+    this.prepared.set(gid, { gid, cluster, txid, branch: branch as BranchId, ageMs, isPromised })
     return gid
   }
 
-  async list(cluster: ClusterId): Promise<readonly PreparedBranch[]> {
+  async list(cluster?: ClusterId): Promise<readonly PreparedBranch[]> {
     this.scans++
     await this.#answer()
-    return [...this.prepared.values()].filter((branch) => branch.cluster === cluster)
+    return [...this.prepared.values()].filter((branch) => branch.cluster === (cluster ?? branch.cluster))
   }
 
   commit(identity: BranchIdentity): Promise<SettleResult> {
@@ -46,6 +46,10 @@ export class FakeDatabase implements PreparedBranches {
     await this.#answer()
     this.tokens.push(token)
     return this.evidenceOf.get(gidOf(identity)) ?? 'none'
+  }
+
+  async witnessed(gids: readonly Gid[]): Promise<readonly Gid[]> {
+    return gids.filter((gid) => this.evidenceOf.get(gid) === 'committed')
   }
 
   async forgetEvidence(_cluster: ClusterId, beforeMs: number): Promise<void> {

@@ -26,10 +26,10 @@ export interface Holder {
   ): Promise<{ readonly vote: Vote; readonly evidence?: string | undefined }>
   /** Phase two. Repeats are harmless. */
   decide(branch: BranchIdentity, decision: Decision, trace?: TraceContext): Promise<HolderAnswer>
-  /** The branches of `cluster` that wait for a decision. */
+  /** The branches of `cluster` that wait for a decision. A database also lists those of other clusters, which may be orphans. */
   inDoubt(cluster: ClusterId): Promise<readonly PreparedBranch[]>
   /** What a database can prove about branches that have ended. A service has no use for it, because it acknowledges its branches. */
-  readonly ended?: Pick<PreparedBranches, 'evidence' | 'forgetEvidence' | 'witnesses'>
+  readonly ended?: Pick<PreparedBranches, 'evidence' | 'forgetEvidence' | 'witnesses' | 'witnessed'>
   /** Verifies the proof of this holder's vote that an application sent. Left out: it gives no proofs. */
   isVote?(gid: Gid, proof: string): boolean
 }
@@ -57,7 +57,7 @@ export function databaseHolder({
       return { vote: found === undefined ? 'abort' : 'commit', evidence: found?.evidence }
     },
     decide: (branch, decision) => (decision === 'commit' ? inDoubt.commit(branch) : inDoubt.abort(branch)),
-    inDoubt: (cluster) => inDoubt.list(cluster),
+    inDoubt: () => inDoubt.list(),
     ended: inDoubt,
   }
 }

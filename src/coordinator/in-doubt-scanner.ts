@@ -17,6 +17,7 @@ import { BranchSettler, type ResolverCoordinator } from './branch-settler.ts'
 import type { OverdueBranch } from './decision-delivery.ts'
 import type { Holder } from './holder.ts'
 import { LostBranches } from './lost-branches.ts'
+import type { Orphans } from './orphans.ts'
 import { RecentDoubts } from './recent-doubts.ts'
 import { resendDelayMs } from './resend-delay.ts'
 import type { ResolverOptions } from './resolver-options.ts'
@@ -25,6 +26,7 @@ import type { ResolverResourceStatus } from './resolver-status.ts'
 export interface InDoubtScannerParts {
   readonly holder: Holder
   readonly coordinator: ResolverCoordinator
+  readonly orphans: Pick<Orphans, 'scanned' | 'unscanned' | 'evidenceBoundMs'>
   readonly clusterId: ClusterId
   readonly clock: Clock
   readonly prng: Prng
@@ -171,11 +173,15 @@ export class InDoubtScanner {
   /** Returns true when another scan is needed soon. */
   async #scan(startedMs: number): Promise<boolean> {
     const { holder, clusterId, options } = this.#parts
-    const listed = await this.#bounded(holder.inDoubt(clusterId)).catch((thrown: unknown) => {
+    const all = await this.#bounded(holder.inDoubt(clusterId)).catch((thrown: unknown) => {
       this.#inDoubtCount = undefined
+      this.#parts.orphans.unscanned(this.name)
       throw thrown
     })
-    const ages = this.#note(listed)
+    const listed = all.filter(({ cluster }) => cluster === clusterId)
+    const ages = this.#agesOf(all)
+    this.#note(listed, ages)
+    this.#noteOrphans(all, ages)
     const due = listed.filter(({ gid }) => ages.get(gid)! >= options.graceMs)
     const gids = new Set(listed.map(({ gid }) => `${gid}`))
     const ended = this.#endedBranches(gids, startedMs)
@@ -218,8 +224,8 @@ export class InDoubtScanner {
     this.#doubts.add(ageMs + this.#parts.clock.monotonicMs() - foundMs)
   }
 
-  /** Returns the ages of the listed branches, and updates the status. */
-  #note(listed: readonly PreparedBranch[]): Map<Gid, number> {
+  /** How long each branch has been prepared. */
+  #agesOf(listed: readonly PreparedBranch[]): Map<Gid, number> {
     const nowMs = this.#parts.clock.monotonicMs()
     const firstSeenMs = new Map<Gid, number>()
     const ages = new Map<Gid, number>()
@@ -230,11 +236,29 @@ export class InDoubtScanner {
       ages.set(gid, ageMs !== undefined && ageMs >= 0 ? ageMs : nowMs - seenMs)
     }
     this.#firstSeenMs = firstSeenMs
-    this.#inDoubtCount = listed.length
-    let oldestMs = 0
-    for (const ageMs of ages.values()) oldestMs = Math.max(oldestMs, ageMs)
-    this.#oldest = { ageMs: oldestMs, atMs: nowMs }
     return ages
+  }
+
+  /** Updates the status. */
+  #note(listed: readonly PreparedBranch[], ages: ReadonlyMap<Gid, number>): void {
+    this.#inDoubtCount = listed.length
+    const ageMs = listed.reduce((oldestMs, { gid }) => Math.max(oldestMs, ages.get(gid)!), 0)
+    this.#oldest = { ageMs, atMs: this.#parts.clock.monotonicMs() }
+  }
+
+  /** Reports the branches that this log can't decide, and scans again when the next one is old enough to be an orphan. */
+  #noteOrphans(all: readonly PreparedBranch[], ages: ReadonlyMap<Gid, number>): void {
+    if (!this.#running) return
+    const { coordinator, clusterId, orphans, options, clock } = this.#parts
+    // The grace time keeps out the short-lived branches of an application whose clock is behind.
+    const undecidable = all
+      .map((branch) => ({ ...branch, preparedMs: ages.get(branch.gid)! }))
+      .filter(
+        ({ cluster, txid, preparedMs }) =>
+          preparedMs >= options.graceMs && (cluster !== clusterId || coordinator.needsOperator(txid)),
+      )
+    const waitMs = orphans.scanned(this.name, undecidable)
+    if (waitMs < options.scanMs) this.#want(clock.monotonicMs() + waitMs + QUANTUM_MS)
   }
 
   /**
@@ -258,8 +282,10 @@ export class InDoubtScanner {
     const { clock, options, coordinator, holder, clusterId } = this.#parts
     const nowMs = clock.monotonicMs()
     if (nowMs - this.#lastForgottenMs < options.forgetEvidenceMs || !coordinator.isLeading) return
+    const orphansMs = this.#parts.orphans.evidenceBoundMs()
+    if (orphansMs === 0) return
     this.#lastForgottenMs = nowMs
-    const boundMs = coordinator.evidenceBoundMs()
+    const boundMs = Math.min(coordinator.evidenceBoundMs(), orphansMs)
     if (boundMs > 0 && holder.ended !== undefined) await this.#bounded(holder.ended.forgetEvidence(clusterId, boundMs))
   }
 

@@ -3,6 +3,7 @@ import {
   ChurnMap,
   type Clock,
   InvariantError,
+  type Logger,
   type NodeId,
   type Prng,
   type Timer,
@@ -13,6 +14,7 @@ import {
 } from '../base/index.ts'
 import type { DecisionLog } from '../replica/index.ts'
 import type { BranchRecord, Knowledge, Ledger, LedgerCommand, LedgerEffect, Outcome, Vote } from '../txn/index.ts'
+import { ClaimRecorder } from './claim-recorder.ts'
 import { DecisionDelivery, isRemote } from './decision-delivery.ts'
 import type { CoordinatorObserver } from './observer.ts'
 import type { CoordinatorOptions } from './options.ts'
@@ -21,7 +23,15 @@ import { type OnDropped, PendingDecision, type ReplyTo } from './pending-decisio
 import { ProposalQueue, type Schedule } from './proposal-queue.ts'
 import { guardedRefusal, ledgerRefusal, refusal } from './refusals.ts'
 import { causeName, checkAbortBranches, checkCommitBranches, nameSameBranches } from './request-checks.ts'
-import type { AbortRequest, CommitRequest, InquireRequest, Refusal, Reply } from './requests.ts'
+import type {
+  AbortRequest,
+  ClaimReply,
+  ClaimRequest,
+  CommitRequest,
+  InquireRequest,
+  Refusal,
+  Reply,
+} from './requests.ts'
 import type { RunningTransactions } from './running-transactions.ts'
 import { TxidTimes } from './txid-times.ts'
 import { type VoteResult, VoteRound, type VoteRoundParts } from './vote-round.ts'
@@ -34,6 +44,8 @@ export interface LeadingCoordinatorParts {
   readonly clock: Clock
   readonly time: TrustedTime
   readonly prng: Prng
+  readonly randomFill: (bytes: Uint8Array) => void
+  readonly logger: Logger
   readonly options: CoordinatorOptions
   readonly participants: ParticipantClient
   readonly schedule: Schedule
@@ -55,11 +67,13 @@ export interface LeadingCoordinatorParts {
  * 1. P3: it answers with an outcome only from the ledger, so only after the record was applied.
  * 2. A txid has at most one `OpenTransaction`, and that has at most one proposed decision record.
  * 3. Every transaction that is `preparing` in the ledger is open, and its votes are being collected.
+ * 4. P9: it proposes no record about a transaction that was begun against another log.
  */
 export class LeadingCoordinator {
   readonly #parts: LeadingCoordinatorParts
   readonly #open = new ChurnMap<Txid, PendingDecision>()
   readonly #queue: ProposalQueue
+  readonly #claims: ClaimRecorder
   readonly #roundParts: VoteRoundParts
   readonly #watermark: Timer
   readonly #times: TxidTimes
@@ -73,6 +87,7 @@ export class LeadingCoordinator {
     const { clock, options, log, schedule, notLeader, participants, prng } = parts
     this.#parts = parts
     this.#queue = new ProposalQueue({ log, clock, schedule, options, notLeader })
+    this.#claims = new ClaimRecorder({ ...parts, propose: (proposal) => this.#queue.add(proposal) })
     const shared = { clock, participants, prng, options }
     this.#roundParts = { ...shared, decided: (txid, verdict) => this.#verdict(txid, verdict) }
     this.delivery = new DecisionDelivery({
@@ -101,6 +116,7 @@ export class LeadingCoordinator {
   /** P6: continues the open transactions of the ledger, and sends every unacknowledged decision again, at once. */
   begin(): void {
     this.#spaceLow = this.#parts.log.status().spaceLow
+    this.#claims.identify()
     for (const effect of this.#parts.ledger.pending()) {
       // An old decision: no caller waits for it here, and an earlier leader counted it.
       if (effect.kind === 'decided') this.delivery.start(effect.txid, effect.outcome, effect.branches)
@@ -117,6 +133,7 @@ export class LeadingCoordinator {
     this.#parts.clock.cancel(this.#watermark)
     this.#queue.clear()
     this.delivery.clear()
+    this.#claims.end(leader)
     const open = [...this.#open.values()]
     this.#open.clear()
     for (const transaction of open) {
@@ -124,6 +141,10 @@ export class LeadingCoordinator {
       const code = transaction.proposed || offered ? 'OUTCOME_PENDING' : 'NOT_LEADER'
       this.#answerAll(transaction, refusal(code, leader))
     }
+  }
+
+  claim(request: ClaimRequest, reply: (reply: ClaimReply) => void): void {
+    this.#claims.claim(request, reply)
   }
 
   /** Returns the answer if it is known at once; otherwise calls `reply` later. `abort` and `inquire` do the same. */
@@ -134,6 +155,7 @@ export class LeadingCoordinator {
     if (this.#parts.ledger.isGuarded(txid)) return guardedRefusal()
     const open = this.#open.get(txid)
     if (open !== undefined) return join(open, branches, this.#telling(txid, branches, reply))
+    if (this.#claims.isForeign(txid)) return refusal('TXN_FOREIGN')
 
     const known = this.#parts.ledger.answer(txid)
     switch (known.kind) {
@@ -170,6 +192,8 @@ export class LeadingCoordinator {
       open.round?.abort('requested', participant)
       return undefined
     }
+    // The caller may not know of an earlier commit request, which the other log or the lost part of this one has granted.
+    if (this.#claims.isForeign(txid) || this.#parts.ledger.isLost(txid)) return refusal('TXN_FOREIGN')
     const known = this.#parts.ledger.answer(txid)
     if (known.kind !== 'unknown') return this.#tellUnnamed(txid, branches, { kind: 'outcome', outcome: known })
     return this.#abortUnknown({ kind: 'aborted', txid, reason: 'requested', participant, branches }, reply)
@@ -178,8 +202,9 @@ export class LeadingCoordinator {
   inquire({ txid, settle, isOrdered = false }: InquireRequest, reply: ReplyTo): Reply | undefined {
     const { ledger, running } = this.#parts
     const isLost = ledger.isLost(txid)
+    const isForeign = this.#claims.isForeign(txid)
     // No decision exists, but an operator has ordered an end. Participants end their branches themselves, so they get the order as the answer.
-    const ordered = isLost || ledger.isGuarded(txid) ? ledger.ordered(txid) : undefined
+    const ordered = isLost || isForeign || ledger.isGuarded(txid) ? ledger.ordered(txid) : undefined
     if (ordered !== undefined) return { kind: 'outcome', outcome: ordered }
     if (ledger.isGuarded(txid)) return guardedRefusal()
     const open = this.#open.get(txid)
@@ -194,7 +219,7 @@ export class LeadingCoordinator {
     }
     const known = ledger.answer(txid)
     if (known.kind !== 'unknown') return { kind: 'outcome', outcome: known }
-    if (!settle || (!isOrdered && (isLost || running.has(txid)))) {
+    if (!settle || isForeign || (!isOrdered && (isLost || running.has(txid)))) {
       this.#readLinearizably(txid, reply)
       return undefined
     }
@@ -256,6 +281,12 @@ export class LeadingCoordinator {
         break
       case 'completed':
         this.delivery.forget(effect.txid)
+        break
+      case 'identified':
+        this.#claims.identified()
+        break
+      case 'claimed':
+        this.#claims.claimed(effect.claim)
         break
       default:
         unreachable(effect)
@@ -410,6 +441,7 @@ export class LeadingCoordinator {
 
   #housekeeping(): void {
     this.#spaceLow = this.#parts.log.status().spaceLow
+    this.#claims.identify()
     const beforeMs = this.#times.watermark()
     if (beforeMs !== undefined) this.propose({ kind: 'watermark', beforeMs })
   }

@@ -2,7 +2,7 @@ import { type Clock, sleep, waitAtMost } from '../base/index.ts'
 import type { Coordinator } from './coordinator.ts'
 import type { DeadlockDetector, WaitSource } from './deadlock/index.ts'
 import { refusal } from './refusals.ts'
-import type { CoordinatorClient, Reply, WaitListener } from './requests.ts'
+import type { ClaimReply, CoordinatorClient, Refusal, Reply, WaitListener } from './requests.ts'
 
 /**
  * The client of a coordinator in the same process (`Concordat.embedded`, tests). A fleet's client follows the leader.
@@ -24,12 +24,13 @@ export function localClient(
   }
   return {
     clusterId: async () => coordinator.clusterId,
-    commit: (request) => repeat(clock, request.timeoutMs, (reply) => coordinator.commit(request, reply)),
-    abort: (request, timeoutMs) => repeat(clock, timeoutMs, (reply) => coordinator.abort(request, reply)),
+    commit: (request) => repeat<Reply>(clock, request.timeoutMs, (reply) => coordinator.commit(request, reply)),
+    abort: (request, timeoutMs) => repeat<Reply>(clock, timeoutMs, (reply) => coordinator.abort(request, reply)),
     inquire: (request, timeoutMs) => {
       coordinator.running.ended(source, request.txid)
-      return repeat(clock, timeoutMs, (reply) => coordinator.inquire(request, reply))
+      return repeat<Reply>(clock, timeoutMs, (reply) => coordinator.inquire(request, reply))
     },
+    claim: (request, timeoutMs) => repeat<ClaimReply>(clock, timeoutMs, (reply) => coordinator.claim(request, reply)),
     running: (txids) => coordinator.running.tell(source, txids),
     ack: (txid, branches) => coordinator.ack(txid, branches),
     ...(deadlocks !== undefined && {
@@ -49,15 +50,19 @@ const PAUSE_MS = 20
 const ANSWER_SLACK_MS = 500
 
 /** Repeats a request until its answer is final or its time is over. */
-async function repeat(clock: Clock, timeoutMs: number, ask: (reply: (reply: Reply) => void) => void): Promise<Reply> {
+async function repeat<Answer extends Reply | ClaimReply>(
+  clock: Clock,
+  timeoutMs: number,
+  ask: (reply: (reply: Answer) => void) => void,
+): Promise<Answer | Refusal> {
   const dueMs = clock.monotonicMs() + timeoutMs
   // An earlier attempt may still take effect, so a later "nothing was done" must not be the final answer.
   let isPending = false
   for (let leftMs = timeoutMs; ; leftMs = dueMs - clock.monotonicMs()) {
     // P8: a log without a majority neither commits nor refuses, so the caller would wait for ever.
-    const reply = await waitAtMost(clock, Math.max(0, leftMs) + ANSWER_SLACK_MS, new Promise<Reply>(ask))
+    const reply = await waitAtMost(clock, Math.max(0, leftMs) + ANSWER_SLACK_MS, new Promise<Answer>(ask))
     if (reply === undefined) return refusal('OUTCOME_PENDING')
-    if (reply.kind === 'outcome') return reply
+    if (reply.kind !== 'refused') return reply
     isPending ||= reply.code === 'OUTCOME_PENDING'
     const again = reply.retryable && reply.code !== 'SHUTTING_DOWN' && clock.monotonicMs() + PAUSE_MS < dueMs
     if (!again) return isPending ? refusal('OUTCOME_PENDING', reply.leader) : reply

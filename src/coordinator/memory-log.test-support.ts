@@ -1,4 +1,4 @@
-import type { NodeId } from '../base/index.ts'
+import { ByteWriter, type NodeId } from '../base/index.ts'
 import { type LogIndex, NO_INDEX, simpleConfiguration, type Term } from '../raft/index.ts'
 import type {
   DecisionLog,
@@ -7,10 +7,12 @@ import type {
   ProposeOptions,
   ProposeResult,
 } from '../replica/index.ts'
-import { decodeCommands, type LedgerCommand } from '../txn/index.ts'
+import { decodeCommands, encodeCommands, type LedgerCommand } from '../txn/index.ts'
 
 export const NODE = 1 as NodeId
 export const OTHER_NODE = 2 as NodeId
+
+export const LOG_ID = '0123456789abcdef'
 
 /** A state machine's state after a number of records. */
 export interface StateAt {
@@ -37,6 +39,9 @@ export class MemoryLog implements DecisionLog {
   offers = 0
   spaceLow = false
   closed = false
+  /** Unless this is cleared before the start, the log has the identity LOG_ID, in a record that `committed` leaves out. */
+  isIdentified = true
+  minors: readonly (number | undefined)[] = []
   #handler: DecisionLogHandler | undefined
   #applied = 0
   #term = 0
@@ -55,6 +60,14 @@ export class MemoryLog implements DecisionLog {
 
   async start(handler: DecisionLogHandler): Promise<void> {
     this.#handler = handler
+    if (!this.isIdentified) return
+    const writer = new ByteWriter()
+    encodeCommands([{ kind: 'identity', logId: LOG_ID, createdMs: 0, unclaimedBeforeMs: 0 }], writer)
+    handler.apply(writer.finish(), 0)
+  }
+
+  memberMinors(): readonly (number | undefined)[] {
+    return this.minors
   }
 
   /** Applies what the group committed, then leads. */

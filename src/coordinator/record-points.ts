@@ -16,6 +16,9 @@ const NAMES = {
   acknowledged: 'operator',
   // Without crash points, because it happens once in the life of a fleet that lost a part of its log.
   guard: undefined,
+  // Without crash points, because no branch is prepared before these are applied.
+  identity: undefined,
+  claim: undefined,
 } as const satisfies Record<LedgerCommand['kind'], string | undefined>
 
 /** Reaches the crash points of a log record. This is expensive, so call it only while failpoints are armed. */

@@ -16,6 +16,8 @@ const MESSAGES: Record<RefusalCode, string> = {
     'the txid is older than what the coordinators remember, so it cannot be committed any more; begin a new transaction',
   TXN_TOO_NEW:
     'the txid is too far ahead of this coordinator’s clock, so nothing was done; correct the clocks, then begin a new transaction',
+  TXN_FOREIGN:
+    'the transaction was not begun against this log, so nothing was done: the log was replaced, or this is another fleet with the same name. Begin a new transaction; for prepared branches of this one, see concordat in-doubt',
   TXN_OTHER_BRANCHES:
     'this txid is known with other branches, so nothing was done; use a new txid for every transaction',
   TXN_VOTES_INCOMPLETE:
@@ -34,6 +36,7 @@ const RETRYABLE: Record<RefusalCode, boolean> = {
   WRONG_CLUSTER: false,
   TXN_TOO_OLD: false,
   TXN_TOO_NEW: false,
+  TXN_FOREIGN: false,
   TXN_OTHER_BRANCHES: false,
   TXN_VOTES_INCOMPLETE: false,
   SHUTTING_DOWN: true,

@@ -1,6 +1,6 @@
 import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../base/index.ts'
 import type { BlockingSession, WaitingTransaction } from '../transport/index.ts'
-import type { BranchRecord, Knowledge } from '../txn/index.ts'
+import type { BranchRecord, Claim, Knowledge } from '../txn/index.ts'
 import type { DeadlockVictim } from './deadlock/index.ts'
 
 /** Asks for a decision. Same fields as the `commit` message on the wire. */
@@ -37,6 +37,23 @@ export interface InquireRequest {
   readonly isOrdered?: boolean
 }
 
+/** Announces txids before any branch of them is prepared (P9). */
+export interface ClaimRequest extends Claim {
+  readonly clusterId: ClusterId
+  /** The log that is to record the claim. With another id, or none, the answer only tells the id. */
+  readonly logId: string | undefined
+}
+
+export type ClaimReply =
+  | {
+      readonly kind: 'claimed'
+      /** The log that answered. It has recorded the claim if the request named it. Undefined: this log needs no claims. */
+      readonly logId: string | undefined
+      /** Another attempt of the request got no answer, so it may have reached the log that the request named. */
+      readonly hasUnanswered?: boolean
+    }
+  | Refusal
+
 /** The coordinator's answer to a request. */
 export type Reply = { readonly kind: 'outcome'; readonly outcome: Knowledge } | Refusal
 
@@ -71,6 +88,8 @@ export type RefusalCode =
    * done.
    */
   | 'TXN_TOO_NEW'
+  /** The transaction was not begun against this log, so this log does not decide it. Nothing was done. */
+  | 'TXN_FOREIGN'
   /** The txid is known with other branches. */
   | 'TXN_OTHER_BRANCHES'
   /** A branch has no vote and can't be asked for one, no branch is named, or one is named twice. */
@@ -102,6 +121,10 @@ export interface CoordinatorClient {
   commit(request: CommitRequest): Promise<Reply>
   abort(request: AbortRequest, timeoutMs: number): Promise<Reply>
   inquire(request: InquireRequest, timeoutMs: number): Promise<Reply>
+  /** Repeated like `commit`. Without this method txids name no issuer, and a log can't tell them from those of a twin. */
+  claim?(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply>
+  /** Describes, for an error message, why no leader answers. */
+  describe?(): string
   /** One-way. Repeated automatically after a change of the leader. */
   ack(txid: Txid, branches: readonly BranchId[]): void
   /** From now on `listener` receives questions about waits. Without this method, deadlocks are not detected. */

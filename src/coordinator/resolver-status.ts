@@ -1,3 +1,5 @@
+import type { OrphanCount } from './orphans.ts'
+
 /** The resolver's status of one resource. */
 export interface ResolverResourceStatus {
   readonly name: string
@@ -30,4 +32,6 @@ export interface ResolverStatus {
    * branches by hand.
    */
   readonly unconfigured: readonly { readonly participant: string; readonly branchCount: number }[]
+  /** The places with prepared branches that only an operator can end. */
+  readonly orphans: readonly OrphanCount[]
 }

@@ -1,8 +1,9 @@
-import { type Clock, type ClusterId, type Logger, Prng, silentLogger, withPoints } from '../base/index.ts'
+import { type Clock, type ClusterId, type Logger, Prng, silentLogger, type Txid, withPoints } from '../base/index.ts'
 import { databaseOf } from '../txn/index.ts'
 import type { ResolverCoordinator } from './branch-settler.ts'
 import type { Holder } from './holder.ts'
 import { InDoubtScanner } from './in-doubt-scanner.ts'
+import { Orphans } from './orphans.ts'
 import { RESOLVER_DEFAULTS, type ResolverOptions } from './resolver-options.ts'
 import type { ResolverStatus } from './resolver-status.ts'
 import { RESOLVER_POINTS } from './seam-points.ts'
@@ -30,6 +31,7 @@ export class Resolver {
   readonly #parts: ResolverParts
   readonly #options: ResolverOptions
   readonly #scanners: readonly InDoubtScanner[]
+  readonly #orphans: Orphans
   #unobserve: (() => void) | undefined
 
   constructor(parts: ResolverParts) {
@@ -37,7 +39,8 @@ export class Resolver {
     this.#parts = parts
     this.#options = { ...RESOLVER_DEFAULTS, ...parts.options }
     const prng = new Prng(parts.seed)
-    const shared = { coordinator, clusterId, clock, prng, options: this.#options, logger }
+    this.#orphans = new Orphans({ ...parts, logger })
+    const shared = { orphans: this.#orphans, coordinator, clusterId, clock, prng, options: this.#options, logger }
     this.#scanners = parts.holders.map(
       (holder) => new InDoubtScanner({ ...shared, holder: withPoints(holder, RESOLVER_POINTS) }),
     )
@@ -59,11 +62,23 @@ export class Resolver {
     for (const scanner of this.#scanners) scanner.alert()
   }
 
+  /** Notes that a connected participant asks about `txid`. The resolver can't scan such a participant for orphans. */
+  asked(participant: string, txid: Txid): void {
+    const { coordinator } = this.#parts
+    if (coordinator.isLeading && coordinator.needsOperator(txid)) this.#orphans.asked(participant, txid)
+  }
+
+  /** The wall clock at this resolver's creation. */
+  get startedMs(): number {
+    return this.#orphans.startedMs
+  }
+
   status(): ResolverStatus {
     return {
       running: this.#unobserve !== undefined && this.#parts.coordinator.isLeading,
       resources: this.#scanners.map((scanner) => scanner.status()),
       unconfigured: this.#unconfigured(),
+      orphans: this.#orphans.counts(),
     }
   }
 
@@ -80,6 +95,7 @@ export class Resolver {
 
   #end(): void {
     for (const scanner of this.#scanners) scanner.stop()
+    this.#orphans.clear()
   }
 
   #unconfigured(): ResolverStatus['unconfigured'] {

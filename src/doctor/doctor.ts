@@ -8,6 +8,7 @@ import type { Finding, Level } from './finding.ts'
 import { checkFleetAnswers } from './fleet-checks.ts'
 import { checkKeyValuePort, checkTakesPart, judgeKeyValueWrites } from './key-value-checks.ts'
 import { AHEAD_BYTES, checkAccess, checkDisk, checkMachine, checkTls } from './machine-checks.ts'
+import { checkOrphans } from './orphan-checks.ts'
 import { checkNoResources, checkResources } from './resource-checks.ts'
 import { checkServices } from './service-checks.ts'
 
@@ -48,6 +49,7 @@ export async function runDoctor(config: ServerConfig, { timeoutMs }: DoctorOptio
     ...checkEtcd(etcd),
     ...checkAccess(config),
     ...resources,
+    ...(await checkOrphans(config, answers, timeoutMs)),
     ...checkNoResources(config, answers),
     ...services,
     ...answers.flatMap((answer) => checkCoordinator(answer, config.cluster)),

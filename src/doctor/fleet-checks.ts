@@ -24,6 +24,7 @@ export function checkFleetAnswers(answers: readonly CoordinatorAnswer[], config:
   checkMembers(latest, config, findings)
   checkHealth(latest, findings)
   checkReleases(present, findings)
+  checkOneLog(present, latest, findings)
   checkSameResources(present, findings)
   if (latest.serving) checkParticipants(latest, findings)
   checkLeftovers(latest, findings)
@@ -163,6 +164,23 @@ function byPlace(
     places.set(place, [...(places.get(place) ?? []), node])
   }
   return places
+}
+
+/** Coordinators with the same cluster name may still keep different logs. */
+function checkOneLog(present: readonly NodeStatus[], latest: NodeStatus, findings: Findings): void {
+  const identified = present.filter(({ logId }) => typeof logId === 'string')
+  if (new Set(identified.map(({ logId }) => logId)).size > 1)
+    findings.error(
+      'twoLogs',
+      `The coordinators keep different logs: ${identified.map(({ node, logId }) => `node ${node} has ${logId}`).join(', ')}.`,
+      'See "Two logs" in docs/incidents.md.',
+    )
+  else if (latest.serving && latest.logId === null)
+    findings.warning(
+      'noLogIdentity',
+      'The log has no identity yet, so it may abort the transactions of another log with the same cluster name.',
+      'Upgrade and start every coordinator, or remove those that are gone.',
+    )
 }
 
 /** Reports what needs an operator. */

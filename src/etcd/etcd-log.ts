@@ -189,6 +189,10 @@ export class EtcdLog implements FleetLog {
     return PROTOCOL_MINOR
   }
 
+  memberMinors(): readonly (number | undefined)[] {
+    return []
+  }
+
   identity(): NodeIdentity {
     const { nodeId } = this.#options
     return { nodeId, storeId: this.#storeId, durableIndex: this.#reader.lastIndex }

@@ -1,5 +1,5 @@
 import { type Logger, systemClock } from '../base/index.ts'
-import { RemoteCoordinators, RunningReporter } from '../client/index.ts'
+import { RemoteCoordinators, RunningReporter, TxidSource } from '../client/index.ts'
 import { InboundAccess, parseAddress, type ServerConfig, tlsOptionsOf } from '../server/index.ts'
 import { tcpNetwork } from '../transport/index.ts'
 import { consoleRoutes } from './console/console-routes.ts'
@@ -42,6 +42,7 @@ export async function serveGateway(
   const reporter = new RunningReporter({ coordinators, clock, running: open })
   const transactions = new TransactionRoutes({
     coordinators,
+    txids: new TxidSource({ coordinators, clock, logger }),
     open,
     begun: () => reporter.start(),
     config,

@@ -50,7 +50,9 @@ export class DatabaseLooks {
     if (this.#busy.has(name)) return
     this.#busy.add(name)
     try {
-      const { branches, unattributed, slots } = await look()
+      const { branches: own, otherClusters = [], unattributed, slots } = await look()
+      // Whoever prepared a branch, it blocks this database.
+      const branches = [...own, ...otherClusters]
       const blockedSessions = branches.reduce((sum, branch) => sum + branch.sessionCount, unattributed.sessionCount)
       const vacuumHeldXids = Math.max(0, ...branches.map(({ vacuum }) => vacuum?.xids ?? 0))
       this.found.set(name, { blockedSessions, vacuumHeldXids, slots })

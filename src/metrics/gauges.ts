@@ -94,6 +94,16 @@ export const GAUGES: readonly GaugePlan[] = [
       ),
   },
   {
+    name: 'orphaned_branches',
+    help: 'Prepared branches that this log can not decide, so that they keep their locks until an operator ends them',
+    isLeaders: true,
+    read: (status) => {
+      const counts = new Map(places(status).map(({ name }) => [name, 0]))
+      for (const { name, count } of status.orphans ?? []) counts.set(name, count)
+      return named([...counts])
+    },
+  },
+  {
     name: 'participant_up',
     help: '0 while the leader can not look into a database, or its settings make transactions fail',
     isLeaders: true,

@@ -28,6 +28,12 @@ export interface DecisionLog {
 
   status(): DecisionLogStatus
 
+  /**
+   * The minor version of the protocol that each member runs; undefined for one that this process has not seen. A member stops at a
+   * record that it can't read. Left out: there are no other members.
+   */
+  memberMinors?(): readonly (number | undefined)[]
+
   /** Refuses further proposals and closes files and connections. */
   close(): Promise<void>
 }

@@ -254,6 +254,10 @@ export class Replica implements DecisionLog {
     return this.#links.protocolMinor
   }
 
+  memberMinors(): readonly (number | undefined)[] {
+    return this.#membership.members.nodeIds.map((nodeId) => this.#links.minorOf(nodeId))
+  }
+
   /** The leader, if known. */
   get leader(): NodeId | undefined {
     return this.#leader

@@ -45,6 +45,8 @@ export interface BranchSteps<Session extends PooledSession> {
    * @throws what the driver threw: a refusal is an abort, anything else leaves open whether the branch is prepared
    */
   prepare(held: Session): Promise<PrepareResult>
+  /** Whether `prepare` would vote read-only although the branch sent statements. Left out: never. @throws what the driver threw */
+  isReadOnly?(held: Session): Promise<boolean>
   /** Why `prepare` was refused, in plain words. */
   explainPrepare(refusal: unknown): Error
   /**
@@ -162,6 +164,12 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
 
   seal(): void {
     void this.#queue.end()
+  }
+
+  async isReadOnly(): Promise<boolean> {
+    if (this.#queue.statements === 0) return true
+    const held = this.#held
+    return held !== undefined && (await this.#steps.isReadOnly?.(held).catch(() => false)) === true
   }
 
   prepare(): Promise<PrepareResult> {

@@ -15,6 +15,7 @@ export {
 } from './ambient/index.ts'
 export { BranchLife, type BranchSteps, type Verb } from './branch-life.ts'
 export { Cancellation, LazyBeginOptions } from './cancellation.ts'
+export { committedSiblings } from './committed-siblings.ts'
 export {
   BranchAbortedError,
   BranchEndedError,

@@ -4,10 +4,10 @@ import type { PreparedBranch } from './prepared-branches.ts'
 /** What operators ask a database. Read-only: nothing here changes a row, a lock or a setting. */
 export interface DatabaseInspector {
   /**
-   * The prepared branches of `cluster`, and what they block.
+   * The prepared branches of `cluster` and of other clusters, and what they block.
    * @throws ResourceUnavailableError, ResourceMisconfiguredError
    */
-  inDoubt(cluster: ClusterId): Promise<InDoubtReport>
+  inDoubt(cluster: ClusterId | undefined): Promise<InDoubtReport>
 
   /**
    * Whether settings, versions and rights of the database let it keep its promises. If the database can't be asked,
@@ -19,9 +19,11 @@ export interface DatabaseInspector {
 /** The branches that are prepared in one database. */
 export interface InDoubtReport {
   readonly branches: readonly BranchInDoubt[]
+  /** Concordat's branches of other clusters. They may be orphans. */
+  readonly otherClusters?: readonly BranchInDoubt[]
   /** What prepared branches block, if the database does not say which branch it is (InnoDB). */
   readonly unattributed: Blocked
-  /** Prepared transactions of other clusters and other transaction managers. They are counted, but never touched. */
+  /** Prepared transactions of other clusters and other transaction managers. The resolver never touches them. */
   readonly foreign: {
     /** In this database, or on this server if it does not distinguish databases (XA). */
     readonly here: number

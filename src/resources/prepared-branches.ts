@@ -40,6 +40,8 @@ export interface PreparedBranches {
   abort(identity: BranchIdentity): Promise<SettleResult>
   /** @param token what `prepare` returned as evidence, if it is known */
   evidence(identity: BranchIdentity, token: string | undefined): Promise<Evidence>
+  /** Those of `gids` that have a witness row, which proves that they committed. Left out: none has. */
+  witnessed?(gids: readonly Gid[]): Promise<readonly Gid[]>
   /** Forgets evidence kept in the database (witness rows) of transactions made before `beforeMs` (txid time). */
   forgetEvidence(cluster: ClusterId, beforeMs: number): Promise<void>
   /** Left out: branches leave no rows here that could be compared with the coordinators' log. */

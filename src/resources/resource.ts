@@ -94,6 +94,9 @@ export interface BranchSession<Session> {
   /** Admits no more statements; later ones throw BranchEndedError. For a call whose answer has left, long before `prepare`. */
   seal?(): void
 
+  /** Whether `prepare` would vote read-only. Call it after `seal`. Never throws. Left out: unknown. */
+  isReadOnly?(): Promise<boolean>
+
   /** Phase one. Ends the application's use of the session. Never throws for what a database answers. */
   prepare(): Promise<PrepareResult>
 

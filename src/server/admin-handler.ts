@@ -2,7 +2,7 @@ import * as z from 'zod'
 import { type Logger, type NodeId, parseTxid, toError } from '../base/index.ts'
 import type { Reply } from '../coordinator/index.ts'
 import type { FleetLog } from '../replica/index.ts'
-import type { Knowledge, TransactionView } from '../txn/index.ts'
+import type { TransactionView } from '../txn/index.ts'
 import { parseAddress } from './address.ts'
 import type { AdminAnswer } from './admin-answer.ts'
 import { type AdminMethod, type Asked, QUESTIONS } from './admin-questions.ts'
@@ -151,12 +151,15 @@ export class AdminHandler {
     return coordinator.list({ limit }).filter((each) => each.state !== 'completed')
   }
 
-  async #outcome({ txid: text, cluster, settle }: Asked<'outcome'>): Promise<Knowledge> {
+  async #outcome({ txid: text, cluster, settle }: Asked<'outcome'>): Promise<AnswerTo<'outcome'>> {
     const { clusterId, coordinator } = this.#parts
     assertOwnCluster(cluster, clusterId)
     const inquiry = { clusterId, txid: parseTxid(text), settle, isOrdered: settle }
     const reply = await new Promise<Reply>((resolve) => coordinator.inquire(inquiry, resolve))
-    if (reply.kind === 'outcome') return reply.outcome
+    if (reply.kind === 'outcome') {
+      const isForeign = reply.outcome.kind === 'unknown' && coordinator.isForeign(inquiry.txid)
+      return isForeign ? { ...reply.outcome, foreign: true } : reply.outcome
+    }
     throw Object.assign(new Error(reply.message), reply)
   }
 

@@ -1,5 +1,5 @@
-import { type BranchId, type Txid, toError } from '../base/index.ts'
-import type { Evidence, Resource, SettleResult } from '../resources/index.ts'
+import { type BranchId, parseGid, type Txid, toError } from '../base/index.ts'
+import type { BranchIdentity, Evidence, Resource, SettleResult } from '../resources/index.ts'
 import { type BranchRecord, type Decision, databaseOf, type Settlement } from '../txn/index.ts'
 import type { Asked } from './admin-questions.ts'
 import type { SecondPerson } from './approvals.ts'
@@ -13,7 +13,7 @@ import {
   SettleUnfinishedError,
   SettleUnseenError,
 } from './settle-errors.ts'
-import { evidenceText, resourceIn } from './settle-evidence.ts'
+import { evidenceText, nameIn } from './settle-evidence.ts'
 import { lost, SettleLog, type SettleParts } from './settle-log.ts'
 import { assertMeant, type KnownDecision, standingOf } from './settle-rules.ts'
 import type { ForceAnswer, SettleAnswer } from './settle-view.ts'
@@ -70,12 +70,13 @@ export class BranchForcer {
     const branches = looked.branches.filter(({ endedBy, isListed }) => endedBy === 'coordinators' && isListed)
     const unseen = looked.unseen.filter(({ resource }) => this.#isDatabase(resource))
     const found = branches.find((each) => each.branch === branch)
-    assertMeant(settleLog.known(txid), action, mean)
-    const isExceptional = standingOf(settleLog.known(txid), action) !== 'asDecided'
+    const known = (): KnownDecision => settleLog.known(txid, looked.branches)
+    assertMeant(known(), action, mean)
+    const isExceptional = standingOf(known(), action) !== 'asDecided'
     const approved = (): string => `${from}${isExceptional ? secondPerson() : ''}`
     if (found === undefined) {
       const held = looked.branches.find((each) => each.branch === branch && each.endedBy === 'participant')
-      if (held !== undefined && !settleLog.known(txid).guarded) throw ownError(txid, branch, held.resource)
+      if (held !== undefined && !known().guarded) throw ownError(txid, branch, held.resource)
       if (held === undefined && unseen.length > 0) throw unseenError(branch, unseen)
       if (held === undefined) await this.#closeOrder(force)
       // The participant keeps asking for the decision. If that is lost, it gets this order as the answer.
@@ -83,15 +84,15 @@ export class BranchForcer {
     } else {
       const by = approved()
       // P5: from here on the transaction can't commit, even if ending the branch fails.
-      if (isPresumed(settleLog.known(txid))) await this.#decideAbort(txid)
+      if (isPresumed(known())) await this.#decideAbort(txid)
       // A decision may have been made in the meantime.
-      assertMeant(settleLog.known(txid), action, mean)
+      assertMeant(known(), action, mean)
       await this.#order(force, found, branches, by)
       await this.#carryOut(force, found)
     }
     const settlement = settleLog.lastOf(txid, branch)
     if (settlement === undefined) throw lost()
-    return { cluster: clusterId, node, settlement, decision: coordinator.knowledge(txid), unasked }
+    return { cluster: clusterId, node, settlement, decision: known().decision, unasked }
   }
 
   #isDatabase(name: string): boolean {
@@ -117,16 +118,18 @@ export class BranchForcer {
     const { coordinator, node, clock } = this.#parts
     const settleLog = this.#settleLog
     const { txid, branch, action, mean, by, reason } = force
-    const { decision, guarded } = settleLog.known(txid)
+    const { decision, guarded } = settleLog.known(txid, prepared)
+    const cluster = settleLog.clusterOf(txid, prepared)
+    const otherCluster = cluster === this.#parts.clusterId ? undefined : cluster
     const view = coordinator.transaction(txid)
-    const evidence = evidenceText({ node, mean, decision, guarded, view, found, prepared })
+    const evidence = evidenceText({ node, mean, decision, guarded, otherCluster, view, found, prepared })
     const order = { kind: 'settle', txid, branch, action, evidence } as const
     await settleLog.record({ ...order, by: `${by} (${from})`, reason, atMs: clock.wallMs() })
   }
 
   async #carryOut({ txid, branch, action, waitMs }: Force, found: InDoubtBranch): Promise<void> {
     const resource = this.#parts.resources.find(({ name }) => name === found.resource)!
-    const result = await this.#callDatabase(resource, txid, branch, action, waitMs)
+    const result = await this.#callDatabase(resource, parseGid(found.gid)!, action, waitMs)
     if (result.kind === 'busy')
       throw new SettleBusyError(
         `the session that prepared branch ${branch} is still connected to ${resource.name}, and while it is, only that session can end the branch. Stop its application or KILL CONNECTION (concordat in-doubt shows which one), then repeat this command. The order is in the log; the branch was not changed.`,
@@ -141,13 +144,11 @@ export class BranchForcer {
 
   async #callDatabase(
     { name, inDoubt }: Resource<unknown>,
-    txid: Txid,
-    branch: BranchId,
+    identity: BranchIdentity,
     action: Decision,
     ms: number,
   ): Promise<SettleResult> {
-    const { clusterId, clock } = this.#parts
-    const identity = { cluster: clusterId, txid, branch }
+    const { clock } = this.#parts
     try {
       return await withTimeout(
         clock,
@@ -181,7 +182,7 @@ export class BranchForcer {
       if (last?.action === action) return
       throw notPrepared(txid, branch, known)
     }
-    const database = known === undefined ? resourceIn(last.evidence) : databaseOf(known)
+    const database = known === undefined ? nameIn(last.evidence, 'resource') : databaseOf(known)
     const resource = resources.find(({ name }) => name === database)
     const found = resource === undefined ? 'none' : await this.#endOf(resource, txid, branch, waitMs)
     await this.#closeBy(last.action, txid, branch, found)

@@ -1,5 +1,6 @@
 import { makeGid } from '../base/index.ts'
 import {
+  type ClaimReply,
   type Coordinator,
   type DeadlockDetector,
   type DeadlockVictim,
@@ -62,6 +63,8 @@ export class ClientSession extends Session implements WaitSource {
     const denial = message.kind === 'admin' ? undefined : access.denialOf(this.#caller, message.kind)
     if (denial !== undefined) return this.#deny(message, denial)
     switch (message.kind) {
+      case 'claim':
+        return coordinator.claim(message, (reply) => this.#claimed(message, reply))
       case 'commit':
         return this.#commit(message)
       case 'abort':
@@ -89,6 +92,12 @@ export class ClientSession extends Session implements WaitSource {
   #deny(message: Message, { code, message: words }: Denial): void {
     if (message.kind === 'commit' || message.kind === 'abort' || message.kind === 'inquire')
       this.reply(message, refusal(code, undefined, words))
+    else if (message.kind === 'claim') this.#claimed(message, refusal(code, undefined, words))
+  }
+
+  #claimed({ requestId }: Extract<Message, { kind: 'claim' }>, reply: ClaimReply): void {
+    if (reply.kind === 'claimed') this.answer({ kind: 'claimed', requestId, logId: reply.logId })
+    else this.answer({ ...reply, requestId, leader: this.#services.hint(reply.leader) })
   }
 
   /** Accepts acknowledgements only for the application's own branches: services send theirs themselves. */

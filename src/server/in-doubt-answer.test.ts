@@ -41,7 +41,7 @@ interface Given {
   readonly knowledge?: (txid: Txid) => Knowledge
   readonly participant?: string
   readonly leading?: boolean
-  readonly guardBeforeMs?: number
+  readonly guarded?: Txid
   readonly barrier?: () => Promise<void>
   readonly resolverError?: string
 }
@@ -58,13 +58,18 @@ function handlerOf(given: Given): InDoubtSurvey {
       unacknowledged: [],
       list: () => [],
       knowledge,
+      isForeign: () => false,
+      needsOperator: (txid: Txid) => txid === given.guarded,
       transaction: () =>
         participant === undefined ? undefined : { branches: [{ branch: BRANCH, kind: 'local', participant }] },
-      guard: given.guardBeforeMs === undefined ? undefined : { fromMs: 0, beforeMs: given.guardBeforeMs },
     } as never,
     log: { readBarrier: given.barrier ?? (async () => {}) },
-    resolver: { status: () => ({ resources: resources.map(({ name }) => ({ name, error: resolverError })) }) as never },
+    resolver: {
+      startedMs: 0,
+      status: () => ({ resources: resources.map(({ name }) => ({ name, error: resolverError })) }) as never,
+    },
     places: () => resources.map((each) => inspectedPlace(databaseHolder(each), { kind: each.kind }, each.inspection)),
+    resources: [],
     clusterId: CLUSTER,
     node: 2,
     clock: systemClock,
@@ -114,12 +119,12 @@ test('if the database records no times, a branch is at most as old as its transa
   expect(answer.branches[0]?.ageMs).toBeLessThan(HOUR_MS + 60_000)
 })
 
-test('only what is not decided and older than the guard is guarded', async () => {
+test('only what the coordinator can’t decide is guarded', async () => {
   const [before, after, decided] = [madeAgo(HOUR_MS), madeAgo(0), madeAgo(HOUR_MS)]
   const answer = await ask({
     resources: [database('flights', async () => [before, after, decided].map((txid) => branch(txid, 1)))],
     knowledge: (txid) => (txid === decided ? { kind: 'committed' } : { kind: 'unknown' }),
-    guardBeforeMs: Date.now() - 60_000,
+    guarded: before,
   })
   expect(answer.branches.filter(({ guarded }) => guarded).map(({ txid }) => txid)).toEqual([before])
 })

@@ -44,7 +44,11 @@ async function look(own = false, { coordinator, log, clock } = bench) {
   const survey = new InDoubtSurvey({
     coordinator,
     log,
-    resolver: { status: () => ({ running: coordinator.isLeading, resources: [], unconfigured: named }) },
+    resolver: {
+      startedMs: 0,
+      status: () => ({ running: coordinator.isLeading, resources: [], unconfigured: named, orphans: [] }),
+    },
+    resources: [],
     places: () => [database, ...connectedParticipants(registry)],
     clusterId: CLUSTER,
     node: 1,
@@ -143,7 +147,8 @@ test('a service with several URLs that lists a branch is not called away', async
   const { coordinator, log, clock } = bench
   const survey = new InDoubtSurvey({
     ...{ coordinator, log, clock, clusterId: CLUSTER, node: 1 },
-    resolver: { status: () => ({ running: true, resources: [], unconfigured: [] }) },
+    resolver: { startedMs: 0, status: () => ({ running: true, resources: [], unconfigured: [], orphans: [] }) },
+    resources: [],
     places: () => [{ name: 'mail at its second URL', participant: 'mail', kind: 'service', look }],
   })
   expect((await survey.look({ own: false, limit: 50, waitMs: 1_000 })).resources).toMatchObject([

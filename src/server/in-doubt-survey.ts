@@ -1,7 +1,7 @@
-import { type Clock, type ClusterId, type Txid, toError, txidTimeMs } from '../base/index.ts'
+import { type Clock, type ClusterId, type Txid, toError, txidTimeMs, untilOrphanMs } from '../base/index.ts'
 import type { Coordinator, Resolver } from '../coordinator/index.ts'
 import type { DecisionLog } from '../replica/index.ts'
-import type { BranchInDoubt, InDoubtReport } from '../resources/index.ts'
+import type { BranchInDoubt, InDoubtReport, Resource } from '../resources/index.ts'
 import { databaseOf } from '../txn/index.ts'
 import type { Asked } from './admin-questions.ts'
 import { assertLeading } from './assert-leading.ts'
@@ -9,15 +9,16 @@ import { AWAY } from './connected-participants.ts'
 import { heuristicsOf } from './heuristics.ts'
 import type { InDoubtAnswer, InDoubtBranch, InDoubtResource } from './in-doubt-view.ts'
 import { bareBranch, type Inspected, reportOf } from './inspected.ts'
-import { mayBeLost } from './may-be-lost.ts'
 import type { SettleAnswer } from './settle-view.ts'
+import { withCommittedSiblings } from './sibling-evidence.ts'
 import { unlistedBranches } from './unlisted-branches.ts'
 import { withTimeout } from './with-timeout.ts'
 
 export interface InDoubtSurveyParts {
   readonly coordinator: Coordinator
   readonly log: Pick<DecisionLog, 'readBarrier'>
-  readonly resolver: Pick<Resolver, 'status'>
+  readonly resolver: Pick<Resolver, 'status' | 'startedMs'>
+  readonly resources: readonly Resource<unknown>[]
   /** Returns the places that may hold branches; they change as participants connect and disconnect. */
   readonly places: () => readonly Inspected[]
   readonly clusterId: ClusterId
@@ -56,13 +57,13 @@ export class InDoubtSurvey {
   async look({ own, limit, waitMs }: Asked<'in-doubt'>): Promise<InDoubtAnswer> {
     const { coordinator, clusterId, node } = this.#parts
     if (!own) assertLeading(coordinator)
-    const { branches, resources, current } = await this.#survey(own, waitMs)
+    const { branches, resources, current } = await this.#survey(own, waitMs, undefined)
     return {
       cluster: clusterId,
       node,
       current,
       guard: coordinator.guard ?? null,
-      branches: branches.slice(0, limit),
+      branches: await withCommittedSiblings(branches.slice(0, limit), this.#parts, waitMs),
       branchCount: branches.length,
       resources,
       attention: {
@@ -83,19 +84,25 @@ export class InDoubtSurvey {
     txid: Txid,
     waitMs: number,
   ): Promise<Pick<InDoubtAnswer, 'branches'> & Pick<SettleAnswer, 'unseen'>> {
-    const { branches, resources } = await this.#survey(false, waitMs)
+    const { branches, resources } = await this.#survey(false, waitMs, txid)
+    const own = branches.filter((each) => each.txid === txid)
     return {
-      branches: branches.filter((each) => each.txid === txid),
+      branches: await withCommittedSiblings(own, this.#parts, waitMs),
       unseen: resources.flatMap(({ name, error }) => (error === undefined ? [] : [{ resource: name, error }])),
     }
   }
 
-  async #survey(own: boolean, waitMs: number): Promise<Pick<InDoubtAnswer, 'branches' | 'resources' | 'current'>> {
+  /** @param asked a transaction that the operator has named */
+  async #survey(
+    own: boolean,
+    waitMs: number,
+    asked: Txid | undefined,
+  ): Promise<Pick<InDoubtAnswer, 'branches' | 'resources' | 'current'>> {
     const looked = await Promise.all(this.#parts.places().map((place) => this.#lookInto(place, waitMs)))
     // After reading the places: every listed branch was prepared before the barrier, so no decision on it can be
     // missed.
     const current = await this.#isCurrent(own, waitMs)
-    const branches = this.#branchesOf(looked)
+    const branches = this.#branchesOf(looked, asked)
     return { branches, resources: this.#resourcesOf(looked, branches), current }
   }
 
@@ -134,14 +141,15 @@ export class InDoubtSurvey {
     }
   }
 
-  #branchesOf(looked: readonly PlaceReport[]): readonly InDoubtBranch[] {
+  #branchesOf(looked: readonly PlaceReport[], asked: Txid | undefined): readonly InDoubtBranch[] {
     const { clusterId } = this.#parts
     const found = new Map<string, InDoubtBranch>()
     for (const { place, report } of looked) {
       const isDatabase = place.kind === 'postgres' || place.kind === 'mysql'
       const endedBy = isDatabase ? 'coordinators' : 'participant'
       const where = { resource: place.name, endedBy, isListed: true } as const
-      for (const branch of report?.branches ?? []) {
+      for (const branch of [...(report?.branches ?? []), ...(report?.otherClusters ?? [])]) {
+        if (this.#mayRunElsewhere(branch, asked)) continue
         // A server configured under two names lists each branch twice; keep the name that the application used.
         const isNamed = this.#databaseOf(branch) === place.name
         if (isNamed || !found.has(branch.gid)) found.set(branch.gid, this.#toView(where, branch))
@@ -152,6 +160,17 @@ export class InDoubtSurvey {
       if (!found.has(branch.gid)) found.set(branch.gid, this.#toView({ resource, endedBy, isListed: false }, branch))
     }
     return [...found.values()].sort((a, b) => b.ageMs - a.ageMs)
+  }
+
+  /** Whether the branch belongs to another log, and is young enough to be part of a running transaction. */
+  #mayRunElsewhere({ cluster, txid, ageMs }: BranchInDoubt, asked: Txid | undefined): boolean {
+    const { coordinator, clusterId, clock, resolver } = this.#parts
+    const { startedMs } = resolver
+    // With this cluster's name and from before this start, it is probably from a log that this one has replaced.
+    if (cluster === clusterId && (txid === asked || txidTimeMs(txid) < startedMs || !coordinator.isForeign(txid)))
+      return false
+    const nowMs = clock.wallMs()
+    return untilOrphanMs({ txid, preparedMs: ageMs ?? nowMs - txidTimeMs(txid), nowMs, startedMs }) > 0
   }
 
   #unlisted(looked: readonly PlaceReport[]): ReturnType<typeof unlistedBranches> {
@@ -173,16 +192,17 @@ export class InDoubtSurvey {
     return record === undefined ? undefined : databaseOf(record)
   }
 
-  #toView(where: Where, { cluster: _, ageMs, ...branch }: BranchInDoubt): InDoubtBranch {
-    const { coordinator, clock } = this.#parts
-    const decision = coordinator.knowledge(branch.txid)
+  #toView(where: Where, { cluster, ageMs, ...branch }: BranchInDoubt): InDoubtBranch {
+    const { coordinator, clusterId, clock } = this.#parts
+    const isOrphan = cluster !== clusterId || coordinator.isForeign(branch.txid)
     return {
       ...branch,
       ...where,
       ageMs: Math.round(Math.max(0, ageMs ?? clock.wallMs() - txidTimeMs(branch.txid))),
       ageIsBound: ageMs === undefined,
-      decision,
-      guarded: mayBeLost(branch.txid, decision, coordinator),
+      decision: isOrphan ? { kind: 'unknown' } : coordinator.knowledge(branch.txid),
+      guarded: isOrphan || coordinator.needsOperator(branch.txid),
+      ...(isOrphan && { orphan: true }),
     }
   }
 

@@ -1,4 +1,4 @@
-import type { Gid, Txid } from '../base/index.ts'
+import { describeSiblings, type Gid, type Sibling, type Txid } from '../base/index.ts'
 import type { Blocked, BranchInDoubt, InDoubtReport } from '../resources/index.ts'
 import type { Guard, Knowledge, Settlement, TransactionView } from '../txn/index.ts'
 import type { Inspected } from './inspected.ts'
@@ -44,8 +44,12 @@ export interface InDoubtBranch extends Blocked {
   readonly ageIsBound: boolean
   /** The transaction's decision, as far as this coordinator knows it. */
   readonly decision: Knowledge
-  /** The decision may be in a lost part of the log, so only an operator may end the branch. */
+  /** The decision may be in another log or in a lost part of this one, so only an operator may end the branch. */
   readonly guarded: boolean
+  /** Its transaction was not begun against this log. `gid` names its cluster, which may be another one. */
+  readonly orphan?: true
+  /** For a guarded branch: the branches of its transaction whose witness rows prove that they committed. */
+  readonly committedSiblings?: readonly Sibling[]
   readonly owner: string | undefined
   readonly vacuum: BranchInDoubt['vacuum']
   /** In a key-value store: its locks, and the number of transactions that wait for them. */
@@ -59,6 +63,15 @@ export interface InDoubtBranch extends Blocked {
   readonly isListed: boolean
 }
 
+/** What is known of the other branches of a guarded branch's transaction, as a sentence. @param all the branches that were found */
+export function describeSiblingsOf(
+  { gid, txid, committedSiblings }: InDoubtBranch,
+  all: readonly InDoubtBranch[],
+): string {
+  const prepared = all.filter((each) => each.txid === txid && each.gid !== gid)
+  return describeSiblings(prepared, committedSiblings)
+}
+
 /** One place where branches may be in doubt. */
 export interface InDoubtResource {
   readonly name: string
@@ -67,7 +80,7 @@ export interface InDoubtResource {
    * `resources`.
    */
   readonly kind: Inspected['kind'] | 'unconfigured'
-  /** Prepared branches of this cluster. */
+  /** Prepared branches of this cluster, and orphans of others. */
   readonly inDoubt: number
   readonly slots: InDoubtReport['slots']
   readonly foreign: InDoubtReport['foreign']

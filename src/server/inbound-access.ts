@@ -38,6 +38,7 @@ const RIGHTS: ReadonlyMap<string, readonly CallerRole[]> = new Map(
     'as joined participant': ['participant', 'application'],
     // Each message is checked separately.
     'as client': ROLES,
+    claim: ['application'],
     commit: ['application'],
     abort: ['application'],
     inquire: ['application'],

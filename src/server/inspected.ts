@@ -37,8 +37,10 @@ export function inspectedPlace(
 }
 
 async function list(holder: Holder, cluster: ClusterId): Promise<InDoubtReport> {
-  const branches = await holder.inDoubt(cluster)
-  return reportOf(branches.map((each) => ({ ...each, ...NOTHING_BLOCKED, owner: undefined, vacuum: undefined })))
+  const listed = await holder.inDoubt(cluster)
+  const all = listed.map((each) => ({ ...each, ...NOTHING_BLOCKED, owner: undefined, vacuum: undefined }))
+  const otherClusters = all.filter((each) => each.cluster !== cluster)
+  return { ...reportOf(all.filter((each) => each.cluster === cluster)), otherClusters }
 }
 
 /** A report with nothing but branches. */

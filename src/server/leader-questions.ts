@@ -10,7 +10,8 @@ import type { ForceAnswer, SettleAnswer, SettlementsAnswer } from './settle-view
 
 /** The answers to the requests that `askLeader` sends. */
 interface LeaderAnswers {
-  outcome: Knowledge
+  /** `foreign`: the transaction was not begun against this log. */
+  outcome: Knowledge & { readonly foreign?: true }
   list: readonly TransactionView[]
   'in-doubt': InDoubtAnswer
   'members.list': MembersView

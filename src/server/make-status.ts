@@ -78,6 +78,8 @@ export function makeStatus({
     ...(rates !== undefined && { rates }),
     deadlocks,
     guard: coordinator.guard,
+    logId: coordinator.logId ?? null,
+    orphans: resolver.orphans,
     resources: resolver.resources.map(({ name, inDoubtCount, oldestMs, error }) => ({
       name,
       ...(inDoubtCount !== undefined && { inDoubt: inDoubtCount }),

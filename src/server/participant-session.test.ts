@@ -234,6 +234,7 @@ test('a slow instance gets no more messages beyond a limit', () => {
   const deadlocks = { waiting() {}, lockWaits() {}, leave() {} }
   const session = new ParticipantSession(connection, {
     coordinator,
+    resolver: { asked() {} },
     registry,
     deadlocks,
     applications: { condemn: () => false },

@@ -1,10 +1,11 @@
-import { type BranchId, type Deferred, deferred, type Txid } from '../base/index.ts'
+import { type BranchId, type Deferred, deferred, resourceOfJoined, type Txid } from '../base/index.ts'
 import type {
   Coordinator,
   DeadlockDetector,
   DeadlockVictim,
   ParticipantMessage,
   Reply,
+  Resolver,
   WaitSource,
 } from '../coordinator/index.ts'
 import type { Connection, HeldBranch, Hello, Message } from '../transport/index.ts'
@@ -24,6 +25,7 @@ export interface InstanceRegistry {
 
 export interface ParticipantServices {
   readonly coordinator: Pick<Coordinator, 'vote' | 'ack' | 'inquire' | 'awaited' | 'heuristic'>
+  readonly resolver: Pick<Resolver, 'asked'>
   readonly registry: InstanceRegistry
   readonly deadlocks: Pick<DeadlockDetector, 'waiting' | 'lockWaits' | 'leave'>
   /** The applications that began the transactions that a service joined. */
@@ -90,6 +92,8 @@ export class ParticipantSession extends Session implements WaitSource {
         registry.acknowledged(message.txid, message.branches)
         return coordinator.ack(message.txid, message.branches, this.name)
       case 'inquire':
+        // The branches of a joined participant are in databases, which the resolver scans.
+        if (resourceOfJoined(this.name) === undefined) this.#services.resolver.asked(this.name, message.txid)
         return coordinator.inquire(message, (reply) =>
           this.reply(message, message.settle ? reply : this.#toUnpromised(message.txid, reply)),
         )

@@ -125,6 +125,7 @@ export class CoordinatorServer {
       clusterId: config.cluster,
       clock,
       seed: drawSeed(seams),
+      randomFill: seams.randomFill,
       options: { keepMs, keepCount, openMax, ...seams.coordination },
       logger,
       participants: seams.participants ?? this.#participants,
@@ -363,6 +364,7 @@ export class CoordinatorServer {
   #takeParticipant(connection: Connection): ParticipantSession {
     const session = new ParticipantSession(connection, {
       coordinator: this.#coordinator,
+      resolver: this.#resolver,
       registry: this.#participants,
       deadlocks: this.#deadlocks,
       applications: this.#owners,

@@ -13,20 +13,24 @@ interface Known {
   readonly mean: string
   readonly decision: Knowledge
   readonly guarded: boolean
+  /** Undefined for this cluster. */
+  readonly otherCluster: string | undefined
   readonly view: TransactionView | undefined
   readonly found: InDoubtBranch
   readonly prepared: readonly InDoubtBranch[]
 }
 
 /** The evidence at the time of the order, as one line of JSON. It contains no application data, statements or users. */
-export function evidenceText({ node, mean, decision, guarded, view, found, prepared }: Known): string {
+export function evidenceText({ node, mean, decision, guarded, otherCluster, view, found, prepared }: Known): string {
   const branches = view?.branches.map(({ branch, kind, participant, vote }) => ({ branch, kind, participant, vote }))
   const known = {
     node,
     mean,
     decision,
     guarded,
+    otherCluster,
     resource: found.resource,
+    committedSiblings: found.committedSiblings,
     ageMs: found.ageMs,
     ageIsBound: found.ageIsBound,
     sessions: found.sessionCount,
@@ -39,11 +43,11 @@ export function evidenceText({ node, mean, decision, guarded, view, found, prepa
   return whole.length <= CHARACTERS_MAX ? whole : JSON.stringify(known).slice(0, CHARACTERS_MAX)
 }
 
-/** Reads the database's name from an order's evidence. */
-export function resourceIn(evidence: string): string | undefined {
+/** Reads the name of the database, or of an orphan's cluster, from an order's evidence. */
+export function nameIn(evidence: string, key: 'resource' | 'otherCluster'): string | undefined {
   try {
-    const { resource } = JSON.parse(evidence) as { readonly resource?: unknown }
-    return typeof resource === 'string' ? resource : undefined
+    const name = (JSON.parse(evidence) as Readonly<Record<string, unknown>>)[key]
+    return typeof name === 'string' ? name : undefined
   } catch {
     return undefined
   }

@@ -31,7 +31,7 @@ async function handler(releases: readonly Release[] = []) {
   const inDoubt = new InDoubtSurvey({
     ...shared,
     places: () => [...resources, service].map((each) => inspectedPlace(databaseHolder(each), { kind: each.kind })),
-    resolver: { status: () => ({ resources: [] }) as never },
+    resolver: { startedMs: 0, status: () => ({ resources: [] }) as never },
   })
   const parts = { ...shared, inDoubt, releases: async () => releases }
   const settleHandler = new SettleHandler(parts)

@@ -27,16 +27,17 @@ export class SettleHandler {
   async show({ txid, cluster, waitMs }: Asked<'settle'>): Promise<SettleAnswer> {
     const { coordinator, clusterId, node, inDoubt, settleLog, times } = this.#parts
     assertLeading(coordinator)
-    assertOwnCluster(cluster, clusterId)
     const { branches, unseen } = await inDoubt.branchesOf(txid, waitMs)
+    if (cluster !== settleLog.clusterOf(txid, branches)) assertOwnCluster(cluster, clusterId)
     const transaction = coordinator.transaction(txid) ?? null
-    const known = settleLog.known(txid)
+    const known = settleLog.known(txid, branches)
     return {
       cluster: clusterId,
       node,
       txid,
       decision: known.decision,
       guarded: known.guarded,
+      ...(known.isProvenCommitted === true && { isProvenCommitted: true }),
       transaction,
       prepared: branches,
       ended: await this.#endedOf(txid, branches, waitMs),

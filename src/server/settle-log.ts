@@ -1,12 +1,13 @@
-import type { BranchId, Clock, ClusterId, Txid } from '../base/index.ts'
+import { type BranchId, type Clock, type ClusterId, parseGid, type Txid } from '../base/index.ts'
 import type { Coordinator, OperatorRecord } from '../coordinator/index.ts'
 import type { DecisionLog } from '../replica/index.ts'
 import type { Evidence, Resource } from '../resources/index.ts'
 import type { Settlement } from '../txn/index.ts'
 import type { InDoubtSurvey } from './in-doubt-survey.ts'
-import { mayBeLost } from './may-be-lost.ts'
+import type { InDoubtBranch } from './in-doubt-view.ts'
 import type { Release } from './releases.ts'
 import { SettleMixedVersionsError, SettleNotRecordedError } from './settle-errors.ts'
+import { nameIn } from './settle-evidence.ts'
 import type { KnownDecision } from './settle-rules.ts'
 import type { TransactionTimes } from './transaction-times.ts'
 import { withTimeout } from './with-timeout.ts'
@@ -34,10 +35,22 @@ export class SettleLog {
     this.#parts = parts
   }
 
-  known(txid: Txid): KnownDecision {
-    const { coordinator } = this.#parts
-    const decision = coordinator.knowledge(txid)
-    return { txid, decision, guarded: mayBeLost(txid, decision, coordinator) }
+  /** @param prepared the transaction's branches in doubt */
+  known(txid: Txid, prepared: readonly InDoubtBranch[]): KnownDecision {
+    const { coordinator, clusterId } = this.#parts
+    const isOwn = this.clusterOf(txid, prepared) === clusterId
+    const guarded = !isOwn || coordinator.needsOperator(txid)
+    const isProvenCommitted = guarded && prepared.some(({ committedSiblings = [] }) => committedSiblings.length > 0)
+    const decision = isOwn ? coordinator.knowledge(txid) : ({ kind: 'unknown' } as const)
+    return { txid, decision, guarded, ...(isProvenCommitted && { isProvenCommitted }) }
+  }
+
+  /** The cluster of a transaction: this one, unless its branches or an earlier order name another. */
+  clusterOf(txid: Txid, prepared: readonly InDoubtBranch[]): ClusterId {
+    const { coordinator, clusterId } = this.#parts
+    if (prepared[0] !== undefined) return parseGid(prepared[0].gid)!.cluster
+    const order = coordinator.settlements.findLast((each) => each.txid === txid && each.action !== 'acknowledge')
+    return (order && (nameIn(order.evidence, 'otherCluster') as ClusterId | undefined)) ?? clusterId
   }
 
   /** The last order for a branch. */
@@ -55,9 +68,9 @@ export class SettleLog {
 
   /** A database's evidence about a branch. @throws the database's error; Error if it does not answer within `ms` */
   evidenceOf({ name, inDoubt }: Resource<unknown>, txid: Txid, branch: BranchId, ms: number): Promise<Evidence> {
-    const { clusterId, coordinator, clock } = this.#parts
+    const { coordinator, clock } = this.#parts
     const token = coordinator.transaction(txid)?.branches.find((each) => each.branch === branch)?.evidence
-    return withTimeout(clock, ms, name, inDoubt.evidence({ cluster: clusterId, txid, branch }, token))
+    return withTimeout(clock, ms, name, inDoubt.evidence({ cluster: this.clusterOf(txid, []), txid, branch }, token))
   }
 
   /**

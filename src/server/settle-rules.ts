@@ -8,14 +8,19 @@ export interface KnownDecision {
   readonly txid: Txid
   readonly decision: Knowledge
   readonly guarded: boolean
+  /** A witness row proves that another branch committed. */
+  readonly isProvenCommitted?: boolean
 }
 
 /** What the operator allows. */
 export type Meant = 'asDecided' | 'againstDecision' | 'withoutDecision'
 
 /** How `action` on a branch compares to the transaction's decision. */
-export function standingOf({ decision, guarded }: Omit<KnownDecision, 'txid'>, action: Decision): ForceStanding {
-  if (guarded) return 'noDecision'
+export function standingOf(
+  { decision, guarded, isProvenCommitted }: Omit<KnownDecision, 'txid'>,
+  action: Decision,
+): ForceStanding {
+  if (guarded) return isProvenCommitted === true && action === 'abort' ? 'against' : 'noDecision'
   if (decision.kind === 'preparing') return 'tooEarly'
   // Unknown transactions are aborted first (P5). Forgotten ones with a prepared branch were aborted.
   const decided: Decision = decision.kind === 'committed' ? 'commit' : 'abort'
@@ -27,7 +32,7 @@ export function standingOf({ decision, guarded }: Omit<KnownDecision, 'txid'>, a
  * action
  */
 export function assertMeant(known: KnownDecision, action: Decision, meant: Meant): void {
-  const { txid, decision } = known
+  const { txid } = known
   const standing = standingOf(known, action)
   if (standing === 'tooEarly')
     throw new SettleTooEarlyError(
@@ -35,15 +40,16 @@ export function assertMeant(known: KnownDecision, action: Decision, meant: Meant
     )
   if (standing === 'against' && meant !== 'againstDecision')
     throw new SettleAgainstDecisionError(
-      `${describeDecision(decision.kind)}, so to ${action} this branch would leave the transaction half done (mixed). Nothing was changed. If you really want that, add --against-decision`,
+      `${describeDecision(known)}, so to ${action} this branch would leave the transaction half done (mixed). Nothing was changed. If you really want that, add --against-decision`,
     )
   if (standing === 'noDecision' && meant !== 'withoutDecision')
     throw new SettleNoDecisionError(
-      `the decision on ${txid} may be lost with a part of the log, so the right outcome is unknown. Nothing was changed. If you know the decision from elsewhere, add --without-decision`,
+      `the decision on ${txid} may be in another log or in a lost part of this one, so the right outcome is unknown. Nothing was changed. If you know the decision from elsewhere, add --without-decision`,
     )
 }
 
-function describeDecision(kind: Knowledge['kind']): string {
+function describeDecision({ decision: { kind }, guarded }: KnownDecision): string {
+  if (guarded) return 'a witness row proves that another branch committed'
   if (kind === 'committed') return 'the transaction is committed'
   return kind === 'aborted' ? 'the transaction is aborted' : `the transaction is ${kind}, which means aborted`
 }

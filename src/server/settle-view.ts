@@ -9,7 +9,7 @@ export type ForceStanding =
   | 'asDecided'
   /** It contradicts the decision and would leave the transaction half done. */
   | 'against'
-  /** The decision may be in a lost part of the log. */
+  /** The decision may be in another log, or in a lost part of this one. */
   | 'noDecision'
   /** Votes are still missing, so no order is possible before the deadline. */
   | 'tooEarly'
@@ -21,8 +21,10 @@ export interface SettleAnswer {
   readonly node: number
   readonly txid: string
   readonly decision: Knowledge
-  /** The decision may be in a lost part of the log. */
+  /** The decision may be in another log, or in a lost part of this one. */
   readonly guarded: boolean
+  /** The decision is not known, but a witness row proves that another branch committed. */
+  readonly isProvenCommitted?: boolean
   /** The transaction in the log, with its votes and heuristic branches; null if the log does not have it. */
   readonly transaction: TransactionView | null
   /** Its prepared branches, with what they block. */

@@ -43,6 +43,10 @@ export interface NodeStatus {
    * part of the log was lost.
    */
   readonly guard: { readonly fromMs: number; readonly beforeMs: number } | undefined
+  /** Distinguishes this log from others with the same cluster name. Null until every member supports it; undefined from older releases. */
+  readonly logId?: string | null
+  /** The places with prepared branches that only an operator can end. Only on the leader. Undefined from older releases. */
+  readonly orphans?: readonly { readonly name: string; readonly count: number }[]
   /** Only on the leader: it runs the resolver. */
   readonly resources: readonly ResourceStatus[]
   /** The configured databases. Undefined from older releases. */

@@ -38,6 +38,7 @@ export const FrameKind = {
   heuristic: 0x29,
   inDoubt: 0x2a,
   running: 0x2b,
+  claim: 0x2c,
   outcome: 0x30,
   refused: 0x31,
   adminResult: 0x32,
@@ -49,6 +50,7 @@ export const FrameKind = {
   blocking: 0x38,
   askInDoubt: 0x39,
   unconfigured: 0x3a,
+  claimed: 0x3b,
 } as const
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind]
 

@@ -6,6 +6,7 @@ import {
   clusterIdField,
   type Field,
   flag,
+  issuerField,
   nodeIdField,
   optional,
   type Reading,
@@ -213,6 +214,15 @@ export const LAYOUTS: { readonly [Kind in Message['kind']]: Field<Extract<Messag
     found: read(found),
   })),
   running: record((read) => ({ kind: 'running', txids: read(txids) })),
+  claim: record((read) => ({
+    kind: 'claim',
+    requestId: read(u53),
+    clusterId: read(clusterIdField),
+    logId: read(optionalText),
+    issuer: read(issuerField),
+    fromMs: read(u53),
+    beforeMs: read(u53),
+  })),
   waiting: record((read) => ({ kind: 'waiting', transactions: read(waitingTransactions) })),
   lockWaits: record((read) => ({ kind: 'lockWaits', waits: read(lockWaits) })),
   inDoubt: record((read) => ({
@@ -263,6 +273,7 @@ export const LAYOUTS: { readonly [Kind in Message['kind']]: Field<Extract<Messag
   })),
   blocking: record((read) => ({ kind: 'blocking', sessions: read(blockingSessions) })),
   unconfigured: record((read) => ({ kind: 'unconfigured', databases: read(names), configured: read(names) })),
+  claimed: record((read) => ({ kind: 'claimed', requestId: read(u53), logId: read(optionalText) })),
   askInDoubt: record((read) => ({ kind: 'askInDoubt', requestId: read(u53) })),
   kvAnswer: record((read) => ({ kind: 'kvAnswer', requestId: read(u53), payload: read(bytes) })),
 }

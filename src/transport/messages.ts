@@ -1,10 +1,13 @@
 import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../base/index.ts'
 import type { RaftMessage } from '../raft/index.ts'
-import type { BranchRecord, Decision, Knowledge, Outcome, Vote } from '../txn/index.ts'
+import type { BranchRecord, Claim, Decision, Knowledge, Outcome, Vote } from '../txn/index.ts'
 
 /** The protocol's version. A newer minor version is accepted; another major version is refused with a clear error. */
 export const PROTOCOL_MAJOR = 1
-export const PROTOCOL_MINOR = 4
+export const PROTOCOL_MINOR = 5
+
+/** The first minor version with claims (P9), on the wire and in the log. */
+export const CLAIMS_MINOR = 5
 
 /**
  * The role of the side that dialled. `kv`: an application that looks for a key-value store, not for a
@@ -216,6 +219,13 @@ export type ClientMessage =
   | { readonly kind: 'running'; readonly txids: readonly Txid[] }
   /** All current waits in this key-value store. Replaces the previous report. One-way. */
   | { readonly kind: 'lockWaits'; readonly waits: readonly TransactionWait[] }
+  /** Announces txids before their branches are prepared. It counts only in the log `logId`. */
+  | ({
+      readonly kind: 'claim'
+      readonly requestId: RequestId
+      readonly clusterId: ClusterId
+      readonly logId: string | undefined
+    } & Claim)
 
 export type ServerMessage =
   /** The answer to commit, abort and inquire. */
@@ -276,6 +286,8 @@ export type ServerMessage =
    * dead application leaves there.
    */
   | { readonly kind: 'unconfigured'; readonly databases: readonly string[]; readonly configured: readonly string[] }
+  /** The answer to `claim`: the id of this log. The claim was recorded if it named this id. Undefined: this log needs no claims. */
+  | { readonly kind: 'claimed'; readonly requestId: RequestId; readonly logId: string | undefined }
 
 /** Limit of the names in each list of `unconfigured`. */
 export const UNCONFIGURED_MAX = 100

@@ -1,5 +1,5 @@
 import { withoutWitnessMark } from '../base/index.ts'
-import type { Message } from './messages.ts'
+import { CLAIMS_MINOR, type Message } from './messages.ts'
 
 /**
  * The first minor version that supports `message`. A frame is never sent to an older side, which would treat it as
@@ -13,6 +13,7 @@ import type { Message } from './messages.ts'
  * coordinators.
  * 1.4: a request to commit, PREPARE and a decision name the sender's span. It is left out for an older side.
  * A leader without work rests.
+ * 1.5: applications claim their txids.
  */
 export function minorOf(message: Message): number {
   switch (message.kind) {
@@ -41,6 +42,9 @@ export function minorOf(message: Message): number {
       return 3
     case 'rest':
       return 4
+    case 'claim':
+    case 'claimed':
+      return CLAIMS_MINOR
     default:
       return 0
   }

@@ -153,6 +153,11 @@ const examples: readonly (readonly [unknown, string])[] = [
     `00000036 27 0002 ${TXID} 01 01 05 0001 66 0001 37 0000000000000002 ${TXID} 00 00`,
   ],
   [{ kind: 'unconfigured', databases: ['x'], configured: ['y', 'z'] }, '0000000e 3a 0001 0001 78 0002 0001 79 0001 7a'],
+  [
+    { kind: 'claim', requestId: 1, clusterId: 't', logId: 'a', issuer: 7, fromMs: 2, beforeMs: 3 },
+    '00000024 2c 0000000000000001 0001 74 01 0001 61 00000007 0000000000000002 0000000000000003',
+  ],
+  [{ kind: 'claimed', requestId: 1, logId: undefined }, '0000000a 3b 0000000000000001 00'],
   [{ kind: 'running', txids: [txid, txid] }, `00000023 2b 0002 ${TXID} ${TXID}`],
   [{ kind: 'heuristic', txid, branch: 5, found: 'aborted' }, `00000013 29 ${TXID} 05 01`],
   [

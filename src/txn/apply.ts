@@ -4,6 +4,7 @@ import { applyGuard } from './guard.ts'
 import { addFinding, withFinding } from './heuristics.ts'
 import { isBehindWatermark, isGuarded, pastDecision } from './knowledge.ts'
 import { COMMITTED } from './outcome-word.ts'
+import { applyClaim, applyIdentity } from './ownership.ts'
 import { acknowledge, compareSettlements, endSettlement, orderSettlement } from './settlements.ts'
 import type { LedgerState, OpenTransaction } from './state.ts'
 import type { BranchRecord, CommandOf, LedgerCommand, LedgerEffect, Outcome, RefusalReason } from './types.ts'
@@ -25,7 +26,8 @@ import { witnessList } from './witnessed.ts'
  * | `completed` | nothing        | nothing              | nothing              | completed, once    | completed, once |
  * | `heuristic` | nothing        | kept, no outcome     | kept                 | kept               | kept           |
  *
- * `settle`, `settled` and `acknowledged` are an operator's: they never change an outcome (settlements.ts).
+ * `settle`, `settled` and `acknowledged` are an operator's: they never change an outcome (settlements.ts). Neither do
+ * `identity` and `claim` (ownership.ts).
  *
  * ¹ with other branches: refused, otherBranches. ² without branches: refused, noBranches.
  * Guarded (guard.ts), while unknown or preparing: each of the first three is refused, guarded.
@@ -62,6 +64,14 @@ export function applyCommand(state: LedgerState, command: LedgerCommand, effects
       break
     case 'acknowledged':
       acknowledge(state, command)
+      break
+    case 'identity':
+      applyIdentity(state, command)
+      effects.push({ kind: 'identified' })
+      break
+    case 'claim':
+      applyClaim(state, command)
+      effects.push({ kind: 'claimed', claim: command })
       break
     default:
       unreachable(command)

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import type { BranchId, Txid } from '../base/index.ts'
+import type { BranchId, IssuerId, Txid } from '../base/index.ts'
 import { START_MS, txidOf } from './fixtures.test-support.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
 import { ABORT_REASONS } from './outcome-word.ts'
@@ -84,6 +84,18 @@ export const command: fc.Arbitrary<LedgerCommand> = fc.oneof(
     by: fc.constant('ann'),
     reason: fc.constant('seen'),
     atMs: fc.nat(),
+  }),
+  fc.record({
+    kind: fc.constant('identity' as const),
+    logId: fc.constantFrom('0123456789abcdef', 'fedcba9876543210'),
+    createdMs: fc.nat(),
+    unclaimedBeforeMs: fc.nat(),
+  }),
+  fc.record({
+    kind: fc.constant('claim' as const),
+    issuer: fc.constantFrom(0, 7, 0xffffffff) as fc.Arbitrary<IssuerId>,
+    fromMs: fc.nat(10),
+    beforeMs: fc.nat(10),
   }),
 )
 

@@ -11,7 +11,7 @@ import {
   u32,
   variants,
 } from '../base/index.ts'
-import { abortReason, branches, found, optionalText, ordered, wholeMs } from './fields.ts'
+import { abortReason, branches, claimLayout, found, identityLayout, optionalText, ordered, wholeMs } from './fields.ts'
 import type { CommandOf, LedgerCommand } from './types.ts'
 
 /**
@@ -31,6 +31,8 @@ import type { CommandOf, LedgerCommand } from './types.ts'
  *   9 settle              txid | u8 branch | u8 action | text by | text reason | text evidence | u53 atMs   (since 0.2.0)
  *  10 settled             txid | u8 branch | u8 found             (since 0.2.0)
  *  11 acknowledged        txid | text by | text reason | u53 atMs (since 0.2.0)
+ *  12 identity            text logId | u53 createdMs | u53 unclaimedBeforeMs   (since protocol 1.5)
+ *  13 claim               u32 issuer | u53 fromMs | u53 beforeMs             (since protocol 1.5)
  * ```
  *
  * txid, branches and text are drawn in fields.ts.
@@ -107,6 +109,8 @@ const command = variants<LedgerCommand>('ledger command', {
       atMs: read(wholeMs),
     }),
   ],
+  identity: [12, (read) => ({ kind: 'identity', ...identityLayout(read) })],
+  claim: [13, (read) => ({ kind: 'claim', ...claimLayout(read) })],
 })
 
 /**

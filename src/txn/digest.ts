@@ -1,13 +1,15 @@
 import { BRANCH_KINDS } from './branches.ts'
 import { Hasher, mix32 } from './hash.ts'
 import type { HeuristicOutcome, LedgerState, NotedTransaction, OpenTransaction } from './state.ts'
-import type { BranchRecord, Guard, Outcome, Settlement } from './types.ts'
+import type { BranchRecord, Claim, Guard, LogIdentity, Outcome, Settlement } from './types.ts'
 
 /** The parts of a state that are digested in order. Its open and noted transactions are summed instead. */
 export interface DigestedParts {
   readonly watermarkMs: number
   readonly guard: Guard | undefined
   readonly lost: Guard | undefined
+  readonly identity: LogIdentity | undefined
+  readonly claims: readonly Claim[]
   readonly committedCount: number
   readonly abortedCount: number
   readonly heuristicCount: number
@@ -21,7 +23,7 @@ export interface DigestedParts {
  * Sixteen hex digits, equal on replicas that applied the same records. Two replicas that differ at the same applied
  * index have diverged, and no later record repairs that.
  * Transactions are summed, not chained, because a replica restored from a snapshot has them in another map order. The
- * table of finished transactions keeps its own sum, so the cost depends only on the open ones.
+ * table of finished transactions keeps its own sum, so the cost depends only on the open ones and the claims.
  */
 export function digestOf(state: LedgerState): string {
   const sums = new TransactionSums()
@@ -38,7 +40,8 @@ export function digestOfParts(parts: DigestedParts, sums: TransactionSums): stri
   }
   if (parts.guard !== undefined) for (const value of [parts.guard.fromMs, parts.guard.beforeMs]) hasher.number(value)
   if (parts.lost !== undefined) for (const value of [parts.lost.fromMs, parts.lost.beforeMs]) hasher.number(value)
-  // Without settlements nothing is added, so the digest equals that of older releases.
+  // Without settlements, an identity and claims nothing is added, so the digest equals that of older releases.
+  hashOwnership(hasher, parts)
   for (const settlement of parts.settlements) hashSettlement(hasher, settlement)
   // The kept names determine how later aborts are remembered, so they are part of the state.
   for (const name of parts.names) hasher.text(name)
@@ -56,6 +59,8 @@ export function partsOf(state: LedgerState): DigestedParts {
     watermarkMs,
     guard,
     lost,
+    identity: state.identity,
+    claims: [...state.claims.values()],
     committedCount,
     abortedCount,
     heuristicCount,
@@ -117,6 +122,19 @@ function hashNoted(hasher: Hasher, { txid, outcome, branches, branchDigest, find
   hashBranches(hasher, branches)
   hasher.word(branchDigest)
   hashFindings(hasher, findings)
+}
+
+function hashOwnership(hasher: Hasher, { identity, claims }: DigestedParts): void {
+  if (identity !== undefined) {
+    hasher.text(identity.logId)
+    hasher.number(identity.createdMs)
+    hasher.number(identity.unclaimedBeforeMs)
+  }
+  for (const { issuer, fromMs, beforeMs } of claims) {
+    hasher.number(issuer)
+    hasher.number(fromMs)
+    hasher.number(beforeMs)
+  }
 }
 
 function hashSettlement(hasher: Hasher, settlement: Settlement): void {

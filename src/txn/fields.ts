@@ -4,6 +4,8 @@ import {
   CodecError,
   checked,
   type Field,
+  issuerField,
+  type Layout,
   list,
   optional,
   text,
@@ -13,7 +15,7 @@ import {
 } from '../base/index.ts'
 import { BRANCH_KINDS, branchesAreDistinct } from './branches.ts'
 import { ABORT_REASONS } from './outcome-word.ts'
-import type { BranchRecord, Decision } from './types.ts'
+import type { BranchRecord, Claim, Decision, LogIdentity } from './types.ts'
 
 // The fields that log entries (command-codec.ts) and snapshots (snapshot-format.ts) share:
 //
@@ -42,6 +44,22 @@ export const optionalText = optional(text)
 
 export const wholeMs = checked(u53, (value) => {
   if (!Number.isSafeInteger(value) || value < 0) throw new CodecError(`${value} is not a whole number of milliseconds`)
+})
+
+const logId = checked(text, (value) => {
+  if (!/^[0-9a-f]{16}$/.test(value)) throw new CodecError('a log id is not sixteen hex digits')
+})
+
+export const identityLayout: Layout<LogIdentity> = (read) => ({
+  logId: read(logId),
+  createdMs: read(wholeMs),
+  unclaimedBeforeMs: read(wholeMs),
+})
+
+export const claimLayout: Layout<Claim> = (read) => ({
+  issuer: read(issuerField),
+  fromMs: read(wholeMs),
+  beforeMs: read(wholeMs),
 })
 
 const branch: Field<BranchRecord> = {

@@ -1,6 +1,7 @@
 import { type Txid, txidTimeMs } from '../base/index.ts'
+import { owns } from './ownership.ts'
 import type { LedgerState } from './state.ts'
-import type { Knowledge, Outcome } from './types.ts'
+import type { Knowledge, LogIdentity, Outcome } from './types.ts'
 
 /** The decision of a finished transaction, with what remains of its branches. */
 export interface PastDecision {
@@ -47,6 +48,11 @@ export function isLost(state: LedgerState, txid: Txid): boolean {
   if (madeMs < lost.fromMs || madeMs >= lost.beforeMs) return false
   const open = state.open.get(txid)
   return open === undefined ? pastDecision(state, txid) === undefined : open.outcome === undefined
+}
+
+/** True when this log has no record of `txid`, and another log may have one (P9). */
+export function isForeign(state: LedgerState, identity: LogIdentity | undefined, txid: Txid): boolean {
+  return !owns(state, identity, txid) && !state.open.has(txid) && pastDecision(state, txid) === undefined
 }
 
 /**

@@ -3,11 +3,14 @@ import { BlockReader } from './block-reader.ts'
 import { phaseTwoBranches } from './branches.ts'
 import { digestOfParts, partsOf, TransactionSums } from './digest.ts'
 import { isBehindWatermark } from './knowledge.ts'
+import { CLAIMS_MAX } from './ownership.ts'
 import { countUndecided, needsOperator } from './settlements.ts'
 import {
   BlockType,
+  claim,
   DIGEST_BYTES,
   ENTRY_BYTES,
+  logIdentity,
   notedTransaction,
   openTransaction,
   SNAPSHOT_VERSION,
@@ -96,18 +99,23 @@ export class LedgerRestore {
       case BlockType.lost:
         this.#takeLost(reader.u53(), reader.u53())
         break
+      case BlockType.identity:
+        this.#state.identity = logIdentity.read(reader)
+        break
+      case BlockType.claims:
+        this.#takeClaims(reader)
+        break
       default:
         this.#takeEnd(reader)
     }
   }
 
   /**
-   * Types ascend, except for settlements and the lost span, which came later and precede the end. Head, names and end
-   * occur exactly once.
+   * Types ascend, except for the end, which comes last. Head, names and end occur exactly once.
    */
   #checkOrder(type: number): void {
     const last = this.#lastType
-    const once: readonly number[] = [BlockType.end, BlockType.lost]
+    const once: readonly number[] = [BlockType.end, BlockType.lost, BlockType.identity]
     const again = type === last && type >= BlockType.finished && !once.includes(type)
     const first = type === BlockType.head && last === 0
     const second = type === BlockType.names && last === BlockType.head
@@ -137,6 +145,16 @@ export class LedgerRestore {
   #takeLost(fromMs: number, beforeMs: number): void {
     if (fromMs >= beforeMs) throw new CodecError('an empty lost span')
     this.#state.lost = { fromMs, beforeMs }
+  }
+
+  #takeClaims(reader: ByteReader): void {
+    const { claims } = this.#state
+    do {
+      const each = claim.read(reader)
+      if (each.fromMs >= each.beforeMs || claims.has(each.issuer) || claims.size >= CLAIMS_MAX)
+        throw new CodecError('a claim is empty, a duplicate or one too many')
+      claims.set(each.issuer, each)
+    } while (reader.remaining > 0)
   }
 
   #takeNames(reader: ByteReader): void {

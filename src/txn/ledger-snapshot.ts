@@ -2,10 +2,13 @@ import { assert, ByteWriter } from '../base/index.ts'
 import { type DigestedParts, digestOfParts, partsOf, TransactionSums } from './digest.ts'
 import { type FrozenSlots, OUTCOME_AT, SLOT_WORDS } from './outcome-slots.ts'
 import {
+  BLOCK_CLAIMS_MAX,
   BLOCK_HEAD_BYTES,
   BlockType,
+  claim,
   ENTRIES_MAX,
   ENTRY_BYTES,
+  logIdentity,
   notedTransaction,
   openTransaction,
   SNAPSHOT_VERSION,
@@ -96,11 +99,17 @@ function* blocksOf({ parts, finished, open, noted }: FrozenLedger): Generator<Bl
     yield block(BlockType.noted, (writer) => notedTransaction.write(writer, each))
   }
   for (const each of parts.settlements) yield block(BlockType.settlement, (writer) => settlement.write(writer, each))
-  const { lost } = parts
+  const { lost, identity, claims } = parts
   if (lost !== undefined) {
     yield block(BlockType.lost, (writer) => {
       writer.u53(lost.fromMs)
       writer.u53(lost.beforeMs)
+    })
+  }
+  if (identity !== undefined) yield block(BlockType.identity, (writer) => logIdentity.write(writer, identity))
+  for (let at = 0; at < claims.length; at += BLOCK_CLAIMS_MAX) {
+    yield block(BlockType.claims, (writer) => {
+      for (const each of claims.slice(at, at + BLOCK_CLAIMS_MAX)) claim.write(writer, each)
     })
   }
   yield { type: BlockType.end, payload: Buffer.from(digestOfParts(parts, sums), 'hex') }

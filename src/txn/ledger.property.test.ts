@@ -176,6 +176,10 @@ function line(effect: LedgerEffect): string {
       return `refused ${effect.txid} ${effect.reason}`
     case 'completed':
       return `completed ${effect.txid}`
+    case 'identified':
+      return 'identified'
+    case 'claimed':
+      return `claimed ${effect.claim.issuer}`
   }
 }
 
@@ -191,7 +195,7 @@ function expectSame(ledger: Ledger, reference: ReferenceLedger): void {
   expect(
     ledger
       .pending()
-      .map((effect) => effect.txid)
+      .flatMap((effect) => ('txid' in effect ? [effect.txid] : []))
       .sort(),
   ).toEqual(reference.open.filter((txid) => !reference.isGuarded(txid)).sort())
   expect(ledger.finishedCount).toBe(reference.finishedCount)

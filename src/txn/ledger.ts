@@ -2,13 +2,22 @@ import type { Txid } from '../base/index.ts'
 import { applyCommand } from './apply.ts'
 import { phaseTwoBranches } from './branches.ts'
 import { digestOf } from './digest.ts'
-import { isGuarded, isLost, knowledgeOf } from './knowledge.ts'
+import { isForeign, isGuarded, isLost, knowledgeOf } from './knowledge.ts'
 import { LedgerRestore } from './ledger-restore.ts'
 import { LedgerSnapshot } from './ledger-snapshot.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
 import { needsOperator, orderedOutcome } from './settlements.ts'
 import { emptyLedgerState, type LedgerState } from './state.ts'
-import type { Guard, Knowledge, LedgerCommand, LedgerEffect, Outcome, Settlement, TransactionView } from './types.ts'
+import type {
+  Guard,
+  Knowledge,
+  LedgerCommand,
+  LedgerEffect,
+  LogIdentity,
+  Outcome,
+  Settlement,
+  TransactionView,
+} from './types.ts'
 import { validateState } from './validate.ts'
 import { type ListFilter, listViews, viewOf } from './views.ts'
 import { suggestWatermark, type WatermarkPolicy } from './watermark.ts'
@@ -56,12 +65,12 @@ export class Ledger {
   }
 
   /**
-   * The same for others. They take "forgotten" to mean that a branch which is still prepared must abort. A lost part of
-   * the log may have committed the transaction, so then the answer is "unknown".
+   * The same for others. They take "forgotten" to mean that a branch which is still prepared must abort. If another log
+   * or a lost part of this one may have committed the transaction, the answer is "unknown".
    */
   answer(txid: Txid): Knowledge {
     const known = this.knowledge(txid)
-    return known.kind === 'forgotten' && this.isLost(txid) ? { kind: 'unknown' } : known
+    return known.kind === 'forgotten' && (this.isLost(txid) || this.isForeign(txid)) ? { kind: 'unknown' } : known
   }
 
   /** What an operator ordered for a branch of `txid` that has not ended yet. */
@@ -85,6 +94,25 @@ export class Ledger {
   /** True when a lost part of the log may contain the decision of `txid`: then no coordinator decides it. */
   isGuarded(txid: Txid): boolean {
     return isGuarded(this.#state, txid)
+  }
+
+  /**
+   * True when `txid` was not begun against this log: then only an operator may end its branches (P9).
+   *
+   * @param identity one that the leader has proposed, because it counts for every later record
+   */
+  isForeign(txid: Txid, identity = this.#state.identity): boolean {
+    return isForeign(this.#state, identity, txid)
+  }
+
+  get identity(): LogIdentity | undefined {
+    return this.#state.identity
+  }
+
+  /** True when the log has never recorded a transaction or a loss. */
+  get isNew(): boolean {
+    const { committedCount, abortedCount, open, guard, lost } = this.#state
+    return committedCount + abortedCount + open.size === 0 && guard === undefined && lost === undefined
   }
 
   /** The transaction with all that remains of it; undefined when unknown or forgotten. */

@@ -1,6 +1,6 @@
 import { type Txid, txidTimeMs } from '../base/index.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
-import type { BranchRecord, Knowledge, LedgerCommand, Outcome } from './types.ts'
+import type { BranchRecord, CommandOf, Knowledge, LedgerCommand, Outcome } from './types.ts'
 
 interface ReferenceSettlement {
   readonly txid: Txid
@@ -37,6 +37,8 @@ export class ReferenceLedger {
     if (command.kind === 'settle') return this.#order(command)
     if (command.kind === 'settled') return this.#settled(command)
     if (command.kind === 'acknowledged') return this.#acknowledge(command.txid)
+    if (command.kind === 'identity') return ['identified']
+    if (command.kind === 'claim') return [`claimed ${command.issuer}`]
     const { txid } = command
     const known = this.#all.get(txid)
     if (command.kind === 'heuristic') return this.#find(txid, command.branch, command.found)
@@ -158,13 +160,7 @@ export class ReferenceLedger {
     return [...(this.#all.get(txid)?.findings ?? [])].map(([branch, found]) => `${branch}:${found}`)
   }
 
-  #first(
-    txid: Txid,
-    command: Exclude<
-      LedgerCommand,
-      { kind: 'watermark' | 'completed' | 'heuristic' | 'guard' | 'settle' | 'settled' | 'acknowledged' }
-    >,
-  ): string[] {
+  #first(txid: Txid, command: CommandOf<'prepared' | 'commit' | 'aborted'>): string[] {
     if (command.kind === 'prepared') {
       this.#add(txid, command.branches, undefined, false)
       return [`askVotes ${txid} ${names(command.branches)}`]
@@ -176,10 +172,7 @@ export class ReferenceLedger {
   #whilePreparing(
     txid: Txid,
     known: ReferenceTransaction,
-    command: Exclude<
-      LedgerCommand,
-      { kind: 'watermark' | 'completed' | 'heuristic' | 'guard' | 'settle' | 'settled' | 'acknowledged' }
-    >,
+    command: CommandOf<'prepared' | 'commit' | 'aborted'>,
   ): string[] {
     const named = command.branches ?? known.branches
     if (command.kind === 'aborted') {

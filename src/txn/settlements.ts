@@ -39,7 +39,7 @@ export function endSettlement(state: LedgerState, { txid, branch, found }: Comma
     (each) => each.standing === 'ordered' && each.txid === txid && each.branch === branch,
   )
   if (at < 0) return
-  const standing = standingOf(found, decisionOf(state, txid))
+  const standing = standingOf(found, decisionOf(state, state.settlements[at]!))
   state.settlements = state.settlements.with(at, { ...state.settlements[at]!, found, standing })
   if (standing === 'undecided') state.undecidedSettlements++
   if (standing === 'against' || standing === 'unclear') addFinding(state, txid, { branch, found })
@@ -113,9 +113,12 @@ function standingOf(found: NonNullable<Settlement['found']>, decision: Decision 
   return found === 'committed' ? 'asDecided' : 'against'
 }
 
-function decisionOf(state: LedgerState, txid: Txid): Decision | undefined {
+function decisionOf(state: LedgerState, { txid, evidence }: Settlement): Decision | undefined {
   const { kind } = knowledgeOf(state, txid)
   if (kind === 'committed') return 'commit'
+  // The age of a guarded or orphaned branch proves nothing. Releases before protocol 1.5 lack this rule, and replicas must agree,
+  // so it applies only to logs with an identity.
+  if (kind === 'forgotten' && state.identity !== undefined && evidence.includes('"guarded":true')) return undefined
   // A branch of a forgotten transaction that was still prepared belongs to an aborted one.
   return kind === 'aborted' || kind === 'forgotten' ? 'abort' : undefined
 }

@@ -14,7 +14,7 @@ import {
   word,
 } from '../base/index.ts'
 import { branchesAreDistinct } from './branches.ts'
-import { action, branches, found, foundOrNot, optionalText, wholeMs } from './fields.ts'
+import { action, branches, claimLayout, found, foundOrNot, identityLayout, optionalText, wholeMs } from './fields.ts'
 import { ABORT_REASONS, COMMITTED, NAME_UNITS_MAX, NAMES_MAX } from './outcome-word.ts'
 import type { HeuristicOutcome, NotedTransaction, OpenTransaction } from './state.ts'
 import type { Outcome, Settlement } from './types.ts'
@@ -33,6 +33,8 @@ import type { Outcome, Settlement } from './types.ts'
  *   7 settlement each one  txid | u8 branch | u8 action | u8 found, 3 for none yet | u8 standing, 0 for none | u8 acknowledged?
  *                          | text by | text reason | text evidence | u53 atMs     (since 0.2.0; in the order of the log)
  *   8 lost       at most once  u53 fromMs | u53 beforeMs                    (since 0.3.0; left out when no guard was ever lifted)
+ *   9 identity   at most once  text logId | u53 createdMs | u53 unclaimedBeforeMs      (since protocol 1.5)
+ *  10 claims     any       (u32 issuer | u53 fromMs | u53 beforeMs) × n, n from 1 to 3000   (since protocol 1.5; in the order of eviction)
  *   6 end        once      the digest of the ledger, 8 bytes
  *
  * outcome    u8: 0 none, 1 committed, 2 + n aborted for reason n, then u8 named? [text participant]
@@ -50,7 +52,18 @@ import type { Outcome, Settlement } from './types.ts'
  */
 export const SNAPSHOT_VERSION = 1
 
-export const BlockType = { head: 1, names: 2, finished: 3, open: 4, noted: 5, end: 6, settlement: 7, lost: 8 } as const
+export const BlockType = {
+  head: 1,
+  names: 2,
+  finished: 3,
+  open: 4,
+  noted: 5,
+  end: 6,
+  settlement: 7,
+  lost: 8,
+  identity: 9,
+  claims: 10,
+} as const
 export type BlockType = (typeof BlockType)[keyof typeof BlockType]
 
 /** The bytes of type and length. */
@@ -60,6 +73,9 @@ export const DIGEST_BYTES = 8
 export const ENTRY_BYTES = 24
 /** In one block, so that the block fits into a piece. */
 export const ENTRIES_MAX = 2730
+
+/** In one block, so that the block fits into a piece. */
+export const BLOCK_CLAIMS_MAX = 3000
 
 const TEXT_BYTES_MAX = 2 + 0xffff
 /** The bytes of number, flags, participant and evidence. */
@@ -83,6 +99,8 @@ export const PAYLOAD_BYTES_MAX: readonly number[] = [
   DIGEST_BYTES,
   SETTLEMENT_BYTES_MAX,
   2 * 8,
+  2 + 16 + 2 * 8,
+  BLOCK_CLAIMS_MAX * (4 + 2 * 8),
 ]
 
 const NO_OUTCOME = 0
@@ -141,6 +159,10 @@ export const notedTransaction = record<NotedTransaction>((read) => ({
   branchDigest: read(digest),
   findings: read(findings),
 }))
+
+export const logIdentity = record(identityLayout)
+
+export const claim = record(claimLayout)
 
 export const settlement = record<Settlement>((read) => ({
   txid: read(txidField),

@@ -1,7 +1,7 @@
-import { type BranchId, ChurnMap, type Txid } from '../base/index.ts'
+import { type BranchId, ChurnMap, type IssuerId, type Txid } from '../base/index.ts'
 import { OutcomeTable } from './outcome-table.ts'
 import { OutcomeWords } from './outcome-word.ts'
-import type { BranchRecord, Guard, Outcome, Settlement } from './types.ts'
+import type { BranchRecord, Claim, Guard, LogIdentity, Outcome, Settlement } from './types.ts'
 
 /** How a branch ended against, or without, the decision. */
 export interface HeuristicOutcome {
@@ -50,6 +50,7 @@ export interface NotedTransaction {
  * 9. There are at least as many decisions as decided or remembered transactions.
  * 10. A guard spans some time, and so does what is lost.
  * 11. No branch has two orders that wait to be carried out; `undecidedSettlements` counts what was forced without a decision.
+ * 12. There are at most CLAIMS_MAX claims, and each spans some time.
  */
 export interface LedgerState {
   /** In the order of their first record. */
@@ -62,6 +63,10 @@ export interface LedgerState {
   guard: Guard | undefined
   /** The span of lifted guards. Nearly always undefined, and never forgotten, see guard.ts. */
   lost: Guard | undefined
+  /** Undefined until every coordinator supports claims, see ownership.ts. */
+  identity: LogIdentity | undefined
+  /** One for each issuer, the least recently extended first. */
+  readonly claims: Map<IssuerId, Claim>
   /** Orders of operators, in log order. The array is replaced, never changed, because a frozen copy may contain it. */
   settlements: readonly Settlement[]
   undecidedSettlements: number
@@ -81,6 +86,8 @@ export function emptyLedgerState(): LedgerState {
     watermarkMs: 0,
     guard: undefined,
     lost: undefined,
+    identity: undefined,
+    claims: new Map(),
     settlements: [],
     undecidedSettlements: 0,
     preparingCount: 0,

@@ -1,4 +1,4 @@
-import type { BranchId, Txid } from '../base/index.ts'
+import type { BranchId, IssuerId, Txid } from '../base/index.ts'
 
 /** How a transaction was decided. It has at most one decision (P2). */
 export type Decision = 'commit' | 'abort'
@@ -104,6 +104,27 @@ export type LedgerCommand =
       readonly reason: string
       readonly atMs: number
     }
+  /** From now on this log decides only its own transactions (P9). Written once, when every coordinator can read it. */
+  | ({ readonly kind: 'identity' } & LogIdentity)
+  /** An issuer announces txids that it is going to commit through this log. */
+  | ({ readonly kind: 'claim' } & Claim)
+
+/** What distinguishes a log from others with the same cluster name. Times are in milliseconds since 1970. */
+export interface LogIdentity {
+  /** Sixteen random hex digits. */
+  readonly logId: string
+  /** Txids without an issuer that were made earlier belong to another log. 0 for a log that an earlier release created. */
+  readonly createdMs: number
+  /** Txids that were made earlier need no claim, because an earlier release could not record it. 0 for a new log. */
+  readonly unclaimedBeforeMs: number
+}
+
+/** The txids of `issuer` whose time is at least `fromMs` and less than `beforeMs`. */
+export interface Claim {
+  readonly issuer: IssuerId
+  readonly fromMs: number
+  readonly beforeMs: number
+}
 
 /** The command of one kind. */
 export type CommandOf<Kind extends LedgerCommand['kind']> = Extract<LedgerCommand, { kind: Kind }>
@@ -134,6 +155,10 @@ export type LedgerEffect =
   | { readonly kind: 'refused'; readonly txid: Txid; readonly reason: RefusalReason }
   /** Every branch has acknowledged, so nothing remains to be done. */
   | { readonly kind: 'completed'; readonly txid: Txid }
+  /** The log has an identity, so claims can be recorded. */
+  | { readonly kind: 'identified' }
+  /** The claim is durable: confirm it to its issuer. */
+  | { readonly kind: 'claimed'; readonly claim: Claim }
 
 export type RefusalReason =
   /** The txid was made before the watermark, so whether it was aborted may be forgotten. */
@@ -162,7 +187,7 @@ export type Knowledge =
   | { readonly kind: 'preparing' }
   /**
    * No record of it, and it is younger than the watermark: presumed abort, as soon as that is written. Or it is
-   * guarded.
+   * guarded, or belongs to another log.
    */
   | { readonly kind: 'unknown' }
   /**

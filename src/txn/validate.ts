@@ -2,6 +2,7 @@ import { assert, BRANCHES_MAX } from '../base/index.ts'
 import { branchesAreDistinct, phaseTwoBranches } from './branches.ts'
 import { isBehindWatermark } from './knowledge.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
+import { CLAIMS_MAX } from './ownership.ts'
 import { countUndecided } from './settlements.ts'
 import type { LedgerState, NotedTransaction, OpenTransaction } from './state.ts'
 import type { BranchRecord } from './types.ts'
@@ -17,6 +18,8 @@ export function validateState(state: LedgerState): void {
   validateCounts(state)
   validateSettlements(state)
   validateTable(state)
+  assert(state.claims.size <= CLAIMS_MAX, '12: the number of claims is bounded')
+  for (const { fromMs, beforeMs } of state.claims.values()) assert(fromMs < beforeMs, '12: a claim spans some time')
 }
 
 function validateOpen(state: LedgerState, open: OpenTransaction): void {

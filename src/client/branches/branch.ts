@@ -33,6 +33,8 @@ export interface Branch {
   objection?(): Error | 'running' | undefined
   /** Refuses further statements, because the callback has ended. */
   seal?(): void
+  /** Whether `prepare` would vote read-only. Call it after `seal`. Never rejects. */
+  isReadOnly?(): Promise<boolean>
   /** Phase one. */
   prepare?(): Promise<PrepareResult>
   /** Phase two. Repeats are harmless. @throws the participant's error; then the caller must try again */

@@ -85,6 +85,10 @@ export class DatabaseBranch implements Branch {
     this.session?.seal?.()
   }
 
+  async isReadOnly(): Promise<boolean> {
+    return (await this.session?.isReadOnly?.()) ?? false
+  }
+
   async prepare(): Promise<PrepareResult> {
     this.#phase = 'preparing'
     const session = this.session ?? (await this.opening)

@@ -28,6 +28,7 @@ interface EnlistingTransaction {
   readonly isOpen: boolean
   readonly remainingMs: number
   cluster(): ClusterId | Promise<ClusterId>
+  ticketCluster(): ClusterId | Promise<ClusterId>
   isolationOf(resource: string): IsolationLevel | undefined
 }
 
@@ -39,7 +40,7 @@ export function openBranch(
 ): EnlistedBranch {
   const { cancellation } = tx
   if (participant.kind === 'service') {
-    const cluster = begin(tx, branch, async (identity) => identity.cluster)
+    const cluster = begin(tx, branch, async (identity) => identity.cluster, tx.ticketCluster())
     return new ServiceBranch(branch, participant.name, tx, cluster)
   }
   if (participant.kind === 'kv') {
@@ -57,6 +58,7 @@ function begin<T>(
   tx: EnlistingTransaction,
   branch: BranchId,
   work: (identity: BranchIdentity) => Promise<T>,
+  cluster = tx.cluster(),
 ): Promise<T> {
   const beginIn = (cluster: ClusterId): Promise<T> => {
     if (!tx.isOpen) throw new TransactionEndedError(tx.txid)
@@ -64,7 +66,6 @@ function begin<T>(
     return detached(() => work({ cluster, txid: tx.txid, branch }))
   }
   // When the cluster is known, nothing is awaited, so the branch begins before this call returns.
-  const cluster = tx.cluster()
   return typeof cluster === 'string' ? beginIn(cluster) : cluster.then(beginIn)
 }
 

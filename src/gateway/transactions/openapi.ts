@@ -45,9 +45,10 @@ export function gatewayOpenApi(): object {
     security: [{ token: [] }, { certificate: [] }, {}],
     paths: {
       '/v1/transactions': {
-        post: operation('begin', 'Begins a transaction. Nothing is written', 'Begin', {
+        post: operation('begin', 'Begins a transaction', 'Begin', {
           '201': answer('Begun', 'How to begin and prepare each branch.'),
           '429': answer('Problem', 'Too many transactions are open.'),
+          '503': answer('Problem', 'No leading coordinator answered: repeat the request.'),
         }),
       },
       '/v1/transactions/{txid}': {

@@ -72,7 +72,7 @@ const begunBranch = z.object({
 
 export const begunAnswer = z
   .object({ txid: txidText, branches: z.array(begunBranch) })
-  .meta({ description: 'A transaction that no coordinator has written anything about yet.' })
+  .meta({ description: 'A transaction that has begun, and is not decided yet.' })
 
 const committed = z.literal('committed')
 const aborted = z.literal('aborted')

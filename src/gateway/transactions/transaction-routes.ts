@@ -1,14 +1,13 @@
-import { randomBytes } from 'node:crypto'
 import {
   type BranchId,
   type Clock,
   type ClusterId,
   formatBranchTicket,
-  makeTxid,
   parseTraceContext,
   sleep,
   type Txid,
 } from '../../base/index.ts'
+import type { TxidSource } from '../../client/index.ts'
 import { type CoordinatorClient, type Reply, refusal } from '../../coordinator/index.ts'
 import { databaseParticipant, type ServerConfig } from '../../server/index.ts'
 import type { BranchRecord } from '../../txn/index.ts'
@@ -29,6 +28,7 @@ const ASK_MS_MIN = 5_000
 
 export interface TransactionRoutesParts {
   readonly coordinators: Pick<CoordinatorClient, 'commit' | 'abort' | 'inquire'>
+  readonly txids: TxidSource
   readonly open: OpenTransactions
   /** Called when a transaction begins. */
   readonly begun: () => void
@@ -55,11 +55,14 @@ export class TransactionRoutes {
     ]
   }
 
-  #begin({ body, caller }: GatewayRequest): Answer {
+  async #begin({ body, caller }: GatewayRequest): Promise<Answer> {
     const { participants, timeoutMs } = read(beginRequest, body)
     for (const name of participants) this.#checkName(name)
-    const { clock, open, begun } = this.#parts
-    const txid = makeTxid(clock.wallMs(), randomBytes(10))
+    const { txids, open, begun } = this.#parts
+    const { txid, issuer } = txids.next()
+    // P9: the caller prepares its branches by itself, so the txid must be claimed before the caller gets it.
+    const refused = await issuer?.claim(txid, ASK_MS_MIN)
+    if (refused !== undefined) return problem(503, refused.code, refused.message)
     if (!open.begin(txid, caller.name ?? '', timeoutMs)) {
       const message = `too many transactions are open here: ${CALLER_OPEN_MAX} for one caller, 10,000 for all. End some, or try again`
       return problem(429, 'HTTP_TOO_MANY_OPEN', message)
@@ -126,6 +129,7 @@ export class TransactionRoutes {
   /** A transaction with an outcome no longer runs. */
   #noted(txid: Txid, reply: Reply): Reply {
     if (reply.kind === 'outcome') this.#parts.open.end(txid)
+    else if (reply.code === 'TXN_FOREIGN') this.#parts.txids.refused(txid)
     return reply
   }
 

@@ -132,7 +132,10 @@ export class BranchManager implements Holder {
   }
 
   held(): ReturnType<Holder['held']> {
-    const isHeld = ({ phase, vote }: OpenBranch): boolean => {
+    const nowMs = this.#parts.clock.monotonicMs()
+    const isHeld = ({ phase, vote, dueMs }: OpenBranch): boolean => {
+      // An overdue branch without a vote normally ends within seconds. If it stays, it is an orphan.
+      if (phase === 'joined') return dueMs <= nowMs
       return phase === 'ending' || (phase === 'voted' && vote !== 'abort')
     }
     const held = [...this.table.all()].filter(isHeld)

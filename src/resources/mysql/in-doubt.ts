@@ -1,4 +1,4 @@
-import { type ClusterId, makeGid } from '../../base/index.ts'
+import { type ClusterId, type Gid, makeGid } from '../../base/index.ts'
 import { type Access, callIn } from '../access.ts'
 import type {
   BranchIdentity,
@@ -65,6 +65,12 @@ export class MysqlInDoubt implements PreparedBranches {
       return wasCommitted === false && !isPrepared ? 'aborted' : 'none'
     }
     return decisive('evidence', identity.txid, this.#access.resource, () => this.#run(look))
+  }
+
+  async witnessed(gids: readonly Gid[]): Promise<readonly Gid[]> {
+    const table = this.#witness?.table
+    if (table === undefined) return []
+    return await this.#run(async (run) => ((await table.isThere(run)) ? table.present(run, gids) : []))
   }
 
   async forgetEvidence(cluster: ClusterId, beforeMs: number): Promise<void> {

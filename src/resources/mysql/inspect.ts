@@ -1,5 +1,6 @@
 import type { ClusterId } from '../../base/index.ts'
 import { type Blocked, type InDoubtReport, NOTHING_BLOCKED } from '../inspection.ts'
+import type { PreparedBranch } from '../prepared-branches.ts'
 import { type InnodbBlocking, innodbBlocking, metadataWaiters } from './blocking.ts'
 import { isMariadb } from './check.ts'
 import type { Run } from './driver.ts'
@@ -12,20 +13,23 @@ import { ownBranches } from './xid.ts'
  * InnoDB does not tell which of its transactions has which xid, so what is blocked belongs to a branch for certain only
  * when one single branch is prepared.
  */
-export async function inspectMysql(run: Run, cluster: ClusterId): Promise<InDoubtReport> {
+export async function inspectMysql(run: Run, cluster: ClusterId | undefined): Promise<InDoubtReport> {
   const rows = await xaRecover(run)
-  const branches = ownBranches(rows, cluster)
-  const rest = { slots: undefined, foreign: { here: rows.length - branches.length, elsewhere: 0 } }
+  const listed = ownBranches(rows)
+  const isOwn = (branch: PreparedBranch): boolean => branch.cluster === cluster
+  const rest = { slots: undefined, foreign: { here: rows.length - listed.filter(isOwn).length, elsewhere: 0 } }
   if (rows.length === 0) return { ...rest, branches: [], unattributed: NOTHING_BLOCKED, notes: [] }
 
   const onMariadb = await isMariadb(run)
   const blocking = await innodbBlocking(run, onMariadb)
-  const isCertain = rows.length === 1 && branches.length === 1 && blocking?.prepared === 1
+  const isCertain = rows.length === 1 && listed.length === 1 && blocking?.prepared === 1
   const { prepared: _, owners: __, ...found } = blocking ?? { ...NOTHING_BLOCKED, prepared: 0, owners: [] }
   const own: Blocked = isCertain ? found : NOTHING_BLOCKED
+  const all = listed.map((branch) => ({ ...branch, ...own, owner: undefined, vacuum: undefined }))
   return {
     ...rest,
-    branches: branches.map((branch) => ({ ...branch, ...own, owner: undefined, vacuum: undefined })),
+    branches: all.filter(isOwn),
+    otherClusters: all.filter((branch) => !isOwn(branch)),
     unattributed: isCertain ? NOTHING_BLOCKED : found,
     notes: notesOf(blocking, onMariadb, await metadataWaiters(run)),
   }

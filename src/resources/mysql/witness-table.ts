@@ -95,16 +95,20 @@ export class WitnessTable {
    * user may not look.
    */
   async missing(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
-    const names = gids.map((gid) => `'${gid}'`).join(', ')
     try {
-      const rows = await run(`SELECT gid FROM ${this.#quoted} WHERE gid IN (${names})`)
-      const there = new Set(rows.map(({ gid }) => gid))
+      const there = new Set(await this.present(run, gids))
       return gids.filter((gid) => !there.has(gid))
     } catch (refusal) {
       if (isDenied(refusal)) return []
       if (isOutOfReach(refusal)) return gids
       throw refusal
     }
+  }
+
+  /** Those of `gids` that have a row. */
+  async present(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
+    const names = gids.map((gid) => `'${gid}'`).join(', ')
+    return (await run(`SELECT gid FROM ${this.#quoted} WHERE gid IN (${names})`)).map(({ gid }) => String(gid) as Gid)
   }
 
   /** Whether the branch that has written its row was committed. Waits for the branch's end: until then the row is locked. */

@@ -110,6 +110,11 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     return mayHaveWritten || bindsOthers ? this.#prepareNow(held) : this.#prepareUnlessRead(held)
   }
 
+  async isReadOnly(held: DriverSession<unknown>): Promise<boolean> {
+    const { mayHaveWritten, bindsOthers } = this.#queue.work
+    return !mayHaveWritten && !bindsOthers && this.#identify(await held.run(IDENTIFY)).xid === undefined
+  }
+
   explainPrepare(refusal: unknown): Error {
     return explainPrepare(this.#resource, this.#gid, refusal)
   }

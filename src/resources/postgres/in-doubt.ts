@@ -85,6 +85,11 @@ export class PostgresInDoubt implements PreparedBranches {
     return decisive('evidence', txid, this.#access.resource, () => this.#run(look))
   }
 
+  async witnessed(gids: readonly Gid[]): Promise<readonly Gid[]> {
+    const witness = this.#witness
+    return witness === undefined ? [] : await this.#run((run) => witness.present(run, gids))
+  }
+
   /** Only witness rows: PostgreSQL removes its own commit log. */
   async forgetEvidence(cluster: ClusterId, beforeMs: number): Promise<void> {
     const witness = this.#witness

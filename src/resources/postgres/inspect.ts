@@ -51,7 +51,7 @@ const WAITING = `SELECT l.pid, ${TAG} AS tag, l.mode, l.locktype, pg_blocking_pi
   WHERE NOT l.granted`
 
 /** The prepared branches of `cluster` in this database, and what they block. */
-export async function inspectPostgres(run: Run, cluster: ClusterId): Promise<InDoubtReport> {
+export async function inspectPostgres(run: Run, cluster: ClusterId | undefined): Promise<InDoubtReport> {
   const server = (await run(SLOTS)).rows[0] ?? {}
   const prepared = (await run(PREPARED)).rows
   const isIdle = prepared.length === 0
@@ -60,9 +60,9 @@ export async function inspectPostgres(run: Run, cluster: ClusterId): Promise<InD
   const waiters = isIdle ? [] : (await run(WAITING)).rows.map(toWaiter)
   const blocking = blockedBy(held, waiters)
   const oldest = here.reduce((most, { xids }) => Math.max(most, Number(xids)), 0)
-  const branches = here.flatMap((row): BranchInDoubt[] => {
+  const all = here.flatMap((row): BranchInDoubt[] => {
     const identity = parseGid(String(row.gid))
-    if (identity === undefined || identity.cluster !== cluster) return []
+    if (identity === undefined) return []
     return [
       {
         gid: row.gid as Gid,
@@ -74,8 +74,10 @@ export async function inspectPostgres(run: Run, cluster: ClusterId): Promise<InD
       },
     ]
   })
+  const branches = all.filter((each) => each.cluster === cluster)
   return {
     branches,
+    otherClusters: all.filter((each) => each.cluster !== cluster),
     unattributed: NOTHING_BLOCKED,
     foreign: { here: here.length - branches.length, elsewhere: prepared.length - here.length },
     slots: { max: Number(server.max), used: prepared.length },

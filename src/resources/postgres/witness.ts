@@ -76,7 +76,14 @@ export class PostgresWitness {
   }
 
   async saw(run: Run, gid: Gid): Promise<boolean> {
-    return (await this.isThere(run)) && (await this.#missing(run, [gid])).length === 0
+    return (await this.present(run, [gid])).length > 0
+  }
+
+  /** Those of `gids` that have a row. */
+  async present(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
+    if (!(await this.isThere(run))) return []
+    const missing = await this.#missing(run, gids)
+    return gids.filter((gid) => !missing.includes(gid))
   }
 
   /** Removes the rows of transactions of `cluster` made before `beforeMs`. A gid begins with the time of its txid. */

@@ -11,13 +11,14 @@ export {
 } from '../admin-client.ts'
 export type { ApprovableOrder } from '../approvals.ts'
 export { ConfigError } from '../config-error.ts'
-export type { InDoubtAnswer, InDoubtBranch, InDoubtResource } from '../in-doubt-view.ts'
+export { describeSiblingsOf, type InDoubtAnswer, type InDoubtBranch, type InDoubtResource } from '../in-doubt-view.ts'
 export type { LateDecisions } from '../late-decisions.ts'
 export type { LeaderQuestionName, LeaderQuestions } from '../leader-questions.ts'
 export { wordsFor } from '../order-words.ts'
 export type { DecisionRates } from '../recent-decisions.ts'
 export { sendOnce } from '../services/http-exchange.ts'
-export { assertMeant, type Meant } from '../settle-rules.ts'
+export { SettleNotPreparedError, SettleTooEarlyError, SettleUnseenError } from '../settle-errors.ts'
+export { assertMeant, type Meant, standingOf } from '../settle-rules.ts'
 export type { EndedBranch, ForceAnswer, ForceStanding, SettleAnswer, SettlementsAnswer } from '../settle-view.ts'
 export type {
   ConfiguredResource,

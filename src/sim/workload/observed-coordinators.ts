@@ -1,16 +1,25 @@
 import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
-import type { AbortRequest, CommitRequest, CoordinatorClient, InquireRequest, Reply } from '../../coordinator/index.ts'
+import type { RemoteCoordinators } from '../../client/index.ts'
+import type {
+  AbortRequest,
+  ClaimReply,
+  ClaimRequest,
+  CommitRequest,
+  CoordinatorClient,
+  InquireRequest,
+  Reply,
+} from '../../coordinator/index.ts'
 import type { Oracle } from '../oracle/index.ts'
 import { branchPlaceOf } from './bank-database.ts'
 
 /** A client's access to the coordinators. It reports all requests and answers to the oracle. */
 export class ObservedCoordinators implements CoordinatorClient {
-  readonly #coordinators: CoordinatorClient
+  readonly #coordinators: RemoteCoordinators
   readonly #oracle: Oracle
   readonly #by: string
   readonly #now: () => number
 
-  constructor(coordinators: CoordinatorClient, oracle: Oracle, by: string, now: () => number) {
+  constructor(coordinators: RemoteCoordinators, oracle: Oracle, by: string, now: () => number) {
     this.#coordinators = coordinators
     this.#oracle = oracle
     this.#by = by
@@ -19,6 +28,10 @@ export class ObservedCoordinators implements CoordinatorClient {
 
   clusterId(options: Parameters<CoordinatorClient['clusterId']>[0]): Promise<ClusterId> {
     return this.#coordinators.clusterId(options)
+  }
+
+  claim(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply> {
+    return this.#coordinators.claim(request, timeoutMs)
   }
 
   commit(request: CommitRequest): Promise<Reply> {

@@ -1,5 +1,12 @@
 import fc from 'fast-check'
-import { type BranchId, type ClusterId, makeTxid, type NodeId, parseTraceContext } from '../../base/index.ts'
+import {
+  type BranchId,
+  type ClusterId,
+  type IssuerId,
+  makeTxid,
+  type NodeId,
+  parseTraceContext,
+} from '../../base/index.ts'
 import type { AppendEntries, Entry, InstallSnapshot, LogIndex, ReadKey, Term } from '../../raft/index.ts'
 import type { BranchRecord } from '../../txn/index.ts'
 import type { Hello, Message } from '../messages.ts'
@@ -153,6 +160,15 @@ export const arbitraries: { readonly [Kind in Message['kind']]: fc.Arbitrary<Ext
     databases: fc.array(text, { maxLength: 5 }),
     configured: fc.array(text, { maxLength: 5 }),
   }),
+  claim: of('claim', {
+    requestId: u53,
+    clusterId,
+    logId: fc.option(text, { nil: undefined }),
+    issuer: u32 as fc.Arbitrary<IssuerId>,
+    fromMs: u53,
+    beforeMs: u53,
+  }),
+  claimed: of('claimed', { requestId: u53, logId: fc.option(text, { nil: undefined }) }),
   running: of('running', { txids: fc.array(txid, { maxLength: 5 }) }),
   lockWaits: of('lockWaits', {
     waits: fc.array(fc.record({ txid, wait: u53, blockers: fc.array(txid, { maxLength: 5 }) }), { maxLength: 5 }),

@@ -1,4 +1,10 @@
-import { type ForceStanding, type InDoubtBranch, type InDoubtResource, wordsFor } from '../../../server/index.ts'
+import {
+  describeSiblingsOf,
+  type ForceStanding,
+  type InDoubtBranch,
+  type InDoubtResource,
+  wordsFor,
+} from '../../../server/index.ts'
 import type { Decision, Knowledge } from '../../../txn/index.ts'
 import { type Obstacle, obstacleOf } from './obstacle.ts'
 
@@ -11,7 +17,7 @@ export interface BranchCard {
   /** The database keeps no time, so it may be younger. */
   readonly isBound: boolean
   /** `unsure`: no leader answers, and this coordinator may have missed the decision. */
-  readonly decision: Knowledge['kind'] | 'lost' | 'unsure'
+  readonly decision: Knowledge['kind'] | 'lost' | 'orphan' | 'unsure'
   /** Its database or participant lists it. If not, what it blocks is unknown. */
   readonly isListed: boolean
   readonly sessionCount: number
@@ -57,12 +63,14 @@ export interface Sight {
   readonly isCurrent: boolean
   /** Viewers learn how many sessions a branch blocks, but not whose they are. */
   readonly showsSessions: boolean
+  /** All branches that were seen, for the siblings of an orphan. */
+  readonly all?: readonly InDoubtBranch[] | undefined
 }
 
 export function branchCard(
   branch: InDoubtBranch,
   place: InDoubtResource | undefined,
-  { atMs, isCurrent, showsSessions }: Sight,
+  { atMs, isCurrent, showsSessions, all = [] }: Sight,
   forcing?: Forcing,
 ): BranchCard {
   const { txid, branch: number, resource, ageMs, ageIsBound, sessionCount, holds } = branch
@@ -85,12 +93,16 @@ export function branchCard(
     })),
     next: isCurrent ? nextOf(branch) : 'Nothing, until the coordinators have a leader again.',
     obstacle: obstacleOf(place),
-    byHand: isCurrent ? byHandOf(branch) : NO_LEADER,
+    byHand: isCurrent ? byHandOf(branch, all) : NO_LEADER,
     orders: forcing === undefined ? [] : ordersFor(branch, forcing),
   }
 }
 
-function decisionOf({ guarded, decision: { kind } }: InDoubtBranch, isCurrent: boolean): BranchCard['decision'] {
+function decisionOf(
+  { guarded, orphan, decision: { kind } }: InDoubtBranch,
+  isCurrent: boolean,
+): BranchCard['decision'] {
+  if (orphan) return 'orphan'
   if (guarded) return 'lost'
   return isCurrent || kind === 'committed' || kind === 'aborted' ? kind : 'unsure'
 }
@@ -130,7 +142,9 @@ const NO_LEADER: ByHand = {
   command: undefined,
 }
 
-function nextOf({ decision, guarded, endedBy, resource }: InDoubtBranch): string {
+function nextOf({ decision, guarded, orphan, endedBy, resource }: InDoubtBranch): string {
+  if (orphan)
+    return 'Nothing, until its own log returns or an operator ends it: it is an orphan, begun against another log.'
   if (guarded) return 'Nothing, until an operator ends it: a part of the log was lost, perhaps with its decision.'
   const who = endedBy === 'participant' ? resource : 'The coordinators'
   const verb = endedBy === 'participant' ? ['commits', 'rolls'] : ['commit', 'roll']
@@ -147,9 +161,15 @@ function nextOf({ decision, guarded, endedBy, resource }: InDoubtBranch): string
   }
 }
 
-function byHandOf({ txid, branch, decision, guarded, endedBy, isListed, resource }: InDoubtBranch): ByHand {
+function byHandOf(held: InDoubtBranch, all: readonly InDoubtBranch[]): ByHand {
+  const { txid, branch, decision, guarded, orphan, endedBy, isListed, resource } = held
   const command = (action: string) => `concordat settle ${txid} --branch ${branch} --${action}`
   const no = (text: string, look?: string): ByHand => ({ isSafe: false, text, command: look })
+  if (orphan)
+    return no(
+      `Not safe: this log does not know its decision. ${describeSiblingsOf(held, all)}`,
+      `concordat settle ${txid}`,
+    )
   if (guarded) return no('Not safe: its decision may be lost. First find out what is missing.', 'concordat guard')
   if (endedBy === 'participant')
     return no(`Not possible: only ${resource} can end it. Check that it runs and reaches the coordinators.`)

@@ -156,7 +156,7 @@ export function byHandPage(answer: SettlementsAnswer | Error, frame: Frame): ByH
 
 export function inDoubtPage({ inDoubt, atMs }: Observation, frame: Frame): InDoubtPage {
   const isCurrent = !frame.isOwnView && inDoubt?.current === true
-  const sight = { atMs, isCurrent, showsSessions: frame.mayOperate }
+  const sight = { atMs, isCurrent, showsSessions: frame.mayOperate, all: inDoubt?.branches }
   const { branches = [], branchCount = 0, resources = [], attention } = inDoubt ?? {}
   const cards = branches.map((branch) => {
     const place = resources.find(({ name }) => name === branch.resource)
@@ -191,7 +191,12 @@ export function transactionPage(
     begunMs: txidTimeMs(txid as Parameters<typeof txidTimeMs>[0]),
   } as const
   const placeOf = (resource: string) => inDoubt?.resources.find(({ name }) => name === resource)
-  const sight = { atMs, isCurrent: !(answer instanceof Error), showsSessions: frame.mayOperate }
+  const sight = {
+    atMs,
+    isCurrent: !(answer instanceof Error),
+    showsSessions: frame.mayOperate,
+    all: answer instanceof Error ? inDoubt?.branches : answer.prepared,
+  }
   if (answer instanceof Error) {
     const own = inDoubt?.branches.filter((branch) => branch.txid === txid) ?? []
     const held = own.map((branch) => branchCard(branch, placeOf(branch.resource), sight))
@@ -216,7 +221,7 @@ export function transactionPage(
   })
   return {
     ...base,
-    decision: guarded ? 'lost' : decision.kind,
+    decision: prepared.some(({ orphan }) => orphan) ? 'orphan' : guarded ? 'lost' : decision.kind,
     cause: decision.kind === 'aborted' ? causeOf(decision) : undefined,
     held,
     branches,

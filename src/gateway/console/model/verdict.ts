@@ -105,6 +105,7 @@ function doubts({ inDoubt, atMs }: Observation, leader: NodeStatus | undefined):
   const names = [...new Set(old.map(({ resource }) => resource))]
   return [
     ...guard,
+    ...orphans(old),
     ...names.map((name) =>
       doubtIn(
         name,
@@ -114,6 +115,13 @@ function doubts({ inDoubt, atMs }: Observation, leader: NodeStatus | undefined):
       ),
     ),
   ]
+}
+
+function orphans(old: readonly InDoubtBranch[]): readonly Finding[] {
+  const { length } = old.filter(({ orphan }) => orphan)
+  if (length === 0) return []
+  const text = `${count(length, 'orphaned branch')}: no coordinator here can decide ${length === 1 ? 'it' : 'them'}.`
+  return [{ level: 'bad', text, advice: 'Follow "Orphaned branches" in docs/incidents.md.', page: 'in-doubt' }]
 }
 
 function doubtIn(

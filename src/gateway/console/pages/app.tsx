@@ -155,6 +155,7 @@ const HEADLINES = {
   unknown: 'No coordinator has a record of it',
   forgotten: 'It ended long ago',
   lost: 'Its decision may be lost with a part of the log',
+  orphan: 'It was begun against another log, so its decision is not known here',
   unsure: 'Its decision is not known here',
 } as const
 

@@ -126,6 +126,7 @@ const DECISIONS = {
   unknown: 'no commit was requested',
   forgotten: 'ended long ago',
   lost: 'perhaps lost',
+  orphan: 'in another log',
   unsure: 'not known without a leader',
 } as const
 

@@ -1,0 +1,37 @@
+import { type Brand, makeTxid, type Txid } from './ids.ts'
+
+/**
+ * A random 32-bit number that identifies the maker of a txid: one client, or one gateway. A log decides only the txids that their
+ * issuer has claimed in it (P9).
+ *
+ * ```
+ * 019b5a3c-71e0-7c0d-ac0d-5f3a91b7002a
+ * |-- time ---| |marker-| |issuer||--|  sequence number
+ * ```
+ *
+ * This is a valid UUIDv7, so every release can read it. Releases before protocol 1.5 fill everything after the time with random
+ * bits. The marker distinguishes their txids from these, except for one in 2^26, which is refused and rolled back.
+ */
+export type IssuerId = Brand<number, 'IssuerId'>
+
+const MARKER = '-7c0d-ac0d-'
+const MARKER_AT = 13
+const ISSUER_AT = MARKER_AT + MARKER.length
+
+/** The number of sequence numbers, and so of txids that one issuer can make in a millisecond. */
+export const SEQUENCE_COUNT = 0x1_0000
+
+/** Creates a txid that names its issuer. */
+export function issueTxid(unixMs: number, issuer: IssuerId, sequence: number): Txid {
+  const random = Buffer.allocUnsafe(10)
+  random.writeUInt32BE(0x7c0dac0d, 0)
+  random.writeUInt32BE(issuer, 4)
+  random.writeUInt16BE(sequence, 8)
+  return makeTxid(unixMs, random)
+}
+
+/** The issuer of a txid; undefined if it names none. */
+export function issuerOf(txid: Txid): IssuerId | undefined {
+  if (!txid.startsWith(MARKER, MARKER_AT)) return undefined
+  return Number.parseInt(txid.slice(ISSUER_AT, ISSUER_AT + 8), 16) as IssuerId
+}

@@ -1,0 +1,141 @@
+import { Option } from 'commander'
+import { BRANCHES_MAX, type BranchId, parseGid } from '../base/index.ts'
+import {
+  assertMeant,
+  type Meant,
+  type SettleAnswer,
+  SettleNotPreparedError,
+  SettleTooEarlyError,
+  SettleUnseenError,
+  standingOf,
+  wordsFor,
+} from '../server/asking/index.ts'
+import type { DirectAnswer, DirectDatabases } from '../server/index.ts'
+import { stdoutColors } from '../terminal/index.ts'
+import type { Decision } from '../txn/index.ts'
+import { confirmWords } from './confirmation.ts'
+import { ExitCode } from './exit-code.ts'
+import type { Target } from './flag-values.ts'
+import { printBranchesAndPlaces } from './in-doubt-print.ts'
+import { type OperatorFlags, reasonOf, whoIs } from './operator.ts'
+import { describeMs, printJson, report } from './output.ts'
+import { printKnown } from './settle-print.ts'
+import { FOUND } from './settle-words.ts'
+
+// `in-doubt` and `settle` with `--database`: they ask no coordinator, so no decision is known and nothing is recorded.
+
+/** The flags of these commands without a fleet. */
+export interface DirectFlags extends OperatorFlags {
+  readonly database: readonly string[]
+  readonly timeout: number
+  readonly json?: boolean
+  readonly yes?: boolean
+}
+
+/** What the operator wants done with a branch. */
+export interface DirectOrder {
+  readonly branch: BranchId
+  readonly action: Decision
+  readonly mean: Meant
+}
+
+const NO_LOG =
+  'No coordinator was asked. If the log of these branches still exists, start its coordinator instead: it ends them as decided.\n'
+
+/** `--database URL`, which may be repeated. */
+export function databaseOption(): Option {
+  const text = 'look into this database instead of asking coordinators, for orphans; repeat it for each database'
+  return new Option('--database <url>', text).argParser((url: string, earlier: readonly string[] = []) => [
+    ...earlier,
+    url,
+  ])
+}
+
+export function listOrphans(flags: DirectFlags, limit: number): Promise<void> {
+  return within(flags, async (databases) => {
+    const answer = await databases.look(limit)
+    report(flags, answer, () => {
+      console.log(NO_LOG)
+      printBranchesAndPlaces(answer, answer.young.length === 0 ? undefined : 'No branch is old enough to be an orphan.')
+      if (answer.young.length > 0)
+        console.log(`Not listed: ${answer.young.length} that may belong to running transactions.`)
+    })
+    if (answer.resources.some(({ error }) => error !== undefined)) process.exitCode = ExitCode.failed
+  })
+}
+
+/** Shows a transaction's branches, and ends one if there is an order. */
+export function settleOrphan(flags: DirectFlags, { txid }: Target, order: DirectOrder | undefined): Promise<void> {
+  return within(flags, async (databases) => {
+    const answer = await databases.look(BRANCHES_MAX, txid)
+    if (answer.young.length > 0) {
+      const waitMs = Math.max(...answer.young.map((each) => each.waitMs))
+      throw new SettleTooEarlyError(
+        `${txid} may still be running, so nothing was changed. Look again in ${describeMs(waitMs)}`,
+      )
+    }
+    const known = knownOf(txid, answer)
+    if (!flags.json) {
+      console.log(NO_LOG)
+      printKnown(known)
+    }
+    if (order !== undefined) return await carryOut(databases, known, { ...order, txid }, flags)
+    if (flags.json) printJson(known)
+    if (known.unseen.length > 0) process.exitCode = ExitCode.failed
+  })
+}
+
+async function carryOut(
+  databases: DirectDatabases,
+  known: Known,
+  { txid, branch, action, mean }: DirectOrder & Pick<Target, 'txid'>,
+  flags: DirectFlags,
+): Promise<void> {
+  // A database that can't be read may hold the proof of a commit.
+  if (known.unseen.length > 0)
+    throw new SettleUnseenError(
+      `${known.unseen.map(({ resource }) => resource).join(', ')} could not be read. Nothing was changed. Repeat the command when it answers, or leave it out.`,
+    )
+  const found = known.prepared.find((each) => each.branch === branch)
+  if (found === undefined)
+    throw new SettleNotPreparedError(
+      `branch ${branch} of ${txid} is not prepared in these databases. Nothing was changed.`,
+    )
+  assertMeant({ ...known, txid }, action, mean)
+  const reason = await reasonOf(flags, `${action} branch ${branch}`, 'only in the output of this command')
+  await confirmWords(wordsFor(action, found.resource, known.forcing[action]), flags.yes === true)
+  await databases.end(found, action)
+  const result = action === 'commit' ? 'committed' : 'aborted'
+  const settlement = { txid, branch, gid: found.gid, action, found: result, by: whoIs(flags), reason, atMs: Date.now() }
+  if (flags.json) return printJson({ settlement, before: known })
+  const line = `${new Date(settlement.atMs).toISOString()} ${found.gid} in ${found.resource}: ${FOUND[result]} by ${settlement.by}: ${reason}`
+  console.log(`\n${stdoutColors.red(line)}\nNo log records this, so keep this output.`)
+}
+
+type Known = Omit<SettleAnswer, 'node'>
+
+function knownOf(txid: Target['txid'], { branches, resources }: DirectAnswer): Known {
+  const isProvenCommitted = branches.some(({ committedSiblings = [] }) => committedSiblings.length > 0)
+  const known = { decision: { kind: 'unknown' }, guarded: true, isProvenCommitted } as const
+  return {
+    ...known,
+    cluster: parseGid(branches[0]?.gid ?? '')?.cluster ?? '',
+    txid,
+    transaction: null,
+    prepared: branches,
+    ended: [],
+    unseen: resources.flatMap(({ name, error }) => (error === undefined ? [] : [{ resource: name, error }])),
+    forcing: { commit: standingOf(known, 'commit'), abort: standingOf(known, 'abort') },
+    settlements: [],
+  }
+}
+
+async function within(flags: DirectFlags, work: (databases: DirectDatabases) => Promise<void>): Promise<void> {
+  const { DirectDatabases } = await import('../server/index.ts')
+  const databases = await DirectDatabases.open(flags.database, flags.timeout)
+  try {
+    await work(databases)
+  } finally {
+    await databases.close()
+  }
+}

@@ -1,0 +1,167 @@
+import {
+  type Clock,
+  type IssuerId,
+  issueTxid,
+  SEQUENCE_COUNT,
+  type Txid,
+  toError,
+  txidTimeMs,
+  waitAtMost,
+} from '../base/index.ts'
+import type { CoordinatorClient, Refusal } from '../coordinator/index.ts'
+import { detached } from '../resources/index.ts'
+import { DEFAULTS } from './defaults.ts'
+
+/** Coordinators that take claims. */
+export type ClaimTaker = Pick<CoordinatorClient, 'clusterId' | 'describe'> & Required<Pick<CoordinatorClient, 'claim'>>
+
+export interface IssuerParts {
+  readonly coordinators: ClaimTaker
+  readonly clock: Clock
+  /** The coordinators answered from another log than before. */
+  readonly onLogChanged: (from: string, to: string) => void
+}
+
+/**
+ * A claim reaches this far beyond the newest txid, and is extended when half of that is left. So a busy client never waits for one.
+ * It is short because a copy of the log owns these txids too.
+ */
+const LEAD_MS = 200
+
+/** Refusals after which the claim is sent again while a transaction waits for it. */
+const REPEATED: ReadonlySet<string> = new Set<Refusal['code']>(['NOT_LEADER', 'OUTCOME_PENDING', 'OVERLOADED'])
+
+/**
+ * Makes txids under one issuer id, and claims them in the coordinators' log (P9, txn/ownership.ts).
+ *
+ * Invariants:
+ * 1. The times of its txids never decrease, and no txid is made twice.
+ * 2. At most one claim is under way. It begins where the last confirmed one ended.
+ * 3. A span that may have reached one log is never offered to another, because both would then own it.
+ */
+export class Issuer {
+  readonly id: IssuerId
+  readonly #parts: IssuerParts
+  #logId: string | undefined
+  #sequence: number
+  #newestMs: number
+  /** How many txids have the time `#newestMs`. */
+  #newestCount = 0
+  /** Earlier txids were offered to a log that has been replaced. */
+  #fromMs: number
+  /** The end of the confirmed claims. */
+  #claimedMs: number
+  /** The end of the claims that may have reached the log without a confirmation. */
+  #offeredMs = 0
+  #request: Promise<Refusal | undefined> | undefined
+
+  /** @param logId that of the log, if an earlier issuer has learned it */
+  constructor(parts: IssuerParts, random: Buffer, nowMs: number, logId: string | undefined) {
+    this.#parts = parts
+    this.id = random.readUInt32BE(0) as IssuerId
+    this.#sequence = random.readUInt16BE(4)
+    this.#logId = logId
+    this.#newestMs = this.#fromMs = this.#claimedMs = nowMs
+  }
+
+  get logId(): string | undefined {
+    return this.#logId
+  }
+
+  /** False when the clock was set back, or has not moved for too many txids. */
+  canIssue(nowMs: number): boolean {
+    if (nowMs < this.#fromMs) return false
+    return nowMs > this.#newestMs || (nowMs === this.#newestMs && this.#newestCount < SEQUENCE_COUNT)
+  }
+
+  /** Makes a txid, and claims it in the background. */
+  issue(nowMs: number): Txid {
+    this.#newestCount = nowMs === this.#newestMs ? this.#newestCount + 1 : 1
+    this.#newestMs = nowMs
+    this.#sequence = (this.#sequence + 1) % SEQUENCE_COUNT
+    if (nowMs + LEAD_MS / 2 >= this.#claimedMs) void this.#extend()
+    return issueTxid(nowMs, this.id, this.#sequence)
+  }
+
+  /** Whether the log has confirmed the claim of this txid. */
+  isClaimed(txid: Txid): boolean {
+    const madeMs = txidTimeMs(txid)
+    return madeMs >= this.#fromMs && madeMs < this.#claimedMs
+  }
+
+  /** Waits for the claim of a txid that this issuer made. Resolves with a refusal if it is not confirmed in time. Never rejects. */
+  async claim(txid: Txid, timeoutMs: number): Promise<Refusal | undefined> {
+    const { clock, coordinators } = this.#parts
+    const dueMs = clock.monotonicMs() + timeoutMs
+    while (!this.isClaimed(txid)) {
+      const madeMs = txidTimeMs(txid)
+      if (madeMs < this.#fromMs || madeMs > this.#newestMs) return FOREIGN
+      const leftMs = dueMs - clock.monotonicMs()
+      if (leftMs <= 0) return unavailable(coordinators.describe?.())
+      const refusal = await waitAtMost(clock, leftMs, this.#extend())
+      if (refusal !== undefined && !REPEATED.has(refusal.code)) return refusal
+    }
+    return undefined
+  }
+
+  #extend(): Promise<Refusal | undefined> {
+    // Detached, because a connection that opens here must not keep the async context of a transaction.
+    this.#request ??= detached(() => this.#send())
+      .catch(failure)
+      .finally(() => {
+        this.#request = undefined
+      })
+    return this.#request
+  }
+
+  async #send(): Promise<Refusal | undefined> {
+    const { coordinators, onLogChanged } = this.#parts
+    const timeoutMs = DEFAULTS.outcomeTimeoutMs
+    const clusterId = await coordinators.clusterId({ timeoutMs })
+    for (;;) {
+      const logId = this.#logId
+      const beforeMs = this.#newestMs + LEAD_MS
+      const request = { clusterId, logId, issuer: this.id, fromMs: this.#claimedMs, beforeMs }
+      const reply = await coordinators.claim(request, timeoutMs)
+      const isUnanswered = reply.kind === 'refused' ? reply.code === 'OUTCOME_PENDING' : reply.hasUnanswered === true
+      // A claim without a log id is recorded nowhere.
+      if (isUnanswered && logId !== undefined) this.#offeredMs = beforeMs
+      if (reply.kind === 'refused') return reply
+      if (reply.logId === undefined || reply.logId === logId) {
+        this.#claimedMs = Math.max(this.#claimedMs, beforeMs)
+        return undefined
+      }
+      this.#logId = reply.logId
+      if (logId === undefined) continue
+      this.#fromMs = this.#claimedMs = Math.max(this.#claimedMs, this.#offeredMs)
+      onLogChanged(logId, reply.logId)
+      if (this.#newestMs < this.#fromMs) return undefined
+    }
+  }
+}
+
+const FOREIGN: Refusal = {
+  kind: 'refused',
+  code: 'TXN_FOREIGN',
+  message: 'the coordinators’ log was replaced after this transaction began; begin a new transaction',
+  retryable: false,
+  leader: undefined,
+}
+
+function unavailable(details: string | undefined): Refusal {
+  const message = `no leading coordinator answered in time${details === undefined ? '' : ` (${details})`}`
+  return { kind: 'refused', code: 'NOT_LEADER', message, retryable: true, leader: undefined }
+}
+
+/** The cluster's id could not be learned. Only a timeout is worth another attempt. */
+function failure(thrown: unknown): Refusal {
+  const { code, message } = toError(thrown) as Error & { readonly code?: string }
+  const isTimeout = code === 'COORDINATOR_UNAVAILABLE'
+  return {
+    kind: 'refused',
+    code: isTimeout ? 'NOT_LEADER' : 'SHUTTING_DOWN',
+    message,
+    retryable: true,
+    leader: undefined,
+  }
+}

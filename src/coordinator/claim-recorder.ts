@@ -1,0 +1,124 @@
+import type { Clock, IssuerId, Logger, NodeId, Txid } from '../base/index.ts'
+import type { DecisionLog } from '../replica/index.ts'
+import { CLAIMS_MINOR } from '../transport/index.ts'
+import type { Claim, Ledger, LogIdentity } from '../txn/index.ts'
+import type { CoordinatorOptions } from './options.ts'
+import type { Proposal } from './proposal-queue.ts'
+import { refusal } from './refusals.ts'
+import type { ClaimReply, ClaimRequest } from './requests.ts'
+
+export interface ClaimRecorderParts {
+  readonly log: Pick<DecisionLog, 'memberMinors'>
+  readonly ledger: Pick<Ledger, 'identity' | 'isNew' | 'isForeign'>
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly options: Pick<CoordinatorOptions, 'openMax'>
+  readonly randomFill: (bytes: Uint8Array) => void
+  readonly propose: (proposal: Proposal) => void
+}
+
+/** A claim that waits for its answer. */
+interface Waiter {
+  readonly request: ClaimRequest
+  readonly reply: (reply: ClaimReply) => void
+}
+
+/**
+ * When an existing log gets its identity, transactions without a claim may be under way. Txids stay exempt for this long, which also
+ * covers a client whose clock is somewhat ahead.
+ */
+const UNCLAIMED_MS = 10_000
+
+/**
+ * A leader's part in P9 (txn/ownership.ts): it gives the log an identity, and records the claims of issuers.
+ *
+ * Invariants:
+ * 1. A claim is confirmed only after its record was applied.
+ * 2. A claim is recorded only in the log that it names.
+ * 3. No record is written that a member can't read. Until all members can, clients are told that no claim is needed.
+ */
+export class ClaimRecorder {
+  readonly #parts: ClaimRecorderParts
+  /** The identity that this leader has proposed. It counts at once, because all later records follow it in the log. */
+  #proposed: LogIdentity | undefined
+  #awaitingIdentity: Waiter[] = []
+  readonly #awaitingRecord = new Map<IssuerId, readonly Waiter[]>()
+  #waiterCount = 0
+
+  constructor(parts: ClaimRecorderParts) {
+    this.#parts = parts
+  }
+
+  /** See `Ledger.isForeign`. */
+  isForeign(txid: Txid): boolean {
+    const { ledger } = this.#parts
+    return ledger.isForeign(txid, ledger.identity ?? this.#proposed)
+  }
+
+  /** Proposes an identity if the log has none and every member can read it. */
+  identify(): void {
+    const { ledger, log, clock, randomFill, propose } = this.#parts
+    if (ledger.identity !== undefined || this.#proposed !== undefined) return
+    const { isNew } = ledger
+    // A member of a new log that is not up yet is assumed to run this release: the log may replace a lost one, and can't wait.
+    if (!(log.memberMinors?.() ?? []).every((minor) => (minor === undefined ? isNew : minor >= CLAIMS_MINOR))) return
+    const random = Buffer.alloc(8)
+    randomFill(random)
+    const nowMs = Math.floor(clock.wallMs())
+    this.#proposed = {
+      logId: random.toString('hex'),
+      createdMs: isNew ? nowMs : 0,
+      unclaimedBeforeMs: isNew ? 0 : nowMs + UNCLAIMED_MS,
+    }
+    propose({ command: { kind: 'identity', ...this.#proposed }, proposer: undefined, reserve: true })
+  }
+
+  /** The identity was applied. */
+  identified(): void {
+    const { ledger, logger } = this.#parts
+    logger.info(
+      { logId: ledger.identity?.logId },
+      'this log now has an identity, and decides only its own transactions',
+    )
+    for (const { request, reply } of this.#awaitingIdentity.splice(0)) this.claim(request, reply)
+  }
+
+  claim(request: ClaimRequest, reply: Waiter['reply']): void {
+    const { ledger, options, propose } = this.#parts
+    this.identify()
+    if (this.#waiterCount + this.#awaitingIdentity.length >= options.openMax) return reply(refusal('OVERLOADED'))
+    const waiter = { request, reply }
+    const logId = ledger.identity?.logId
+    if (logId === undefined && this.#proposed !== undefined) return void this.#awaitingIdentity.push(waiter)
+    const { issuer, fromMs, beforeMs } = request
+    if (logId === undefined || logId !== request.logId || fromMs >= beforeMs) return reply({ kind: 'claimed', logId })
+    this.#awaitingRecord.set(issuer, [...(this.#awaitingRecord.get(issuer) ?? []), waiter])
+    this.#waiterCount++
+    const dropped = (reason: 'backPressure' | 'diskFull'): void =>
+      this.#answer(issuer, (each) => each === waiter, refusal(reason === 'diskFull' ? 'DISK_FULL' : 'OVERLOADED'))
+    const proposer = { accepted: () => {}, dropped }
+    propose({ command: { kind: 'claim', issuer, fromMs, beforeMs }, proposer, reserve: false })
+  }
+
+  /** A claim was applied. */
+  claimed({ issuer, fromMs, beforeMs }: Claim): void {
+    const isThis = ({ request }: Waiter): boolean => request.fromMs === fromMs && request.beforeMs === beforeMs
+    this.#answer(issuer, isThis, { kind: 'claimed', logId: this.#parts.ledger.identity?.logId })
+  }
+
+  /** The leadership has ended. Proposed claims may still be applied. */
+  end(leader: NodeId | undefined): void {
+    for (const { reply } of this.#awaitingIdentity.splice(0)) reply(refusal('NOT_LEADER', leader))
+    const pending = refusal('OUTCOME_PENDING', leader)
+    for (const issuer of [...this.#awaitingRecord.keys()]) this.#answer(issuer, () => true, pending)
+  }
+
+  #answer(issuer: IssuerId, which: (waiter: Waiter) => boolean, answer: ClaimReply): void {
+    const waiters = this.#awaitingRecord.get(issuer) ?? []
+    const others = waiters.filter((waiter) => !which(waiter))
+    if (others.length === 0) this.#awaitingRecord.delete(issuer)
+    else this.#awaitingRecord.set(issuer, others)
+    this.#waiterCount -= waiters.length - others.length
+    for (const { reply } of waiters.filter(which)) reply(answer)
+  }
+}

@@ -1,0 +1,181 @@
+import {
+  type BranchId,
+  type Clock,
+  type ClusterId,
+  describeSiblings,
+  type Logger,
+  makeGid,
+  type Timer,
+  type Txid,
+  txidTimeMs,
+  untilOrphanMs,
+  warn,
+} from '../base/index.ts'
+import { committedSiblings } from '../resources/index.ts'
+import type { Holder } from './holder.ts'
+
+export interface OrphansParts {
+  readonly holders: readonly Holder[]
+  readonly clusterId: ClusterId
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+/** A prepared branch that this log can't decide. */
+export interface Undecidable {
+  readonly cluster: ClusterId
+  readonly txid: Txid
+  /** Undefined if a participant asked about the transaction: an inquiry names no branch. */
+  readonly branch: BranchId | undefined
+  /** How long it has been prepared, at least. */
+  readonly preparedMs: number
+}
+
+interface Orphan extends Undecidable {
+  readonly place: string
+}
+
+/** The orphans in one database, service or store. */
+export interface OrphanCount {
+  readonly name: string
+  readonly count: number
+}
+
+/** The scans of all databases end at about the same time, so one warning can name the siblings. */
+const GATHER_MS = 250
+/** How often the warning is repeated while an orphan stays. */
+const REMINDER_MS = 3_600_000
+/** Limit of the transactions that one warning names. */
+const NAMED_MAX = 10
+/** How long the warning waits for the witness rows. */
+const EVIDENCE_MS = 1_000
+/** A participant asks about a branch at least every five seconds. After this silence it no longer has the branch. */
+const SILENCE_MS = 15_000
+/** Limit of the transactions that are remembered for one participant. */
+const ASKED_MAX = 1_000
+
+const ADVICE =
+  'No coordinator here ends such a branch, because its decision may be in another log: one that was lost, or one that does not run. It keeps its locks until that log returns or an operator ends it: see "Orphaned branches" in docs/incidents.md'
+
+/** Counts the orphans that a leader finds, and warns about them (P9). */
+export class Orphans {
+  /** The wall clock at the start of this process. */
+  readonly startedMs: number
+  readonly #parts: OrphansParts
+  /** The result of the last scan of each holder; empty if none has succeeded. */
+  readonly #scanned = new Map<string, readonly Orphan[]>()
+  /** When each connected participant first and last asked about a transaction. */
+  readonly #asked = new Map<string, Map<Txid, { readonly firstMs: number; readonly lastMs: number }>>()
+  /** When each transaction was last warned about. */
+  #warnedMs = new Map<Txid, number>()
+  #timer: Timer | undefined
+
+  constructor(parts: OrphansParts) {
+    this.#parts = parts
+    this.startedMs = parts.clock.wallMs()
+  }
+
+  /** Takes the result of a scan. Returns how long it takes until the next of these branches is an orphan. */
+  scanned(place: string, branches: readonly Undecidable[]): number {
+    const waits = branches.map((each) => this.#untilOrphanMs(each))
+    this.#scanned.set(
+      place,
+      branches.filter((_, at) => waits[at] === 0).map((each) => ({ ...each, place })),
+    )
+    this.#warnSoon()
+    return waits.reduce(
+      (soonest, waitMs) => (waitMs > 0 ? Math.min(soonest, waitMs) : soonest),
+      Number.POSITIVE_INFINITY,
+    )
+  }
+
+  /** A scan has failed. The orphans of the last one are probably still there. */
+  unscanned(place: string): void {
+    if (!this.#scanned.has(place)) this.#scanned.set(place, [])
+  }
+
+  /** A connected participant asked about a transaction that this log can't decide. */
+  asked(participant: string, txid: Txid): void {
+    const lastMs = this.#parts.clock.monotonicMs()
+    const known = this.#asked.get(participant) ?? new Map()
+    this.#asked.set(participant, known)
+    if (known.has(txid) || known.size < ASKED_MAX)
+      known.set(txid, { firstMs: known.get(txid)?.firstMs ?? lastMs, lastMs })
+    this.#warnSoon()
+  }
+
+  counts(): readonly OrphanCount[] {
+    const counts = new Map<string, number>()
+    for (const { place } of this.#all()) counts.set(place, (counts.get(place) ?? 0) + 1)
+    return [...counts].map(([name, count]) => ({ name, count }))
+  }
+
+  /** The witness rows of transactions from this time on may be the only evidence about an orphan. 0 until every holder was scanned. */
+  evidenceBoundMs(): number {
+    const { holders, clusterId } = this.#parts
+    if (holders.some(({ name }) => !this.#scanned.has(name))) return 0
+    const own = this.#all().filter(({ cluster }) => cluster === clusterId)
+    return own.reduce((oldestMs, { txid }) => Math.min(oldestMs, txidTimeMs(txid)), Number.POSITIVE_INFINITY)
+  }
+
+  /** The leadership has ended. */
+  clear(): void {
+    this.#scanned.clear()
+    this.#asked.clear()
+    if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
+    this.#timer = undefined
+  }
+
+  #untilOrphanMs({ txid, preparedMs }: Undecidable): number {
+    return untilOrphanMs({ txid, preparedMs, nowMs: this.#parts.clock.wallMs(), startedMs: this.startedMs })
+  }
+
+  #all(): readonly Orphan[] {
+    const { clock, clusterId: cluster } = this.#parts
+    const all = [...this.#scanned.values()].flat()
+    for (const [place, txids] of this.#asked) {
+      for (const [txid, { firstMs, lastMs }] of txids) {
+        const branch = { cluster, txid, branch: undefined, preparedMs: lastMs - firstMs, place }
+        if (clock.monotonicMs() - lastMs > SILENCE_MS) txids.delete(txid)
+        else if (this.#untilOrphanMs(branch) === 0) all.push(branch)
+      }
+    }
+    return all
+  }
+
+  #warnSoon(): void {
+    if (this.#timer !== undefined || (this.#asked.size === 0 && this.#all().length === 0)) return
+    this.#timer = this.#parts.clock.after(GATHER_MS, () => {
+      this.#timer = undefined
+      void this.#warn()
+    })
+  }
+
+  async #warn(): Promise<void> {
+    const { clock, logger } = this.#parts
+    const nowMs = clock.monotonicMs()
+    const all = this.#all()
+    const txids = [...new Set(all.map(({ txid }) => txid))]
+    const due = new Set(txids.filter((txid) => nowMs - (this.#warnedMs.get(txid) ?? -REMINDER_MS) >= REMINDER_MS))
+    this.#warnedMs = new Map(txids.map((txid) => [txid, due.has(txid) ? nowMs : this.#warnedMs.get(txid)!]))
+    if (due.size === 0) return
+    const named = [...due].slice(0, NAMED_MAX)
+    const lines = await Promise.all(named.map((txid) => this.#describe(all.filter((each) => each.txid === txid))))
+    const more = due.size > named.length ? ` ${due.size - named.length} more transactions have orphans.` : ''
+    const what = all.length === 1 ? '1 prepared branch is' : `${all.length} prepared branches are`
+    warn(logger, { orphans: all.length, txids: named }, `${what} orphaned. ${lines.join(' ')}${more} ${ADVICE}`)
+  }
+
+  /** @param branches the orphans of one transaction; at least one */
+  async #describe(branches: readonly Orphan[]): Promise<string> {
+    const { holders, clock } = this.#parts
+    const [{ cluster, txid, branch, place }, ...others] = branches as [Orphan, ...Orphan[]]
+    const databases = holders.flatMap(({ name, ended }) => (ended === undefined ? [] : [{ name, inDoubt: ended }]))
+    const committed = await committedSiblings(databases, { cluster, txid }, clock, EVIDENCE_MS)
+    const prepared = others.flatMap((each) =>
+      each.branch === undefined ? [] : [{ branch: each.branch, resource: each.place }],
+    )
+    const name = branch === undefined ? `A branch of ${txid}` : makeGid(cluster, txid, branch)
+    return `${name} in ${place}: ${describeSiblings(prepared, committed)}`
+  }
+}
