@@ -3,6 +3,8 @@ export interface OpenOptions {
   readonly create?: boolean
   /** Each write is on disk before its callback runs (`O_DSYNC`). */
   readonly durable?: boolean
+  /** A write starts, and is reported as done, only while this lease is valid. It comes from the same disk's `lock`. */
+  readonly lease?: Lease
 }
 
 /** One open file. Offsets and sizes are in bytes. Every failure is an Error with a POSIX `code` such as `EIO`. */
@@ -57,7 +59,22 @@ export interface Disk {
    *
    * @throws WalLockedError while another live process holds it
    */
-  lock(directory: string): Promise<() => Promise<void>>
+  lock(directory: string): Promise<DirectoryLock>
+}
+
+/** Call it to release the lock. It has a lease if another process can take it over while the holder is paused. */
+export interface DirectoryLock {
+  (): Promise<void>
+  readonly lease?: Lease
+}
+
+/** The period during which no other process can have taken over a lock. */
+export interface Lease {
+  readonly isValid: boolean
+  /** Renews the lease unless it is valid. Rejects if the lock is lost or cannot be renewed. */
+  confirm(): Promise<void>
+  /** Resolves when another process has taken over. */
+  readonly lost: Promise<Error>
 }
 
 /** Whether the error means that the disk or a quota is full. Space may become free again; other errors are final. */

@@ -2,7 +2,7 @@ import { close, constants, fstat, fsync, open, type PathLike, read, write } from
 import { mkdir, readdir, rename, unlink } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import type { Disk, DiskFile, OpenOptions } from './disk.ts'
+import type { Disk, DiskFile, Lease, OpenOptions } from './disk.ts'
 import { writeAll } from './disk.ts'
 import { lockDirectory } from './lock-file.ts'
 
@@ -46,21 +46,37 @@ async function openNodeFile(path: string, options: OpenOptions = {}): Promise<Di
   const create = options.create ? constants.O_CREAT | constants.O_EXCL : 0
   const durable = options.durable ? constants.O_DSYNC : 0
   // Readable only by the owner, because the log contains data of the application's transactions.
-  return new NodeFile(await openAsync(path, constants.O_RDWR | create | durable, 0o600))
+  return new NodeFile(await openAsync(path, constants.O_RDWR | create | durable, 0o600), options.lease)
+}
+
+/** Calls `done` outside the promise chain, so that an exception from it is as fatal as in any other I/O callback. */
+function afterRenewal(lease: Lease, done: (error: Error | null) => void): void {
+  lease.confirm().then(
+    () => process.nextTick(done, null),
+    (error) => process.nextTick(done, error),
+  )
 }
 
 class NodeFile implements DiskFile {
   readonly #fd: number
+  readonly #lease: Lease | undefined
 
-  constructor(fd: number) {
+  constructor(fd: number, lease: Lease | undefined) {
     this.#fd = fd
+    this.#lease = lease
   }
 
   write(bytes: Uint8Array, offset: number, done: (error: Error | null) => void): void {
+    const lease = this.#lease
+    if (lease?.isValid === false) {
+      afterRenewal(lease, (error) => (error === null ? this.write(bytes, offset, done) : done(error)))
+      return
+    }
     write(this.#fd, bytes, 0, bytes.length, offset, (error, written) => {
       if (error !== null) return done(error)
       // POSIX allows a short write, for example when the disk is almost full. Writing the rest then reports the reason.
       if (written < bytes.length) return this.write(bytes.subarray(written), offset + written, done)
+      if (lease?.isValid === false) return afterRenewal(lease, done)
       done(null)
     })
   }

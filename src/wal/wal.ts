@@ -1,6 +1,8 @@
 import { assert, type Clock, ConcordatError, systemClock, type Timer, toError, withPoints } from '../base/index.ts'
 import type { Batch } from './batch.ts'
+import type { DirectoryLock } from './disk.ts'
 import { WalClosedError, WalFailedError, WalRecordTooLargeError } from './errors.ts'
+import { fencedDisk } from './fenced-disk.ts'
 import {
   BEGIN_TYPE,
   DATA_OFFSET,
@@ -73,7 +75,7 @@ export class Wal {
   /** Called when the current write has ended; `close` waits for it. */
   #onIdle: (() => void) | undefined
 
-  private constructor(options: WalOptions, opened: OpenedStore, release: () => Promise<void>) {
+  private constructor(options: WalOptions, opened: OpenedStore, release: DirectoryLock) {
     this.#store = opened.store
     this.storeId = opened.store.storeId
     this.#segments = opened.segments
@@ -113,6 +115,10 @@ export class Wal {
     })
     this.#activeNumber = active.number
     this.#spares.want(active.number)
+    // An idle log must fail too: its owner would otherwise keep answering from an outdated state.
+    void release.lease?.lost.then((error) => {
+      if (this.#state === 'running') this.#fail('the directory lock was lost', error)
+    })
   }
 
   /**
@@ -123,12 +129,13 @@ export class Wal {
   static async open(options: WalOptions): Promise<Wal> {
     const size = segmentBytesOf(options)
     const { disk, directory } = options
-    let release: (() => Promise<void>) | undefined
+    let release: DirectoryLock | undefined
     try {
       await disk.makeDirectory(directory)
       release = await disk.lock(directory)
       const storeId = () => newStoreId(options)
-      const opened = await openStore(disk, directory, options.identity, size, storeId, options.onRecord)
+      const fenced = release.lease === undefined ? disk : fencedDisk(disk, release.lease)
+      const opened = await openStore(fenced, directory, options.identity, size, storeId, options.onRecord)
       return new Wal(options, opened, release)
     } catch (error) {
       await release?.().catch(() => undefined)
