@@ -51,13 +51,16 @@ export class WalSetAsideError extends ConcordatError {
 export class WalLockedError extends ConcordatError {
   readonly code = 'WAL_LOCKED'
   override readonly retryable = true
-  /** The process that holds the lock. */
+  /** The process that holds the lock, as numbered in its own container or on its own host. */
   readonly pid: number
 
-  constructor(directory: string, pid: number, lockFile: string) {
+  /** @param isForeign the holder is in another pid namespace or on another host */
+  constructor(directory: string, pid: number, lockFile: string, isForeign = false) {
+    const where = isForeign ? ' in another container or on another host' : ''
+    const condition = isForeign ? 'that host is permanently down' : `process ${pid} is surely not a coordinator`
     super(
-      `${directory} is in use by process ${pid}: two writers would destroy the log. Stop that process, or give this ` +
-        `node its own directory. If process ${pid} is surely not a coordinator, delete ${lockFile}.`,
+      `${directory} is in use by process ${pid}${where}: two writers would destroy the log. Stop that process, or ` +
+        `give this node its own directory. If ${condition}, delete ${lockFile}.`,
     )
     this.pid = pid
   }

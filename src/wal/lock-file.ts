@@ -1,113 +1,198 @@
-import { readdir, readFile, readlink, rename, symlink, unlink } from 'node:fs/promises'
+import { readdir, readlink, rename, rm, symlink } from 'node:fs/promises'
+import { resolve } from 'node:path'
+import type { DirectoryLock } from './disk.ts'
 import { WalLockedError } from './errors.ts'
+import {
+  createHolderFile,
+  type HolderFile,
+  holderFiles,
+  holderNumber,
+  isMissing,
+  type LockSettings,
+  type OwnHolderFile,
+  probeHolder,
+} from './lock-holder.ts'
+import { isOnLocalFileSystem } from './lock-kernel.ts'
+import { RenewedLease, waitForGracePeriod, watchLease } from './lock-lease.ts'
+import { findProcess, ownProcessName, parseProcessName, pidScope } from './lock-process.ts'
 
 /**
- * A directory lock made of files, because Node.js has no flock.
+ * The lock on a data directory. docs/internals/disk.md lists what it guarantees.
  *
  * The holder is named in `lock.<n>` with the highest n: a symbolic link with the target `<pid> <start>`. The system
  * creates a link together with its content in one step, only if the name is free, and even on a full disk.
  *
- * A lock is stale when its process has ended: there is no such pid, or the process with that pid started at another
- * time, or the machine has been restarted (the system reuses pids). A process that finds a stale `lock.<n>` takes over
- * by creating `lock.<n+1>`, which only one process can do, and then checks whether there is a higher one. The highest
- * link is never removed. Even a release only changes its target, so a slow process cannot take a number that was
- * already used.
+ * A process that finds a stale `lock.<n>` takes over by creating `lock.<n+1>`, which only one process can do, and then
+ * checks whether there is a higher one. The highest link is never removed. Even a release only changes its target, so a
+ * slow process cannot take a number that was already used.
  *
- * A process in another container that shares the directory has separate pids and is not recognized: give each node its
- * own volume.
+ * A pid means nothing in another container or on another host. So a process creates a holder file before its link, and
+ * contenders use that file to decide whether the link is stale. A link without one comes from an earlier release.
  */
 const LOCK_NAME = /^lock\.(\d{1,15})$/
-const GONE = 'gone'
 const PENDING_NAME = /^lock\.\d+\.released$/
 
+/** A process that wants the lock of `directory`. */
+interface Contender extends LockSettings {
+  readonly directory: string
+  /** The target of its link. */
+  readonly name: string
+  readonly scope: string
+}
+
 export function isLockFile(name: string): boolean {
-  return LOCK_NAME.test(name) || PENDING_NAME.test(name)
+  return LOCK_NAME.test(name) || PENDING_NAME.test(name) || holderNumber(name) !== undefined
 }
 
 /**
- * Takes the directory's lock; resolves to a function that releases it. @throws WalLockedError while a live process has
- * it
+ * Takes the directory's lock; resolves to a function that releases it.
+ *
+ * @throws WalLockedError while a live process holds it
  */
-export async function lockDirectory(directory: string): Promise<() => Promise<void>> {
-  const mine = `${process.pid} ${await startOf(process.pid)}`
+export async function lockDirectory(path: string, settings: Partial<LockSettings> = {}): Promise<DirectoryLock> {
+  // The lease is renewed by path, and the application may change its working directory.
+  const directory = resolve(path)
+  const contender: Contender = {
+    directory,
+    name: await ownProcessName(),
+    scope: await pidScope(),
+    flockCommand: 'flock',
+    heartbeatMs: 1000,
+    isLocal: await isOnLocalFileSystem(directory),
+    ...settings,
+  }
   for (;;) {
-    const top = Math.max(0, ...(await lockNumbers(directory)))
-    if (top > 0) await refuseIfHeld(directory, top)
-    const path = `${directory}/lock.${top + 1}`
+    const top = await topNumber(directory)
+    const state = top === 0 ? 'free' : await refuseIfHeld(contender, top)
+    if (state === 'changed') continue
+    const file = await claim(contender, top + 1)
     // Another process was faster: check again which one holds the lock.
-    if (!(await unlessCode('EEXIST', symlink(mine, path)))) continue
-    const numbers = await lockNumbers(directory)
-    if (Math.max(...numbers) > top + 1) continue
-    for (const number of numbers) {
-      if (number <= top) await unlessCode('ENOENT', unlink(`${directory}/lock.${number}`))
+    if (file === undefined) continue
+    const lock = hold(contender, top + 1, file)
+    try {
+      await removeLocksUpTo(directory, top)
+      if (state === 'expired') await waitForGracePeriod(contender.heartbeatMs)
+      return lock
+    } catch (error) {
+      await lock().catch(() => undefined)
+      throw error
     }
-    return () => release(path)
   }
 }
 
-async function release(path: string): Promise<void> {
-  const pending = `${path}.released`
-  await unlessCode('EEXIST', symlink('released', pending))
-  await rename(pending, path)
+/** `free`: the holder has exited or released the lock. `expired`: it sends no heartbeats, but may only be paused. */
+async function refuseIfHeld(contender: Contender, number: number): Promise<'free' | 'expired' | 'changed'> {
+  const { directory, scope } = contender
+  const link = `${directory}/lock.${number}`
+  const holder = parseProcessName(await targetOf(link))
+  if (holder === undefined) return 'free'
+  // Listed after the link was read, because the file was created before it.
+  const files = holderFiles(directory, await readdir(directory), number)
+  const isForeign = files.length > 0 && files.every((file) => file.scope !== scope)
+  const found = await findProcess(holder)
+  // Without start times, any process with this pid counts as the holder: it is better to refuse than to share.
+  if (found === 'running' || (found === 'pidInUse' && !isForeign)) {
+    throw new WalLockedError(directory, holder.pid, link, isForeign)
+  }
+  const undecided: HolderFile[] = []
+  for (const file of files) {
+    const state = await probeHolder(file, contender)
+    if (state === 'held') throw new WalLockedError(directory, holder.pid, link, isForeign)
+    const hasExited = file.scope === scope || (state === 'free' && contender.isLocal)
+    if (!hasExited) undecided.push(file)
+  }
+  if (undecided.length === 0) return 'free'
+  const lease = await watchLease(undecided, contender.heartbeatMs)
+  if (lease === 'renewed') throw new WalLockedError(directory, holder.pid, link, isForeign)
+  return lease === 'expired' ? 'expired' : 'changed'
 }
 
-async function refuseIfHeld(directory: string, number: number): Promise<void> {
-  const path = `${directory}/lock.${number}`
-  // A missing link was removed by a newer holder, which the next attempt finds.
-  const [, pid, start] = /^(\d+) (.+)$/.exec(await readlink(path).catch(() => '')) ?? []
-  if (pid === undefined || start === undefined) return
-  if (await isAlive(Number(pid), start)) throw new WalLockedError(directory, Number(pid), path)
-}
-
-async function isAlive(pid: number, start: string): Promise<boolean> {
+/** Creates a holder file and then `lock.<number>`. Undefined if another process has this number or a higher one. */
+async function claim(contender: Contender, number: number): Promise<OwnHolderFile | undefined> {
+  const { directory } = contender
+  let file: OwnHolderFile | undefined
   try {
-    process.kill(pid, 0)
+    file = await createHolderFile(directory, number, contender.scope, contender)
+    const isCreated = await createLink(contender.name, `${directory}/lock.${number}`)
+    if (isCreated && (await topNumber(directory)) <= number) return file
   } catch (error) {
-    // EPERM: the process is alive and belongs to another user.
-    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false
+    await file?.remove().catch(() => undefined)
+    // The holder of a higher number removes our file, possibly while we are still preparing it.
+    if (isMissing(error) && (await topNumber(directory)) > number) return undefined
+    throw error
   }
-  // Without known start times, any live process with this pid counts as the holder: it is better to refuse than to
-  // share.
-  const now = await startOf(pid)
-  if (now === GONE) return false
-  return start === '-' || now === '-' || now === start
+  await file.remove()
+  return undefined
 }
 
-/**
- * The start of a process: boot id and clock ticks since boot (proc(5), /proc/pid/stat field 22); '-' without /proc,
- * GONE for a process that has ended.
- */
-async function startOf(pid: number): Promise<string> {
+function hold(contender: Contender, number: number, file: OwnHolderFile): DirectoryLock {
+  const link = `${contender.directory}/lock.${number}`
+  const lease = new RenewedLease(contender.heartbeatMs, () => renew(contender, link, file))
+  const release = async (): Promise<void> => {
+    await lease.stop()
+    try {
+      if (lease.isLost) return
+      await createLink('released', `${link}.released`)
+      await rename(`${link}.released`, link)
+    } finally {
+      await file.remove()
+    }
+  }
+  let released: Promise<void> | undefined
+  return Object.assign(() => (released ??= release()), { lease })
+}
+
+/** Sends a heartbeat. Resolves to an error if another process has taken the lock. */
+async function renew(contender: Contender, link: string, file: OwnHolderFile): Promise<Error | undefined> {
+  const { directory } = contender
   try {
-    // Shortened so that the target fits into the link's inode.
-    const boot = (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).slice(0, 13)
-    const stat = await readFile(`/proc/${pid}/stat`, 'utf8')
-    // The second field, the name, may contain spaces and parentheses, so fields are counted from the last parenthesis.
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-    // A zombie has ended, but its parent has not read its exit code yet.
-    if (fields[0] === 'Z' || fields[0] === 'X') return GONE
-    const ticks = fields[19]
-    return `${boot}/${ticks}`
-  } catch {
-    return '-'
+    await file.touch()
+    // An earlier release that takes over removes only the link.
+    if ((await readlink(link)) === contender.name) return undefined
+  } catch (error) {
+    // A full copy-on-write file system can refuse a heartbeat. That must not stop a log that the kernel protects.
+    if (!isMissing(error) && contender.isLocal && file.kind !== 'lease') return undefined
+    if (!isMissing(error)) throw error
+  }
+  const top = await topNumber(directory).catch((error) => (isMissing(error) ? 0 : Promise.reject(error)))
+  // Without any link there is no successor: the directory was moved or removed.
+  return top === 0 ? undefined : new Error(`another process has taken over ${directory}`)
+}
+
+async function removeLocksUpTo(directory: string, top: number): Promise<void> {
+  for (const name of await readdir(directory)) {
+    const number = linkNumber(name) ?? holderNumber(name)
+    if (number !== undefined && number <= top) await rm(`${directory}/${name}`, { force: true })
   }
 }
 
-async function lockNumbers(directory: string): Promise<number[]> {
-  const names = await readdir(directory)
-  return names.flatMap((name) => {
-    const match = LOCK_NAME.exec(name)
-    return match === null ? [] : [Number(match[1])]
-  })
+/** The highest number of a link; 0 if there is none. */
+async function topNumber(directory: string): Promise<number> {
+  return Math.max(0, ...(await readdir(directory)).map((name) => linkNumber(name) ?? 0))
 }
 
-/** True when the action succeeded, false when it failed with `code`. */
-async function unlessCode(code: string, action: Promise<unknown>): Promise<boolean> {
+function linkNumber(name: string): number | undefined {
+  const number = LOCK_NAME.exec(name)?.[1]
+  return number === undefined ? undefined : Number(number)
+}
+
+/** Empty if a newer holder has removed the link, or if a copy has turned it into a regular file (EINVAL). */
+async function targetOf(link: string): Promise<string> {
   try {
-    await action
+    return await readlink(link)
+  } catch (error) {
+    if (isMissing(error) || (error as NodeJS.ErrnoException).code === 'EINVAL') return ''
+    throw error
+  }
+}
+
+/** False if the name is taken. */
+async function createLink(target: string, path: string): Promise<boolean> {
+  try {
+    await symlink(target, path)
     return true
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === code) return false
+    if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false
     throw error
   }
 }

@@ -105,8 +105,8 @@ test('the lock of a dead process, of a used-again pid or of an earlier boot does
     rmSync(lock, { force: true })
     symlinkSync(holder, lock)
     const release = await lockDirectory(root)
-    expect(readdirSync(root)).toEqual(['lock.6'])
     await release()
+    expect(readdirSync(root)).toEqual(['lock.6'])
     rmSync(join(root, 'lock.6'))
   }
 })
@@ -132,8 +132,11 @@ test('without known start times, a live process with the pid counts as the holde
 test('when many processes find the same stale lock, exactly one gets it', async () => {
   for (let round = 0; round < 20; round++) {
     symlinkSync('released', join(root, 'lock.1'))
-    const results = await Promise.allSettled(Array.from({ length: 8 }, () => lockDirectory(root)))
+    // Running flock(1) in every round would be slow, and would spread the contenders out in time.
+    const settings = round === 0 ? {} : { flockCommand: '' }
+    const results = await Promise.allSettled(Array.from({ length: 8 }, () => lockDirectory(root, settings)))
     expect(results.filter(({ status }) => status === 'fulfilled')).toHaveLength(1)
+    for (const result of results) if (result.status === 'fulfilled') await result.value()
     for (const name of readdirSync(root)) rmSync(join(root, name))
   }
 })
