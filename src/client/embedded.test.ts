@@ -60,6 +60,15 @@ test('a second process can not open the same directory', async () => {
   await expect(Concordat.embedded({ dataDir, clusterId: 'mine' })).rejects.toMatchObject({ code: 'WAL_LOCKED' })
 })
 
+test('of several simultaneous first starts one succeeds, and the stored cluster id is that of its log', async () => {
+  const options = { dataDir: join(folder, 'raced') }
+  const starts = await Promise.allSettled(Array.from({ length: 4 }, () => Concordat.embedded(options)))
+  for (const start of starts) if (start.status === 'fulfilled') await start.value.close()
+  const results = starts.map((start) => (start.status === 'fulfilled' ? 'started' : start.reason.code))
+  expect(results.sort()).toEqual(['WAL_LOCKED', 'WAL_LOCKED', 'WAL_LOCKED', 'started'])
+  await (await Concordat.embedded(options)).close()
+})
+
 test('embedded() names the wrong option', async () => {
   await expect(Concordat.embedded({ dataDir: '' })).rejects.toMatchObject({ code: 'INVALID_OPTIONS', key: 'dataDir' })
   await expect(Concordat.embedded({ dataDir: folder, resources: 7 as never })).rejects.toMatchObject({

@@ -96,14 +96,25 @@ const check = option.object({
 async function ownClusterId(dataDir: string): Promise<ClusterId> {
   mkdirSync(dataDir, { recursive: true })
   const path = join(dataDir, CLUSTER_FILE)
-  const kept = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined
-    throw error
-  })
+  const read = (): Promise<string | undefined> =>
+    readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') return undefined
+      throw error
+    })
+  const kept = await read()
   if (kept !== undefined) return parseClusterId(kept.trim())
-  const made = parseClusterId(`e${randomBytes(6).toString('hex').slice(0, 11)}`)
-  await writeDurably(dataDir, path, made)
-  return made
+  // The id is created under the log's lock, so that simultaneous first starts cannot overwrite each other's.
+  await nodeDisk.makeDirectory(join(dataDir, LOG_FOLDER))
+  const release = await nodeDisk.lock(join(dataDir, LOG_FOLDER))
+  try {
+    const raced = await read()
+    if (raced !== undefined) return parseClusterId(raced.trim())
+    const made = parseClusterId(`e${randomBytes(6).toString('hex').slice(0, 11)}`)
+    await writeDurably(dataDir, path, made)
+    return made
+  } finally {
+    await release()
+  }
 }
 
 async function writeDurably(folder: string, path: string, text: string): Promise<void> {
