@@ -1,0 +1,11 @@
+export interface Check {
+  readonly kind: 'design' | 'reachable' | 'variant' | 'limit'
+  readonly name: string
+  readonly variant?: string
+  readonly scenario: readonly string[]
+  readonly properties: readonly string[]
+  readonly expected: 'holds' | 'violated'
+  readonly isQuick: boolean
+}
+
+export const CHECKS: readonly Check[]

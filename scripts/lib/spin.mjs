@@ -1,0 +1,160 @@
+// Builds and runs Spin's verifier for the model in lab/models.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { copyFileSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { hasProgram, installPackages } from './debian.mjs'
+import { root } from './prepare.mjs'
+
+const MODELS = join(root, 'lab/models')
+const MEMORY_MB_MAX = 3500
+const PROGRESS_STATES_MIN = 1_000_000
+/** Breadth first, for the shortest counterexample. Every step reads shared state, so partial order reduction gains nothing. */
+const COMPILER_FLAGS = ['-w', '-O1', '-DSAFETY', '-DBFS', '-DNOREDUCE', '-DNOCOMP', `-DMEMLIM=${MEMORY_MB_MAX}`]
+
+export function hasSpin() {
+  return hasProgram('spin') && hasProgram('cc')
+}
+
+export function ensureSpin() {
+  const needs = [
+    { program: 'spin', packages: ['spin'] },
+    { program: 'cc', packages: ['gcc', 'libc6-dev'] },
+  ].filter(({ program }) => !hasProgram(program))
+  if (needs.length === 0) return
+  const packages = needs.flatMap((need) => need.packages)
+  installPackages(packages, needs.length === 1 ? needs[0].program : 'spin with a C compiler', 'the model checks')
+}
+
+/** The numbers that options.pml gives to the names of each group: `variant`, `scenario` and `checked`. */
+export function modelOptions() {
+  const options = { variant: new Map(), scenario: new Map(), checked: new Map() }
+  const source = readFileSync(join(MODELS, 'options.pml'), 'utf8')
+  for (const [, name, group, number] of source.matchAll(/^#define (?:CHECK_)?(\w+) +\((\w+) (?:==|&) (\d+)\)/gm)) {
+    options[group].set(name.toLowerCase().replaceAll('_', '-'), Number(number))
+  }
+  return options
+}
+
+/**
+ * Interprets the verifier's output. The verifier exits with code 0 and reports "errors: 0" even after a partial search,
+ * so `holds` needs the report of a full search without any warning.
+ */
+export function readReport(output, exitCode) {
+  const states = Number(/^ *([\d.e+]+) states, stored/m.exec(output)?.[1] ?? 0)
+  const errors = /errors: (\d+)/.exec(output)?.[1]
+  const inconclusive = (reason) => ({ result: 'inconclusive', reason, states })
+  if (exitCode !== 0 || errors === undefined) return inconclusive(`the verifier failed (${exitCode})`)
+  if (errors !== '0') {
+    const error = /^pan:\d+: (.*?)(?: \(at depth \d+\))?$/m.exec(output)?.[1] ?? 'an unknown error'
+    const assertion = /^assertion violated (\w+)$/.exec(error)?.[1]
+    if (assertion === undefined) return inconclusive(error)
+    return { result: 'violated', property: assertion.replaceAll('_', '-'), states }
+  }
+  const warning = /max search depth too small|out of memory|reached -DMEMLIM bound|Search not completed/.exec(output)
+  if (warning !== null) return inconclusive(warning[0])
+  if (!/^Full statespace search/m.test(output)) return inconclusive('the search was not exhaustive')
+  return { result: 'holds', states }
+}
+
+/** Whether a search had the result that `check` requires. A violation of another property does not count. */
+export function isExpected(check, report) {
+  return report.result === check.expected && (report.result === 'holds' || check.properties.includes(report.property))
+}
+
+/** A verifier in a folder of its own. It runs one program at a time. */
+export class Verifier {
+  #folder
+  #signal
+  #options = modelOptions()
+
+  /** @param signal kills the running program; the current call then rejects, after the program has ended */
+  constructor(folder, signal) {
+    this.#folder = folder
+    this.#signal = signal
+  }
+
+  async compile() {
+    for (const name of readdirSync(MODELS)) {
+      if (name.endsWith('.pml')) copyFileSync(join(MODELS, name), join(this.#folder, name))
+    }
+    const steps = [
+      ['spin', ['-Pcc -E -x c', '-a', 'commit.pml']],
+      ['cc', [...COMPILER_FLAGS, '-o', 'pan', 'pan.c']],
+    ]
+    for (const [program, args] of steps) {
+      const { output, exitCode } = await this.#run(program, args)
+      if (exitCode !== 0) throw new Error(`${program} failed (${exitCode}):\n${output}`)
+    }
+  }
+
+  /** @param onStates receives the number of states so far, during a long search */
+  async search(check, onStates) {
+    // The hash table's size affects only the speed. A large one takes longer to clear than a small search to run.
+    const hashBits = check.isQuick ? 20 : 24
+    const { output, exitCode } = await this.#run('./pan', ['-E', '-n', `-w${hashBits}`], this.#env(check), (chunk) => {
+      const states = Number(/States= *([\d.e+]+)/.exec(chunk)?.[1])
+      if (states >= PROGRESS_STATES_MIN) onStates(states)
+    })
+    return readReport(output, exitCode)
+  }
+
+  /** The steps of the counterexample that the last search found. */
+  async trace(check) {
+    const { output } = await this.#run('./pan', ['-r', '-S', '-w10'], this.#env(check))
+    return output.split('\n').filter((line) => /^(client|another client|database \d|log \d)\b/.test(line))
+  }
+
+  #env({ variant, scenario, properties }) {
+    return {
+      MODEL_VARIANT: this.#sum('variant', variant === undefined ? [] : [variant]),
+      MODEL_SCENARIO: this.#sum('scenario', scenario),
+      MODEL_CHECKED: this.#sum('checked', properties),
+    }
+  }
+
+  #sum(group, names) {
+    let sum = 0
+    for (const name of names) {
+      const number = this.#options[group].get(name)
+      if (number === undefined) throw new Error(`options.pml does not define "${name}" in the group "${group}"`)
+      sum |= number
+    }
+    return String(sum)
+  }
+
+  async #run(program, args, env = {}, onOutput = () => {}) {
+    this.#signal.throwIfAborted()
+    // In its own process group, so that one signal also ends the compiler's child processes.
+    const child = spawn(program, args, {
+      cwd: this.#folder,
+      env: { ...process.env, ...env, TMPDIR: this.#folder },
+      stdio: ['ignore', 'pipe', 'pipe'],
+      detached: true,
+    })
+    const kill = () => killGroup(child.pid)
+    this.#signal.addEventListener('abort', kill)
+    let output = ''
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.setEncoding('utf8').on('data', (chunk) => {
+        output += chunk
+        onOutput(chunk)
+      })
+    }
+    try {
+      const [code, signal] = await once(child, 'close')
+      this.#signal.throwIfAborted()
+      return { output, exitCode: code ?? signal }
+    } finally {
+      this.#signal.removeEventListener('abort', kill)
+    }
+  }
+}
+
+function killGroup(pid) {
+  try {
+    process.kill(-pid, 'SIGKILL')
+  } catch (error) {
+    if (error.code !== 'ESRCH') throw error
+  }
+}
