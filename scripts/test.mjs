@@ -8,6 +8,7 @@ import { hasProgram, installPackages } from './lib/debian.mjs'
 import { ensureEtcd } from './lib/etcd.mjs'
 import { fetchedMysql } from './lib/mysql.mjs'
 import { ensureBuilt, ensureInstalled, requireNode, root, run } from './lib/prepare.mjs'
+import { ensureSpin } from './lib/spin.mjs'
 import { stripAll } from './lib/strip-types.mjs'
 
 requireNode()
@@ -15,6 +16,7 @@ ensureInstalled()
 ensureBuilt()
 ensureMariadb()
 ensureEtcd()
+ensureSpin()
 const mysql = startMysqlFetch()
 
 const filters = process.argv.slice(2).filter((argument) => argument !== '--long')
