@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto'
 import { closeSync, openSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { ByteWriter, CodecError, ConcordatError, parseNodeId, systemClock } from '../base/index.ts'
+import { CodecError, ConcordatError, parseNodeId, systemClock } from '../base/index.ts'
 import {
   BackupDamagedError,
   BackupReading,
@@ -13,12 +13,12 @@ import {
   type Restored,
   restoreBackup,
 } from '../replica/index.ts'
-import { encodeCommands, Ledger } from '../txn/index.ts'
+import { Ledger } from '../txn/index.ts'
 import { nodeDisk, WalNotEmptyError } from '../wal/index.ts'
 import { parseAddress } from './address.ts'
 import type { ServerConfig } from './config.ts'
 import { ConfigError } from './config-error.ts'
-import { etcdPlaceOf, etcdPrefixOf } from './open-log.ts'
+import { etcdPlaceOf, etcdPrefixOf, guard } from './open-log.ts'
 import { atPath } from './path-error.ts'
 
 // Operations on the data directories of stopped nodes, always on the local disk.
@@ -198,13 +198,6 @@ async function restoreLedger(path: string, reading: BackupReading): Promise<Ledg
     if (!(error instanceof CodecError)) throw error
     throw new BackupDamagedError(path, error.message, { cause: error })
   }
-}
-
-/** A guard record: earlier transactions that are missing in this log must not be presumed aborted. */
-function guard(reason: string): Uint8Array {
-  const writer = new ByteWriter()
-  encodeCommands([{ kind: 'guard', beforeMs: Date.now(), reason }], writer)
-  return writer.finish()
 }
 
 export type { DirectoryReport, Forced, Restored }

@@ -1,5 +1,7 @@
+import { ByteWriter } from '../base/index.ts'
 import type { EtcdLogOptions } from '../etcd/index.ts'
 import { type FleetLog, Replica, type ReplicaOptions, type ReplicaTuning } from '../replica/index.ts'
+import { encodeCommands } from '../txn/index.ts'
 import { parseAddress } from './address.ts'
 import type { ServerConfig } from './config.ts'
 import { type ChosenSeams, drawSeed } from './seams.ts'
@@ -43,6 +45,13 @@ export async function openLog(config: ServerConfig, seams: ChosenSeams, given: G
     protocolMinor: seams.protocolMinor,
     ...given,
   })
+}
+
+/** A guard record: earlier transactions that are missing in this log must not be presumed aborted. */
+export function guard(reason: string): Uint8Array {
+  const writer = new ByteWriter()
+  encodeCommands([{ kind: 'guard', beforeMs: Date.now(), reason }], writer)
+  return writer.finish()
 }
 
 type Configured = Pick<
