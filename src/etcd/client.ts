@@ -12,9 +12,9 @@ import {
   encodeLeaseGrant,
   encodeTransaction,
   encodeWatch,
-  type KeyValue,
   type MemberStatus,
-  type Operation,
+  type OperationResult,
+  type Range,
   type Transaction,
   type TransactionResult,
   type WatchRange,
@@ -66,9 +66,9 @@ export class EtcdClient {
   }
 
   /** Reads a page of large values, which may take longer than other calls. @throws GrpcError */
-  async readPage(range: Extract<Operation, { kind: 'range' }>): Promise<readonly KeyValue[]> {
-    const request = encodeTransaction({ success: [range] })
-    return decodeTransactionResult(await this.#call(KV_TXN, request, PAGE_MS_MAX)).results[0]?.keyValues ?? []
+  async readPage(ranges: readonly Range[]): Promise<readonly OperationResult[]> {
+    const request = encodeTransaction({ success: ranges })
+    return decodeTransactionResult(await this.#call(KV_TXN, request, PAGE_MS_MAX)).results
   }
 
   /** Watches a range of keys. @param onEnd called once when the watch is over, unless the caller closed it */

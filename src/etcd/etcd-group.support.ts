@@ -63,6 +63,7 @@ export function openLog(
     later: setImmediate,
     randomFill: randomFillSync,
     logger: silentLogger,
+    guardPayload: () => Buffer.from('guard'),
     onFatal: (error) => {
       throw error
     },

@@ -20,19 +20,19 @@ import {
 } from '../replica/index.ts'
 import { type Connection, type Hello, type NodeIdentity, PROTOCOL_MINOR, type Rejected } from '../transport/index.ts'
 import { EtcdClient } from './client.ts'
+import { Continuity } from './continuity.ts'
 import { removeLeader, runForLeader } from './election.ts'
 import { EtcdLogDamagedError, EtcdLogUnsupportedError } from './errors.ts'
 import { GrpcError } from './grpc-error.ts'
-import { identify } from './identity.ts'
 import { Keys } from './keys.ts'
 import { LeaderLink } from './leader-link.ts'
 import { Leadership } from './leadership.ts'
 import { LogReader, type LogView } from './log-reader.ts'
-import { BATCH_BYTES_MAX, LogWriter } from './log-writer.ts'
+import { BATCH_BYTES_MAX } from './log-writer.ts'
+import { guardRollback, type Office, openOffice } from './office.ts'
 import type { EtcdLogOptions } from './options.ts'
 import { Session } from './session.ts'
-import { readSnapshot } from './snapshot-reader.ts'
-import { SnapshotTaker } from './snapshot-taker.ts'
+import { type ReadPage, readSnapshot } from './snapshot-reader.ts'
 import { type KnownLeader, readHead, type SnapshotPlace } from './values.ts'
 import { addressesOf, type FleetFacts, raftStatusOf, viewFleet } from './views.ts'
 
@@ -44,13 +44,6 @@ const ABSTENTION_MS = 200
 const SUCCESSOR_MS_MAX = 2_000
 const POLL_MS = 10
 
-/** What this coordinator has while it leads. */
-interface Office {
-  readonly leadership: Leadership
-  readonly writer: LogWriter
-  readonly taker: SnapshotTaker
-}
-
 /**
  * The decision log in etcd. The coordinators keep nothing on disk: one of them leads, because it created the leader's
  * key, and appends; the others watch.
@@ -61,6 +54,7 @@ export class EtcdLog implements FleetLog {
   readonly #options: EtcdLogOptions
   readonly #client: EtcdClient
   readonly #keys: Keys
+  readonly #continuity: Continuity
   readonly #session: Session
   readonly #reader: LogReader
   readonly #applier: Applier
@@ -68,7 +62,6 @@ export class EtcdLog implements FleetLog {
   readonly #link: LeaderLink
   readonly #peers = new Set<Connection>()
   #handler: DecisionLogHandler | undefined
-  #storeId = ''
   #leader: NodeId | undefined
   #term = 0
   #office: Office | undefined
@@ -87,9 +80,16 @@ export class EtcdLog implements FleetLog {
     this.#keys = new Keys(options.prefix)
     // Coordinators begin with different members of etcd, which divides the load.
     this.#client = new EtcdClient(options, clock, nodeId)
+    const store = { client: this.#client, keys: this.#keys }
+    this.#continuity = new Continuity({
+      ...options,
+      ...store,
+      onRollback: () => this.#interrupt('the log in etcd was rolled back'),
+      onFatal: (error) => this.#fail(error),
+    })
     this.#session = new Session({
-      client: this.#client,
-      keys: this.#keys,
+      ...store,
+      continuity: this.#continuity,
       clock,
       self: { node: nodeId, address, run: randomName(options) },
       ttlSeconds: options.leaseSeconds,
@@ -116,10 +116,10 @@ export class EtcdLog implements FleetLog {
       onFatal: (error) => this.#fail(error),
     })
     this.#reader = new LogReader({
-      client: this.#client,
-      keys: this.#keys,
+      ...store,
+      continuity: this.#continuity,
       onEntries: (entries) => this.#applier.push(entries),
-      install: (place, revision) => this.#install(place, revision),
+      install: (place, readPage) => this.#install(place, readPage),
       whenRoom: () => this.#whenRoom(),
     })
   }
@@ -158,7 +158,7 @@ export class EtcdLog implements FleetLog {
     const facts = this.#facts()
     return {
       raft: raftStatusOf(facts),
-      storeId: this.#storeId,
+      storeId: this.#continuity.storeId,
       bytesOnDisk: this.#reader.live.bytes + (newest?.bytes ?? 0),
       spaceLow: this.#isFull,
       removed: false,
@@ -195,7 +195,7 @@ export class EtcdLog implements FleetLog {
 
   identity(): NodeIdentity {
     const { nodeId } = this.#options
-    return { nodeId, storeId: this.#storeId, durableIndex: this.#reader.lastIndex }
+    return { nodeId, storeId: this.#continuity.storeId, durableIndex: this.#reader.lastIndex }
   }
 
   /** The coordinators of the configuration and those that run. */
@@ -252,7 +252,7 @@ export class EtcdLog implements FleetLog {
 
   /** Accepts the coordinators that follow the same log. They notice at once when this process ends. */
   acceptPeer({ node }: Hello): undefined | Rejected {
-    if (node?.storeId === this.#storeId) return undefined
+    if (node?.storeId === this.#continuity.storeId) return undefined
     const message = 'this coordinator keeps its log in etcd, and yours keeps another one; give all of them the same log'
     return { kind: 'rejected', code: 'WRONG_LOG', message }
   }
@@ -319,7 +319,7 @@ export class EtcdLog implements FleetLog {
   async #run(): Promise<void> {
     while (!this.#isClosed) {
       try {
-        this.#storeId ||= await identify(this.#client, this.#keys, this.#options)
+        await this.#continuity.identify()
         await this.#session.open()
         const view = await this.#reader.catchUp()
         this.#noteAnswer()
@@ -327,7 +327,7 @@ export class EtcdLog implements FleetLog {
         const isOwn = view.leader?.node === this.#options.nodeId
         // A key of this node's own is from an earlier run, or from an attempt whose answer was lost.
         if (view.leader !== undefined && isOwn) await removeLeader(this.#client, this.#keys, view.leader.createRevision)
-        else if (view.leader !== undefined) await this.#watch(view)
+        else if (view.leader !== undefined && !(await this.#watch(view))) continue
         await this.#campaign()
       } catch (error) {
         await this.#failed(error)
@@ -335,11 +335,12 @@ export class EtcdLog implements FleetLog {
     }
   }
 
-  async #watch(view: LogView): Promise<void> {
+  /** Follows a leader. @returns true when its key is gone */
+  async #watch(view: LogView): Promise<boolean> {
     // Without a lease this coordinator could not take over.
-    if (this.#session.lease === undefined) return
+    if (this.#session.lease === undefined) return false
     this.#following = new AbortController()
-    await this.#reader.follow(view, (leader) => this.#follow(leader), this.#following.signal)
+    return (await this.#reader.follow(view, (leader) => this.#follow(leader), this.#following.signal)) === 'noLeader'
   }
 
   /** Tries to become the leader, and leads until that ends. */
@@ -348,42 +349,34 @@ export class EtcdLog implements FleetLog {
     if (this.#isClosed || lease === undefined) return
     if (this.#options.clock.monotonicMs() < this.#abstainsUntilMs) return await sleep(this.#options.clock, POLL_MS)
     const { nodeId, address, clock } = this.#options
-    const victory = await runForLeader(this.#client, this.#keys, { node: nodeId, address }, lease)
+    const store = { client: this.#client, keys: this.#keys }
+    const candidate = { node: nodeId, address, leadership: randomName(this.#options) }
+    const term = await runForLeader(this.#client, this.#keys, candidate, lease)
+    if (term === undefined) return
+    // From now on only this coordinator appends. So this reads everything before its term.
+    const view = await this.#reader.catchUp()
     // The lease may have ended meanwhile, by `close` too, and nothing would end a leadership that begins afterwards.
-    if (victory === undefined || this.#session.lease !== lease) return
-    const leadership = new Leadership({ client: this.#client, keys: this.#keys, clock, term: victory.term })
-    const writer = new LogWriter({
-      ...this.#options,
-      ...victory,
-      leadership,
-      keys: this.#keys,
-      onCommitted: (entries, bytes) => this.#reader.pass(entries, bytes),
-      onSpace: (isFull) => this.#noteSpace(isFull),
-    })
-    const taker = new SnapshotTaker({
-      ...this.#options,
-      leadership,
-      client: this.#client,
-      keys: this.#keys,
-      applier: this.#applier,
-      live: this.#reader.live,
-      newest: victory.newest,
-    })
-    await this.#lead({ leadership, writer, taker })
+    if (this.#session.lease !== lease || view.leader?.leadership !== candidate.leadership) return
+    const leadership = new Leadership({ ...store, clock, term, candidate })
+    const onSpace = (isFull: boolean): void => this.#noteSpace(isFull)
+    const parts = { ...this.#options, ...store, leadership, applier: this.#applier, reader: this.#reader, onSpace }
+    await this.#lead(openOffice(parts, view), view)
   }
 
-  async #lead(office: Office): Promise<void> {
+  async #lead(office: Office, { mark }: LogView): Promise<void> {
     const { leadership } = office
     const { clock, logger, nodeId } = this.#options
     this.#office = office
     // An election is a write, so there is room again. No append could tell, because proposals are refused meanwhile.
     this.#isFull = false
     try {
-      // From now on only this coordinator appends. So this reads everything before its term.
-      await this.#reader.catchUp()
-      this.#leader = nodeId
-      this.#term = leadership.term
-      this.#applier.pushLeading(leadership.term as Term)
+      if (mark?.guardedAtMs === 0) await guardRollback(office, this.#keys, mark, this.#options)
+      await this.#session.look()
+      if (!leadership.isOver) {
+        this.#leader = nodeId
+        this.#term = leadership.term
+        this.#applier.pushLeading(leadership.term as Term)
+      }
       const why = await leadership.ended
       if (!this.#isClosed) logger.warn({ term: leadership.term }, `this coordinator stops leading: ${why}`)
     } finally {
@@ -412,9 +405,9 @@ export class EtcdLog implements FleetLog {
     this.#applier.following(this.#otherLeader)
   }
 
-  async #install(place: SnapshotPlace, revision: number): Promise<void> {
+  async #install(place: SnapshotPlace, readPage: ReadPage): Promise<void> {
     const restoring = this.#handler!.restore()
-    await readSnapshot(this.#client, this.#keys, place, revision, (content) => restoring.add(content))
+    await readSnapshot(readPage, this.#keys, place, (content) => restoring.add(content))
     if (this.#isClosed) return
     const position = { index: place.index as LogIndex, term: place.term as Term }
     this.#applier.replace(position, MemberList.bootstrap(this.#options.members), () => restoring.finish())
@@ -425,10 +418,7 @@ export class EtcdLog implements FleetLog {
     for (let read = this.#reads.takeBatch(); read !== undefined; read = this.#reads.takeBatch()) {
       const id = read
       try {
-        const { results, revision } = await this.#client.transact({
-          success: [this.#keys.head, this.#keys.leader].map((key) => ({ kind: 'range', key })),
-        })
-        const [head, leader] = results.map(({ keyValues }) => keyValues[0])
+        const { head, leader, revision } = await this.#continuity.read()
         const leadership = this.#office?.leadership
         leadership?.noteKey(leader, revision)
         if (leadership?.isOver === true) throw new NotLeaderError(undefined)

@@ -3,27 +3,36 @@
  *
  *     identity              which fleet the log belongs to, and its format
  *     head                  the last entry of the log; every append compares and rewrites it
+ *     history               the leaderships that appended to the log; see history.ts
  *     leader                the leading coordinator; attached to its lease
  *     log/<last index>      a batch of entries; the key names the last one
  *     nodes/<node id>       a running coordinator and its address; attached to its lease
+ *     rollback              the last rollback that a coordinator noticed; see rollback-mark.ts
  *     snapshot              the newest complete snapshot
  *     snapshots/<name>/<n>  its pieces
  *
- * One watch from `leader` to the end of `log/` sees every append and every change of the leader, in order.
+ * One watch from `head` to the end of `log/` sees every append and every change of the leader, in order.
  */
 export class Keys {
   readonly prefix: string
   readonly identity: string
   readonly head: string
+  readonly history: string
   readonly leader: string
+  readonly rollback: string
   readonly snapshot: string
+  /** Never exists. */
+  readonly unused: string
 
   constructor(prefix: string) {
     this.prefix = prefix
     this.identity = `${prefix}identity`
     this.head = `${prefix}head`
+    this.history = `${prefix}history`
     this.leader = `${prefix}leader`
+    this.rollback = `${prefix}rollback`
     this.snapshot = `${prefix}snapshot`
+    this.unused = `${prefix}unused`
   }
 
   /** The batch that ends with this entry. Sixteen hex digits, so keys sort like numbers. */

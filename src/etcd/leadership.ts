@@ -3,6 +3,7 @@ import type { EtcdClient } from './client.ts'
 import { GrpcError } from './grpc-error.ts'
 import type { Keys } from './keys.ts'
 import type { KeyValue, Operation, Transaction, TransactionResult } from './messages.ts'
+import type { Candidate } from './values.ts'
 
 /** The pause before a write without an answer is repeated. */
 const RETRY_MS = 20
@@ -16,17 +17,22 @@ interface LeadershipParts {
   readonly clock: Clock
   /** The revision at which this coordinator created the leader's key. It is the term, because it only rises. */
   readonly term: number
+  /** The value of that key. */
+  readonly candidate: Candidate
 }
 
 /**
  * One leadership: from the creation of the leader's key by this coordinator until it ends.
  *
- * Every write of a leader goes through `write`, which adds the fence: etcd carries the write out only while the leader's
+ * Every write of a leader goes through this class, which adds the fence: etcd carries the write out only while the leader's
  * key is the one that this coordinator created. So a coordinator whose lease expired unnoticed can change nothing.
  */
 export class Leadership {
   readonly term: number
+  /** Unlike the term, it does not repeat after a restore of etcd. */
+  readonly id: number
   readonly #parts: LeadershipParts
+  readonly #keyValue: string
   readonly #end = deferred<string>()
   /** Resolves with the reason when the leadership ends. */
   readonly ended = this.#end.promise
@@ -35,6 +41,8 @@ export class Leadership {
   constructor(parts: LeadershipParts) {
     this.#parts = parts
     this.term = parts.term
+    this.id = parts.candidate.leadership
+    this.#keyValue = JSON.stringify(parts.candidate)
   }
 
   get isOver(): boolean {
@@ -53,7 +61,7 @@ export class Leadership {
    * @param key the leader's key at `revision`
    */
   noteKey(key: KeyValue | undefined, revision: number): void {
-    if (revision >= this.term && key?.createRevision !== this.term) this.end('its key in etcd is gone')
+    if (revision >= this.term && !this.#isOwn(key)) this.end('its key in etcd is gone')
   }
 
   /**
@@ -65,7 +73,7 @@ export class Leadership {
    * @throws as `write`; the leadership ends if another program has written the key
    */
   async replace(key: string, revision: number, value: string, before: readonly Operation[] = []): Promise<number> {
-    const result = await this.write({
+    const result = await this.#transact({
       compare: [{ key, target: 'modRevision', equals: revision }],
       success: [...before, { kind: 'put', key, value }],
       failure: [{ kind: 'range', key }],
@@ -79,26 +87,38 @@ export class Leadership {
   }
 
   /**
+   * Carries out operations that do no harm if they arrive twice.
+   *
+   * @throws LeadershipOverError, and GrpcError when etcd refuses them
+   */
+  async write(operations: readonly Operation[]): Promise<void> {
+    await this.#transact({ success: operations })
+  }
+
+  /**
    * Carries out a transaction as the leader, and repeats it until etcd answers. So a transaction must be one that may
    * arrive twice: it compares what it changes, or does the same again.
    *
    * @returns the result without that of the fence
    * @throws LeadershipOverError, and GrpcError when etcd refuses the transaction
    */
-  async write({ compare = [], success, failure = [] }: Transaction): Promise<TransactionResult> {
-    const { client, keys, clock, term } = this.#parts
-    const fenced: Transaction = {
-      compare: [{ key: keys.leader, target: 'createRevision', equals: term }, ...compare],
-      success,
-      failure: [{ kind: 'range', key: keys.leader }, ...failure],
-    }
+  async #transact({ compare = [], success, failure = [] }: Transaction): Promise<TransactionResult> {
+    const { client, keys, clock } = this.#parts
     while (!this.#isOver) {
       try {
-        const result = await client.transact(fenced)
+        const result = await client.transact({
+          compare: [
+            { key: keys.leader, target: 'value', equals: this.#keyValue },
+
+            ...compare,
+          ],
+          success,
+          failure: [{ kind: 'range', key: keys.leader }, ...failure],
+        })
         if (this.#isOver) break
         if (result.succeeded) return result
         const [leader, ...results] = result.results
-        if (leader?.keyValues[0]?.createRevision === term) return { ...result, results }
+        if (this.#isOwn(leader?.keyValues[0])) return { ...result, results }
         this.end('its key in etcd is gone')
       } catch (error) {
         if (!(error instanceof GrpcError) || error.isRefusal) throw error
@@ -106,5 +126,9 @@ export class Leadership {
       }
     }
     throw new LeadershipOverError('this coordinator no longer leads')
+  }
+
+  #isOwn(key: KeyValue | undefined): boolean {
+    return key?.value.toString() === this.#keyValue
   }
 }

@@ -1,11 +1,18 @@
+import { crc32 } from 'node:zlib'
 import { assert, CodecError, deferred, toError } from '../base/index.ts'
 import type { Entry } from '../raft/index.ts'
 import type { EtcdClient } from './client.ts'
+import type { Continuity, LogState } from './continuity.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
+import { type History, leadershipAt } from './history.ts'
 import type { Keys } from './keys.ts'
 import { LiveLog } from './live-log.ts'
 import type { KeyValue, WatchResponse } from './messages.ts'
+import { type RollbackMark, readRollbackMark } from './rollback-mark.ts'
+import type { ReadPage } from './snapshot-reader.ts'
+import type { NewestSnapshot } from './snapshot-taker.ts'
 import {
+  checksumOf,
   decodeBatch,
   type Head,
   type KnownLeader,
@@ -22,11 +29,12 @@ const PAGE_BYTES = 4 * 1024 * 1024
 
 interface LogReaderParts {
   readonly client: EtcdClient
+  readonly continuity: Continuity
   readonly keys: Keys
   /** Takes new entries, in order and without gaps. */
   readonly onEntries: (entries: readonly Entry[]) => void
-  /** Replaces the state by that of a snapshot, which was read at this revision. */
-  readonly install: (place: SnapshotPlace, revision: number) => Promise<void>
+  /** Replaces the state by that of a snapshot. */
+  readonly install: (place: SnapshotPlace, readPage: ReadPage) => Promise<void>
   /** Resolves when the state machine has room for more entries. */
   readonly whenRoom: () => Promise<void>
 }
@@ -35,13 +43,20 @@ interface LogReaderParts {
 export interface LogView {
   readonly revision: number
   readonly leader: KnownLeader | undefined
+  readonly head: Head
+  readonly headRevision: number
+  readonly history: History
+  readonly newest: NewestSnapshot | undefined
+  readonly mark: RollbackMark | undefined
 }
+
+/** Why `follow` ended. */
+type WatchEnd = 'noLeader' | 'readAgain'
 
 /** Follows the log in etcd: reads what is there, then watches for more. */
 export class LogReader {
   readonly live = new LiveLog()
   readonly #parts: LogReaderParts
-  #lastIndex = 0
   #newest: SnapshotPlace | undefined
 
   constructor(parts: LogReaderParts) {
@@ -50,7 +65,7 @@ export class LogReader {
 
   /** The last entry that was passed on. */
   get lastIndex(): number {
-    return this.#lastIndex
+    return this.#parts.continuity.position.index
   }
 
   /** The newest snapshot when the log was last read. */
@@ -58,106 +73,164 @@ export class LogReader {
     return this.#newest
   }
 
-  /** Passes on everything that is in the log now. @throws GrpcError; then the caller tries again */
+  /** Passes on everything that is in the log now. @throws as `Continuity.read`; after a GrpcError, try again */
   async catchUp(): Promise<LogView> {
-    const { client, keys } = this.#parts
-    const { revision, results } = await client.transact({
-      success: [keys.leader, keys.head, keys.snapshot].map((key) => ({ kind: 'range', key })),
-    })
-    const [leader, head, snapshot] = results.map(({ keyValues }) => keyValues[0])
-    const place = snapshot === undefined ? undefined : readSnapshotPlace(snapshot.value)
-    this.#newest = place
-    if (place !== undefined && place.index > this.#lastIndex) await this.#install(place, revision)
-    await this.#readTo(readHead(head?.value), revision)
-    return { revision, leader: leader && readLeader(leader) }
+    const { continuity, keys } = this.#parts
+    const state = await continuity.read([{ kind: 'range', key: keys.snapshot }])
+    const snapshot = state.results[0]?.keyValues[0]
+    const newest = snapshot && { place: readSnapshotPlace(snapshot.value), revision: snapshot.modRevision }
+    const head = readHead(state.head?.value)
+    this.#newest = newest?.place
+    await this.#resume(state, head, snapshot)
+    this.live.dropUpTo(newest?.place.index ?? 0)
+    await this.#readTo(head, state)
+    const { revision, history, leader, mark } = state
+    const headRevision = state.head?.modRevision ?? 0
+    return {
+      revision,
+      head,
+      headRevision,
+      history,
+      newest,
+      leader: leader && readLeader(leader),
+      mark: mark && readRollbackMark(mark),
+    }
   }
 
   /**
-   * Passes on new entries until there is no leader. The log itself needs no leader's key: a new leader reads it again.
+   * Passes on new entries until there is no leader, or until the log must be read again. A watch may reach a restored
+   * etcd unnoticed, so only the next batch of the same leadership is taken from it. `catchUp` verifies all others.
    *
    * @param onLeader a new leader was elected
    * @throws GrpcError when the watch breaks; then the caller reads the log again
    */
-  async follow(from: LogView, onLeader: (leader: KnownLeader) => void, signal: AbortSignal): Promise<void> {
+  async follow(from: LogView, onLeader: (leader: KnownLeader) => void, signal: AbortSignal): Promise<WatchEnd> {
     const { client, keys, whenRoom } = this.#parts
-    const { promise, resolve, reject } = deferred()
-    const end = (error?: Error): void => {
+    const { promise, resolve, reject } = deferred<WatchEnd>()
+    const end = (why: WatchEnd | Error): void => {
       watch.close()
       signal.removeEventListener('abort', stop)
-      if (error === undefined) resolve()
-      else reject(error)
+      if (typeof why === 'string') resolve(why)
+      else reject(why)
     }
-    const stop = (): void => end()
+    const stop = (): void => end('readAgain')
     const take = (response: WatchResponse): void => {
       try {
-        if (!this.#takeResponse(response, onLeader)) return end()
+        const why = this.#takeResponse(response, onLeader)
+        if (why !== undefined) return end(why)
       } catch (error) {
         return end(toError(error))
       }
       watch.pause()
       void whenRoom().then(() => watch.resume())
     }
-    const watch = client.watch({ key: keys.leader, end: keys.batchesEnd, fromRevision: from.revision + 1 }, take, end)
+    const watch = client.watch({ key: keys.head, end: keys.batchesEnd, fromRevision: from.revision + 1 }, take, end)
     signal.addEventListener('abort', stop)
     if (signal.aborted) stop()
-    await promise
+    return await promise
   }
 
-  /** @returns false when the leader's key was deleted */
-  #takeResponse({ events, canceled }: WatchResponse, onLeader: (leader: KnownLeader) => void): boolean {
+  /** @returns undefined while the watch goes on */
+  #takeResponse({ events, canceled }: WatchResponse, onLeader: (leader: KnownLeader) => void): WatchEnd | undefined {
     if (canceled !== undefined) throw new GrpcError(GrpcStatus.outOfRange, `etcd ended the watch: ${canceled}`)
     const { keys } = this.#parts
-    let hasLeader = true
+    // An append writes its batch, then the head. etcd sends all events of a revision in one response.
+    let batch: Buffer | undefined
     for (const { kind, keyValue } of events) {
-      if (keyValue.key === keys.leader) {
-        if (kind === 'put') onLeader(readLeader(keyValue))
-        else hasLeader = false
-      } else if (kind === 'put') this.#takeBatch(keyValue)
-      else this.live.dropUpTo(keys.indexOf(keyValue.key))
+      const { key, value } = keyValue
+      if (key === keys.leader) {
+        if (kind === 'delete') return 'noLeader'
+        onLeader(readLeader(keyValue))
+      } else if (key >= keys.batch(0)) {
+        if (kind === 'put') batch = value
+        else this.live.dropUpTo(keys.indexOf(key))
+      } else if (key === keys.head && kind === 'put' && batch !== undefined) {
+        if (!this.#takeAppend(readHead(value), batch)) return 'readAgain'
+      } else return 'readAgain'
     }
-    return hasLeader
+    return undefined
   }
 
-  async #install(place: SnapshotPlace, revision: number): Promise<void> {
-    await this.#parts.install(place, revision)
-    this.#lastIndex = place.index
-    this.live.dropUpTo(place.index)
+  /** @returns false unless the batch is proven to continue the log */
+  #takeAppend(head: Head, batch: Buffer): boolean {
+    if (!this.#isSameLeadership(head)) return false
+    const entries = decodeBatch(batch)
+    if (entries[0]?.index !== this.lastIndex + 1) return false
+    this.pass(entries, batch, head.leadership)
+    return true
   }
 
-  async #readTo(head: Head, revision: number): Promise<void> {
-    const { client, keys, whenRoom } = this.#parts
+  #isSameLeadership({ leadership }: Head): boolean {
+    return leadership !== undefined && leadership === this.#parts.continuity.position.leadership
+  }
+
+  /**
+   * Installs the snapshot if it is needed. The history omits leaders of earlier releases, and old leaderships. So after a
+   * change of leader this also compares the last batch, or, if a snapshot has replaced that batch, installs the snapshot.
+   */
+  async #resume(state: LogState, head: Head, snapshot: KeyValue | undefined): Promise<void> {
+    const { continuity, keys } = this.#parts
+    const { index, checksum } = continuity.position
+    const isProven = index === 0 || this.#isSameLeadership(head)
+    const place = snapshot && { ...readSnapshotPlace(snapshot.value), checksum: crc32(snapshot.value) }
+    if (place !== undefined && place.index >= index) {
+      if (place.index > index || (!isProven && place.checksum !== checksum)) await this.#install(state, place)
+    } else if (!isProven) {
+      const [batch] = await this.#pagesAt(state)(keys.batch(index), keys.batch(index + 1), 1)
+      if (batch !== undefined && checksumOf(batch.value) === checksum) return
+      await continuity.reportRollback(state, `its entry ${index} was replaced`)
+    }
+  }
+
+  async #install(state: LogState, place: SnapshotPlace & { readonly checksum: number }): Promise<void> {
+    const { index, checksum } = place
+    await this.#parts.install(place, this.#pagesAt(state))
+    this.#parts.continuity.position = { index, leadership: leadershipAt(state.history, index), checksum }
+  }
+
+  async #readTo(head: Head, state: LogState): Promise<void> {
+    const { keys, whenRoom } = this.#parts
+    const readPage = this.#pagesAt(state)
     let limit = FIRST_PAGE_KEYS
-    while (this.#lastIndex < head.index) {
+    while (this.lastIndex < head.index) {
       await whenRoom()
-      const key = keys.batch(this.#lastIndex + 1)
-      const batches = await client.readPage({ kind: 'range', key, end: keys.batchesEnd, limit, revision })
+      const batches = await readPage(keys.batch(this.lastIndex + 1), keys.batchesEnd, limit)
       if (batches.length === 0) throw this.#gap(head.index)
       let bytes = 0
-      for (const batch of batches) {
-        this.#takeBatch(batch)
-        bytes += batch.value.length
+      for (const { key, value } of batches) {
+        this.pass(decodeBatch(value), value, leadershipAt(state.history, keys.indexOf(key)))
+        bytes += value.length
       }
       limit = Math.max(1, Math.min(PAGE_KEYS_MAX, Math.floor((PAGE_BYTES * batches.length) / bytes)))
     }
   }
 
-  #takeBatch({ value }: KeyValue): void {
-    this.pass(decodeBatch(value), value.length)
+  /** Reads at the revision of `state`. A restored etcd may have reached that revision too, but with another head. */
+  #pagesAt({ revision, head }: LogState): ReadPage {
+    const { client, keys } = this.#parts
+    return async (key, end, limit) => {
+      const [page, found] = await client.readPage([
+        { kind: 'range', key, end, limit, revision },
+        { kind: 'range', key: keys.head, revision },
+      ])
+      if (found?.keyValues[0]?.value.toString() === head?.value.toString()) return page?.keyValues ?? []
+      throw new GrpcError(GrpcStatus.outOfRange, `revision ${revision} of etcd changed while it was read`)
+    }
   }
 
   /** Passes on the new entries of a batch: one that was read, or that this coordinator appended itself. */
-  pass(entries: readonly Entry[], bytes: number): void {
+  pass(entries: readonly Entry[], batch: Buffer, leadership: number | undefined): void {
     const last = entries.at(-1)
     assert(last !== undefined, 'a batch has entries')
-    const fresh = entries.filter(({ index }) => index > this.#lastIndex)
+    const fresh = entries.filter(({ index }) => index > this.lastIndex)
     if (fresh.length === 0) return
-    if (fresh[0]!.index !== this.#lastIndex + 1) throw this.#gap(fresh[0]!.index)
-    this.#lastIndex = last.index
-    this.live.add(last.index, bytes)
+    if (fresh[0]!.index !== this.lastIndex + 1) throw this.#gap(fresh[0]!.index)
+    this.#parts.continuity.position = { index: last.index, leadership, checksum: checksumOf(batch) }
+    this.live.add(last.index, batch.length)
     this.#parts.onEntries(fresh)
   }
 
   #gap(found: number): CodecError {
-    return new CodecError(`the log in etcd has no entry ${this.#lastIndex + 1}, but has entry ${found}`)
+    return new CodecError(`the log in etcd has no entry ${this.lastIndex + 1}, but has entry ${found}`)
   }
 }

@@ -1,8 +1,10 @@
 import { sleep, toError } from '../base/index.ts'
 import { type Entry, EntryKind, type LogIndex, type Term } from '../raft/index.ts'
 import { GrpcError } from './grpc-error.ts'
+import { extendHistory, type History } from './history.ts'
 import type { Keys } from './keys.ts'
 import { type Leadership, LeadershipOverError } from './leadership.ts'
+import type { Operation } from './messages.ts'
 import type { EtcdLogOptions } from './options.ts'
 import { encodeBatch, type Head, PAYLOAD_OVERHEAD_BYTES } from './values.ts'
 
@@ -23,8 +25,9 @@ export interface LogWriterParts extends Pick<EtcdLogOptions, 'clock' | 'later' |
   /** The end of the log when this coordinator became the leader. Since then only this writer appends. */
   readonly head: Head
   readonly headRevision: number
+  readonly history: History
   /** The entries are in the log, on the disks of a majority of etcd's members. */
-  readonly onCommitted: (entries: readonly Entry[], bytes: number) => void
+  readonly onCommitted: (entries: readonly Entry[], batch: Buffer) => void
   readonly onSpace: (isFull: boolean) => void
 }
 
@@ -36,6 +39,8 @@ export class LogWriter {
   readonly #parts: LogWriterParts
   #head: Head
   #headRevision: number
+  /** What the first append of the leadership also writes. */
+  #withFirst: Operation[]
   #waiting: Uint8Array[] = []
   #waitingBytes = 0
   #batchBytesMax = BATCH_BYTES_MAX
@@ -46,6 +51,8 @@ export class LogWriter {
     this.#parts = parts
     this.#head = parts.head
     this.#headRevision = parts.headRevision
+    const history = extendHistory(parts.history, parts.head.index + 1, parts.leadership.id)
+    this.#withFirst = [{ kind: 'put', key: parts.keys.history, value: JSON.stringify(history) }]
   }
 
   get waitingBytes(): number {
@@ -65,9 +72,20 @@ export class LogWriter {
     return true
   }
 
+  /** Appends the leadership's first payload, atomically with `operation`. Also resolves if the leadership ends. */
+  async appendFirst(payload: Uint8Array, operation: Operation): Promise<void> {
+    this.#withFirst.push(operation)
+    this.add(payload)
+    await this.#whenIdle()
+  }
+
   /** Takes nothing more, and resolves when everything that was accepted is in the log, or the leadership is over. */
   async drain(): Promise<void> {
     this.#isDraining = true
+    await this.#whenIdle()
+  }
+
+  async #whenIdle(): Promise<void> {
     while (this.#isRunning && !this.#parts.leadership.isOver) await sleep(this.#parts.clock, DRAIN_POLL_MS)
   }
 
@@ -93,13 +111,14 @@ export class LogWriter {
     const { leadership, keys, clock, onCommitted, onSpace, onWritten } = this.#parts
     const { term } = leadership
     const firstIndex = this.#head.index + 1
-    const head: Head = { index: this.#head.index + payloads.length, term }
+    const head: Head = { index: this.#head.index + payloads.length, term, leadership: leadership.id }
     const value = encodeBatch(firstIndex, term, payloads)
-    const batch = { kind: 'put', key: keys.batch(head.index), value } as const
+    const puts: Operation[] = [...this.#withFirst, { kind: 'put', key: keys.batch(head.index), value }]
     const sentAtMs = clock.monotonicMs()
-    this.#headRevision = await leadership.replace(keys.head, this.#headRevision, JSON.stringify(head), [batch])
+    this.#headRevision = await leadership.replace(keys.head, this.#headRevision, JSON.stringify(head), puts)
     onWritten?.(clock.monotonicMs() - sentAtMs)
     this.#head = head
+    this.#withFirst = []
     this.#waiting = this.#waiting.slice(payloads.length)
     for (const payload of payloads) this.#waitingBytes -= payload.length
     onSpace(false)
@@ -110,7 +129,7 @@ export class LogWriter {
         kind: EntryKind.command,
         data,
       })),
-      value.length,
+      value,
     )
   }
 

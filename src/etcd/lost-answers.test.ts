@@ -131,13 +131,14 @@ test.skipIf(etcdObstacle !== undefined)(
     const recorder = new Recorder()
     const { transact } = EtcdClient.prototype
     const looked = deferred()
+    let looks = 0
     onTestFinished(() => void vi.restoreAllMocks())
     onTestFinished(() => log.close())
     vi.spyOn(EtcdClient.prototype, 'transact').mockImplementation(async function (this: EtcdClient, transaction) {
       const { kind, key } = transaction.success[0]!
       if (kind === 'put' && key === keys.leader) await looked.promise
       const result = await transact.call(this, transaction)
-      if (key !== keys.nodes.key) return result
+      if (key !== keys.nodes.key || looks++ > 0) return result
       looked.resolve()
       await eventually('it has led', () => recorder.terms.length > 0)
       return result

@@ -11,12 +11,11 @@ export interface KeyValue {
   readonly modRevision: number
 }
 
-/** A condition of a transaction. A key that does not exist has the revisions 0. */
-export interface Compare {
-  readonly key: string
-  readonly target: 'createRevision' | 'modRevision'
-  readonly equals: number
-}
+/** A condition of a transaction. A key that does not exist has the revisions 0, and equals no value. */
+export type Compare =
+  | { readonly key: string; readonly target: 'createRevision' | 'modRevision'; readonly equals: number }
+  | { readonly key: string; readonly target: 'modRevision'; readonly atLeast: number }
+  | { readonly key: string; readonly target: 'value'; readonly equals: Uint8Array | string }
 
 export type Operation =
   | {
@@ -30,6 +29,8 @@ export type Operation =
     }
   | { readonly kind: 'put'; readonly key: string; readonly value: Uint8Array | string; readonly lease?: number }
   | { readonly kind: 'delete'; readonly key: string; readonly end?: string }
+
+export type Range = Extract<Operation, { kind: 'range' }>
 
 /** A transaction of etcd: all comparisons and operations happen at one revision. */
 export interface Transaction {
@@ -53,17 +54,26 @@ export interface TransactionResult {
   readonly results: readonly OperationResult[]
 }
 
-const COMPARE_TARGETS = { createRevision: { target: 1, field: 5 }, modRevision: { target: 2, field: 6 } } as const
+const COMPARE_TARGETS = {
+  createRevision: { target: 1, field: 5 },
+  modRevision: { target: 2, field: 6 },
+  value: { target: 3, field: 7 },
+} as const
+const COMPARE_GREATER = 1
 
 export function encodeTransaction({ compare = [], success, failure = [] }: Transaction): Buffer {
   const writer = new ProtoWriter()
-  for (const { key, target, equals } of compare) {
-    const { target: number, field } = COMPARE_TARGETS[target]
-    writer.message(1, new ProtoWriter().int(2, number).bytes(3, key).int(field, equals))
-  }
+  for (const condition of compare) writer.message(1, encodeCompare(condition))
   for (const operation of success) writer.message(2, encodeOperation(operation))
   for (const operation of failure) writer.message(3, encodeOperation(operation))
   return writer.finish()
+}
+
+function encodeCompare(compare: Compare): ProtoWriter {
+  const { target, field } = COMPARE_TARGETS[compare.target]
+  const body = new ProtoWriter().int(2, target).bytes(3, compare.key)
+  if ('atLeast' in compare) return body.int(1, COMPARE_GREATER).int(field, compare.atLeast - 1)
+  return compare.target === 'value' ? body.bytes(field, compare.equals) : body.int(field, compare.equals)
 }
 
 function encodeOperation(operation: Operation): ProtoWriter {

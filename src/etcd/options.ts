@@ -29,6 +29,8 @@ export interface EtcdLogOptions extends EtcdPlace {
   readonly later: (task: () => void) => void
   readonly randomFill: (bytes: Uint8Array) => void
   readonly logger: Logger
+  /** Makes the entry that sets the guard after a rollback of the log. */
+  readonly guardPayload: (reason: string) => Uint8Array
   /** Hears how long etcd took for each append. */
   readonly onWritten?: ((durationMs: number) => void) | undefined
   /** Called once, when this coordinator cannot continue. End the process. */

@@ -1,5 +1,6 @@
 import { type Clock, sleep, type Timer } from '../base/index.ts'
 import type { EtcdClient } from './client.ts'
+import type { Continuity } from './continuity.ts'
 import type { Keys } from './keys.ts'
 import type { KeyValue } from './messages.ts'
 import { type RunningNode, readNode } from './values.ts'
@@ -13,6 +14,7 @@ const MARGIN = 0.1
 
 interface SessionParts {
   readonly client: EtcdClient
+  readonly continuity: Continuity
   readonly keys: Keys
   readonly clock: Clock
   readonly self: RunningNode
@@ -88,7 +90,7 @@ export class Session {
         if (this.#lease !== lease) return
         if (left <= 0) return this.#lose('etcd ended it')
         this.#extend(sentAtMs, left)
-        await this.#look(lease)
+        await this.look()
         pauseMs = periodMs
       } catch {
         pauseMs = RETRY_MS
@@ -96,21 +98,16 @@ export class Session {
     }
   }
 
-  /** Reads who runs and who leads. */
-  async #look(lease: number): Promise<void> {
-    const { client, keys, self, onTwin, onLeader } = this.#parts
-    const { key, end } = keys.nodes
-    const { results, revision } = await client.transact({
-      success: [
-        { kind: 'range', key, end },
-        { kind: 'range', key: keys.leader },
-      ],
-    })
-    if (this.#lease !== lease) return
+  /** Reads who runs and who leads. This is also the periodic check of the log's continuity. @throws as `Continuity.read` */
+  async look(): Promise<void> {
+    const { continuity, keys, self, onTwin, onLeader } = this.#parts
+    const lease = this.#lease
+    const { results, revision, leader } = await continuity.read([{ kind: 'range', ...keys.nodes }])
+    if (lease === undefined || this.#lease !== lease) return
     this.#nodes = (results[0]?.keyValues ?? []).map(({ value }) => readNode(value))
     const twin = this.#nodes.find(({ node, run }) => node === self.node && run !== self.run)
     if (twin !== undefined) onTwin(twin)
-    onLeader(results[1]?.keyValues[0], revision)
+    onLeader(leader, revision)
   }
 
   #extend(sentAtMs: number, seconds: number): void {

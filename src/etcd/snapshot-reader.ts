@@ -1,30 +1,32 @@
 import { CodecError } from '../base/index.ts'
 import { SnapshotParser } from '../replica/index.ts'
-import type { EtcdClient } from './client.ts'
 import type { Keys } from './keys.ts'
+import type { KeyValue } from './messages.ts'
 import type { SnapshotPlace } from './values.ts'
 
 /** Pieces read in one request; each has at most a few hundred KiB. */
 const PAGE_KEYS = 8
 
+/** Reads at most `limit` keys from `key` to before `end`. Every call reads the same revision of etcd. */
+export type ReadPage = (key: string, end: string, limit: number) => Promise<readonly KeyValue[]>
+
 /**
- * Reads a snapshot as it was at a revision of etcd, so it is whole even if the leader replaces it meanwhile.
+ * Reads a snapshot as it was at one revision of etcd, so it is whole even if the leader replaces it meanwhile.
  *
  * @param add takes the checked content, piece by piece
  * @throws CodecError for a damaged snapshot, GrpcError
  */
 export async function readSnapshot(
-  client: EtcdClient,
+  readPage: ReadPage,
   keys: Keys,
   { name, index, pieces }: SnapshotPlace,
-  revision: number,
   add: (content: Buffer) => void,
 ): Promise<void> {
   const parser = new SnapshotParser(add)
   const { end } = keys.pieces(name)
   for (let number = 0; number < pieces; ) {
     const key = keys.piece(name, number)
-    const found = await client.readPage({ kind: 'range', key, end, limit: PAGE_KEYS, revision })
+    const found = await readPage(key, end, PAGE_KEYS)
     if (found.length === 0) break
     for (const { value } of found) parser.push(value)
     number += found.length

@@ -95,7 +95,7 @@ export class SnapshotTaker {
     try {
       for (let piece = await stream.next(); piece !== undefined; piece = await stream.next()) {
         const key = keys.piece(name, pieces)
-        await leadership.write({ success: [{ kind: 'put', key, value: piece }] })
+        await leadership.write([{ kind: 'put', key, value: piece }])
         pieces++
         bytes += piece.length
       }
@@ -111,11 +111,11 @@ export class SnapshotTaker {
     const remove = (key: string, end: string): Operation => ({ kind: 'delete', key, end })
     for (let at = previousIndex; at < index; at += DELETED_ENTRIES_MAX) {
       const end = keys.batch(Math.min(at + DELETED_ENTRIES_MAX, index) + 1)
-      await leadership.write({ success: [remove(keys.batch(0), end)] })
+      await leadership.write([remove(keys.batch(0), end)])
     }
     const { key, end } = keys.allPieces
     const kept = keys.pieces(name)
-    await leadership.write({ success: [remove(key, kept.key), remove(kept.end, end)] })
+    await leadership.write([remove(key, kept.key), remove(kept.end, end)])
   }
 
   async #compact(revision: number): Promise<void> {

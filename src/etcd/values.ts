@@ -27,6 +27,8 @@ export function newIdentity(
 export interface Head {
   readonly index: number
   readonly term: number
+  /** The id of the leadership that appended last. Earlier releases and `restoreIntoEtcd` write none. */
+  readonly leadership?: number
 }
 
 export interface Leader {
@@ -34,10 +36,17 @@ export interface Leader {
   readonly address: string
 }
 
+/** The value of the leader's key. */
+export interface Candidate extends Leader {
+  /** A random id; see history.ts. */
+  readonly leadership: number
+}
+
 /** A leader and its key. */
 export interface KnownLeader extends Leader {
   /** The revision at which it became the leader. */
   readonly createRevision: number
+  readonly leadership?: number
 }
 
 /** A running coordinator. */
@@ -58,18 +67,22 @@ export interface SnapshotPlace {
 
 export const EMPTY_HEAD: Head = { index: 0, term: 0 }
 
+/** @throws CodecError */
+export function readJson(value: Buffer): unknown {
+  try {
+    return JSON.parse(value.toString())
+  } catch (cause) {
+    throw new CodecError('a value of the log in etcd is not JSON', { cause })
+  }
+}
+
 /** @throws CodecError for anything but a JSON object with these numbers and texts */
 export function readValue<T extends object>(
   value: Buffer,
   numbers: readonly (keyof T)[],
   texts: readonly (keyof T)[],
 ): T {
-  let found: Partial<Record<keyof T, unknown>>
-  try {
-    found = JSON.parse(value.toString())
-  } catch (cause) {
-    throw new CodecError('a value of the log in etcd is not JSON', { cause })
-  }
+  const found = readJson(value) as Partial<Record<keyof T, unknown>> | null
   const isValid =
     numbers.every((key) => Number.isSafeInteger(found?.[key])) && texts.every((key) => typeof found?.[key] === 'string')
   if (!isValid) throw new CodecError(`a value of the log in etcd lacks a field: ${value.toString().slice(0, 200)}`)
@@ -117,6 +130,11 @@ export function encodeBatch(firstIndex: number, term: number, payloads: readonly
   for (const payload of payloads) writer.bytes(payload)
   writer.u32(crc32(writer.finish()))
   return writer.finish()
+}
+
+/** The crc that ends a batch. */
+export function checksumOf(batch: Buffer): number {
+  return batch.readUInt32BE(batch.length - 4)
 }
 
 /** The bytes that a payload needs in a batch besides its own. */

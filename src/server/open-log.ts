@@ -28,6 +28,7 @@ export async function openLog(config: ServerConfig, seams: ChosenSeams, given: G
       fleetTls: given.tls,
       randomFill: seams.randomFill,
       logger: given.logger,
+      guardPayload: guard,
       onFatal: given.onFatal,
       onWritten: seams.logWritten,
     })
