@@ -148,6 +148,31 @@ describe.skipIf(etcdObstacle !== undefined)('after etcd was restored', () => {
     expect(follower.recorder.applied.filter((payload) => payload.startsWith('other'))).toEqual([])
   })
 
+  test.each([
+    ['entries', 0],
+    ['pieces', 1],
+  ])('a leader completes no snapshot whose %s were lost', async (_, piecesBefore) => {
+    const original = await startEtcd()
+    const proxy = await startProxy(original)
+    const leader = await lead(proxy, ['shared'], { snapshotBatches: 2 })
+    let restored = piecesBefore === 0 ? await original.copy() : undefined
+    const switched = deferred()
+    let writes = 0
+    vi.spyOn(EtcdClient.prototype, 'transact').mockImplementation(async function (this: EtcdClient, request) {
+      if (request.success[0]!.key.startsWith(keys.snapshot)) {
+        const before = writes++
+        if (before === 0) restored ??= await original.copy()
+        if (before === piecesBefore) switched.resolve(proxy.switchTo(restored))
+      }
+      return await transact.call(this, request)
+    })
+    await leader.append('second')
+    await switched.promise
+    await eventually('it stops leading', () => leader.failure !== undefined || leader.recorder.followed.length > 1)
+    expect(await readKey(restored!, keys.snapshot)).toBeUndefined()
+    expect(await readKey(restored!, keys.batch(1))).toBeDefined()
+  })
+
   test('a follower notices other entries from a leader of the previous release', async () => {
     const { original, restored, proxy } = await fork()
     await appendAsOldRelease(original, 'first')

@@ -2,7 +2,7 @@ import { type Clock, deferred, sleep } from '../base/index.ts'
 import type { EtcdClient } from './client.ts'
 import { GrpcError } from './grpc-error.ts'
 import type { Keys } from './keys.ts'
-import type { KeyValue, Operation, Transaction, TransactionResult } from './messages.ts'
+import type { Compare, KeyValue, Operation, Transaction, TransactionResult } from './messages.ts'
 import type { Candidate } from './values.ts'
 
 /** The pause before a write without an answer is repeated. */
@@ -26,6 +26,8 @@ interface LeadershipParts {
  *
  * Every write of a leader goes through this class, which adds the fence: etcd carries the write out only while the leader's
  * key is the one that this coordinator created. So a coordinator whose lease expired unnoticed can change nothing.
+ *
+ * A restored etcd may contain that key again, without this leader's later writes. So the fence also requires those.
  */
 export class Leadership {
   readonly term: number
@@ -33,6 +35,8 @@ export class Leadership {
   readonly id: number
   readonly #parts: LeadershipParts
   readonly #keyValue: string
+  /** Appends and snapshots are two sequences of writes. This holds the last confirmed put of each. */
+  readonly #lastPuts = new Map<'append' | 'snapshot', Compare>()
   readonly #end = deferred<string>()
   /** Resolves with the reason when the leadership ends. */
   readonly ended = this.#end.promise
@@ -78,10 +82,10 @@ export class Leadership {
       success: [...before, { kind: 'put', key, value }],
       failure: [{ kind: 'range', key }],
     })
-    if (result.succeeded) return result.revision
+    if (result.succeeded) return this.#notePut(key, result.revision)
     const found = result.results[0]?.keyValues[0]
     // An earlier attempt arrived.
-    if (found?.value.toString() === value) return found.modRevision
+    if (found?.value.toString() === value) return this.#notePut(key, found.modRevision)
     this.end(`${key} in etcd is not what this leader wrote`)
     throw new LeadershipOverError(`another program wrote ${key}`)
   }
@@ -92,7 +96,12 @@ export class Leadership {
    * @throws LeadershipOverError, and GrpcError when etcd refuses them
    */
   async write(operations: readonly Operation[]): Promise<void> {
-    await this.#transact({ success: operations })
+    const { succeeded, revision } = await this.#transact({ success: operations })
+    if (!succeeded) {
+      this.end('etcd lost one of its writes')
+      throw new LeadershipOverError('etcd lost a write of this leader')
+    }
+    for (const { kind, key } of operations) if (kind === 'put') this.#notePut(key, revision)
   }
 
   /**
@@ -109,7 +118,7 @@ export class Leadership {
         const result = await client.transact({
           compare: [
             { key: keys.leader, target: 'value', equals: this.#keyValue },
-
+            ...this.#lastPuts.values(),
             ...compare,
           ],
           success,
@@ -130,5 +139,11 @@ export class Leadership {
 
   #isOwn(key: KeyValue | undefined): boolean {
     return key?.value.toString() === this.#keyValue
+  }
+
+  #notePut(key: string, revision: number): number {
+    const sequence = key === this.#parts.keys.head ? 'append' : 'snapshot'
+    this.#lastPuts.set(sequence, { key, target: 'modRevision', atLeast: revision })
+    return revision
   }
 }
