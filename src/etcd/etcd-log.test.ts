@@ -3,7 +3,10 @@ import { type Clock, type NodeId, systemClock } from '../base/index.ts'
 import { decisionLogContract, type LogGroup } from '../replica/decision-log.contract.ts'
 import { Recorder } from '../replica/recorder.support.ts'
 import { eventually } from '../replica/replica-group.support.ts'
-import { etcdObstacle, openLog, SHORT_LEASE, SharedEtcd } from './etcd-group.support.ts'
+import { PROTOCOL_MINOR } from '../transport/index.ts'
+import { etcdObstacle, openClient, openLog, SHORT_LEASE, SharedEtcd } from './etcd-group.support.ts'
+import { Keys } from './keys.ts'
+import type { Operation } from './messages.ts'
 
 const etcd = new SharedEtcd()
 afterAll(() => etcd.stop())
@@ -53,3 +56,35 @@ test.skipIf(etcdObstacle !== undefined)(
     await expect(first.transferLeadership()).rejects.toMatchObject({ code: 'NOT_LEADER' })
   },
 )
+
+test.skipIf(etcdObstacle !== undefined)('a new leader knows the protocol versions of the others', async () => {
+  const { endpoints } = await etcd.get()
+  const keys = new Keys(etcd.newPrefix())
+  const client = openClient({ endpoints })
+  const register = (node: number, more = {}): Operation => {
+    const value = JSON.stringify({ node, address: '127.0.0.1:9', run: 1, ...more })
+    return { kind: 'put', key: keys.node(node), value }
+  }
+  await client.transact({ success: [register(2), register(7, { protocolMinor: 9 })] })
+  const log = openLog(1, { endpoints, prefix: keys.prefix })
+  onTestFinished(() => log.close())
+  const recorder = new Recorder()
+  let atLeading: readonly (number | undefined)[] = []
+  recorder.leading = () => {
+    atLeading = log.memberMinors()
+  }
+  await log.start(recorder)
+  // Node 2 is of an earlier release, node 3 is listed and never ran, node 7 runs and is not listed.
+  await expect.poll(() => atLeading).toEqual([4, undefined, 9])
+  const stop = (key: string): Operation => ({ kind: 'delete', key })
+  const { results } = await client.transact({
+    success: [
+      { kind: 'range', key: keys.node(1) },
+      register(3, { protocolMinor: 8 }),
+      ...[keys.node(2), keys.node(7), keys.leader].map(stop),
+    ],
+  })
+  expect(JSON.parse(`${results[0]!.keyValues[0]!.value}`)).toMatchObject({ protocolMinor: PROTOCOL_MINOR })
+  log.propose(Buffer.from('ends the leadership'))
+  await expect.poll(() => atLeading).toEqual([4, 8])
+})

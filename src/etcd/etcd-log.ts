@@ -91,7 +91,7 @@ export class EtcdLog implements FleetLog {
       ...store,
       continuity: this.#continuity,
       clock,
-      self: { node: nodeId, address, run: randomName(options) },
+      self: { node: nodeId, address, run: randomName(options), protocolMinor: PROTOCOL_MINOR },
       ttlSeconds: options.leaseSeconds,
       drawLease: () => randomName(options),
       onLost: (why) => this.#interrupt(`its lease is lost: ${why}`),
@@ -189,8 +189,13 @@ export class EtcdLog implements FleetLog {
     return PROTOCOL_MINOR
   }
 
+  /**
+   * The protocol's minor version of each other coordinator that runs or is listed in `members`. For one that is not
+   * running, the last one that this process saw, if any. It is read when a leadership begins, and with each lease renewal.
+   */
   memberMinors(): readonly (number | undefined)[] {
-    return []
+    const peers = [...addressesOf(this.#facts()).keys()].filter((node) => node !== this.#options.nodeId)
+    return peers.map((node) => this.#session.minorOf(node))
   }
 
   identity(): NodeIdentity {
@@ -371,6 +376,7 @@ export class EtcdLog implements FleetLog {
     this.#isFull = false
     try {
       if (mark?.guardedAtMs === 0) await guardRollback(office, this.#keys, mark, this.#options)
+      // `memberMinors` must be up to date before anything is decided.
       await this.#session.look()
       if (!leadership.isOver) {
         this.#leader = nodeId

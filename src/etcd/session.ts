@@ -1,4 +1,4 @@
-import { type Clock, sleep, type Timer } from '../base/index.ts'
+import { type Clock, type NodeId, sleep, type Timer } from '../base/index.ts'
 import type { EtcdClient } from './client.ts'
 import type { Continuity } from './continuity.ts'
 import type { Keys } from './keys.ts'
@@ -41,6 +41,9 @@ export class Session {
   #endsAtMs = 0
   #expiry: Timer | undefined
   #nodes: readonly RunningNode[] = []
+  readonly #minors = new Map<NodeId, number>()
+  /** The revision at which `#nodes` was read. */
+  #nodesRevision = 0
 
   constructor(parts: SessionParts) {
     this.#parts = parts
@@ -54,6 +57,11 @@ export class Session {
   /** The coordinators that ran a moment ago. */
   get nodes(): readonly RunningNode[] {
     return this.#nodes
+  }
+
+  /** The `PROTOCOL_MINOR` with which this session last saw a coordinator run. */
+  minorOf(node: NodeId): number | undefined {
+    return this.#minors.get(node)
   }
 
   /** Makes sure that there is a lease. @throws GrpcError */
@@ -103,8 +111,10 @@ export class Session {
     const { continuity, keys, self, onTwin, onLeader } = this.#parts
     const lease = this.#lease
     const { results, revision, leader } = await continuity.read([{ kind: 'range', ...keys.nodes }])
-    if (lease === undefined || this.#lease !== lease) return
+    if (lease === undefined || this.#lease !== lease || revision < this.#nodesRevision) return
+    this.#nodesRevision = revision
     this.#nodes = (results[0]?.keyValues ?? []).map(({ value }) => readNode(value))
+    for (const { node, protocolMinor } of this.#nodes) this.#minors.set(node, protocolMinor)
     const twin = this.#nodes.find(({ node, run }) => node === self.node && run !== self.run)
     if (twin !== undefined) onTwin(twin)
     onLeader(leader, revision)

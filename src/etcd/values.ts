@@ -53,6 +53,8 @@ export interface KnownLeader extends Leader {
 export interface RunningNode extends Leader {
   /** Distinguishes two processes with the same id. */
   readonly run: number
+  /** The `PROTOCOL_MINOR` of its release. */
+  readonly protocolMinor: number
 }
 
 export interface SnapshotPlace {
@@ -102,9 +104,13 @@ export function readLeader({ value, createRevision }: KeyValue): KnownLeader {
   return { ...leader, node: parseNodeId(leader.node), createRevision }
 }
 
+/** Releases that do not publish their `PROTOCOL_MINOR` have this one. */
+const UNPUBLISHED_MINOR = 4
+
 export function readNode(value: Buffer): RunningNode {
   const node = readValue<RunningNode>(value, ['node', 'run'], ['address'])
-  return { ...node, node: parseNodeId(node.node) }
+  const protocolMinor = Number.isSafeInteger(node.protocolMinor) ? node.protocolMinor : UNPUBLISHED_MINOR
+  return { ...node, node: parseNodeId(node.node), protocolMinor }
 }
 
 export function readSnapshotPlace(value: Buffer): SnapshotPlace {
