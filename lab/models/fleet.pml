@@ -117,7 +117,6 @@ inline ledger() {
 
 #define IS_NEXT       (me == logCount && me < (THREE_LOGS -> 3 : 2))
 #define EXISTS(l)     (LIVE(l) || log[l].status == backup)
-#define SAME_LIVE(l)  (LIVE(l) && log[l].id == L.id)
 
 /* Assumption: no raw copy is taken while the log could still decide the transaction. */
 #define UNDECIDED(l) \
@@ -159,13 +158,19 @@ inline fate() {
        L.id = (FIXED_LOG_ID -> 0 : me);
        L.predates = JUDGED_BY_TIME && (!LOOKS_BEGUN || NO_CREATION_TIME)
      }
-  /* Assumption: the original never runs again. The guard does not cover txids behind the backup's watermark. */
+  /* The original may still run. A txid behind the backup's watermark is not guarded, and keeps its claim. */
   :: d_step {
-       L.status == backup && (RESTORE_BESIDE_ORIGINAL || !ANY_LOG(SAME_LIVE)) ->
+       L.status == backup ->
        printf("log %d: is restored, with a guard\n", me);
        L.status = live;
        if :: L.commitProposed -> applyDecision(L.commitProposed, committed, false) :: else fi;
        if :: L.abortProposed -> applyDecision(L.abortProposed, aborted, false) :: else fi;
+       if :: !RESTORE_KEEPS_LOG_ID -> L.id = me :: else fi;
+       if
+       :: RESTORE_KEEPS_CLAIMS
+       :: !RESTORE_KEEPS_CLAIMS && L.watermark && L.from <= txidTime -> L.before = (L.before > txidTime -> txidTime + 1 : L.before)
+       :: else -> L.from = 0; L.before = 0
+       fi;
        L.guard = (LOOKS_BEGUN && !L.watermark -> guarded : L.guard)
      }
   :: d_step {

@@ -35,6 +35,8 @@
 #define COMMIT_LIFTED                     (variant == 31)
 #define ABORT_LIFTED                      (variant == 32)
 #define FORGOTTEN_LIFTED                  (variant == 33)
+#define RESTORE_KEEPS_CLAIMS              (variant == 34)
+#define RESTORE_KEEPS_LOG_ID              (variant == 35)
 
 /* The scenario: what may happen. */
 #define LEGACY                   (scenario & 1)     /* the txid has no marker, and its client makes no claims */
@@ -52,8 +54,7 @@
 #define LEGACY_BESIDE_OLDER_LOG  (scenario & 2048)
 #define LEGACY_BEFORE_FIRST_LOG  (scenario & 4096)
 #define CLOCK_AHEAD              (scenario & 8192)
-#define RESTORE_BESIDE_ORIGINAL  (scenario & 16384)
-#define UNCOMMITTED_TAIL         (scenario & 32768)
+#define UNCOMMITTED_TAIL         (scenario & 16384)
 
 /* The assertions that a search checks. */
 #define CHECK_P1                 (checked & 1)

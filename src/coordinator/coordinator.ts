@@ -225,9 +225,10 @@ export class Coordinator {
     return this.#ledger.answer(txid)
   }
 
-  /** Whether `txid` was begun against another log, as far as this node has applied its own (P9). */
+  /** Whether `txid` was begun against another log, as far as this node has applied its own (P9). False if a guard explains it. */
   isForeign(txid: Txid): boolean {
-    return this.#ledger.isForeign(txid)
+    const ledger = this.#ledger
+    return ledger.isForeign(txid) && !ledger.isGuarded(txid) && !ledger.isLost(txid)
   }
 
   /** Whether the decision may be in another log, or in a lost part of this one. Then only an operator may end the branches. */

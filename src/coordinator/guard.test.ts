@@ -55,6 +55,13 @@ test('P8: a caller that asks about such a transaction hears that its outcome is 
   expect(bench.kinds()).toEqual(['guard'])
 })
 
+test('P1: once the guard is lifted, a request to abort is refused, because an earlier commit may have been granted', async () => {
+  const { bench } = await guarded({ kind: 'guard', beforeMs: 0, reason: 'lifted' })
+  const answer = bench.abort(newTxid())
+  await settle()
+  expect([answer.word, bench.kinds()]).toEqual(['refused TXN_FOREIGN', ['guard', 'guard']])
+})
+
 test('transactions that were made after the loss are decided as ever', async () => {
   const { bench, flights } = await guarded()
   const answer = bench.commit(newTxid(GAP_MS), LOCAL)

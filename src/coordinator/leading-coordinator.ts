@@ -219,7 +219,9 @@ export class LeadingCoordinator {
     }
     const known = ledger.answer(txid)
     if (known.kind !== 'unknown') return { kind: 'outcome', outcome: known }
-    if (!settle || isForeign || (!isOrdered && (isLost || running.has(txid)))) {
+    // An operator may abort a transaction of a lifted guard this way, but an orphan only branch by branch.
+    const mayAbort = isOrdered ? isLost || !isForeign : !isLost && !isForeign && !running.has(txid)
+    if (!settle || !mayAbort) {
       this.#readLinearizably(txid, reply)
       return undefined
     }

@@ -1,4 +1,5 @@
 import { isGuarded } from './knowledge.ts'
+import { disown } from './ownership.ts'
 import type { LedgerState } from './state.ts'
 import type { LedgerEffect } from './types.ts'
 
@@ -18,6 +19,7 @@ import type { LedgerEffect } from './types.ts'
 export function applyGuard(state: LedgerState, beforeMs: number, effects: LedgerEffect[]): void {
   const { guard } = state
   if (beforeMs > 0) {
+    disown(state, beforeMs)
     const fromMs = guard?.fromMs ?? state.watermarkMs
     const widest = Math.max(guard?.beforeMs ?? 0, beforeMs)
     // Older transactions than the watermark are not affected by the loss.

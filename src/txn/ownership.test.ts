@@ -64,6 +64,16 @@ test('P9: behind the watermark a foreign transaction is unknown, because forgott
   ])
 })
 
+test('P9: a restored log has a new id, and gives up the claims of all that may have been running, whatever its clock says', () => {
+  const before = [NEW, claim(0, 300), claim(250, 900, 7 as IssuerId), { kind: 'watermark', beforeMs: T + 200 } as const]
+  const [first, second] = [1, 2].map((ms) =>
+    ledgerOf([...before, { kind: 'guard', beforeMs: T + ms, reason: 'restored' }]),
+  )
+  expect(owned(first!, [0, 199, 200, 299])).toEqual([0, 199])
+  expect(first!.isForeign(issued(500, 7 as IssuerId))).toBe(true)
+  expect(new Set([ledgerOf(before), first!, second!].map(({ identity }) => identity?.logId)).size).toBe(3)
+})
+
 test('a transaction with a record stays the log’s own when its claim is gone', () => {
   const txid = issued(50)
   const aborted = { kind: 'aborted', txid, reason: 'requested', participant: undefined, branches: [] } as const

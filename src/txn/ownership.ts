@@ -1,4 +1,5 @@
 import { issuerOf, type Txid, txidTimeMs } from '../base/index.ts'
+import { Hasher } from './hash.ts'
 import type { LedgerState } from './state.ts'
 import type { Claim, CommandOf, LogIdentity } from './types.ts'
 
@@ -36,6 +37,27 @@ export function applyClaim({ claims }: LedgerState, { issuer, fromMs, beforeMs }
   claims.delete(issuer)
   claims.set(issuer, claim)
   if (claims.size > CLAIMS_MAX) claims.delete(claims.keys().next().value!)
+}
+
+/**
+ * A guard says that this log was restored or recovered, and lacks a part of its history. So it becomes another log: it gets a new id, and
+ * keeps only the claims behind the watermark, whose transactions had ended. Unlike the guard, this trusts no client's clock.
+ */
+export function disown(state: LedgerState, guardMs: number): void {
+  const { identity, claims, watermarkMs } = state
+  if (identity === undefined) return
+  const hasher = new Hasher()
+  hasher.text(identity.logId)
+  hasher.number(guardMs)
+  state.identity = {
+    ...identity,
+    logId: hasher.hex(),
+    unclaimedBeforeMs: Math.min(identity.unclaimedBeforeMs, watermarkMs),
+  }
+  for (const claim of claims.values()) {
+    if (claim.fromMs >= watermarkMs) claims.delete(claim.issuer)
+    else if (claim.beforeMs > watermarkMs) claims.set(claim.issuer, { ...claim, beforeMs: watermarkMs })
+  }
 }
 
 /** Whether `txid` was begun against this log. Without an identity the log can't tell, and takes every txid for its own. */

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { MalformedIdError } from '../../src/base/index.ts'
+import { type IssuerId, issueTxid, MalformedIdError } from '../../src/base/index.ts'
 import { Concordat, TransactionAbortedError, TransactionEndedError } from '../../src/client/index.ts'
 import { Banks } from '../support/banks.support.ts'
-import { asCluster, BOTH, Decisions, newTxid, votedBranch } from '../support/decisions.support.ts'
+import { asCluster, BOTH, claim, Decisions, newTxid, votedBranch } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -62,7 +62,9 @@ test('P5: a commit for a txid older than the watermark is refused for good, what
   const fleet = await Fleet.start({ size: 1, config: { transactions: { keepMs: 1_000 } } })
   const port = fleet.port()
   const old = Date.now() - 10 * 60_000
-  const asked = newTxid(old)
+  const issuer = 7 as IssuerId
+  await claim(port, { issuer, fromMs: old - 1_000, beforeMs: old + 1 })
+  const asked = issueTxid(old, issuer, 0)
   expect(await port.inquire({ clusterId, txid: asked, settle: true }, 5_000)).toMatchObject({
     outcome: { kind: 'aborted', reason: 'presumed' },
   })
@@ -71,7 +73,7 @@ test('P5: a commit for a txid older than the watermark is refused for good, what
   expect(await port.commit({ ...request, txid: newTxid() })).toMatchObject({ outcome: { kind: 'committed' } })
   await until('the tombstone is forgotten', async () => (await fleet.outcome(asked)).kind === 'forgotten')
 
-  const neverSeen = newTxid(old - 1_000)
+  const neverSeen = issueTxid(old - 1_000, issuer, 0)
   for (const txid of [asked, neverSeen]) {
     const refused = await port.commit({ ...request, txid })
     expect(refused).toMatchObject({ kind: 'refused', code: 'TXN_TOO_OLD', retryable: false })

@@ -9,7 +9,7 @@ import { configSchema } from '../../src/server/config.ts'
 import { CoordinatorServer } from '../../src/server/index.ts'
 import { testFolder, testPool, testServers } from '../support/fixtures.support.ts'
 
-const FILES_MAX = 40
+const FILES_MAX = 42
 
 /** These send the transfer's statements and its commit request. A slow transfer also causes reports, which are not on its way. */
 const SENDERS = ['resources/postgres/pg-driver.ts', 'resources/postgres/pg-session.ts', 'client/request-table.ts']

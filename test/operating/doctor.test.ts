@@ -6,6 +6,7 @@ import { isLongRun } from '../../src/base/testing/extent.ts'
 import type { DoctorReport } from '../../src/doctor/index.ts'
 import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
 import { noMariadb } from '../support/banks.support.ts'
+import { newTxid } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat, root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -125,15 +126,15 @@ test('branches that the configured user may not end are an error', async () => {
   await admin.query('create role settler login; create role booker login')
   const booker = new pg.Client(flights.url().replace('postgres@', 'booker@'))
   await booker.connect()
-  const gid = 'cdt_test_01890a5d-ac96-774b-bcce-b302099a8057_0'
+  const url = flights.url().replace('postgres@', 'settler@')
+  const fleet = await Fleet.start({ size: 1, config: { resources: [{ name: 'flights', kind: 'postgres', url }] } })
+  const gid = `cdt_test_${newTxid()}_0`
   await booker.query(`begin; prepare transaction '${gid}'`)
   await booker.end()
   onTestFinished(async () => {
     await admin.query(`rollback prepared '${gid}'`)
     await admin.end()
   })
-  const url = flights.url().replace('postgres@', 'settler@')
-  const fleet = await Fleet.start({ size: 1, config: { resources: [{ name: 'flights', kind: 'postgres', url }] } })
   const { code, found } = await examine(fleet)
   expect(code).toBe(1)
   expect(worse(found)).toEqual(expect.arrayContaining(['error foreignOwners (database flights)']))

@@ -162,7 +162,9 @@ test.skipIf(noMariadb)('in-doubt shows what a branch in MariaDB blocks, with the
   onTestFinished(() => waiter.destroy())
   await until('the waiter is seen', async () => (await answered(fleet)).branches[0]?.sessionCount === 1)
   const human = await fleet.operator('in-doubt')
-  expect(human.stdout).toMatch(new RegExp(`^${txid} +0 +hotels +< 2 min \\d+ s +unknown +1 session, 1 table$`, 'm'))
+  expect(human.stdout).toMatch(
+    new RegExp(`^${txid} +0 +hotels +< 2 min \\d+ s +unknown \\(orphan\\) +1 session, 1 table$`, 'm'),
+  )
   expect(human.stdout).toMatch(/for a row of app\.nights/)
   expect(human.stdout).toMatch(/^hotels +mysql +1 +- +- +0 +ok$/m)
 })

@@ -366,7 +366,9 @@ test('without a decision, because its log is lost, a branch is ended only by an 
   expect((await concordat(['recover', '--data', fleet.dataOf(1), ...force])).code).toBe(0)
   fleet.start(1)
   await fleet.leader()
-  expect(await operate(fleet, 'settle', first)).toMatch(/^\S+: the decision may be lost with a part of the log/)
+  expect(await operate(fleet, 'settle', first)).toMatch(
+    /^\S+: the decision may be in another log, or in a lost part of this one/,
+  )
   for (const flag of ['--branch=0', '--against-decision']) {
     const refused = await settle(fleet, first, '--branch', '0', '--commit', flag)
     expect(refused).toMatchObject({ code: 2 })

@@ -5,6 +5,7 @@ import { isLongRun } from '../../src/base/testing/extent.ts'
 import { Concordat, service } from '../../src/client/index.ts'
 import { type KeyValueStore, kv } from '../../src/kv/index.ts'
 import { keyValueParticipant } from '../../src/participant/index.ts'
+import { newTxid } from '../support/decisions.support.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat as command } from '../support/program.support.ts'
@@ -176,7 +177,7 @@ test('a branch of before a restart does not go on as an empty one: its next call
 test('PREPARE for a branch that a restart ended is a vote to abort, at once', async () => {
   const port = fleet.port()
   const clusterId = await port.clusterId({ timeoutMs: 60_000 })
-  const txid = await concordat.transaction((tx) => tx.txid)
+  const txid = newTxid()
   const branch = {
     branch: 0 as never,
     kind: 'kv',

@@ -3,12 +3,19 @@ import { expect } from 'vitest'
 import { type BranchId, type ClusterId, makeTxid, type Txid } from '../../src/base/index.ts'
 import type { RemoteCoordinators } from '../../src/client/index.ts'
 import type { Reply } from '../../src/coordinator/index.ts'
-import type { BranchRecord } from '../../src/txn/index.ts'
+import type { BranchRecord, Claim } from '../../src/txn/index.ts'
 import type { Fleet } from './fleet.support.ts'
 
 /** A txid made now, or at another time. */
 export function newTxid(unixMs: number = Date.now()): Txid {
   return makeTxid(unixMs, randomBytes(10))
+}
+
+/** Claims txids in the fleet's log, as a client does. */
+export async function claim(port: RemoteCoordinators, span: Claim): Promise<void> {
+  const request = { clusterId: await port.clusterId({ timeoutMs: 60_000 }), ...span }
+  const { logId } = (await port.claim({ ...request, logId: undefined }, 60_000)) as { readonly logId?: string }
+  expect(await port.claim({ ...request, logId }, 60_000)).toMatchObject({ kind: 'claimed', logId: expect.any(String) })
 }
 
 /** A branch whose client voted commit, of a database that no coordinator is configured for. */
