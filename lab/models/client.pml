@@ -7,7 +7,8 @@
  * ended the transaction by an abort or by its watermark. */
 #define COVERING(start, end) (COVERS(start, end) -> CLAIM(start, end) : 0)
 #define MAY_OWN(l) (OWNS(l) || (log[l].claims & EACH_CLAIM(COVERING)))
-#define RIVAL(l) (l != me && log[l].id == L.id && MAY_OWN(l) && (LIVE(l) || log[l].watermark))
+#define RIVAL(l) \
+  (l != me && MAY_OWN(l) && (log[l].watermark -> log[l].firstId == L.firstId : LIVE(l) && log[l].id == L.id))
 #define REACHES_COPY (!claimed && !FIXED_LOG_ID && (ANY_LOG(RIVAL) || (everAborted && !L.home && L.guard == none)))
 #define MAY_OFFER(l, start, end) \
   (!LEGACY && LIVE(l) && start < end && (end < 3 || EARLIER_SPAN || TWO_LATER_SPANS) && \

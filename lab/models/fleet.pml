@@ -124,7 +124,8 @@ inline ledger() {
 
 inline copyOf(l, as) {
   logCount++;
-  L.status = as; L.id = log[l].id; L.predates = log[l].predates; L.from = log[l].from; L.before = log[l].before;
+  L.status = as; L.id = log[l].id; L.firstId = log[l].firstId;
+  L.predates = log[l].predates; L.from = log[l].from; L.before = log[l].before;
   L.record = log[l].record; L.watermark = log[l].watermark; L.guard = log[l].guard;
   L.home = log[l].home && OWNS(l)
 }
@@ -156,6 +157,7 @@ inline fate() {
        logCount++;
        L.status = live;
        L.id = (FIXED_LOG_ID -> 0 : me);
+       L.firstId = L.id;
        L.predates = JUDGED_BY_TIME && (!LOOKS_BEGUN || NO_CREATION_TIME)
      }
   /* The original may still run. A txid behind the backup's watermark is not guarded, and keeps its claim. */
@@ -169,7 +171,7 @@ inline fate() {
        if
        :: RESTORE_KEEPS_CLAIMS
        :: !RESTORE_KEEPS_CLAIMS && L.watermark && L.from <= txidTime -> L.before = (L.before > txidTime -> txidTime + 1 : L.before)
-       :: else -> L.from = 0; L.before = 0
+       :: else -> L.from = 0; L.before = 0; L.home = L.home && LEGACY
        fi;
        L.guard = (LOOKS_BEGUN && !L.watermark -> guarded : L.guard)
      }

@@ -8,6 +8,7 @@ typedef Log {
   mtype guard = none;            /* whether a guard, or a lifted one, covers the txid */
   byte claims;                   /* the set of claims sent to this log; each may be applied late, again, or never */
   unsigned id : 2;
+  unsigned firstId : 2;          /* history: its id before any restore */
   unsigned from : 2;             /* the issuer's span in the ledger: from <= time < before */
   unsigned before : 2;
   bit predates;                  /* created before the txid's time */
