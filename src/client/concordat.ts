@@ -142,6 +142,9 @@ export class Concordat {
    * Starts a coordinator inside this process, for development and small services. The log format and the guarantees are the same as in a
    * fleet, but the log is on this machine's disk only, and nothing is decided while the process is down.
    *
+   * It needs one process, and a disk that lasts and is never copied or shared. Only this directory can end the branches that a crash leaves
+   * prepared.
+   *
    * @throws InvalidOptionsError; WalLockedError when another process uses `dataDir`; other errors of the log
    * @example
    * await using concordat = await Concordat.embedded({ dataDir: './decisions', resources: [flights, hotels] })

@@ -20,11 +20,10 @@ import { UnconfiguredDatabases } from './unconfigured-databases.ts'
 
 /** Options of a coordinator inside this process. */
 export interface EmbeddedOptions extends CommonOptions {
-  /** The directory of the log; created if it is missing. Only one process may use it at a time. Never copy it. */
+  /** The directory of the log; created if it is missing. It must outlive the process, and never be copied or shared. */
   readonly dataDir: string
   /**
-   * Part of the name of this coordinator's branches in the databases. Default: a random id that is kept in `dataDir`. Coordinators that
-   * share a database server need different ids; otherwise each would abort the other's branches.
+   * Part of the name of this coordinator's branches in the databases. Default: a random id that is kept in `dataDir`.
    */
   readonly clusterId?: string
   /** All databases that transactions use. The coordinator ends the branches that an earlier run left prepared there. */

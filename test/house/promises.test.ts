@@ -17,7 +17,7 @@ test('every promise and every failure of the design page has tests, and each of 
   const missing = proofs.filter(({ file, test: name }) => !hasTest(file, name))
   expect(missing).toEqual([])
   const promises = [...design.matchAll(/^\| (P\d) \|/gm)].map(([, promise]) => promise)
-  expect(promises).toHaveLength(8)
+  expect(promises).toHaveLength(9)
   const failures = Array.from({ length: 9 }, (_, index) => `F${index + 1}`)
   expect(new Set(proofs.map(({ promise }) => promise))).toEqual(new Set([...promises, ...failures]))
 })

@@ -9,6 +9,7 @@ tests:
           series: 'concordat_oldest_in_doubt_seconds{job="trips", instance="a", participant="flights"}',
           values: 0x8 15+15x40,
         }
+      - { series: 'concordat_orphaned_branches{job="trips", instance="a", participant="hotels"}', values: 0x8 1x40 }
       - { series: 'concordat_findings_unacknowledged{job="trips", instance="a"}', values: 0x8 1x40 }
       - { series: 'concordat_participant_up{job="trips", instance="a", participant="hotels"}', values: 1x8 0x40 }
       - { series: 'concordat_prepared_slots{job="trips", instance="a", participant="flights"}', values: 10x48 }
@@ -19,6 +20,7 @@ tests:
     alert_rule_test:
       - { eval_time: 1m, alertname: ConcordatNobodyDecides, exp_alerts: [] }
       - { eval_time: 1m, alertname: ConcordatBranchInDoubt, exp_alerts: [] }
+      - { eval_time: 1m, alertname: ConcordatOrphanedBranch, exp_alerts: [] }
       - { eval_time: 1m, alertname: ConcordatHalfDone, exp_alerts: [] }
       - { eval_time: 1m, alertname: ConcordatDatabaseUnseen, exp_alerts: [] }
       - { eval_time: 1m, alertname: ConcordatPreparedSlotsRunOut, exp_alerts: [] }
@@ -38,6 +40,13 @@ tests:
             exp_annotations:
               summary: A prepared branch in flights keeps its locks for more than a minute
               description: "`concordat in-doubt` shows it, the sessions that wait for it, and what happens next."
+      - eval_time: 10m
+        alertname: ConcordatOrphanedBranch
+        exp_alerts:
+          - exp_labels: { job: trips, participant: hotels, severity: critical }
+            exp_annotations:
+              summary: A prepared branch in hotels belongs to no reachable log, and only an operator can end it
+              description: '`concordat in-doubt` shows it. Follow "Orphaned branches" in docs/incidents.md.'
       - eval_time: 10m
         alertname: ConcordatHalfDone
         exp_alerts:
