@@ -16,6 +16,7 @@ const hotels = postgres(new pg.Pool({ connectionString: process.env.HOTELS_URL }
     ConcordatModule.forRootAsync({
       // In production: useFactory: () => ({ coordinators: ['10.0.0.1:7400', …], participants: { flights, hotels } })
       useFactory: async () => ({
+        // An embedded coordinator needs one process, and a disk that lasts and is never copied or shared.
         concordat: await Concordat.embedded({ dataDir: './concordat-data', resources: [flights, hotels] }),
         participants: { flights, hotels },
       }),
