@@ -39,6 +39,17 @@ test('P9: a log neither commits nor aborts a transaction that was not claimed in
   expect(bench.kinds()).toEqual([])
 })
 
+test('a deposed leader does not call a txid foreign, because its successor may have recorded the claim', async () => {
+  const bench = await TestCoordinator.leading()
+  bench.log.held = true
+  const txid = issueTxid(bench.clock.wallMs(), ISSUER, 0)
+  const answers = [bench.commit(txid), bench.abort(txid)]
+  await settle()
+  bench.log.follow()
+  await settle()
+  expect(answers.map(({ word }) => word)).toEqual(['refused NOT_LEADER', 'refused NOT_LEADER'])
+})
+
 test('a claim is confirmed only after it was applied, and the next leader decides its transactions', async () => {
   const bench = await TestCoordinator.leading()
   bench.log.held = true

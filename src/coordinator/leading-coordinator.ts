@@ -155,7 +155,7 @@ export class LeadingCoordinator {
     if (this.#parts.ledger.isGuarded(txid)) return guardedRefusal()
     const open = this.#open.get(txid)
     if (open !== undefined) return join(open, branches, this.#telling(txid, branches, reply))
-    if (this.#claims.isForeign(txid)) return refusal('TXN_FOREIGN')
+    if (this.#claims.isForeign(txid)) return this.#refuseForeign(reply)
 
     const known = this.#parts.ledger.answer(txid)
     switch (known.kind) {
@@ -193,7 +193,7 @@ export class LeadingCoordinator {
       return undefined
     }
     // The caller may not know of an earlier commit request, which the other log or the lost part of this one has granted.
-    if (this.#claims.isForeign(txid) || this.#parts.ledger.isLost(txid)) return refusal('TXN_FOREIGN')
+    if (this.#claims.isForeign(txid) || this.#parts.ledger.isLost(txid)) return this.#refuseForeign(reply)
     const known = this.#parts.ledger.answer(txid)
     if (known.kind !== 'unknown') return this.#tellUnnamed(txid, branches, { kind: 'outcome', outcome: known })
     return this.#abortUnknown({ kind: 'aborted', txid, reason: 'requested', participant, branches }, reply)
@@ -407,6 +407,13 @@ export class LeadingCoordinator {
     open.round?.stop()
     this.#answerAll(open, answer)
     this.#checkIdle()
+  }
+
+  /** This refusal is final, so the leadership is confirmed first: a deposed leader lacks the claims of its successor. */
+  #refuseForeign(reply: ReplyTo): undefined {
+    const { log, answer } = this.#parts
+    const deposed = (): void => answer(reply, refusal('NOT_LEADER', log.status().raft.leader))
+    log.readBarrier().then(() => (this.#over ? deposed() : answer(reply, refusal('TXN_FOREIGN'))), deposed)
   }
 
   #readLinearizably(txid: Txid, reply: ReplyTo): void {
