@@ -176,6 +176,10 @@ export class ActiveTransaction implements Transaction {
     })
   }
 
+  get issuer(): Issuer | undefined {
+    return this.#parts.issuer
+  }
+
   /** Whether branches may be prepared. */
   get isClaimed(): boolean {
     return this.#parts.issuer?.isClaimed(this.txid) ?? true

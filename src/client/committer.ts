@@ -93,9 +93,9 @@ export class Committer {
   }
 
   /** Returns undefined while the cluster is unknown, because no branch can be open then. */
-  #branchesOf({ txid, branches, calls }: ActiveTransaction): TransactionBranches | undefined {
+  #branchesOf({ txid, issuer, branches, calls }: ActiveTransaction): TransactionBranches | undefined {
     const clusterId = this.#parts.clusterId()
-    return clusterId && { clusterId, txid, branches, mayBeJoined: calls?.mayBeJoined === true }
+    return clusterId && { clusterId, txid, issuer, branches, mayBeJoined: calls?.mayBeJoined === true }
   }
 
   /**

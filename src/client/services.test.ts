@@ -1,5 +1,6 @@
 import { beforeEach, expect, test } from 'vitest'
-import { parseBranchTicket } from '../base/index.ts'
+import { deferred, parseBranchTicket } from '../base/index.ts'
+import type { ClaimReply } from '../coordinator/index.ts'
 import { Concordat } from './concordat.ts'
 import { InvalidOptionsError, TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from './errors.ts'
 import { MemoryResource } from './memory-resource.support.ts'
@@ -94,6 +95,18 @@ test('when the callback throws, the coordinators are told, and they tell the ser
   expect(flights.branches[0]?.log).toEqual(['abort'])
   expect(coordinators.aborts).toMatchObject([{ branches: [{ branch: 1, kind: 'service', participant: 'payments' }] }])
   expect(coordinators.commits).toEqual([])
+})
+
+test('an abort is reported only after the claim of its txid, because the log would refuse it as foreign', async () => {
+  const claimed = deferred<ClaimReply>()
+  const claiming = Object.assign(new ScriptedCoordinators(), { claim: () => claimed.promise })
+  const client = Concordat.over(claiming)
+  const work = client.transaction({ timeoutMs: 10 }, (tx) => tx.enlist(payments))
+  expect(await failure(work)).toBeInstanceOf(TransactionAbortedError)
+  expect(claiming.aborts).toEqual([])
+  claimed.resolve({ kind: 'claimed', logId: undefined })
+  await client.close()
+  expect(claiming.aborts).toMatchObject([{ branches: [{ kind: 'service' }] }])
 })
 
 test('when a database votes abort, the service is never asked, and told', async () => {

@@ -4,6 +4,7 @@ import type { Decision } from '../txn/index.ts'
 import type { Background } from './background.ts'
 import { type Branch, type InDoubtBranch, isInDoubt } from './branches/branch.ts'
 import { DEFAULTS } from './defaults.ts'
+import type { Issuer } from './issuer.ts'
 
 /** A transaction's branches, and the cluster that decides it. */
 export interface TransactionBranches {
@@ -12,6 +13,8 @@ export interface TransactionBranches {
   readonly branches: readonly Branch[]
   /** Whether a called service may have joined without a report. Such a service asks the coordinators for the outcome. */
   readonly mayBeJoined: boolean
+  /** Claims the txid; undefined if that is not needed. */
+  readonly issuer: Issuer | undefined
 }
 
 export interface SettlerParts {
@@ -111,11 +114,14 @@ export class Settler {
     this.#coordinators.ack(txid, numbers)
   }
 
-  #reportAbort({ clusterId, txid }: TransactionBranches, left: readonly Branch[]): void {
+  #reportAbort({ clusterId, txid, issuer }: TransactionBranches, left: readonly Branch[]): void {
     const databases = left.filter(({ record }) => record.kind === 'local')
     const branches = left.map(({ record }) => record)
     const request = { clusterId, txid, participant: databases[0]?.record.participant, branches }
     this.#background.repeat({ txid, work: 'abort' }, async () => {
+      // P9: the log refuses an abort that arrives before the claim.
+      if (issuer !== undefined && (await issuer.claim(txid, DEFAULTS.outcomeTimeoutMs))?.retryable === true)
+        return false
       const reply = await this.#coordinators.abort(request, DEFAULTS.outcomeTimeoutMs)
       if (reply.kind === 'refused') {
         if (reply.retryable) return false
