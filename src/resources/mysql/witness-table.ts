@@ -1,4 +1,4 @@
-import { type ClusterId, GID_PREFIX, type Gid, txidTimeMs } from '../../base/index.ts'
+import { type ClusterId, GID_PREFIX, type Gid, parseGid, txidTimeMs } from '../../base/index.ts'
 import { ResourceMisconfiguredError } from '../errors.ts'
 import type { BranchIdentity } from '../prepared-branches.ts'
 import type { Run } from './driver.ts'
@@ -6,8 +6,8 @@ import { Errno, errnoOf, isDenied, isOutOfReach } from './errors.ts'
 
 /** The table that is used unless another one is named. */
 export const DEFAULT_TABLE = 'concordat_witness'
-/** Rows deleted by one statement: larger ones hold locks for long and swell the binary log. */
-const FORGET_ROWS_MAX = 1_000
+/** Rows deleted by one statement. Larger ones hold locks for long and swell the binary log. */
+const FORGET_ROWS_MAX = 500
 /** How long CREATE TABLE may wait for a backup, seconds. */
 const CREATE_S_MAX = 2
 
@@ -91,13 +91,18 @@ export class WitnessTable {
   }
 
   /**
-   * Those of `gids` that have no row: all of them when the table is gone, since it can be gone with its database's past. None when this
-   * user may not look.
+   * Those of `gids` that have no row, and were not forgotten: all of them when the table is gone, since it can be gone with its
+   * database's past. None when this user may not look.
    */
   async missing(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
     try {
       const there = new Set(await this.present(run, gids))
-      return gids.filter((gid) => !there.has(gid))
+      const missing = gids.filter((gid) => !there.has(gid))
+      if (missing.length === 0) return missing
+      // Another fleet with the same name may have deleted old rows, by its own watermark.
+      const { cluster } = parseGid(missing[0]!)!
+      const [horizon] = await run(`SELECT made_ms FROM ${this.#quoted} WHERE gid = '${horizonOf(cluster)}'`)
+      return missing.filter((gid) => txidTimeMs(parseGid(gid)!.txid) >= Number(horizon?.made_ms ?? 0))
     } catch (refusal) {
       if (isDenied(refusal)) return []
       if (isOutOfReach(refusal)) return gids
@@ -121,24 +126,35 @@ export class WitnessTable {
     const prefix = `${GID_PREFIX}${cluster}_`
     for (;;) {
       const rows = await run(
-        `SELECT gid, made_ms FROM ${this.#quoted} WHERE made_ms < ${beforeMs} AND LEFT(gid, ${prefix.length}) = '${prefix}' ORDER BY made_ms LIMIT ${FORGET_ROWS_MAX}`,
+        `SELECT gid, made_ms, CHARSET(gid) AS gid_charset, COLLATION(gid) AS gid_collation FROM ${this.#quoted} WHERE made_ms < ${beforeMs} AND LEFT(gid, ${prefix.length}) = '${prefix}' ORDER BY made_ms LIMIT ${FORGET_ROWS_MAX}`,
       )
       const newest = rows.at(-1)
       if (newest === undefined) return
       // First: a reader that misses a row must find out that it may have been there. No further than the rows go: `beforeMs` comes
       // from a clock, and were that ahead, later branches would have no proof.
       await this.#raiseHorizon(run, cluster, Number(newest.made_ms) + 1)
-      const gids = rows.map(({ gid }) => `'${String(gid)}'`).join(', ')
-      await run(`DELETE FROM ${this.#quoted} WHERE gid IN (${gids})`)
+      await this.#delete(run, rows)
       if (rows.length < FORGET_ROWS_MAX) return
     }
   }
 
+  /**
+   * The join looks each row up by its key. For `IN (…)` the optimizer scans a small table, and then waits for the row of any prepared
+   * branch, which the resolver can't end meanwhile.
+   */
+  async #delete(run: Run, rows: Awaited<ReturnType<Run>>): Promise<void> {
+    const table = this.#quoted
+    const old = rows.map(({ gid }) => `SELECT '${String(gid)}' AS old_gid`).join(' UNION ALL ')
+    // The key is used only for a value in its own collation.
+    const key = `CONVERT(old_gid USING ${String(rows[0]?.gid_charset)}) COLLATE '${String(rows[0]?.gid_collation)}'`
+    await run(`DELETE ${table} FROM (${old}) AS old_rows STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON gid = ${key}`)
+  }
+
   async #raiseHorizon(run: Run, cluster: ClusterId, beforeMs: number): Promise<void> {
     const name = horizonOf(cluster)
-    const known = await run(`SELECT made_ms FROM ${this.#quoted} WHERE gid = '${name}'`)
-    if (known.length === 0) await run(`INSERT INTO ${this.#quoted} (gid, made_ms) VALUES ('${name}', ${beforeMs})`)
-    else await run(`UPDATE ${this.#quoted} SET made_ms = ${beforeMs} WHERE gid = '${name}' AND made_ms < ${beforeMs}`)
+    // Several sweeps may work on one table at the same time.
+    await run(`INSERT IGNORE INTO ${this.#quoted} (gid, made_ms) VALUES ('${name}', ${beforeMs})`)
+    await run(`UPDATE ${this.#quoted} SET made_ms = ${beforeMs} WHERE gid = '${name}' AND made_ms < ${beforeMs}`)
   }
 }
 

@@ -1,6 +1,6 @@
 import promiseMysql, { type Pool } from 'mysql2/promise'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
-import { systemClock } from '../../base/index.ts'
+import { makeGid, systemClock } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../localdb/index.ts'
 import { CONTRACT_CLUSTER, newIdentity } from '../resource.contract.ts'
 import { mysql, mysqlFromUrl } from './index.ts'
@@ -89,6 +89,25 @@ eachProduct(
       await inDoubt.forgetEvidence(CONTRACT_CLUSTER, Date.now() - 1)
       await later.branch.abort()
       expect(await inDoubt.evidence(later.identity, later.token)).toBe('aborted')
+    })
+
+    test('old rows are deleted beside the locked row of an orphan, and are not missed afterwards', async () => {
+      const pool = poolOf()
+      const gids = []
+      for (let count = 0; count < 5; count++) {
+        const { branch, identity } = await prepared(pool)
+        await branch.commit()
+        gids.push(makeGid(identity.cluster, identity.txid, identity.branch))
+      }
+      const orphan = await prepared(pool)
+      onTestFinished(async () => void (await orphan.branch.abort()))
+      await admin.query('delete from concordat_witness where gid = ?', [`forgotten_${CONTRACT_CLUSTER}`])
+      // Each database of a server sweeps the tables of all.
+      const [{ inDoubt }, other] = [await coordinators(), await coordinators('root', 'elsewhere')]
+      await Promise.all(
+        [inDoubt, other.inDoubt].map((each) => each.forgetEvidence(CONTRACT_CLUSTER, Date.now() + 1_000)),
+      )
+      expect([await inDoubt.witnessed!(gids), await inDoubt.witnesses!.missing(gids, 'app.')]).toEqual([[], []])
     })
 
     test('a missing row proves nothing where it is not known which table the branch wrote to', async () => {
