@@ -1,4 +1,4 @@
-import { type Clock, sleep, waitAtMost } from '../base/index.ts'
+import { type Clock, deferred, waitAtMost } from '../base/index.ts'
 import type { Coordinator } from './coordinator.ts'
 import type { DeadlockDetector, WaitSource } from './deadlock/index.ts'
 import { refusal } from './refusals.ts'
@@ -24,13 +24,16 @@ export function localClient(
   }
   return {
     clusterId: async () => coordinator.clusterId,
-    commit: (request) => repeat<Reply>(clock, request.timeoutMs, (reply) => coordinator.commit(request, reply)),
-    abort: (request, timeoutMs) => repeat<Reply>(clock, timeoutMs, (reply) => coordinator.abort(request, reply)),
+    commit: (request) =>
+      repeat<Reply>(coordinator, clock, request.timeoutMs, (reply) => coordinator.commit(request, reply)),
+    abort: (request, timeoutMs) =>
+      repeat<Reply>(coordinator, clock, timeoutMs, (reply) => coordinator.abort(request, reply)),
     inquire: (request, timeoutMs) => {
       coordinator.running.ended(source, request.txid)
-      return repeat<Reply>(clock, timeoutMs, (reply) => coordinator.inquire(request, reply))
+      return repeat<Reply>(coordinator, clock, timeoutMs, (reply) => coordinator.inquire(request, reply))
     },
-    claim: (request, timeoutMs) => repeat<ClaimReply>(clock, timeoutMs, (reply) => coordinator.claim(request, reply)),
+    claim: (request, timeoutMs) =>
+      repeat<ClaimReply>(coordinator, clock, timeoutMs, (reply) => coordinator.claim(request, reply)),
     running: (txids) => coordinator.running.tell(source, txids),
     ack: (txid, branches) => coordinator.ack(txid, branches),
     ...(deadlocks !== undefined && {
@@ -51,6 +54,7 @@ const ANSWER_SLACK_MS = 500
 
 /** Repeats a request until its answer is final or its time is over. */
 async function repeat<Answer extends Reply | ClaimReply>(
+  coordinator: Coordinator,
   clock: Clock,
   timeoutMs: number,
   ask: (reply: (reply: Answer) => void) => void,
@@ -66,6 +70,14 @@ async function repeat<Answer extends Reply | ClaimReply>(
     isPending ||= reply.code === 'OUTCOME_PENDING'
     const again = reply.retryable && reply.code !== 'SHUTTING_DOWN' && clock.monotonicMs() + PAUSE_MS < dueMs
     if (!again) return isPending ? refusal('OUTCOME_PENDING', reply.leader) : reply
-    await sleep(clock, PAUSE_MS)
+    await pause(coordinator, clock)
   }
+}
+
+/** Ends early when the coordinator begins to lead. So the first request needs no timer, which an application's tests may have replaced. */
+async function pause(coordinator: Coordinator, clock: Clock): Promise<void> {
+  const { promise, resolve } = deferred()
+  const unobserve = coordinator.observe({ leading: () => resolve() })
+  await waitAtMost(clock, PAUSE_MS, promise)
+  unobserve()
 }
