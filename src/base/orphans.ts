@@ -29,19 +29,43 @@ export function untilOrphanMs({ txid, preparedMs, nowMs, startedMs }: Sighting):
 export interface Sibling {
   readonly branch: number
   readonly resource: string
+  /** False: a service's branch without a vote. */
+  readonly isPromised?: boolean | undefined
+}
+
+/** What the witness rows of all databases prove about a transaction. */
+export interface WitnessEvidence {
+  readonly committed: readonly Sibling[]
+  /** The databases whose rows could not be read. */
+  readonly unread: readonly string[]
 }
 
 /**
- * What is known of the other branches of an orphan's transaction, as a sentence.
+ * What is known of the other branches of an orphan's transaction, in sentences.
  *
- * @param committed undefined if the witness rows were not looked up
+ * @param open the other branches that have not ended
+ * @param witnesses undefined if the rows were not looked up
  */
-export function describeSiblings(prepared: readonly Sibling[], committed: readonly Sibling[] | undefined): string {
-  const list = (siblings: readonly Sibling[]): string =>
-    siblings.map(({ branch, resource }) => `branch ${branch} in ${resource}`).join(', ')
-  const others =
-    prepared.length === 0 ? 'No other branch of it was found prepared.' : `Also prepared: ${list(prepared)}.`
-  if (committed === undefined) return others
-  if (committed.length === 0) return `${others} No witness row proves a commit, which does not prove an abort.`
-  return `${others} The transaction was committed: a witness row proves it for ${list(committed)}.`
+export function describeSiblings(open: readonly Sibling[], witnesses: WitnessEvidence | undefined): string {
+  const prepared = open.filter(({ isPromised }) => isPromised !== false)
+  const unvoted = open.filter(({ isPromised }) => isPromised === false)
+  const sentences = [
+    prepared.length === 0 ? 'No other branch of it was found prepared.' : `Also prepared: ${list(prepared)}.`,
+  ]
+  if (unvoted.length > 0)
+    sentences.push(
+      `Without a vote: ${list(unvoted)}. So the transaction did not commit, unless it went on without that call.`,
+    )
+  if (witnesses !== undefined) sentences.push(describeWitnesses(witnesses))
+  return sentences.join(' ')
+}
+
+function describeWitnesses({ committed, unread }: WitnessEvidence): string {
+  if (committed.length > 0) return `The transaction was committed: a witness row proves it for ${list(committed)}.`
+  if (unread.length > 0) return `The witness rows of ${unread.join(', ')} could NOT be read; they may prove a commit.`
+  return 'No witness row proves a commit, which does not prove an abort.'
+}
+
+function list(siblings: readonly Sibling[]): string {
+  return siblings.map(({ branch, resource }) => `branch ${branch} in ${resource}`).join(', ')
 }

@@ -117,7 +117,7 @@ function printBranches({ branches, branchCount }: Listing): void {
       String(each.branch),
       each.resource,
       `${each.ageIsBound ? '< ' : ''}${describeMs(each.ageMs)}`,
-      `${each.decision.kind}${each.orphan ? ' (orphan)' : each.guarded ? ' (guarded)' : ''}`,
+      `${each.decision.kind}${each.orphan ? ' (orphan)' : each.guarded ? ' (guarded)' : ''}${each.isPromised === false ? ', no vote' : ''}`,
       describeHeld(each),
     ]),
   )

@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises'
 import { type Command, Option } from 'commander'
 import { type BranchId, ConcordatError, parseBranchId } from '../base/index.ts'
 import { assertMeant, type ForceAnswer, type Meant, type SettleAnswer, wordsFor } from '../server/asking/index.ts'
@@ -36,6 +37,10 @@ export class SettleCallError extends ConcordatError {
 }
 
 const NONE = { orders: [] }
+
+/** Participants ask every five seconds. */
+const PARTICIPANT_MS = 12_000
+const POLL_MS = 250
 
 /** Where reasons are stored. */
 const PLACE = 'in the replicated log'
@@ -130,10 +135,28 @@ async function force(target: Target, action: Decision, flags: SettleFlags): Prom
   const place = known.prepared.find((each) => each.branch === branch)?.resource ?? `branch ${branch}`
   await confirmWords(wordsFor(action, place, known.forcing[action]), flags.yes === true)
   const order = { txid, branch, action, mean, by: whoIs(flags), reason, waitMs: waitMsOf(flags), ...aloneOf(flags) }
-  const answer = await insist(flags, { method: 'settle.force', ...order }, { steps: ORDER_STEPS })
+  const ordered = await insist(flags, { method: 'settle.force', ...order }, { steps: ORDER_STEPS })
+  const isParticipants = known.prepared.some((each) => each.branch === branch && each.endedBy === 'participant')
+  const answer = isParticipants ? await whenCarriedOut(ordered, target, flags) : ordered
   if (flags.json) printJson({ ...answer, before: known })
   else printForced(answer)
   if (!isAsOrdered(answer)) process.exitCode = ExitCode.failed
+}
+
+/** A service or store gets its order only when it next asks for the outcome, or is next scanned. */
+async function whenCarriedOut(answer: ForceAnswer, target: Target, flags: SettleFlags): Promise<ForceAnswer> {
+  let { settlement } = answer
+  const { branch } = settlement
+  if (!flags.json) console.log('\nWaiting for the participant to carry out the order …')
+  for (
+    const untilMs = performance.now() + PARTICIPANT_MS;
+    settlement.found === undefined && performance.now() < untilMs;
+  ) {
+    await pause(POLL_MS)
+    const { settlements } = await ask(target, flags)
+    settlement = settlements.findLast((each) => each.branch === branch && each.action !== 'acknowledge') ?? settlement
+  }
+  return { ...answer, settlement }
 }
 
 async function acknowledge({ txid }: Target, flags: SettleFlags): Promise<void> {

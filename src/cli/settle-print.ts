@@ -78,14 +78,16 @@ export function printForced({ settlement, unasked }: ForceAnswer): void {
 }
 
 /** Prints which branches an operator can end, and which only their participant can. */
-function printOptions({ prepared, forcing }: Known): void {
-  const others = new Set(prepared.filter(({ endedBy }) => endedBy === 'participant').map(({ resource }) => resource))
+function printOptions({ prepared, forcing, guarded }: Known): void {
+  const others = new Set(
+    prepared.filter(({ endedBy }) => endedBy === 'participant' && !guarded).map(({ resource }) => resource),
+  )
   if (prepared.length > 0) console.log('')
   for (const name of others)
     console.log(
       `Only ${name} can end its branch, and it does so as soon as it receives the decision. Check that it runs and reaches the coordinators: concordat status`,
     )
-  if (prepared.some(({ endedBy, isListed }) => endedBy === 'coordinators' && isListed))
+  if (prepared.some(({ endedBy, isListed }) => (endedBy === 'coordinators' || guarded) && isListed))
     for (const action of ['commit', 'abort'] as const) printStanding(action, forcing[action])
 }
 
@@ -145,7 +147,7 @@ interface KnownBranch {
 }
 
 function stateOf({ record, held, byHand, found, proof, isUnseen }: KnownBranch): string {
-  if (held?.isListed) return 'prepared'
+  if (held?.isListed) return held.isPromised === false ? 'no vote: can only be rolled back' : 'prepared'
   if (record?.vote === 'readOnly') return 'read only: nothing to end'
   if (byHand !== undefined && byHand !== 'none') return `${FOUND[byHand]} (by hand)`
   if (found !== undefined) return `${FOUND[found]} (as found)`

@@ -65,9 +65,13 @@ export function listOrphans(flags: DirectFlags, limit: number): Promise<void> {
 }
 
 /** Shows a transaction's branches, and ends one if there is an order. */
-export function settleOrphan(flags: DirectFlags, { txid }: Target, order: DirectOrder | undefined): Promise<void> {
+export function settleOrphan(
+  flags: DirectFlags,
+  { txid, cluster }: Target,
+  order: DirectOrder | undefined,
+): Promise<void> {
   return within(flags, async (databases) => {
-    const answer = await databases.look(BRANCHES_MAX, txid)
+    const answer = await databases.look(BRANCHES_MAX, { txid, cluster })
     if (answer.young.length > 0) {
       const waitMs = Math.max(...answer.young.map((each) => each.waitMs))
       throw new SettleTooEarlyError(
@@ -77,7 +81,11 @@ export function settleOrphan(flags: DirectFlags, { txid }: Target, order: Direct
     const known = knownOf(txid, answer)
     if (!flags.json) {
       console.log(NO_LOG)
-      printKnown(known)
+      if (known.prepared.length + known.unseen.length > 0) printKnown(known)
+      else
+        console.log(
+          `No branch of ${txid}${cluster === undefined ? '' : ` of cluster ${cluster}`} is prepared in these databases.`,
+        )
     }
     if (order !== undefined) return await carryOut(databases, known, { ...order, txid }, flags)
     if (flags.json) printJson(known)
@@ -101,6 +109,11 @@ async function carryOut(
     throw new SettleNotPreparedError(
       `branch ${branch} of ${txid} is not prepared in these databases. Nothing was changed.`,
     )
+  const { unreadWitnesses = [] } = found
+  if (action === 'abort' && unreadWitnesses.length > 0)
+    throw new SettleUnseenError(
+      `the witness rows of ${unreadWitnesses.join(', ')} could not be read, and may prove a commit. Nothing was changed. Name a database in the URL, and a user that may read concordat_witness.`,
+    )
   assertMeant({ ...known, txid }, action, mean)
   const reason = await reasonOf(flags, `${action} branch ${branch}`, 'only in the output of this command')
   await confirmWords(wordsFor(action, found.resource, known.forcing[action]), flags.yes === true)
@@ -116,7 +129,11 @@ type Known = Omit<SettleAnswer, 'node'>
 
 function knownOf(txid: Target['txid'], { branches, resources }: DirectAnswer): Known {
   const isProvenCommitted = branches.some(({ committedSiblings = [] }) => committedSiblings.length > 0)
-  const known = { decision: { kind: 'unknown' }, guarded: true, isProvenCommitted } as const
+  const known = {
+    decision: { kind: 'unknown' },
+    guarded: true,
+    siblingsEnded: isProvenCommitted ? 'commit' : undefined,
+  } as const
   return {
     ...known,
     cluster: parseGid(branches[0]?.gid ?? '')?.cluster ?? '',

@@ -55,7 +55,12 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<Coordinato
     onFatal: (error) => onFatal(error),
   })
   const parts = { clusterId, clock: systemClock, logger }
-  const coordinator = new Coordinator({ ...parts, log: replica, seed: randomSeed() })
+  // The only client is in this process, so it has the same release as the log.
+  const coordinator = new Coordinator({ ...parts, log: replica, seed: randomSeed(), options: { unclaimedMs: 0 } })
+  // No operator can reach this coordinator. Lifting a guard ends no branch: those that it covers are reported as orphans.
+  coordinator.observe({
+    leading: () => coordinator.liftGuard('an embedded coordinator lifts its guard itself', () => {}),
+  })
   const resolver = new Resolver({ ...parts, coordinator, holders: resources.map(databaseHolder), seed: randomSeed() })
   const deadlocks = new DeadlockDetector({ resources, clock: systemClock, logger })
   const close = async (): Promise<void> => {

@@ -70,7 +70,7 @@ export class BranchSettler {
    */
   async settlePrepared(branch: PreparedBranch, mayPresume: boolean): Promise<boolean> {
     this.#misses.delete(keyOf(branch.txid, branch))
-    const known = decisionOf(await this.#ask(branch.txid, mayPresume))
+    const known = decisionOf(await this.#ask(branch, mayPresume))
     if (known === undefined) return false
     const isCovered = known === 'abort' || this.#isCovered(branch)
     const decision = isCovered ? known : 'abort'
@@ -115,12 +115,18 @@ export class BranchSettler {
     return miss.count >= options.evidenceTries && nowMs - miss.sinceMs >= options.graceMs
   }
 
-  async #ask(txid: Txid, mayPresume: boolean): Promise<Knowledge | undefined> {
-    const { coordinator, clusterId } = this.#parts
+  async #ask({ txid, branch }: PreparedBranch, mayPresume: boolean): Promise<Knowledge | undefined> {
+    const {
+      coordinator,
+      clusterId,
+      holder: { name, ended },
+    } = this.#parts
+    // An order for a database is carried out by the operator's command, and never repeated. One for a service is carried out here.
+    const holder = ended === undefined ? { name, branch } : undefined
     const known = coordinator.knowledge(txid)
     if (known.kind !== 'unknown' || !mayPresume) return known
     return new Promise((resolve) =>
-      coordinator.inquire({ clusterId, txid, settle: true }, (reply) =>
+      coordinator.inquire({ clusterId, txid, settle: true, holder }, (reply) =>
         resolve(reply.kind === 'outcome' ? reply.outcome : undefined),
       ),
     )

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import { type IssuerId, issueTxid } from '../base/index.ts'
-import { CLUSTER, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
-import { LOG_ID, MemoryLog } from './memory-log.test-support.ts'
+import { CLUSTER, LOCAL, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
+import { localClient } from './local-client.ts'
+import { LOG_ID, MemoryLog, payload } from './memory-log.test-support.ts'
 import type { ClaimReply } from './requests.ts'
 
 const ISSUER = 7 as IssuerId
@@ -118,4 +119,38 @@ test('during a rolling upgrade no record is written that a member can’t read, 
   await settle()
   expect(answers.map(({ word }) => word)).toEqual(['committed', 'aborted presumed'])
   expect(bench.kinds()).toEqual(['commit', 'identity', 'commit', 'aborted'])
+})
+
+test.each([
+  ['an hour ago', 3_600_000, {}],
+  ['just now, by an embedded coordinator', 0, { unclaimedMs: 0 }],
+])(
+  'P9: a copy of a log that an earlier release last used %s owns nothing that was claimed in its original',
+  async (_, agoMs, options) => {
+    const log = Object.assign(
+      new MemoryLog([
+        payload({ kind: 'commit', txid: newTxid(new TestCoordinator().clock.wallMs() - agoMs), branches: LOCAL }),
+      ]),
+      { isIdentified: false },
+    )
+    const bench = new TestCoordinator(options, log)
+    await bench.coordinator.start()
+    log.lead(2)
+    await settle()
+    const inquiry = bench.inquire(issueTxid(bench.clock.wallMs() - 1_000, ISSUER, 0))
+    await settle()
+    expect([inquiry.word, bench.kinds()]).toEqual(['unknown', ['commit', 'identity']])
+  },
+)
+
+test('the first claim of an embedded client needs no timer, because an application’s tests may have stopped them', async () => {
+  const bench = new TestCoordinator({}, new MemoryLog())
+  await bench.coordinator.start()
+  const request = { clusterId: CLUSTER, logId: undefined, issuer: ISSUER, fromMs: 0, beforeMs: 1 }
+  const replies: ClaimReply[] = []
+  void localClient(bench.coordinator, bench.clock).claim!(request, 1_000).then((reply) => replies.push(reply))
+  await settle()
+  bench.log.lead()
+  await settle()
+  expect(replies).toEqual([{ kind: 'claimed', logId: LOG_ID }])
 })

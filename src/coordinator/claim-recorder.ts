@@ -9,10 +9,12 @@ import type { ClaimReply, ClaimRequest } from './requests.ts'
 
 export interface ClaimRecorderParts {
   readonly log: Pick<DecisionLog, 'memberMinors'>
-  readonly ledger: Pick<Ledger, 'identity' | 'isNew' | 'isForeign'>
+  readonly ledger: Pick<Ledger, 'identity' | 'isNew' | 'isForeign' | 'newestMs' | 'watermarkMs'>
   readonly clock: Clock
   readonly logger: Logger
-  readonly options: Pick<CoordinatorOptions, 'openMax'>
+  readonly options: Pick<CoordinatorOptions, 'openMax' | 'unclaimedMs'>
+  /** Whether this process has seen another leader, or has led before. */
+  readonly isWarm: boolean
   readonly randomFill: (bytes: Uint8Array) => void
   readonly propose: (proposal: Proposal) => void
 }
@@ -22,12 +24,6 @@ interface Waiter {
   readonly request: ClaimRequest
   readonly reply: (reply: ClaimReply) => void
 }
-
-/**
- * When an existing log gets its identity, transactions without a claim may be under way. Txids stay exempt for this long, which also
- * covers a client whose clock is somewhat ahead.
- */
-const UNCLAIMED_MS = 10_000
 
 /**
  * A leader's part in P9 (txn/ownership.ts): it gives the log an identity, and records the claims of issuers.
@@ -44,9 +40,12 @@ export class ClaimRecorder {
   #awaitingIdentity: Waiter[] = []
   readonly #awaitingRecord = new Map<IssuerId, readonly Waiter[]>()
   #waiterCount = 0
+  /** Whether the log has just been in use without an identity. */
+  #isWarm: boolean
 
   constructor(parts: ClaimRecorderParts) {
     this.#parts = parts
+    this.#isWarm = parts.isWarm
   }
 
   /** See `Ledger.isForeign`. */
@@ -61,14 +60,17 @@ export class ClaimRecorder {
     if (ledger.identity !== undefined || this.#proposed !== undefined) return
     const { isNew } = ledger
     // A member of a new log that is not up yet is assumed to run this release: the log may replace a lost one, and can't wait.
-    if (!(log.memberMinors?.() ?? []).every((minor) => (minor === undefined ? isNew : minor >= CLAIMS_MINOR))) return
+    if (!(log.memberMinors?.() ?? []).every((minor) => (minor === undefined ? isNew : minor >= CLAIMS_MINOR))) {
+      this.#isWarm = true
+      return
+    }
     const random = Buffer.alloc(8)
     randomFill(random)
     const nowMs = Math.floor(clock.wallMs())
     this.#proposed = {
       logId: random.toString('hex'),
       createdMs: isNew ? nowMs : 0,
-      unclaimedBeforeMs: isNew ? 0 : nowMs + UNCLAIMED_MS,
+      unclaimedBeforeMs: isNew ? 0 : this.#unclaimedBeforeMs(nowMs),
     }
     propose({ command: { kind: 'identity', ...this.#proposed }, proposer: undefined, reserve: true })
   }
@@ -111,6 +113,17 @@ export class ClaimRecorder {
     for (const { reply } of this.#awaitingIdentity.splice(0)) reply(refusal('NOT_LEADER', leader))
     const pending = refusal('OUTCOME_PENDING', leader)
     for (const issuer of [...this.#awaitingRecord.keys()]) this.#answer(issuer, () => true, pending)
+  }
+
+  /**
+   * Transactions that were told to need no claim may still be open. But a log that starts cold may be an old copy, whose original has
+   * gone on and recorded claims. So its exemption ends shortly after its own last transaction.
+   */
+  #unclaimedBeforeMs(nowMs: number): number {
+    const { ledger, options } = this.#parts
+    if (options.unclaimedMs === 0) return 0
+    const activeMs = this.#isWarm ? nowMs : Math.min(nowMs, ledger.newestMs ?? ledger.watermarkMs)
+    return activeMs + options.unclaimedMs
   }
 
   #answer(issuer: IssuerId, which: (waiter: Waiter) => boolean, answer: ClaimReply): void {

@@ -101,6 +101,7 @@ export class Coordinator {
   #time: TrustedTime | undefined
   #leadership: LeadingCoordinator | undefined
   #leader: NodeId | undefined
+  #hasSeenLeader = false
   #draining = false
   #closed = false
   readonly #idleWaiters: (() => void)[] = []
@@ -408,15 +409,16 @@ export class Coordinator {
   #endOrders(leadership: LeadingCoordinator, txid: Txid, ordered: readonly BranchId[], from: string | undefined): void {
     const { kind } = this.knowledge(txid)
     const isOpen = kind === 'unknown' || kind === 'preparing'
-    // Without a decision, only the order itself can have been carried out.
-    const done = isOpen ? this.#ledger.ordered(txid)?.kind : kind
-    const found = done === 'committed' ? 'committed' : 'aborted'
     const isMeant = (branch: BranchId): boolean =>
       from === undefined ||
       (isOpen
-        ? this.#orders.isOf(txid, branch, from)
+        ? this.#ledger.ordered(txid, { branch, name: from }) !== undefined
         : this.awaited(txid)?.some((each) => each.branch === branch && each.participant === from) === true)
-    for (const branch of ordered) if (isMeant(branch)) leadership.propose({ kind: 'settled', txid, branch, found })
+    for (const branch of ordered.filter(isMeant)) {
+      // Without a decision, only the order itself can have been carried out.
+      const done = isOpen ? this.#ledger.ordered(txid, { branch })?.kind : kind
+      leadership.propose({ kind: 'settled', txid, branch, found: done === 'committed' ? 'committed' : 'aborted' })
+    }
   }
 
   #refuse(clusterId: ClusterId): Refusal | undefined {
@@ -490,6 +492,7 @@ export class Coordinator {
       prng: this.#prng,
       randomFill,
       logger: this.#logger,
+      isWarm: this.#hasSeenLeader,
       options: this.#options,
       participants: withPoints(participants, PARTICIPANT_POINTS),
       schedule,
@@ -499,6 +502,7 @@ export class Coordinator {
       notLeader: (leader) => this.#follow(leader),
       idle: () => this.#idle(),
     })
+    this.#hasSeenLeader = true
     leadership.draining = this.#draining
     this.#leadership = withPoints(leadership, LEADER_POINTS)
     this.#leader = log.status().raft.leader
@@ -509,6 +513,7 @@ export class Coordinator {
 
   #follow(leader: NodeId | undefined): void {
     this.#leader = leader
+    this.#hasSeenLeader ||= leader !== undefined
     this.#stepDown(leader)
     for (const observer of this.#observers) observer.following?.(leader)
   }

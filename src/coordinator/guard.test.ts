@@ -1,20 +1,13 @@
 import { expect, test } from 'vitest'
-import { ByteWriter } from '../base/index.ts'
 import { settle } from '../base/testing/virtual-clock.ts'
-import { encodeCommands, type LedgerCommand } from '../txn/index.ts'
+import type { LedgerCommand } from '../txn/index.ts'
 import { CLUSTER, LOCAL, MIXED, newTxid, TestCoordinator } from './coordinator.test-support.ts'
 import { FakeDatabase } from './fake-database.test-support.ts'
 import { databaseHolder } from './holder.ts'
-import { MemoryLog } from './memory-log.test-support.ts'
+import { MemoryLog, payload } from './memory-log.test-support.ts'
 import { Resolver } from './resolver.ts'
 
 const GAP_MS = 1_750_000_000_001
-
-function payload(command: LedgerCommand): Uint8Array {
-  const writer = new ByteWriter()
-  encodeCommands([command], writer)
-  return writer.finish()
-}
 
 /** A leader with a log that replaced one with a lost end. */
 async function guarded(...later: readonly LedgerCommand[]) {
@@ -94,10 +87,13 @@ test('an operator decides single transactions of the lost part, also when the wa
   await settle()
   expect(bench.coordinator.knowledge(aborted).kind).toBe('aborted')
   const gid = flights.prepare(committed, 0)
-  const why = { by: 'Ann', reason: 'it was told so', evidence: '{"resource":"stock"}', atMs: 1 }
+  const why = { by: 'Ann', reason: 'it was told so', evidence: '{"resource":"stock","ageMs":1}', atMs: 1 }
   bench.coordinator.record({ kind: 'settle', txid: committed, branch: 1 as never, action: 'commit', ...why }, () => {})
   await settle()
-  expect(bench.inquire(committed).word).toBe('committed')
+  const holders = [{ name: 'stock' }, { name: 'another' }, { name: 'stock', branch: 2 as never }, undefined]
+  const answers = holders.map((holder) => bench.inquire(committed, true, { holder }))
+  await settle()
+  expect(answers.map(({ word }) => word)).toEqual(['committed', 'unknown', 'unknown', 'unknown'])
   bench.coordinator.ack(committed, [1 as never], 'another')
   await settle()
   expect(bench.coordinator.settlements.at(-1)).toMatchObject({ standing: 'ordered' })

@@ -26,7 +26,7 @@ import type { ResolverResourceStatus } from './resolver-status.ts'
 export interface InDoubtScannerParts {
   readonly holder: Holder
   readonly coordinator: ResolverCoordinator
-  readonly orphans: Pick<Orphans, 'scanned' | 'unscanned' | 'evidenceBoundMs'>
+  readonly orphans: Pick<Orphans, 'scanned' | 'evidenceBoundMs'>
   readonly clusterId: ClusterId
   readonly clock: Clock
   readonly prng: Prng
@@ -175,7 +175,6 @@ export class InDoubtScanner {
     const { holder, clusterId, options } = this.#parts
     const all = await this.#bounded(holder.inDoubt(clusterId)).catch((thrown: unknown) => {
       this.#inDoubtCount = undefined
-      this.#parts.orphans.unscanned(this.name)
       throw thrown
     })
     const listed = all.filter(({ cluster }) => cluster === clusterId)
@@ -250,13 +249,9 @@ export class InDoubtScanner {
   #noteOrphans(all: readonly PreparedBranch[], ages: ReadonlyMap<Gid, number>): void {
     if (!this.#running) return
     const { coordinator, clusterId, orphans, options, clock } = this.#parts
-    // The grace time keeps out the short-lived branches of an application whose clock is behind.
     const undecidable = all
+      .filter(({ cluster, txid }) => cluster !== clusterId || coordinator.needsOperator(txid))
       .map((branch) => ({ ...branch, preparedMs: ages.get(branch.gid)! }))
-      .filter(
-        ({ cluster, txid, preparedMs }) =>
-          preparedMs >= options.graceMs && (cluster !== clusterId || coordinator.needsOperator(txid)),
-      )
     const waitMs = orphans.scanned(this.name, undecidable)
     if (waitMs < options.scanMs) this.#want(clock.monotonicMs() + waitMs + QUANTUM_MS)
   }

@@ -46,6 +46,8 @@ export interface LeadingCoordinatorParts {
   readonly prng: Prng
   readonly randomFill: (bytes: Uint8Array) => void
   readonly logger: Logger
+  /** Whether this process has seen another leader, or has led before. */
+  readonly isWarm: boolean
   readonly options: CoordinatorOptions
   readonly participants: ParticipantClient
   readonly schedule: Schedule
@@ -199,12 +201,14 @@ export class LeadingCoordinator {
     return this.#abortUnknown({ kind: 'aborted', txid, reason: 'requested', participant, branches }, reply)
   }
 
-  inquire({ txid, settle, isOrdered = false }: InquireRequest, reply: ReplyTo): Reply | undefined {
+  inquire({ txid, settle, isOrdered = false, holder }: InquireRequest, reply: ReplyTo): Reply | undefined {
     const { ledger, running } = this.#parts
     const isLost = ledger.isLost(txid)
     const isForeign = this.#claims.isForeign(txid)
-    // No decision exists, but an operator has ordered an end. Participants end their branches themselves, so they get the order as the answer.
-    const ordered = isLost || isForeign || ledger.isGuarded(txid) ? ledger.ordered(txid) : undefined
+    // No decision exists, but an operator has ordered an end. Participants end their branches themselves, so
+    // the holder of that branch gets the order as its answer.
+    const isUndecidable = isLost || isForeign || ledger.isGuarded(txid)
+    const ordered = isUndecidable && holder !== undefined ? ledger.ordered(txid, holder) : undefined
     if (ordered !== undefined) return { kind: 'outcome', outcome: ordered }
     if (ledger.isGuarded(txid)) return guardedRefusal()
     const open = this.#open.get(txid)

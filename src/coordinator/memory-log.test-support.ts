@@ -14,6 +14,12 @@ export const OTHER_NODE = 2 as NodeId
 
 export const LOG_ID = '0123456789abcdef'
 
+export function payload(command: LedgerCommand): Uint8Array {
+  const writer = new ByteWriter()
+  encodeCommands([command], writer)
+  return writer.finish()
+}
+
 /** A state machine's state after a number of records. */
 export interface StateAt {
   readonly index: number

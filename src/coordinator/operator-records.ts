@@ -50,12 +50,6 @@ export class OpenOrders {
     if (this.#orders.length === 0) return NONE
     return branches.filter((branch) => this.#orders.some((each) => each.txid === txid && each.branch === branch))
   }
-
-  /** Whether an order names a branch of this participant. The order contains what was known then, as JSON. */
-  isOf(txid: Txid, branch: BranchId, participant: string): boolean {
-    const order = this.#orders.find((each) => each.txid === txid && each.branch === branch)
-    return order?.evidence.includes(`"resource":${JSON.stringify(participant)}`) === true
-  }
 }
 
 const NONE: readonly BranchId[] = []

@@ -33,6 +33,8 @@ export interface CoordinatorOptions {
   readonly fenceMs: number
   /** A commit whose txid is this far ahead of the leader's clock is refused with TXN_TOO_NEW. */
   readonly aheadMaxMs: number
+  /** How long txids still need no claim when an existing log gets its identity. 0 if no client can have used the log without claims. */
+  readonly unclaimedMs: number
 }
 
 /** The default options. */
@@ -55,4 +57,6 @@ export const COORDINATOR_DEFAULTS: CoordinatorOptions = {
   // Twice the default transaction timeout of 30 s.
   fenceMs: 60_000,
   aheadMaxMs: 3_600_000,
+  // The ledger knows the time of its last transaction only within 8 s. The rest covers a client whose clock is somewhat ahead.
+  unclaimedMs: 20_000,
 }

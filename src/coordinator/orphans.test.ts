@@ -94,3 +94,29 @@ test('the witness rows of an orphan’s siblings are kept while it is prepared',
   await clock.advance(120_000)
   expect(hotels.forgotten.at(-1)).toBeGreaterThan(beganMs)
 })
+
+test.each(['can’t be reached', 'does not record how old it is'])(
+  'no witness row of an orphan’s siblings is deleted by a leader whose database %s',
+  async (problem) => {
+    const { bench, clock, flights, hotels, foreign } = await watching()
+    const beganMs = clock.wallMs() - HOUR_MS
+    flights.prepare(foreign(HOUR_MS), 0, 'unknown')
+    flights.down = problem === 'can’t be reached'
+    bench.inquire(newTxid(clock.wallMs()))
+    await clock.advance(300_000)
+    expect(hotels.scans).toBeGreaterThan(1)
+    expect(Math.max(...hotels.forgotten)).toBeLessThanOrEqual(beganMs)
+  },
+)
+
+test('the warning tells a branch without a vote, and witness rows that can’t be read, from evidence', async () => {
+  const { clock, flights, hotels, warnings, foreign } = await watching()
+  const txid = foreign(HOUR_MS)
+  flights.prepare(txid, 0)
+  hotels.prepare(txid, 1, 60_000, false)
+  hotels.witnessed = () => Promise.reject(new Error('permission denied'))
+  await clock.advance(60_000)
+  expect(warnings).toEqual([
+    expect.stringMatching(/Without a vote: branch 1 in hotels\..* of hotels could NOT be read/),
+  ])
+})

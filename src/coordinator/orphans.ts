@@ -19,6 +19,8 @@ export interface OrphansParts {
   readonly clusterId: ClusterId
   readonly clock: Clock
   readonly logger: Logger
+  /** The resolver's grace time. */
+  readonly graceMs: number
 }
 
 /** A prepared branch that this log can't decide. */
@@ -29,10 +31,13 @@ export interface Undecidable {
   readonly branch: BranchId | undefined
   /** How long it has been prepared, at least. */
   readonly preparedMs: number
+  readonly isPromised?: boolean
 }
 
 interface Orphan extends Undecidable {
   readonly place: string
+  /** False: it may still belong to a running transaction. */
+  readonly isOld: boolean
 }
 
 /** The orphans in one database, service or store. */
@@ -62,12 +67,14 @@ export class Orphans {
   /** The wall clock at the start of this process. */
   readonly startedMs: number
   readonly #parts: OrphansParts
-  /** The result of the last scan of each holder; empty if none has succeeded. */
+  /** The result of the last scan of each holder that has succeeded. */
   readonly #scanned = new Map<string, readonly Orphan[]>()
   /** When each connected participant first and last asked about a transaction. */
   readonly #asked = new Map<string, Map<Txid, { readonly firstMs: number; readonly lastMs: number }>>()
-  /** When each transaction was last warned about. */
-  #warnedMs = new Map<Txid, number>()
+  /** When each orphan was last warned about. */
+  #warnedMs = new Map<string, number>()
+  /** When this leadership began. */
+  #sinceMs = 0
   #timer: Timer | undefined
 
   constructor(parts: OrphansParts) {
@@ -77,21 +84,17 @@ export class Orphans {
 
   /** Takes the result of a scan. Returns how long it takes until the next of these branches is an orphan. */
   scanned(place: string, branches: readonly Undecidable[]): number {
-    const waits = branches.map((each) => this.#untilOrphanMs(each))
+    // The grace time keeps out the short-lived branches of an application whose clock is behind.
+    const waits = branches.map((each) => Math.max(this.#untilOrphanMs(each), this.#parts.graceMs - each.preparedMs))
     this.#scanned.set(
       place,
-      branches.filter((_, at) => waits[at] === 0).map((each) => ({ ...each, place })),
+      branches.map((each, at) => ({ ...each, place, isOld: waits[at] === 0 })),
     )
     this.#warnSoon()
     return waits.reduce(
       (soonest, waitMs) => (waitMs > 0 ? Math.min(soonest, waitMs) : soonest),
       Number.POSITIVE_INFINITY,
     )
-  }
-
-  /** A scan has failed. The orphans of the last one are probably still there. */
-  unscanned(place: string): void {
-    if (!this.#scanned.has(place)) this.#scanned.set(place, [])
   }
 
   /** A connected participant asked about a transaction that this log can't decide. */
@@ -110,16 +113,21 @@ export class Orphans {
     return [...counts].map(([name, count]) => ({ name, count }))
   }
 
-  /** The witness rows of transactions from this time on may be the only evidence about an orphan. 0 until every holder was scanned. */
+  /**
+   * The witness rows of transactions from this time on may be the only evidence about an orphan. 0 until this leader has scanned every
+   * holder, and connected participants had time to ask.
+   */
   evidenceBoundMs(): number {
-    const { holders, clusterId } = this.#parts
-    if (holders.some(({ name }) => !this.#scanned.has(name))) return 0
-    const own = this.#all().filter(({ cluster }) => cluster === clusterId)
+    const { holders, clusterId, clock } = this.#parts
+    if (holders.some(({ name }) => !this.#scanned.has(name)) || clock.monotonicMs() - this.#sinceMs < SILENCE_MS)
+      return 0
+    const own = this.#undecidable().filter(({ cluster }) => cluster === clusterId)
     return own.reduce((oldestMs, { txid }) => Math.min(oldestMs, txidTimeMs(txid)), Number.POSITIVE_INFINITY)
   }
 
-  /** The leadership has ended. */
+  /** A leadership begins or ends. */
   clear(): void {
+    this.#sinceMs = this.#parts.clock.monotonicMs()
     this.#scanned.clear()
     this.#asked.clear()
     if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
@@ -131,13 +139,17 @@ export class Orphans {
   }
 
   #all(): readonly Orphan[] {
+    return this.#undecidable().filter(({ isOld }) => isOld)
+  }
+
+  #undecidable(): readonly Orphan[] {
     const { clock, clusterId: cluster } = this.#parts
     const all = [...this.#scanned.values()].flat()
     for (const [place, txids] of this.#asked) {
       for (const [txid, { firstMs, lastMs }] of txids) {
         const branch = { cluster, txid, branch: undefined, preparedMs: lastMs - firstMs, place }
         if (clock.monotonicMs() - lastMs > SILENCE_MS) txids.delete(txid)
-        else if (this.#untilOrphanMs(branch) === 0) all.push(branch)
+        else all.push({ ...branch, isOld: this.#untilOrphanMs(branch) === 0 })
       }
     }
     return all
@@ -155,9 +167,12 @@ export class Orphans {
     const { clock, logger } = this.#parts
     const nowMs = clock.monotonicMs()
     const all = this.#all()
-    const txids = [...new Set(all.map(({ txid }) => txid))]
-    const due = new Set(txids.filter((txid) => nowMs - (this.#warnedMs.get(txid) ?? -REMINDER_MS) >= REMINDER_MS))
-    this.#warnedMs = new Map(txids.map((txid) => [txid, due.has(txid) ? nowMs : this.#warnedMs.get(txid)!]))
+    const keyOf = ({ txid, place, branch }: Orphan): string => `${txid}/${place}/${branch}`
+    const isDue = (each: Orphan): boolean => nowMs - (this.#warnedMs.get(keyOf(each)) ?? -REMINDER_MS) >= REMINDER_MS
+    const due = new Set(all.filter(isDue).map(({ txid }) => txid))
+    this.#warnedMs = new Map(
+      all.map((each) => [keyOf(each), due.has(each.txid) ? nowMs : this.#warnedMs.get(keyOf(each))!]),
+    )
     if (due.size === 0) return
     const named = [...due].slice(0, NAMED_MAX)
     const lines = await Promise.all(named.map((txid) => this.#describe(all.filter((each) => each.txid === txid))))
@@ -171,11 +186,14 @@ export class Orphans {
     const { holders, clock } = this.#parts
     const [{ cluster, txid, branch, place }, ...others] = branches as [Orphan, ...Orphan[]]
     const databases = holders.flatMap(({ name, ended }) => (ended === undefined ? [] : [{ name, inDoubt: ended }]))
-    const committed = await committedSiblings(databases, { cluster, txid }, clock, EVIDENCE_MS)
-    const prepared = others.flatMap((each) =>
-      each.branch === undefined ? [] : [{ branch: each.branch, resource: each.place }],
+    const witnesses = await committedSiblings(databases, { cluster, txid }, clock, EVIDENCE_MS)
+    const open = others.flatMap(({ branch, place, isPromised }) =>
+      branch === undefined ? [] : [{ branch, resource: place, isPromised }],
     )
+    const asking = others
+      .filter((each) => each.branch === undefined)
+      .map((each) => ` ${each.place} has a branch of it too.`)
     const name = branch === undefined ? `A branch of ${txid}` : makeGid(cluster, txid, branch)
-    return `${name} in ${place}: ${describeSiblings(prepared, committed)}`
+    return `${name} in ${place}: ${describeSiblings(open, witnesses)}${asking.join('')}`
   }
 }

@@ -17,7 +17,7 @@ const MESSAGES: Record<RefusalCode, string> = {
   TXN_TOO_NEW:
     'the txid is too far ahead of this coordinator’s clock, so nothing was done; correct the clocks, then begin a new transaction',
   TXN_FOREIGN:
-    'the transaction was not begun against this log, so nothing was done: the log was replaced, or this is another fleet with the same name. Begin a new transaction; for prepared branches of this one, see concordat in-doubt',
+    'the transaction was not begun against this log, which therefore does not decide it: the log was replaced, or this is another fleet with the same name. If an earlier commit request got no answer, the other log may have committed it; see concordat in-doubt',
   TXN_OTHER_BRANCHES:
     'this txid is known with other branches, so nothing was done; use a new txid for every transaction',
   TXN_VOTES_INCOMPLETE:

@@ -1,6 +1,6 @@
 import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../base/index.ts'
 import type { BlockingSession, WaitingTransaction } from '../transport/index.ts'
-import type { BranchRecord, Claim, Knowledge } from '../txn/index.ts'
+import type { BranchRecord, Claim, Knowledge, OrderedBranch } from '../txn/index.ts'
 import type { DeadlockVictim } from './deadlock/index.ts'
 
 /** Asks for a decision. Same fields as the `commit` message on the wire. */
@@ -35,6 +35,8 @@ export interface InquireRequest {
   readonly settle: boolean
   /** An operator orders the abort, so it also applies to a running transaction. */
   readonly isOrdered?: boolean
+  /** The service or store that asks about its branch. Without a decision, it is told an operator's order for that branch. */
+  readonly holder?: OrderedBranch | undefined
 }
 
 /** Announces txids before any branch of them is prepared (P9). */

@@ -381,8 +381,8 @@ test('evidence is forgotten only up to the watermark, and not beyond an open tra
   await bench.clock.advance(6_000)
   expect(bench.coordinator.status().watermarkMs).toBeGreaterThan(1_700_000_100_000)
   const { flights } = resolverOf(bench)
-  // The second scan, because the first one ends before every database has reported its orphans.
-  await bench.clock.advance(2_000)
+  // A new leader first gives its participants time to reveal orphans.
+  await bench.clock.advance(20_000)
   expect(flights.forgotten).toEqual([1_700_000_000_000])
 })
 

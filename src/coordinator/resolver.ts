@@ -39,7 +39,7 @@ export class Resolver {
     this.#parts = parts
     this.#options = { ...RESOLVER_DEFAULTS, ...parts.options }
     const prng = new Prng(parts.seed)
-    this.#orphans = new Orphans({ ...parts, logger })
+    this.#orphans = new Orphans({ ...parts, logger, graceMs: this.#options.graceMs })
     const shared = { orphans: this.#orphans, coordinator, clusterId, clock, prng, options: this.#options, logger }
     this.#scanners = parts.holders.map(
       (holder) => new InDoubtScanner({ ...shared, holder: withPoints(holder, RESOLVER_POINTS) }),
@@ -90,6 +90,7 @@ export class Resolver {
   }
 
   #begin(): void {
+    this.#orphans.clear()
     for (const scanner of this.#scanners) scanner.start()
   }
 

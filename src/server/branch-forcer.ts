@@ -77,6 +77,7 @@ export class BranchForcer {
     if (found === undefined) {
       const held = looked.branches.find((each) => each.branch === branch && each.endedBy === 'participant')
       if (held !== undefined && !known().guarded) throw ownError(txid, branch, held.resource)
+      if (held?.isPromised === false && action === 'commit') throw unvotedError(txid, branch, held.resource)
       if (held === undefined && unseen.length > 0) throw unseenError(branch, unseen)
       if (held === undefined) await this.#closeOrder(force)
       // The participant keeps asking for the decision. If that is lost, it gets this order as the answer.
@@ -230,6 +231,12 @@ function notPrepared(txid: Txid, branch: BranchId, known: BranchRecord | undefin
   if (known !== undefined && databaseOf(known) === undefined) return ownError(txid, branch, known.participant)
   return new SettleNotPreparedError(
     `branch ${branch} of ${txid} is not prepared in any configured database: it has ended, or its database is missing in resources. Nothing was changed.`,
+  )
+}
+
+function unvotedError(txid: Txid, branch: BranchId, participant: string): SettleNotPreparedError {
+  return new SettleNotPreparedError(
+    `${participant} never voted for branch ${branch} of ${txid}, so that branch can only be rolled back. Nothing was changed.`,
   )
 }
 

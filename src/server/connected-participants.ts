@@ -2,6 +2,7 @@ import { type ClusterId, resourceOfJoined } from '../base/index.ts'
 import type { InDoubtReport } from '../resources/index.ts'
 import { bareBranch, type Inspected, reportOf } from './inspected.ts'
 import type { Instance, ParticipantRegistry } from './participant-registry.ts'
+import type { HeldBranches } from './participant-session.ts'
 
 /**
  * The participants that connect to the coordinators (services and key-value stores), so that `in-doubt` can ask
@@ -19,12 +20,18 @@ export function connectedParticipants(registry: ParticipantRegistry): readonly I
 /** @throws Error if any instance does not answer, because it may hold branches that no other instance has */
 async function ask(instances: readonly Instance[], cluster: ClusterId): Promise<InDoubtReport> {
   if (instances.length === 0) throw new Error(AWAY)
-  const answers = await Promise.all(instances.map((instance) => instance.inDoubt?.() ?? { count: 0, branches: [] }))
+  const answers = await Promise.all(instances.map((instance) => instance.inDoubt?.() ?? NONE))
   const branches = answers.flatMap((answer) =>
     answer.branches.map(({ txid, branch, ageMs, holds }) => ({ ...bareBranch(cluster, txid, branch), ageMs, holds })),
   )
   const more = answers.reduce((sum, answer) => sum + answer.count, 0) - branches.length
-  return reportOf(branches, more > 0 ? [`it has ${more} more branches in doubt than it lists`] : [])
+  // After those with a vote, which count if another instance lists the same branch.
+  const unvoted = answers
+    .flatMap((answer) => answer.unvoted ?? [])
+    .map(({ txid, branch }) => ({ ...bareBranch(cluster, txid, branch), isPromised: false }))
+  return reportOf([...branches, ...unvoted], more > 0 ? [`it has ${more} more branches in doubt than it lists`] : [])
 }
+
+const NONE: HeldBranches = { count: 0, branches: [] }
 
 export const AWAY = 'no instance is connected, so its branches can’t be read'

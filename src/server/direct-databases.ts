@@ -55,7 +55,10 @@ export class DirectDatabases {
   }
 
   /** @param only lists the branches of this transaction alone */
-  async look(limit: number, only?: Txid): Promise<DirectAnswer> {
+  async look(
+    limit: number,
+    only?: { readonly txid: Txid; readonly cluster?: string | undefined },
+  ): Promise<DirectAnswer> {
     const nowMs = systemClock.wallMs()
     const reports = await Promise.all(this.#databases.map((database) => this.#reportOf(database)))
     // A MySQL server lists its branches in each of its databases.
@@ -64,7 +67,11 @@ export class DirectDatabases {
       for (const branch of report.otherClusters ?? [])
         if (!found.has(branch.gid)) found.set(branch.gid, toView(database.name, branch, nowMs))
     }
-    const all = [...found.values()].filter(({ txid }) => only === undefined || txid === only)
+    const all = [...found.values()].filter(
+      ({ txid, gid }) =>
+        only === undefined ||
+        (txid === only.txid && (only.cluster === undefined || only.cluster === parseGid(gid)?.cluster)),
+    )
     const waitMsOf = ({ txid, ageMs }: InDoubtBranch): number =>
       untilOrphanMs({ txid, preparedMs: ageMs, nowMs, startedMs: nowMs })
     const old = all.filter((branch) => waitMsOf(branch) === 0).sort((a, b) => b.ageMs - a.ageMs)
@@ -76,8 +83,24 @@ export class DirectDatabases {
       resources: reports.map(({ database: { name, kind }, report, error }) => {
         const { slots, foreign, unattributed, notes, otherClusters = [] } = report
         const inDoubt = all.filter(({ resource }) => resource === name).length
+        const elsewhere =
+          foreign.elsewhere === 0
+            ? []
+            : [
+                `other databases of its server have ${foreign.elsewhere} prepared transactions; only those named with --database are listed`,
+              ]
         const others = { ...foreign, here: foreign.here - otherClusters.length }
-        return { name, kind, inDoubt, slots, foreign: others, unattributed, notes, error, resolverError: undefined }
+        return {
+          name,
+          kind,
+          inDoubt,
+          slots,
+          foreign: others,
+          unattributed,
+          notes: [...notes, ...elsewhere],
+          error,
+          resolverError: undefined,
+        }
       }),
     }
   }
@@ -110,7 +133,11 @@ export class DirectDatabases {
       const report = await withTimeout(systemClock, this.#waitMs, 'it', database.inspection!.inDoubt(undefined))
       return { database, report, error: undefined }
     } catch (thrown) {
-      return { database, report: reportOf([]), error: toError(thrown).message }
+      return {
+        database,
+        report: reportOf([]),
+        error: toError(thrown).message.replace(/"database-\d+"/, `"${database.name}"`),
+      }
     }
   }
 }

@@ -50,6 +50,10 @@ export interface InDoubtBranch extends Blocked {
   readonly orphan?: true
   /** For a guarded branch: the branches of its transaction whose witness rows prove that they committed. */
   readonly committedSiblings?: readonly Sibling[]
+  /** The databases whose witness rows could not be read for that. */
+  readonly unreadWitnesses?: readonly string[]
+  /** False: a service has work for this branch, but has not voted, so the branch can only be rolled back. */
+  readonly isPromised?: boolean
   readonly owner: string | undefined
   readonly vacuum: BranchInDoubt['vacuum']
   /** In a key-value store: its locks, and the number of transactions that wait for them. */
@@ -65,11 +69,11 @@ export interface InDoubtBranch extends Blocked {
 
 /** What is known of the other branches of a guarded branch's transaction, as a sentence. @param all the branches that were found */
 export function describeSiblingsOf(
-  { gid, txid, committedSiblings }: InDoubtBranch,
+  { gid, txid, committedSiblings, unreadWitnesses = [] }: InDoubtBranch,
   all: readonly InDoubtBranch[],
 ): string {
   const prepared = all.filter((each) => each.txid === txid && each.gid !== gid)
-  return describeSiblings(prepared, committedSiblings)
+  return describeSiblings(prepared, committedSiblings && { committed: committedSiblings, unread: unreadWitnesses })
 }
 
 /** One place where branches may be in doubt. */

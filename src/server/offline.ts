@@ -1,6 +1,6 @@
 import { randomFillSync } from 'node:crypto'
-import { closeSync, openSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { closeSync, existsSync, openSync, statSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { CodecError, ConcordatError, parseNodeId, systemClock } from '../base/index.ts'
 import {
   BackupDamagedError,
@@ -25,8 +25,14 @@ import { atPath } from './path-error.ts'
 
 /** Reads a data directory without changing it. @throws WalLockedError while its node runs, PathUnusableError */
 export function inspectData(directory: string): Promise<DirectoryReport> {
-  const path = resolve(directory)
+  const path = logDirectory(directory)
   return atPath(path, 'read', () => inspectDirectory(nodeDisk, path))
+}
+
+/** The `dataDir` of an embedded coordinator has its log in a subdirectory. A node's data directory has none of that name. */
+function logDirectory(directory: string): string {
+  const embedded = join(resolve(directory), 'log')
+  return existsSync(embedded) && statSync(embedded).isDirectory() ? embedded : resolve(directory)
 }
 
 export interface RecoverOptions {
@@ -43,7 +49,7 @@ export interface RecoverOptions {
 export function recoverData({ directory, address, reason }: RecoverOptions): Promise<Forced> {
   return forceNewCluster({
     disk: nodeDisk,
-    directory: resolve(directory),
+    directory: logDirectory(directory),
     endpoint: address === undefined ? undefined : parseAddress(address),
     payloads: [guard(reason)],
     reason,

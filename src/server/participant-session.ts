@@ -38,6 +38,7 @@ export interface ParticipantServices {
 export interface HeldBranches {
   readonly count: number
   readonly branches: readonly HeldBranch[]
+  readonly unvoted?: readonly HeldBranch[] | undefined
 }
 
 /** One connection of a participant's instance: sends PREPARE and decisions, receives votes, ACKs and INQUIREs. */
@@ -94,7 +95,7 @@ export class ParticipantSession extends Session implements WaitSource {
       case 'inquire':
         // The branches of a joined participant are in databases, which the resolver scans.
         if (resourceOfJoined(this.name) === undefined) this.#services.resolver.asked(this.name, message.txid)
-        return coordinator.inquire(message, (reply) =>
+        return coordinator.inquire({ ...message, holder: { name: this.name } }, (reply) =>
           this.reply(message, message.settle ? reply : this.#toUnpromised(message.txid, reply)),
         )
       case 'heuristic':
@@ -112,9 +113,9 @@ export class ParticipantSession extends Session implements WaitSource {
     }
   }
 
-  #answered({ requestId, count, branches }: Extract<Message, { kind: 'inDoubt' }>): void {
+  #answered({ requestId, count, branches, unvoted }: Extract<Message, { kind: 'inDoubt' }>): void {
     if (requestId !== this.#questions) return
-    this.#question?.resolve({ count, branches })
+    this.#question?.resolve({ count, branches, ...(unvoted && { unvoted }) })
     this.#question = undefined
   }
 

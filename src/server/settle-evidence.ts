@@ -29,13 +29,14 @@ export function evidenceText({ node, mean, decision, guarded, otherCluster, view
     decision,
     guarded,
     otherCluster,
+    // The ledger finds the place of an order by these two keys, in this order (txn/settlements.ts).
     resource: found.resource,
-    committedSiblings: found.committedSiblings,
     ageMs: found.ageMs,
     ageIsBound: found.ageIsBound,
     sessions: found.sessionCount,
     tables: found.tables.slice(0, TABLES_MAX).map(({ name }) => name),
     vacuum: found.vacuum,
+    committedSiblings: found.committedSiblings,
     alsoPrepared: prepared.filter((each) => each !== found).map(({ branch, resource }) => ({ branch, resource })),
   }
   const whole = JSON.stringify({ ...known, branches })

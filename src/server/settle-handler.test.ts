@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type BranchId, makeGid, type Txid } from '../base/index.ts'
+import { type BranchId, type IssuerId, issueTxid, makeGid, type Txid } from '../base/index.ts'
 import {
   branch,
   CLUSTER,
@@ -257,4 +257,22 @@ test('shows votes, prepared branches, how the others ended, and earlier orders',
   await force(txid, 'commit')
   expect(await show({ txid })).toMatchObject({ prepared: [], settlements: [{ action: 'commit' }] })
   await expect(show({ txid, cluster: 'others' })).rejects.toMatchObject({ code: 'WRONG_CLUSTER' })
+})
+
+test('P1: an orphan without a vote can’t be committed, and an order opposite to a sibling’s end must be meant', async () => {
+  const { bench, flights, hotels, mail, force } = await handler()
+  const txid = issueTxid(bench.clock.wallMs() - 120_000, 7 as IssuerId, 0)
+  flights.prepare(txid, 0)
+  hotels.prepare(txid, 1)
+  mail.prepare(txid, 2, 60_000, false)
+  const mean = 'withoutDecision'
+  await expect(force(txid, 'commit', { branch: 2, mean: 'againstDecision' })).rejects.toThrow(
+    'mail never voted for branch 2',
+  )
+  const against = { code: 'SETTLE_AGAINST_DECISION' }
+  await expect(force(txid, 'commit', { mean })).rejects.toMatchObject(against)
+  mail.prepared.clear()
+  await force(txid, 'abort', { mean })
+  await expect(force(txid, 'commit', { branch: 1, mean })).rejects.toMatchObject(against)
+  expect([flights.done.length, hotels.done, mail.done]).toEqual([1, [], []])
 })

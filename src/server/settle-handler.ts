@@ -37,7 +37,7 @@ export class SettleHandler {
       txid,
       decision: known.decision,
       guarded: known.guarded,
-      ...(known.isProvenCommitted === true && { isProvenCommitted: true }),
+      siblingsEnded: known.siblingsEnded,
       transaction,
       prepared: branches,
       ended: await this.#endedOf(txid, branches, waitMs),

@@ -2,7 +2,7 @@ import { type BranchId, type Clock, type ClusterId, parseGid, type Txid } from '
 import type { Coordinator, OperatorRecord } from '../coordinator/index.ts'
 import type { DecisionLog } from '../replica/index.ts'
 import type { Evidence, Resource } from '../resources/index.ts'
-import type { Settlement } from '../txn/index.ts'
+import type { Decision, Settlement } from '../txn/index.ts'
 import type { InDoubtSurvey } from './in-doubt-survey.ts'
 import type { InDoubtBranch } from './in-doubt-view.ts'
 import type { Release } from './releases.ts'
@@ -40,9 +40,16 @@ export class SettleLog {
     const { coordinator, clusterId } = this.#parts
     const isOwn = this.clusterOf(txid, prepared) === clusterId
     const guarded = !isOwn || coordinator.needsOperator(txid)
-    const isProvenCommitted = guarded && prepared.some(({ committedSiblings = [] }) => committedSiblings.length > 0)
     const decision = isOwn ? coordinator.knowledge(txid) : ({ kind: 'unknown' } as const)
-    return { txid, decision, guarded, ...(isProvenCommitted && { isProvenCommitted }) }
+    return { txid, decision, guarded, siblingsEnded: guarded ? this.#siblingsEnded(txid, prepared) : undefined }
+  }
+
+  /** A commit counts before a rollback, because a committed transaction may have had a branch without a vote. */
+  #siblingsEnded(txid: Txid, prepared: readonly InDoubtBranch[]): Decision | undefined {
+    const ends = this.#parts.coordinator.settlements.filter((each) => each.txid === txid).map(({ found }) => found)
+    if (ends.includes('committed') || prepared.some(({ committedSiblings = [] }) => committedSiblings.length > 0))
+      return 'commit'
+    return ends.includes('aborted') || prepared.some(({ isPromised }) => isPromised === false) ? 'abort' : undefined
   }
 
   /** The cluster of a transaction: this one, unless its branches or an earlier order name another. */

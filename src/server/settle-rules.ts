@@ -8,8 +8,8 @@ export interface KnownDecision {
   readonly txid: Txid
   readonly decision: Knowledge
   readonly guarded: boolean
-  /** A witness row proves that another branch committed. */
-  readonly isProvenCommitted?: boolean
+  /** How another branch has ended, according to a witness row or an operator's order. One without a vote counts as rolled back. */
+  readonly siblingsEnded?: Decision | undefined
 }
 
 /** What the operator allows. */
@@ -17,10 +17,10 @@ export type Meant = 'asDecided' | 'againstDecision' | 'withoutDecision'
 
 /** How `action` on a branch compares to the transaction's decision. */
 export function standingOf(
-  { decision, guarded, isProvenCommitted }: Omit<KnownDecision, 'txid'>,
+  { decision, guarded, siblingsEnded }: Omit<KnownDecision, 'txid'>,
   action: Decision,
 ): ForceStanding {
-  if (guarded) return isProvenCommitted === true && action === 'abort' ? 'against' : 'noDecision'
+  if (guarded) return (siblingsEnded ?? action) === action ? 'noDecision' : 'against'
   if (decision.kind === 'preparing') return 'tooEarly'
   // Unknown transactions are aborted first (P5). Forgotten ones with a prepared branch were aborted.
   const decided: Decision = decision.kind === 'committed' ? 'commit' : 'abort'
@@ -48,8 +48,9 @@ export function assertMeant(known: KnownDecision, action: Decision, meant: Meant
     )
 }
 
-function describeDecision({ decision: { kind }, guarded }: KnownDecision): string {
-  if (guarded) return 'a witness row proves that another branch committed'
+function describeDecision({ decision: { kind }, guarded, siblingsEnded }: KnownDecision): string {
+  if (guarded)
+    return `another branch of the transaction was ${siblingsEnded === 'commit' ? 'committed' : 'rolled back, or never voted'}`
   if (kind === 'committed') return 'the transaction is committed'
   return kind === 'aborted' ? 'the transaction is aborted' : `the transaction is ${kind}, which means aborted`
 }

@@ -23,8 +23,8 @@ export interface SettleAnswer {
   readonly decision: Knowledge
   /** The decision may be in another log, or in a lost part of this one. */
   readonly guarded: boolean
-  /** The decision is not known, but a witness row proves that another branch committed. */
-  readonly isProvenCommitted?: boolean
+  /** The decision is not known, but another branch has ended this way, according to a witness row or an operator's order. */
+  readonly siblingsEnded?: Decision | undefined
   /** The transaction in the log, with its votes and heuristic branches; null if the log does not have it. */
   readonly transaction: TransactionView | null
   /** Its prepared branches, with what they block. */

@@ -1,4 +1,4 @@
-import { type Clock, parseGid, type Sibling, type Txid } from '../base/index.ts'
+import { type Clock, parseGid, type Txid, type WitnessEvidence } from '../base/index.ts'
 import { committedSiblings } from '../resources/index.ts'
 import type { InDoubtBranch } from './in-doubt-view.ts'
 
@@ -13,7 +13,7 @@ export async function withCommittedSiblings(
 ): Promise<readonly InDoubtBranch[]> {
   const gids = new Map(branches.filter(({ guarded }) => guarded).map(({ txid, gid }) => [txid, gid]))
   if (gids.size === 0) return branches
-  const found = new Map<Txid, readonly Sibling[]>()
+  const found = new Map<Txid, WitnessEvidence>()
   const untilMs = clock.monotonicMs() + waitMs
   // One after the other, because the resolver needs sessions of the same pools.
   for (const [txid, gid] of [...gids].slice(0, LOOKED_UP_MAX)) {
@@ -22,7 +22,9 @@ export async function withCommittedSiblings(
     found.set(txid, await committedSiblings(resources, parseGid(gid)!, clock, leftMs))
   }
   return branches.map((each) => {
-    const siblings = found.get(each.txid)
-    return siblings === undefined ? each : { ...each, committedSiblings: siblings }
+    const evidence = found.get(each.txid)
+    return evidence === undefined
+      ? each
+      : { ...each, committedSiblings: evidence.committed, unreadWitnesses: evidence.unread }
   })
 }

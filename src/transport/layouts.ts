@@ -103,6 +103,8 @@ const heldBranches = upTo(
   })),
 )
 
+const lastHeldBranches = last(heldBranches)
+
 /** What every message of Raft begins with. */
 const ids = (read: Reading) => ({ from: read(nodeIdField), to: read(nodeIdField), term: read(term) })
 const snapshotIds = (read: Reading) => ({ ...ids(read), snapshot: read(position), snapshotId: read(u53) })
@@ -230,6 +232,7 @@ export const LAYOUTS: { readonly [Kind in Message['kind']]: Field<Extract<Messag
     requestId: read(u53),
     count: read(u53),
     branches: read(heldBranches),
+    unvoted: read(lastHeldBranches),
   })),
   kvCall: record((read) => ({ kind: 'kvCall', requestId: read(u53), payload: read(bytes) })),
 

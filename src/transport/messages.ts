@@ -207,6 +207,8 @@ export type ClientMessage =
       readonly requestId: RequestId
       readonly count: number
       readonly branches: readonly HeldBranch[]
+      /** Branches without a vote whose transaction's time is over. Since 1.5; not part of `count`. */
+      readonly unvoted?: readonly HeldBranch[] | undefined
     }
   /** A call to a key-value store (src/kv defines the payload), or an entry for a replicated log (src/log). */
   | { readonly kind: 'kvCall'; readonly requestId: RequestId; readonly payload: Uint8Array }

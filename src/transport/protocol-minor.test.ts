@@ -29,3 +29,9 @@ test.each(['prepare', 'decision'])('an older participant gets %s without the lea
   expect(convertFor(2, traced)).toEqual({ kind })
   expect(convertFor(4, traced)).toBe(traced)
 })
+
+test('a coordinator before 1.5 is not sent the branches without a vote', () => {
+  const message = { kind: 'inDoubt', requestId: 1, count: 0, branches: [], unvoted: [] } as const
+  expect(convertFor(4, message)).toEqual({ kind: 'inDoubt', requestId: 1, count: 0, branches: [] })
+  expect(convertFor(5, message)).toBe(message)
+})

@@ -13,7 +13,7 @@ import { CLAIMS_MINOR, type Message } from './messages.ts'
  * coordinators.
  * 1.4: a request to commit, PREPARE and a decision name the sender's span. It is left out for an older side.
  * A leader without work rests.
- * 1.5: applications claim their txids.
+ * 1.5: applications claim their txids; a participant also lists its overdue branches without a vote.
  */
 export function minorOf(message: Message): number {
   switch (message.kind) {
@@ -55,6 +55,7 @@ export function minorOf(message: Message): number {
  * be worthless there with one.
  */
 export function convertFor(minor: number, message: Message): Message {
+  if (message.kind === 'inDoubt' && minor < CLAIMS_MINOR) return { ...message, unvoted: undefined }
   if (minor >= 4) return message
   if ('trace' in message && message.trace !== undefined) return convertFor(minor, { ...message, trace: undefined })
   if (minor >= 3) return message

@@ -14,6 +14,7 @@ import type {
   LedgerCommand,
   LedgerEffect,
   LogIdentity,
+  OrderedBranch,
   Outcome,
   Settlement,
   TransactionView,
@@ -74,8 +75,8 @@ export class Ledger {
   }
 
   /** What an operator ordered for a branch of `txid` that has not ended yet. */
-  ordered(txid: Txid): Outcome | undefined {
-    return orderedOutcome(this.#state, txid)
+  ordered(txid: Txid, which: OrderedBranch): Outcome | undefined {
+    return orderedOutcome(this.#state, txid, which)
   }
 
   /** The span of txids whose decisions a lost part of the log may contain, after an operator lifted its guard. */

@@ -3,7 +3,7 @@ import { addFinding } from './heuristics.ts'
 import { knowledgeOf } from './knowledge.ts'
 import { COMMITTED } from './outcome-word.ts'
 import type { HeuristicOutcome, LedgerState } from './state.ts'
-import type { CommandOf, Decision, Outcome, Settlement } from './types.ts'
+import type { CommandOf, Decision, OrderedBranch, Outcome, Settlement } from './types.ts'
 
 // Orders of operators. They never change a decision (P2): settlements are kept beside the transactions. They are
 // replicated, because who forced a branch, why, and on what evidence must outlive the node that carried out the order.
@@ -14,8 +14,16 @@ import type { CommandOf, Decision, Outcome, Settlement } from './types.ts'
 export const SETTLEMENTS_KEPT = 1_000
 
 /** What was ordered for a branch of `txid`, until the branch is known to have ended. */
-export function orderedOutcome({ settlements }: LedgerState, txid: Txid): Outcome | undefined {
-  const order = settlements.findLast((each) => each.txid === txid && each.standing === 'ordered' && !each.acknowledged)
+export function orderedOutcome(
+  { settlements }: LedgerState,
+  txid: Txid,
+  { branch, name }: OrderedBranch,
+): Outcome | undefined {
+  // The order contains what was known then, as JSON that may be cut off.
+  const place = name === undefined ? '' : `"resource":${JSON.stringify(name)},"ageMs"`
+  const order = settlements.findLast(
+    (each) => isOrder(each, txid, branch ?? each.branch) && each.evidence.includes(place),
+  )
   if (order === undefined) return undefined
   return order.action === 'commit' ? COMMITTED : { kind: 'aborted', reason: 'requested', participant: undefined }
 }

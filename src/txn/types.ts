@@ -196,6 +196,12 @@ export type Knowledge =
    */
   | { readonly kind: 'forgotten' }
 
+/** Selects an operator's order by the branch's number, by the name of the place that holds it, or by both. */
+export interface OrderedBranch {
+  readonly branch?: BranchId
+  readonly name?: string
+}
+
 /** An operator's order for one branch. Immutable and replicated. */
 export interface Settlement {
   readonly txid: Txid

@@ -267,6 +267,9 @@ test.skipIf(chromiumPath === undefined)(
         return code === 0 && stdout.trim()
       })) as string
     }
+    // The log owns only transactions that began after its creation.
+    const status = () => fleet.operator('status', ...flags, '--token', 'for-anna')
+    await until('the log has an id', async () => /\(log [0-9a-f]{16}\)/.test((await status()).stdout))
     const txid = newTxid()
     const client = new pg.Client(database)
     await client.connect()

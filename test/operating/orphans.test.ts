@@ -110,7 +110,7 @@ test('P9: a fleet that lost its directory leaves the old log’s branch alone, r
 
   expect((await fleet.operator('settle', gid, '--commit', ...ORDER)).stderr).toMatch(/add --without-decision/)
   const against = await fleet.operator('settle', gid, '--abort', '--without-decision', ...ORDER)
-  expect(against.stderr).toMatch(/a witness row proves that another branch committed/)
+  expect(against.stderr).toMatch(/another branch of the transaction was committed/)
   expect(await operate(fleet, 'settle', gid, '--commit', '--without-decision', ...ORDER)).toMatch(
     /committed, without a decision/,
   )
@@ -191,6 +191,25 @@ test('P9: a copy of an embedded directory does not judge what the original began
   expect([await second.outcome(before), await second.outcome(after)]).toEqual(['committed', 'unknown'])
   await until('it warns', () => warnings.some((message) => message.includes(`orphaned. ${gid} in hotels`)))
   expect(await prepared()).toEqual([gid])
+})
+
+test('an embedded directory can be recovered, and its coordinator then works without an operator', async () => {
+  const { all: resources, book } = databases()
+  const options = { dataDir: join(testFolder(), 'data'), clusterId: 'shop', resources }
+  const original = await Concordat.embedded(options)
+  await book(original, 'Gus').finally(() => original.close())
+  const recover = ['recover', '--data', options.dataDir, '--force-new-cluster', '--yes-lose-data', 'shop']
+  expect(await command(recover)).toMatchObject({ code: 0 })
+  await using recovered = await Concordat.embedded(options)
+  const txid = await book(recovered, 'Gil')
+  const lost = newTxid(twoMinutesAgo())
+  await until('the guard is lifted', () =>
+    recovered.outcome(lost).then(
+      (outcome) => outcome === 'unknown',
+      () => false,
+    ),
+  )
+  expect(await recovered.outcome(txid)).toBe('committed')
 })
 
 test('P7: while no log confirms its claim, a transaction prepares nothing; one that only reads needs no claim', async () => {

@@ -59,6 +59,6 @@ export interface Holder {
   decide(branch: BranchKey, decision: Decision, isForgotten: boolean): Promise<BranchEnd | 'lost' | undefined>
   /** The open branches. The endpoint asks the coordinators about those that hear nothing. */
   inDoubt(): Iterable<OpenBranchState>
-  /** The branches that voted commit or are overdue, and have not ended, for operators. */
-  held(): { readonly count: number; readonly branches: readonly HeldBranch[] }
+  /** The branches that voted commit and have not ended, for operators. `unvoted`: those that are overdue without a vote. */
+  held(): { readonly count: number; readonly branches: readonly HeldBranch[]; readonly unvoted?: readonly HeldBranch[] }
 }

@@ -333,3 +333,11 @@ test('close waits for the handlers that are at work, and takes nothing new', asy
   await closing
   expect(mail.votes).toEqual(['commit'])
 })
+
+test('operators see an overdue branch without a vote apart from those that voted', async () => {
+  await mail.join()
+  expect(mail.manager.held()).toEqual({ count: 0, branches: [] })
+  mail.knowledge = { kind: 'unknown' }
+  await mail.clock.advance(120_000)
+  expect(mail.manager.held()).toMatchObject({ count: 0, branches: [], unvoted: [{ txid: TXID, branch: BRANCH }] })
+})

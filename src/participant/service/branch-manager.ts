@@ -132,18 +132,17 @@ export class BranchManager implements Holder {
   }
 
   held(): ReturnType<Holder['held']> {
+    const all = [...this.table.all()]
+    const held = all.filter(({ phase, vote }) => phase === 'ending' || (phase === 'voted' && vote !== 'abort'))
+    // An overdue branch normally ends within seconds. If it stays, it is an orphan.
     const nowMs = this.#parts.clock.monotonicMs()
-    const isHeld = ({ phase, vote, dueMs }: OpenBranch): boolean => {
-      // An overdue branch without a vote normally ends within seconds. If it stays, it is an orphan.
-      if (phase === 'joined') return dueMs <= nowMs
-      return phase === 'ending' || (phase === 'voted' && vote !== 'abort')
-    }
-    const held = [...this.table.all()].filter(isHeld)
-    const branches = held.slice(0, IN_DOUBT_LISTED_MAX).map(({ key: { txid, branch } }) => {
-      // The journal stores no times, and only the service's database knows the locks.
-      return { txid, branch, ageMs: undefined, holds: undefined }
-    })
-    return { count: held.length, branches }
+    const overdue = all.filter(({ phase, dueMs }) => phase === 'joined' && dueMs <= nowMs)
+    // The journal stores no times, and only the service's database knows the locks.
+    const list = (branches: readonly OpenBranch[]) =>
+      branches
+        .slice(0, IN_DOUBT_LISTED_MAX)
+        .map(({ key: { txid, branch } }) => ({ txid, branch, ageMs: undefined, holds: undefined }))
+    return { count: held.length, branches: list(held), ...(overdue.length > 0 && { unvoted: list(overdue) }) }
   }
 
   /** Begins nothing new, and retries no handler any more. */

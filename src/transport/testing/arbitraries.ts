@@ -33,6 +33,15 @@ const branchRecord: fc.Arbitrary<BranchRecord> = fc.record({
   vote: fc.constantFrom('commit' as const, 'readOnly' as const, undefined),
   evidence: optionalText,
 })
+const heldBranches = fc.array(
+  fc.record({
+    txid,
+    branch,
+    ageMs: fc.option(u53, { nil: undefined }),
+    holds: fc.option(fc.record({ locks: u53, waiting: u53 }), { nil: undefined }),
+  }),
+  { maxLength: 5 },
+)
 const branches = fc.array(branchRecord, { maxLength: 64 })
 const trace = fc.option(
   fc
@@ -208,15 +217,8 @@ export const arbitraries: { readonly [Kind in Message['kind']]: fc.Arbitrary<Ext
   inDoubt: of('inDoubt', {
     requestId: u53,
     count: u53,
-    branches: fc.array(
-      fc.record({
-        txid,
-        branch,
-        ageMs: fc.option(u53, { nil: undefined }),
-        holds: fc.option(fc.record({ locks: u53, waiting: u53 }), { nil: undefined }),
-      }),
-      { maxLength: 5 },
-    ),
+    branches: heldBranches,
+    unvoted: fc.option(heldBranches, { nil: undefined }),
   }),
   askInDoubt: of('askInDoubt', { requestId: u53 }),
   kvCall: of('kvCall', { requestId: u53, payload }),

@@ -110,11 +110,14 @@ function decisionOf(
 /** How each of the two orders compares to the decision. */
 export type Forcing = Readonly<Record<Decision, ForceStanding>>
 
-function ordersFor({ txid, branch, resource, endedBy, isListed }: InDoubtBranch, forcing: Forcing): readonly Order[] {
-  if (endedBy === 'participant' || !isListed) return []
+function ordersFor(
+  { txid, branch, resource, endedBy, isListed, guarded, isPromised }: InDoubtBranch,
+  forcing: Forcing,
+): readonly Order[] {
+  if ((endedBy === 'participant' && !guarded) || !isListed) return []
   const orders = (['commit', 'abort'] as const).flatMap((action): Order[] => {
     const standing = forcing[action]
-    if (standing === 'tooEarly') return []
+    if (standing === 'tooEarly' || (action === 'commit' && isPromised === false)) return []
     const { mean, flag, consequence } = STANDINGS[standing]
     const command = `concordat settle ${txid} --branch ${branch} --${action}${flag}`
     return [{ action, mean, words: wordsFor(action, resource, standing), consequence, command }]
