@@ -51,7 +51,7 @@ export class DatabaseLooks {
     this.#busy.add(name)
     try {
       const { branches: own, otherClusters = [], unattributed, slots } = await look()
-      // Whoever prepared a branch, it blocks this database.
+      // A branch of any cluster blocks this database.
       const branches = [...own, ...otherClusters]
       const blockedSessions = branches.reduce((sum, branch) => sum + branch.sessionCount, unattributed.sessionCount)
       const vacuumHeldXids = Math.max(0, ...branches.map(({ vacuum }) => vacuum?.xids ?? 0))

@@ -38,8 +38,8 @@ export class DirectDatabases {
    * @param waitMs how long to wait for each answer
    * @throws ConfigError, ResourceMisconfiguredError, DriverMissingError
    */
-  static async open(texts: readonly string[], waitMs: number): Promise<DirectDatabases> {
-    const urls = texts.map((text, at) => {
+  static async open(given: readonly string[], waitMs: number): Promise<DirectDatabases> {
+    const urls = given.map((text, at) => {
       const url = readDatabaseUrl(text)
       // The text may contain a password, so the message does not repeat it.
       if (url === undefined)
