@@ -50,7 +50,6 @@ export abstract class ApplicationWorld {
     this.fleet = new SimFleet(this.world, {
       nodes: options.coordinators ?? 1,
       tuning: { heartbeatMs: 500, electionTimeoutMs: 2_000 },
-      protocolMinor: 1,
       coordination: {},
       resolver: { scanMs: 1_000, graceMs: 500 },
     })

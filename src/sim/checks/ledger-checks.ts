@@ -1,5 +1,6 @@
 import type { NodeId } from '../../base/index.ts'
 import type { CoordinatorServer } from '../../server/index.ts'
+import { CLAIMS_MINOR } from '../../transport/index.ts'
 import type { CheckWorld } from './check-world.ts'
 
 /** The limit of remembered digests, one for each index. A node that lags further is compared once it has caught up. */
@@ -7,8 +8,10 @@ const REMEMBERED_MAX = 20_000
 
 /**
  * Checks that nodes with the same applied index have equal ledgers. Two replicas that differ once never agree again.
+ * It also checks that a node of an earlier release gets no identity record, which would stop that release.
  */
 export class LedgerChecks {
+  hasSeenDecision = false
   readonly #world: CheckWorld
   readonly #digests = new Map<number, { readonly digest: string; readonly by: NodeId }>()
   readonly #seen = new Map<CoordinatorServer, number>()
@@ -23,6 +26,10 @@ export class LedgerChecks {
     const index = server.replica.appliedIndex
     if (this.#seen.get(server) === index) return
     this.#seen.set(server, index)
+    const { committedCount, abortedCount, logId } = server.coordinator.status()
+    this.hasSeenDecision ||= committedCount + abortedCount > 0
+    if (logId !== undefined && server.replica.protocolMinor < CLAIMS_MINOR)
+      this.#world.fail('upgrade', `node ${nodeId} runs an earlier release, and its log contains an identity`)
     const digest = server.coordinator.digest()
     const known = this.#digests.get(index)
     if (known === undefined) {

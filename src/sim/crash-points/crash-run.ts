@@ -44,7 +44,6 @@ export async function runCrashPoint({ point, way, scenario, seed, onNote }: Cras
   const options = {
     nodes: 3,
     tuning: { heartbeatMs: 50, electionTimeoutMs: 300, segmentBytesMax: 32 * 1024, ...scenario.tuning },
-    protocolMinor: 1,
     coordination: { batchBytesMax: 8 * 1024, completedBatchMax: 10, completedDelayMs: 50, ...scenario.coordination },
     resolver: { scanMs: 200, graceMs: 200 },
   }

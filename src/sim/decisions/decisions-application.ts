@@ -4,6 +4,7 @@ import type { Reply } from '../../coordinator/index.ts'
 import type { BranchRecord } from '../../txn/index.ts'
 import type { Process } from '../kernel/process.ts'
 import { Application } from '../workload/application.ts'
+import { ClaimedTxids } from '../workload/claimed-txids.ts'
 import type { Workload } from '../workload/workload.ts'
 import { participantOf } from './decisions-resource.ts'
 import { BRANCHES, type DecisionRecord } from './record.ts'
@@ -26,25 +27,31 @@ export class DecisionsApplication extends Application {
   readonly records: DecisionRecord[] = []
   /** The records of all applications, which stand for the databases. */
   readonly #all: Map<Txid, DecisionRecord>
+  readonly #isLegacy: boolean
+  #begunCount = 0
 
   constructor(workload: Workload, all: Map<Txid, DecisionRecord>, number: number) {
     super(workload, `app-${number}`, `127.0.3.${number}`)
     this.#all = all
+    this.#isLegacy = workload.isLegacy(number)
   }
 
   protected async main(process: Process): Promise<void> {
     const { durationMs, applications, transactions } = this.workload.size
     const pauseMs = (durationMs * applications) / Math.max(1, transactions)
     const port = this.connect(process, undefined)
+    const txids = new ClaimedTxids(this.workload, process, port, this.#isLegacy)
     for (const record of this.records) if (!record.settled) void this.#settle(process, port, record)
-    while (this.workload.isLoading && this.records.length < Math.ceil(transactions / applications)) {
+    while (this.workload.isLoading && this.#begunCount < Math.ceil(transactions / applications)) {
       await sleep(process.clock, process.random.below(2 * pauseMs + 1))
-      const txid = this.newTxid(process)
-      const record: DecisionRecord = { txid, told: undefined, settled: false, ended: [undefined, undefined] }
       if (!process.alive) return
-      this.records.push(record)
-      this.#all.set(txid, record)
-      void this.#decide(process, port, record, this.workload.fleet.clusterId)
+      this.#begunCount += 1
+      txids.next((txid) => {
+        const record: DecisionRecord = { txid, told: undefined, settled: false, ended: [undefined, undefined] }
+        this.records.push(record)
+        this.#all.set(txid, record)
+        void this.#decide(process, port, record, this.workload.fleet.clusterId)
+      })
     }
   }
 
@@ -78,6 +85,7 @@ export class DecisionsApplication extends Application {
   #take(record: DecisionRecord, reply: Reply): boolean {
     if (reply.kind === 'refused') {
       this.workload.count('unknown')
+      this.workload.oracle.refused(record.txid, reply.code)
       return false
     }
     const { kind } = reply.outcome

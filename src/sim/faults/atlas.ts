@@ -44,7 +44,7 @@ export class FaultAtlas {
   mayDamage(node: SimNode): boolean {
     this.#refresh()
     const { nodeId } = node
-    // The previous release does not know doubt and cannot be rebuilt: its damage needs an operator.
+    // Protocol 1.0 does not know doubt and cannot be rebuilt: its damage needs an operator.
     const hasOld = this.#nodes().some(({ isGone, protocolMinor }) => !isGone && protocolMinor === 0)
     if (hasOld || this.#changes > 0 || this.#damaged.has(nodeId)) return false
     return this.#majorities().every((voters) => {

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/index.ts'
 import type { ChangeOptions, MembersRequest } from '../../replica/index.ts'
 import { parseAddress } from '../../server/index.ts'
+import { PROTOCOL_MINOR } from '../../transport/index.ts'
 import type { SimNode } from '../fleet/node.ts'
 import type { FaultContext } from './context.ts'
 import type { ActionOf } from './fault.ts'
@@ -86,7 +87,8 @@ export function swapMember(context: FaultContext, { target, forMs }: ActionOf<'s
 export function upgrade(context: FaultContext, { target, downMs }: ActionOf<'upgrade'>): void {
   const node = context.node(target)
   if (node === undefined) return
-  node.protocolMinor = 1
+  // A log without a transaction counts as new, and disowns earlier txids (`legacy-before-first-log` in lab/models).
+  if (context.fleet.hasDecided) node.protocolMinor = PROTOCOL_MINOR
   restart(context, { kind: 'restart', target: node.nodeId, downMs })
 }
 
@@ -187,7 +189,7 @@ function machinesOf({ fleet }: FaultContext): number {
 }
 
 /**
- * Whether an operator may change the members: not in a fleet of one, with the previous release, or while a node is
+ * Whether an operator may change the members: not in a fleet of one, with protocol 1.0, or while a node is
  * damaged.
  */
 function mayChange({ fleet, atlas }: FaultContext): boolean {

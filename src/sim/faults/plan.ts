@@ -1,4 +1,5 @@
 import { Prng } from '../../base/index.ts'
+import { CLAIMS_MINOR, PROTOCOL_MINOR } from '../../transport/index.ts'
 import type { SimFleetOptions } from '../fleet/fleet.ts'
 import { seedOf } from '../kernel/hash.ts'
 import type { WorkloadSize } from '../kernel/workload.ts'
@@ -7,6 +8,7 @@ import { drawFaults, drawLeaderJumps, FLEET_FAULTS } from './draw-faults.ts'
 import type { Fault } from './fault.ts'
 import { PARTICIPANT_FAULTS } from './participant-faults.ts'
 import { drawScenes } from './scenes.ts'
+import { drawRollingUpgrade } from './upgrades.ts'
 
 /** Everything that determines a run, as data. It is drawn from the seed, and shrinking reduces it. */
 export interface Plan {
@@ -42,11 +44,11 @@ export function planOf(seed: number, profile: Profile = 'databases'): Plan {
   const plan = basePlanOf(seed)
   switch (profile) {
     case 'databases':
-      return plan
+      return withUpgrade(plan)
     case 'participants':
-      return withParticipants(plan)
+      return withUpgrade(withParticipants(plan))
     case 'joining': {
-      const mixed = withParticipants(plan)
+      const mixed = withUpgrade(withParticipants(plan))
       return { ...mixed, workload: { ...mixed.workload, joining: true } }
     }
     case 'consensus':
@@ -63,8 +65,8 @@ function withParticipants(plan: Plan): Plan {
   const theirs = drawFaults(PARTICIPANT_FAULTS, prng, cast, faultsMs, nextId(faults))
   return {
     ...plan,
-    // Key-value stores and services need this minor version of the protocol.
-    fleet: { ...plan.fleet, protocolMinor: 1 },
+    // Key-value stores and services need more than protocol 1.0.
+    fleet: { ...plan.fleet, protocolMinor: plan.fleet.protocolMinor || PROTOCOL_MINOR },
     workload: {
       ...plan.workload,
       kind: 'mixed',
@@ -83,7 +85,7 @@ function withScenesAlone(plan: Plan): Plan {
   const applications = 1
   return {
     ...plan,
-    fleet: { ...fleet, nodes, protocolMinor: 1, tuning: { ...fleet.tuning, electionTimeoutMs: 300 } },
+    fleet: { ...fleet, nodes, protocolMinor: PROTOCOL_MINOR, tuning: { ...fleet.tuning, electionTimeoutMs: 300 } },
     workload: { kind: 'decisions', applications, transactions: 20, durationMs: faultsMs },
     faults: drawConsensusScenes(prng, { nodes, databases: 0, applications }, faultsMs),
     faultsMs,
@@ -93,7 +95,20 @@ function withScenesAlone(plan: Plan): Plan {
 function withLeaderJumps(plan: Plan): Plan {
   const { seed, faultsMs, faults } = plan
   const jumps = drawLeaderJumps(new Prng(seedOf(seed, 'clocks')), faultsMs, nextId(faults))
-  return { ...plan, faults: [...faults, ...jumps] }
+  return { ...plan, fleet: { ...plan.fleet, protocolMinor: PROTOCOL_MINOR }, faults: [...faults, ...jumps] }
+}
+
+/** A fleet of an earlier release is usually upgraded during the run, and some of its applications send no claims. */
+function withUpgrade(plan: Plan): Plan {
+  const { seed, fleet, workload, faultsMs, faults } = plan
+  if (fleet.protocolMinor === PROTOCOL_MINOR) return plan
+  const prng = new Prng(seedOf(seed, 'upgrade'))
+  const upgrades = prng.chance(0.8) ? drawRollingUpgrade(prng, fleet.nodes, faultsMs, nextId(faults)) : []
+  return {
+    ...plan,
+    workload: { ...workload, legacyApplications: prng.below(workload.applications + 1) },
+    faults: [...faults, ...upgrades],
+  }
 }
 
 function nextId(faults: readonly Fault[]): number {
@@ -121,7 +136,7 @@ function basePlanOf(seed: number): Plan {
         ...drawSnapshots(prng),
         ...drawFlow(new Prng(seedOf(seed, 'flow'))),
       },
-      protocolMinor: prng.pick([0, 1, 1, 1, 1]),
+      protocolMinor: prng.pick([0, CLAIMS_MINOR - 1, PROTOCOL_MINOR, PROTOCOL_MINOR, PROTOCOL_MINOR]),
       coordination: {
         batchBytesMax: 8 * 1024,
         completedBatchMax: 100,

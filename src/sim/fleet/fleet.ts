@@ -1,5 +1,6 @@
 import { type ClusterId, type NodeId, parseClusterId, parseNodeId, parseTxid } from '../../base/index.ts'
 import type { CoordinatorServer } from '../../server/index.ts'
+import { PROTOCOL_MINOR } from '../../transport/index.ts'
 import { codeOf, isRefusedForGood } from '../checks/fatal-errors.ts'
 import { LedgerChecks } from '../checks/ledger-checks.ts'
 import { RaftChecks } from '../checks/raft-checks.ts'
@@ -46,8 +47,8 @@ export class SimFleet implements FleetView {
   /** Creates a new machine, which an operator may add later. */
   addNode(): SimNode {
     const node = this.#make(memberOf(this.nodes.length + 1), true)
-    // Operators add machines only with the newer release.
-    node.protocolMinor = 1
+    // Operators add machines only with this release.
+    node.protocolMinor = PROTOCOL_MINOR
     this.nodes.push(node)
     node.start()
     return node
@@ -64,6 +65,11 @@ export class SimFleet implements FleetView {
    */
   get addresses(): readonly string[] {
     return this.nodes.filter(({ isGone }) => !isGone).map(({ address }) => address)
+  }
+
+  /** Whether a node has applied a decision. */
+  get hasDecided(): boolean {
+    return this.#ledgerChecks.hasSeenDecision
   }
 
   start(surroundings: Surroundings): void {

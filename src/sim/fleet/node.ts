@@ -3,6 +3,7 @@ import type { CoordinatorOptions } from '../../coordinator/index.ts'
 import type { ReplicaTuning } from '../../replica/index.ts'
 import type { Resource } from '../../resources/index.ts'
 import { CoordinatorServer, type HttpPlace, type ServerConfig } from '../../server/index.ts'
+import { PROTOCOL_MINOR } from '../../transport/index.ts'
 import { isRefusedForGood } from '../checks/fatal-errors.ts'
 import type { RaftChecks } from '../checks/raft-checks.ts'
 import type { Process } from '../kernel/process.ts'
@@ -17,8 +18,8 @@ export interface SimFleetOptions {
   readonly tuning: Partial<ReplicaTuning>
   readonly coordination: Partial<CoordinatorOptions>
   readonly resolver: ServerConfig['resolver']
-  /** The minor version of the protocol that all nodes use at first. */
-  readonly protocolMinor: number
+  /** The minor version of the protocol that all nodes use at first. Default: that of this release. */
+  readonly protocolMinor?: number
 }
 
 /** The settings that all coordinators of a fleet share. */
@@ -34,7 +35,7 @@ export class SimNode extends Machine<CoordinatorServer> {
   readonly address: string
   /** Where the next run listens. It is `address`, unless the operator made a mistake. */
   listen: string
-  /** The minor version of the protocol in the next run. 0 is the previous release. */
+  /** The minor version of the protocol in the next run. */
   protocolMinor: number
   /** True when the machine is lost, or was removed from the fleet. */
   isGone = false
@@ -63,7 +64,7 @@ export class SimNode extends Machine<CoordinatorServer> {
     this.#checks = checks
     this.#prng = prng
     this.#joins = joins
-    this.protocolMinor = settings.protocolMinor
+    this.protocolMinor = settings.protocolMinor ?? PROTOCOL_MINOR
     this.#onFatal = onFatal
     world.network.fleetHosts.add(this.host)
   }

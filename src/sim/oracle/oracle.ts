@@ -2,6 +2,7 @@ import type { TransactionView } from '../../txn/index.ts'
 import { AnswerChecks } from './answers.ts'
 import { BranchChecks } from './branches.ts'
 import type { Checker } from './checker.ts'
+import { ClaimSet } from './claim-set.ts'
 import { EffectChecks } from './effects.ts'
 import { VoteChecks } from './votes.ts'
 
@@ -9,6 +10,8 @@ import { VoteChecks } from './votes.ts'
 export class Oracle {
   readonly answers: AnswerChecks
   readonly branches: BranchChecks
+  /** The claims whose confirmation has reached their client. */
+  readonly confirmedClaims = new ClaimSet()
   readonly effects: EffectChecks
   readonly votes: VoteChecks
   readonly #checker: Checker
@@ -19,6 +22,11 @@ export class Oracle {
     this.branches = new BranchChecks(checker)
     this.effects = new EffectChecks(checker)
     this.votes = new VoteChecks(checker)
+  }
+
+  /** P7: while there is only one log, it owns every transaction whose branches may be prepared. */
+  refused(txid: string, code: string): void {
+    if (code === 'TXN_FOREIGN') this.#checker.fail('P7', `the only log refuses ${txid} as foreign`)
   }
 
   /** P3: compares the answers to clients with the ends of prepared branches. Call it at the end. */

@@ -1,4 +1,4 @@
-import { type ClusterId, makeTxid, parseAddress, type Txid } from '../../base/index.ts'
+import { type ClusterId, parseAddress } from '../../base/index.ts'
 import { RemoteCoordinators } from '../../client/index.ts'
 import { silentLogger } from '../../coordinator/index.ts'
 import type { Process } from '../kernel/process.ts'
@@ -44,11 +44,5 @@ export abstract class Application implements Victim {
   /** The coordinators know every database of a run, so a warning about an unknown one is a mistake. */
   #warned(details: object, message: string): void {
     if ('configured' in details) this.workload.world.fail('configuration', `${this.name} is warned: ${message}`)
-  }
-
-  protected newTxid({ clock, randomFill }: Process): Txid {
-    const bytes = new Uint8Array(10)
-    randomFill(bytes)
-    return makeTxid(clock.wallMs(), bytes)
   }
 }

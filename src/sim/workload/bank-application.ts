@@ -42,10 +42,12 @@ interface ApplicationRun {
 export class BankApplication extends Application {
   readonly #bank: Bank
   readonly #notebook: NotebookEntry[] = []
+  readonly #isLegacy: boolean
 
   constructor(workload: Workload, bank: Bank, number: number) {
     super(workload, `app-${number}`, `127.0.3.${number}`)
     this.#bank = bank
+    this.#isLegacy = workload.isLegacy(number)
   }
 
   get #openCount(): number {
@@ -93,8 +95,13 @@ export class BankApplication extends Application {
   #open(process: Process): ApplicationRun {
     const { world, fleet, oracle } = this.workload
     const random = () => process.random.uint32() / 2 ** 32
-    const remote = this.connect(process, process.random.chance(0.5) ? fleet.clusterId : undefined)
-    const port = new ObservedCoordinators(remote, oracle, this.name, () => world.nowMs)
+    const port = new ObservedCoordinators({
+      coordinators: this.connect(process, process.random.chance(0.5) ? fleet.clusterId : undefined),
+      oracle,
+      by: this.name,
+      now: () => world.nowMs,
+      isLegacy: this.#isLegacy,
+    })
     const options = { decisionTimeoutMs: process.random.pick([300, 1_000, 5_000]), closeTimeoutMs: 2_000 }
     const { clock, randomFill } = process
     return {
@@ -220,6 +227,11 @@ export class BankApplication extends Application {
         return
       }
       if (heard === 'forgotten' || (entry.isLone && count >= LONE_QUESTIONS_MAX)) return this.#end(entry, 'lost')
+      // P9: the process died before the txid was claimed, so nothing is prepared, and the answer stays the same.
+      if (heard === 'unknown' && !entry.isLone && !this.#isLegacy && !oracle.confirmedClaims.covers(txid)) {
+        world.mark('application: asks about a txid that was never claimed')
+        return this.#end(entry, 'lost')
+      }
       await sleep(process.clock, 100)
       if (!process.alive) return
     }

@@ -11,7 +11,7 @@ import type { BankOperation } from './operation.ts'
  */
 export type OperationProgress = 'running' | 'asking' | 'waiting' | OperationResult
 
-/** `lost`: only the transaction's one database knows the outcome, and the process that could ask has died. */
+/** `lost`: the coordinators do not know the outcome, because the transaction had one database, was never claimed, or is too old. */
 export type OperationResult = 'committed' | 'refused' | 'gaveUp' | 'lost'
 
 /** An operation in an application's durable notebook. It survives crashes. */

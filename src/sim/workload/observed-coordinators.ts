@@ -12,26 +12,34 @@ import type {
 import type { Oracle } from '../oracle/index.ts'
 import { branchPlaceOf } from './bank-database.ts'
 
+export interface ObservedCoordinatorsParts {
+  readonly coordinators: RemoteCoordinators
+  readonly oracle: Oracle
+  /** The name of the application. */
+  readonly by: string
+  readonly now: () => number
+  /** True: the client sends no claims, and its txids name no issuer. */
+  readonly isLegacy: boolean
+}
+
 /** A client's access to the coordinators. It reports all requests and answers to the oracle. */
 export class ObservedCoordinators implements CoordinatorClient {
+  readonly claim?: (request: ClaimRequest, timeoutMs: number) => Promise<ClaimReply>
   readonly #coordinators: RemoteCoordinators
   readonly #oracle: Oracle
   readonly #by: string
   readonly #now: () => number
 
-  constructor(coordinators: RemoteCoordinators, oracle: Oracle, by: string, now: () => number) {
+  constructor({ coordinators, oracle, by, now, isLegacy }: ObservedCoordinatorsParts) {
     this.#coordinators = coordinators
     this.#oracle = oracle
     this.#by = by
     this.#now = now
+    if (!isLegacy) this.claim = (request, timeoutMs) => this.sendClaim(request, timeoutMs)
   }
 
   clusterId(options: Parameters<CoordinatorClient['clusterId']>[0]): Promise<ClusterId> {
     return this.#coordinators.clusterId(options)
-  }
-
-  claim(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply> {
-    return this.#coordinators.claim(request, timeoutMs)
   }
 
   commit(request: CommitRequest): Promise<Reply> {
@@ -60,12 +68,19 @@ export class ObservedCoordinators implements CoordinatorClient {
     return this.#coordinators.close()
   }
 
+  protected async sendClaim(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply> {
+    const reply = await this.#coordinators.claim(request, timeoutMs)
+    const isConfirmed = reply.kind === 'claimed' && (reply.logId === undefined || reply.logId === request.logId)
+    if (isConfirmed) this.#oracle.confirmedClaims.add(request)
+    return reply
+  }
+
   async #listen(txid: Txid, asked: Promise<Reply>): Promise<Reply> {
     const askedMs = this.#now()
     const reply = await asked
     if (reply.kind === 'outcome') {
       this.#oracle.answers.heard(txid, { by: this.#by, heard: reply.outcome.kind, askedMs })
-    }
+    } else this.#oracle.refused(txid, reply.code)
     return reply
   }
 }

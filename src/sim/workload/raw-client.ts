@@ -4,6 +4,7 @@ import type { BranchRecord } from '../../txn/index.ts'
 import type { Process } from '../kernel/process.ts'
 import { Application } from './application.ts'
 import { branchPlaceOf } from './bank-database.ts'
+import { ClaimedTxids } from './claimed-txids.ts'
 import { proofOf } from './participant-channels.ts'
 import { RawLines } from './raw-lines.ts'
 import type { ScriptedParticipant } from './scripted-participant.ts'
@@ -47,11 +48,14 @@ interface ClientRun {
 export class RawClient extends Application {
   readonly #participants: readonly ScriptedParticipant[]
   readonly #wanted = new Map<Txid, PlannedTransaction>()
+  readonly #isLegacy: boolean
+  #begunCount = 0
   #unsettled = 0
 
   constructor(workload: Workload, participants: readonly ScriptedParticipant[], number: number) {
     super(workload, `raw-${number}`, `127.0.3.${number}`)
     this.#participants = participants
+    this.#isLegacy = workload.isLegacy(number)
   }
 
   get unsettledCount(): number {
@@ -68,20 +72,20 @@ export class RawClient extends Application {
       onMessage: (message) => this.#hear(run, message),
     })
     const run: ClientRun = { process, lines, asked: new Map(), lastRequestId: 0 }
+    const txids = new ClaimedTxids(this.workload, process, this.connect(process, fleet.clusterId), this.#isLegacy)
     for (const wanted of this.#wanted.values()) if (!wanted.isSettled) void this.#insist(run, wanted)
     const { durationMs, applications, transactions } = this.workload.size
     const pauseMs = Math.max(1, Math.round((durationMs * applications) / Math.max(1, RATE * transactions)))
     const quota = Math.ceil((RATE * transactions) / applications)
-    while (this.workload.isLoading && this.#wanted.size < quota) {
+    while (this.workload.isLoading && this.#begunCount < quota) {
       await sleep(process.clock, process.random.below(2 * pauseMs + 1))
       if (!process.alive || !this.workload.isLoading) return
-      void this.#play(run, this.#want(process))
+      this.#begunCount += 1
+      txids.next((txid) => void this.#play(run, this.#want(process, txid)))
     }
   }
 
-  #want(process: Process): PlannedTransaction {
-    const { random } = process
-    const txid = this.newTxid(process)
+  #want({ random }: Process, txid: Txid): PlannedTransaction {
     const participants = Array.from({ length: random.between(1, 3) }, () => random.pick(this.#participants))
     const branches = participants.map((participant, index) =>
       this.#record(txid, participant, index as BranchId, random.chance(0.5)),
@@ -201,6 +205,7 @@ export class RawClient extends Application {
     if (message.kind === 'refused') {
       world.note(this.name, () => `is refused ${txid}: ${message.code}`)
       this.workload.count(message.code)
+      oracle.refused(txid, message.code)
       if (committing !== undefined && message.code !== 'OUTCOME_PENDING') oracle.votes.refused(txid)
       return
     }

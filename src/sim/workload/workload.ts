@@ -37,6 +37,11 @@ export abstract class Workload implements Surroundings {
     return this.size.calm === true
   }
 
+  /** Whether the application with this number, from 1, sends no claims. */
+  isLegacy(application: number): boolean {
+    return application <= (this.size.legacyApplications ?? 0)
+  }
+
   /** Starts the participants and applications. Called once. */
   start(): void {
     for (const victim of this.victims) victim.start()
