@@ -104,6 +104,8 @@ const SCENARIOS: readonly (readonly [beginning: string, scenario: CrashScenario]
     { ...MIXED, size: { lone: 0.7 }, precededBy: { point: 'kv.one-phase.before-write', who: 'seats', downMs: 20 } },
   ],
   ['kv', MIXED],
+  // Only under load does a call fail, because its account stays locked.
+  ['service.refused', { ...MIXED, size: { transactions: 200 } }],
   ['service.start', LEFT_BEHIND],
   ['service.inquiry', LEFT_BEHIND],
   ['service', MIXED],
