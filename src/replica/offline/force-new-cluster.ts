@@ -32,6 +32,8 @@ export interface ForceOptions {
   /** Stored in the replicated log. */
   readonly reason: string
   readonly clock?: Clock
+  /** Runs a task later in the event loop. Default setImmediate. */
+  readonly later?: (task: () => void) => void
   /** The size of one file of the log. Default: that of the log. */
   readonly segmentBytesMax?: number
 }
@@ -62,11 +64,11 @@ export interface Forced {
  * @throws WalLockedError while the node runs, RecoveryRefusedError, and disk errors
  */
 export async function forceNewCluster(options: ForceOptions): Promise<Forced> {
-  const { disk, directory, clock } = options
+  const { disk, directory, clock, later } = options
   const release = await disk.lock(directory)
   try {
     const begun = await begunFrom(disk, directory)
-    const inspection = await inspect(disk, begun ?? directory, clock)
+    const inspection = await inspect(disk, begun ?? directory, clock, later)
     const before = { ...inspection.report, begunFrom: begun }
     const configuration = configurationFor(before, options)
     const copy = begun ?? (await copyBeside(disk, directory, 'before-recovery'))
@@ -74,7 +76,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<Forced> {
     // Written again even if it exists: an earlier run's note may not be on disk yet.
     if (replaces) await beginRecovery(disk, directory, copy)
     await rewrite({ ...options, disk: lockedDisk(disk) }, inspection, configuration, replaces ? copy : undefined)
-    const { report: after } = await inspect(disk, directory, clock)
+    const { report: after } = await inspect(disk, directory, clock, later)
     assert(after.logDamage === undefined && !after.doubtful, 'a recovered log is neither damaged nor doubtful')
     assert(after.members.nodeIds.join() === String(after.nodeId), 'a recovered node is the only member')
     assert(after.last.index > before.last.index, 'a recovered log has all readable entries')
@@ -135,6 +137,7 @@ async function rewrite(
     nodeId,
     segmentBytesMax: options.segmentBytesMax,
     clock,
+    later: options.later,
     mayRebuild,
     onFailure: fail,
   })

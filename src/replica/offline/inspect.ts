@@ -58,7 +58,12 @@ export interface Inspection {
  * @throws RecoveryRefusedError when it is not a data directory; ReplicaLogMalformedError, SnapshotVersionError,
  * WalVersionError
  */
-export async function inspect(disk: Disk, directory: string, clock: Clock = systemClock): Promise<Inspection> {
+export async function inspect(
+  disk: Disk,
+  directory: string,
+  clock: Clock = systemClock,
+  later?: (task: () => void) => void,
+): Promise<Inspection> {
   const readOnly = readOnlyDisk(disk)
   const log = new RecoveredLog()
   const configurations = new LoggedConfigurations()
@@ -68,7 +73,7 @@ export async function inspect(disk: Disk, directory: string, clock: Clock = syst
   })
   if (survey === undefined) throw new RecoveryRefusedError(`${directory} contains no log with a readable owner.`)
   const { clusterId, nodeId } = survey.identity
-  const store = await openSnapshots({ disk: readOnly, directory, clusterId, clock })
+  const store = await openSnapshots({ disk: readOnly, directory, clusterId, clock, later })
   const { newest: snapshot, position } = store
   const recovery = log.finish(position, survey.damage !== undefined)
   const isWhole = recovery.kind === 'whole'
