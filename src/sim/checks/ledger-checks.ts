@@ -15,6 +15,7 @@ export class LedgerChecks {
   readonly #world: CheckWorld
   readonly #digests = new Map<number, { readonly digest: string; readonly by: NodeId }>()
   readonly #seen = new Map<CoordinatorServer, number>()
+  #isUpgrading = false
 
   constructor(world: CheckWorld) {
     this.#world = world
@@ -26,10 +27,7 @@ export class LedgerChecks {
     const index = server.replica.appliedIndex
     if (this.#seen.get(server) === index) return
     this.#seen.set(server, index)
-    const { committedCount, abortedCount, logId } = server.coordinator.status()
-    this.hasSeenDecision ||= committedCount + abortedCount > 0
-    if (logId !== undefined && server.replica.protocolMinor < CLAIMS_MINOR)
-      this.#world.fail('upgrade', `node ${nodeId} runs an earlier release, and its log contains an identity`)
+    this.#checkRelease(nodeId, server)
     const digest = server.coordinator.digest()
     const known = this.#digests.get(index)
     if (known === undefined) {
@@ -37,6 +35,18 @@ export class LedgerChecks {
       if (this.#digests.size > REMEMBERED_MAX) this.#digests.delete(this.#digests.keys().next().value!)
     } else if (known.digest !== digest) {
       this.#world.fail('equalLedgers', `nodes ${known.by} and ${nodeId} differ after index ${index}`)
+    }
+  }
+
+  #checkRelease(nodeId: NodeId, { coordinator, replica }: CoordinatorServer): void {
+    const { committedCount, abortedCount, logId } = coordinator.status()
+    const isEarlier = replica.protocolMinor < CLAIMS_MINOR
+    this.hasSeenDecision ||= committedCount + abortedCount > 0
+    if (logId === undefined) this.#isUpgrading ||= isEarlier
+    else if (isEarlier) this.#world.fail('upgrade', `node ${nodeId} runs an earlier release, and applies an identity`)
+    else if (this.#isUpgrading) {
+      this.#isUpgrading = false
+      this.#world.mark('upgraded log identified')
     }
   }
 }

@@ -1,7 +1,6 @@
 import type { NodeId } from '../../base/index.ts'
 import type { ChangeOptions, MembersRequest } from '../../replica/index.ts'
 import { parseAddress } from '../../server/index.ts'
-import { PROTOCOL_MINOR } from '../../transport/index.ts'
 import type { SimNode } from '../fleet/node.ts'
 import type { FaultContext } from './context.ts'
 import type { ActionOf } from './fault.ts'
@@ -87,8 +86,7 @@ export function swapMember(context: FaultContext, { target, forMs }: ActionOf<'s
 export function upgrade(context: FaultContext, { target, downMs }: ActionOf<'upgrade'>): void {
   const node = context.node(target)
   if (node === undefined) return
-  // A log without a transaction counts as new, and disowns earlier txids (`legacy-before-first-log` in lab/models).
-  if (context.fleet.hasDecided) node.protocolMinor = PROTOCOL_MINOR
+  context.fleet.upgrade(node)
   restart(context, { kind: 'restart', target: node.nodeId, downMs })
 }
 

@@ -8,7 +8,7 @@ import { drawFaults, drawLeaderJumps, FLEET_FAULTS } from './draw-faults.ts'
 import type { Fault } from './fault.ts'
 import { PARTICIPANT_FAULTS } from './participant-faults.ts'
 import { drawScenes } from './scenes.ts'
-import { drawRollingUpgrade } from './upgrades.ts'
+import { drawRollingUpgrade, withCloseClocks } from './upgrades.ts'
 
 /** Everything that determines a run, as data. It is drawn from the seed, and shrinking reduces it. */
 export interface Plan {
@@ -29,12 +29,13 @@ export interface Plan {
  * - `participants`: also key-value stores and services, with faults of their own and audits;
  * - `joining`: the same, and one database is behind a service that joins the transactions of its callers;
  * - `consensus`: five coordinators and few transactions, in scenes that each belong to a known mistake in consensus;
- * - `clocks`: as `databases`, and the leader's wall clock jumps again and again.
+ * - `clocks`: as `databases`, and the leader's wall clock jumps again and again;
+ * - `legacy`: as `databases`, with protocols 1.0 and 1.1 only, and so without claims.
  *
  * The same seed gives another run in each profile, so a new profile changes no existing run.
  */
 export type Profile = (typeof PROFILES)[number]
-export const PROFILES = ['databases', 'participants', 'joining', 'consensus', 'clocks'] as const
+export const PROFILES = ['databases', 'participants', 'joining', 'consensus', 'clocks', 'legacy'] as const
 
 /** A branch without an inquiry waits until its transaction's time is over, and after a restart for 40 s. */
 const PARTICIPANTS_LIVENESS_MS = 120_000
@@ -55,6 +56,8 @@ export function planOf(seed: number, profile: Profile = 'databases'): Plan {
       return withScenesAlone(plan)
     case 'clocks':
       return withLeaderJumps(plan)
+    case 'legacy':
+      return withoutClaims(plan)
   }
 }
 
@@ -107,7 +110,16 @@ function withUpgrade(plan: Plan): Plan {
   return {
     ...plan,
     workload: { ...workload, legacyApplications: prng.below(workload.applications + 1) },
-    faults: [...faults, ...upgrades],
+    faults: [...withCloseClocks(faults), ...upgrades],
+  }
+}
+
+function withoutClaims(plan: Plan): Plan {
+  const { fleet, workload } = plan
+  return {
+    ...plan,
+    fleet: { ...fleet, protocolMinor: fleet.protocolMinor === 0 ? 0 : 1, upgradeMinor: 1 },
+    workload: { ...workload, legacyApplications: workload.applications },
   }
 }
 

@@ -1,6 +1,6 @@
 import { type ClusterId, type NodeId, parseClusterId, parseNodeId, parseTxid } from '../../base/index.ts'
 import type { CoordinatorServer } from '../../server/index.ts'
-import { PROTOCOL_MINOR } from '../../transport/index.ts'
+import { CLAIMS_MINOR, PROTOCOL_MINOR } from '../../transport/index.ts'
 import { codeOf, isRefusedForGood } from '../checks/fatal-errors.ts'
 import { LedgerChecks } from '../checks/ledger-checks.ts'
 import { RaftChecks } from '../checks/raft-checks.ts'
@@ -28,12 +28,14 @@ export class SimFleet implements FleetView {
   readonly #world: SimWorld
   readonly #ledgerChecks: LedgerChecks
   readonly #settings: SimFleetSettings
+  readonly #upgradeMinor: number
   readonly #shunnedSinceMs = new Map<SimNode, number>()
   readonly #nodeOf = new Map<string, SimNode>()
   #surroundings: Surroundings = { resources: () => [] }
 
   constructor(world: SimWorld, options: SimFleetOptions) {
     this.#world = world
+    this.#upgradeMinor = options.upgradeMinor ?? PROTOCOL_MINOR
     this.#ledgerChecks = new LedgerChecks(world)
     const members = Array.from({ length: options.nodes }, (_, i) => memberOf(i + 1))
     this.raftChecks = new RaftChecks(
@@ -47,8 +49,8 @@ export class SimFleet implements FleetView {
   /** Creates a new machine, which an operator may add later. */
   addNode(): SimNode {
     const node = this.#make(memberOf(this.nodes.length + 1), true)
-    // Operators add machines only with this release.
-    node.protocolMinor = PROTOCOL_MINOR
+    // Operators add machines only with the newer release.
+    node.protocolMinor = this.#upgradeMinor
     this.nodes.push(node)
     node.start()
     return node
@@ -67,9 +69,12 @@ export class SimFleet implements FleetView {
     return this.nodes.filter(({ isGone }) => !isGone).map(({ address }) => address)
   }
 
-  /** Whether a node has applied a decision. */
-  get hasDecided(): boolean {
-    return this.#ledgerChecks.hasSeenDecision
+  /**
+   * Installs the newer release for the node's next run. The step to claims waits for the first decision: a log without
+   * one counts as new, and disowns earlier txids (`legacy-before-first-log` in lab/models/README.md).
+   */
+  upgrade(node: SimNode): void {
+    if (this.#upgradeMinor < CLAIMS_MINOR || this.#ledgerChecks.hasSeenDecision) node.protocolMinor = this.#upgradeMinor
   }
 
   start(surroundings: Surroundings): void {

@@ -7,7 +7,6 @@ const MARKS: Readonly<Record<string, string>> = {
   'took a snapshot': 'snapshot taken',
   'a snapshot was sent': 'snapshot sent',
   'the ledger was restored from a snapshot': 'ledger restored from a snapshot',
-  'this log now has an identity': 'log identified',
   'this node lost a part of what it promised': 'came back in doubt',
 }
 

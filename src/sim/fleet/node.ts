@@ -20,6 +20,8 @@ export interface SimFleetOptions {
   readonly resolver: ServerConfig['resolver']
   /** The minor version of the protocol that all nodes use at first. Default: that of this release. */
   readonly protocolMinor?: number
+  /** That of upgraded and added nodes. Default: that of this release. */
+  readonly upgradeMinor?: number
 }
 
 /** The settings that all coordinators of a fleet share. */
