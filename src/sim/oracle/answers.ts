@@ -27,6 +27,8 @@ interface Told {
  * - P3: "committed" is told only of a transaction that an application asked to commit.
  */
 export class AnswerChecks {
+  /** False with several logs, because another log answers "unknown". */
+  isLinearizable = true
   readonly #checker: Checker
   readonly #told = new Map<string, Told>()
   readonly #asked = new Set<string>()
@@ -57,7 +59,7 @@ export class AnswerChecks {
       }
       return
     }
-    if (told !== undefined && heard !== 'forgotten' && askedMs > told.atMs) {
+    if (this.isLinearizable && told !== undefined && heard !== 'forgotten' && askedMs > told.atMs) {
       this.#checker.fail(
         'linearizable',
         `${by} asked about ${txid} at ${askedMs} ms and heard "${heard}"; ${told.by} had heard "${told.outcome}" at ${told.atMs} ms`,

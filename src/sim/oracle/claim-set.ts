@@ -10,7 +10,7 @@ export interface Span {
  * (docs/internals/wire.md), so it shares no mistake with the code that it checks.
  */
 export class ClaimSet {
-  #byIssuer = new Map<number, Span[]>()
+  readonly #byIssuer = new Map<number, Span[]>()
 
   add({ issuer, fromMs, beforeMs }: Span): void {
     const spans = this.#byIssuer.get(issuer) ?? []
@@ -22,6 +22,14 @@ export class ClaimSet {
     const madeMs = timeOf(txid)
     const spans = this.#byIssuer.get(Number.parseInt(txid.slice(24, 32), 16)) ?? []
     return spans.some(({ fromMs, beforeMs }) => fromMs <= madeMs && madeMs < beforeMs)
+  }
+
+  /** A copy without the txids from `limitMs` on. */
+  before(limitMs: number): ClaimSet {
+    const copy = new ClaimSet()
+    for (const span of [...this.#byIssuer.values()].flat())
+      copy.add({ ...span, beforeMs: Math.min(span.beforeMs, limitMs) })
+    return copy
   }
 }
 

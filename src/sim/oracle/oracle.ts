@@ -4,6 +4,7 @@ import { BranchChecks } from './branches.ts'
 import type { Checker } from './checker.ts'
 import { ClaimSet } from './claim-set.ts'
 import { EffectChecks } from './effects.ts'
+import { LogChecks } from './logs.ts'
 import { VoteChecks } from './votes.ts'
 
 /** Collects all answers to clients and the state of all databases, and reports contradictions. */
@@ -13,20 +14,29 @@ export class Oracle {
   /** The claims whose confirmation has reached their client. */
   readonly confirmedClaims = new ClaimSet()
   readonly effects: EffectChecks
+  readonly logs: LogChecks
   readonly votes: VoteChecks
   readonly #checker: Checker
+  #hasOneLog = true
 
   constructor(checker: Checker) {
     this.#checker = checker
     this.answers = new AnswerChecks(checker)
     this.branches = new BranchChecks(checker)
     this.effects = new EffectChecks(checker)
+    this.logs = new LogChecks(checker)
     this.votes = new VoteChecks(checker)
+  }
+
+  /** From now on a request may reach a log that does not know its transaction. */
+  expectSeveralLogs(): void {
+    this.#hasOneLog = false
+    this.answers.isLinearizable = false
   }
 
   /** P7: while there is only one log, it owns every transaction whose branches may be prepared. */
   refused(txid: string, code: string): void {
-    if (code === 'TXN_FOREIGN') this.#checker.fail('P7', `the only log refuses ${txid} as foreign`)
+    if (this.#hasOneLog && code === 'TXN_FOREIGN') this.#checker.fail('P7', `the only log refuses ${txid} as foreign`)
   }
 
   /** P3: compares the answers to clients with the ends of prepared branches. Call it at the end. */
