@@ -14,6 +14,7 @@ const DATABASE_MARKS: readonly string[] = [
   'ambush: joint',
   'ambush: vote',
   'application: aborted, presumed',
+  'application: asks about a txid that was never claimed',
   'application: asks about what an earlier run began',
   'application: dies at work, killed',
   'application: dies at work, power',
@@ -68,6 +69,7 @@ const DATABASE_MARKS: readonly string[] = [
   'snapshot taken',
   'told to campaign at once',
   'transfer failed: timeout',
+  'upgraded log identified',
   'vote refused',
   'write misdirected',
 ]
@@ -99,6 +101,27 @@ const JOINING_MARKS: readonly string[] = [
   'joining: votes readOnly',
 ]
 
+/** The marks of runs with several logs. */
+const LOG_MARKS: readonly string[] = [
+  'abort at another log: TXN_FOREIGN',
+  'client moves to a raw copy',
+  'client moves to another log',
+  'client moves with an unconfirmed claim',
+  'commit at another log: OUTCOME_PENDING',
+  'commit at another log: TXN_FOREIGN',
+  'commit at another log: TXN_TOO_OLD',
+  'fault twin',
+  'fault wipe',
+  'guard lifted',
+  'inquiry at another log: unknown',
+  'orphan ended, aborted',
+  'orphan ended, committed',
+  'raw copy starts beside its original',
+  'raw copy starts instead of its original',
+  'recovered copy starts beside its original',
+  'recovered copy starts instead of its original',
+]
+
 /** The required marks that a campaign did not reach. @param profile the only profile that it ran; undefined: all */
 export function missingMarks(
   { runs, marks }: Pick<CampaignState, 'runs' | 'marks'>,
@@ -109,5 +132,6 @@ export function missingMarks(
   const participants =
     profile === undefined || profile === 'participants' || profile === 'joining' ? PARTICIPANT_MARKS : []
   const joining = profile === undefined || profile === 'joining' ? JOINING_MARKS : []
-  return [...databases, ...participants, ...joining].filter((name) => !marks.has(name))
+  const logs = profile === undefined || profile === 'logs' ? LOG_MARKS : []
+  return [...databases, ...participants, ...joining, ...logs].filter((name) => !marks.has(name))
 }

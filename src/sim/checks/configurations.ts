@@ -14,14 +14,15 @@ export class Configurations {
   #inForce: Majorities
   /** The configuration in force, as it will be when the learners that are being rebuilt can vote again. */
   #whenRebuilt: Majorities = []
-  #index = 0
+  #index: number
   /** The entry that last changed the voters. */
   #changedAt = 0
   /** Configurations that a node wrote to its log after the newest applied one. Each may still be committed. */
   readonly #written = new Map<string, { readonly index: number; readonly majorities: Majorities }>()
 
-  constructor(world: Pick<CheckWorld, 'fail'>, voters: readonly NodeId[]) {
+  constructor(world: Pick<CheckWorld, 'fail'>, voters: readonly NodeId[], index = 0) {
     this.#world = world
+    this.#index = index
     this.#inForce = [voters]
   }
 

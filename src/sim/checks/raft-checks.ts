@@ -57,14 +57,18 @@ export class RaftChecks {
   /** Called at each decisive moment. `to` is the receiver, if the moment is a message. */
   onMoment: (moment: Moment, nodeId: NodeId, to?: NodeId) => void = () => {}
 
+  /** Called once for each entry, when the first node applies it. */
+  onCommitted: (entry: Entry) => void = () => {}
+
   /** Which nodes can vote. */
   readonly configurations: Configurations
 
-  constructor(world: CheckWorld, voters: readonly NodeId[]) {
+  /** @param index the entry from which `voters` are in force */
+  constructor(world: CheckWorld, voters: readonly NodeId[], index = 0) {
     this.#world = world
     this.#commitQuorums = new CommitQuorums(world)
     this.#readIndexes = new ReadIndexes(world)
-    this.configurations = new Configurations(world, voters)
+    this.configurations = new Configurations(world, voters, index)
   }
 
   /** The highest index that any node applied. */
@@ -279,6 +283,7 @@ export class RaftChecks {
     if (known === undefined) {
       this.#committed[index] = { term, checksum, by: nodeId }
       this.#committedIn[index] = core.status().currentTerm
+      this.onCommitted(entry)
     } else if (known.term !== term || known.checksum !== checksum) {
       this.#world.fail(
         'stateMachineSafety',

@@ -32,8 +32,9 @@ export const HELP = `Breaks a simulated fleet of coordinators, and says how.
   --keep 3,7:120    only these faults; 7 lasts 120 ms     --jobs J      threads
   --transactions N  --applications N  --until MS          --json        for programs
   --profile P       databases; participants: key-value stores and services as well; joining: calls that join, too;
-                    consensus: scenes of known mistakes in consensus; clocks: the leader's wall clock jumps. Without it
-                    two thirds of a campaign's runs are of the first, and the rest of the others
+                    consensus: scenes of known mistakes in consensus; clocks: the leader's wall clock jumps;
+                    logs: fleets are wiped, copied and restored, or have a twin; legacy: protocols 1.0 and 1.1 only.
+                    Without it, half of a campaign's runs are of the first, and the rest of the others
   --no-shrink       only name the seeds that fail         --failures N  stop after so many (20)
 
 With --json stdout holds lines of JSON, and the last one is the result; with --seed the trace comes before it.

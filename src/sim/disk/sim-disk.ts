@@ -3,7 +3,7 @@ import type { Prng } from '../../base/index.ts'
 import {
   type Disk,
   type DiskFile,
-  type Inode,
+  Inode,
   MemoryFileSystem,
   type OpenOptions,
   posixError,
@@ -71,6 +71,13 @@ export class SimDisk {
   processDied(death: Death): void {
     this.misdirectBy = undefined
     if (death === 'power') this.#files = this.#files.afterCrash((bound) => this.#prng.below(bound))
+  }
+
+  /** Replaces all files by those that the processes of another disk see now. */
+  copyFrom(other: SimDisk): void {
+    const names = new Map([...other.#files.names].map(([path, { cached }]) => [path, new Inode(cached.copy())]))
+    this.#files = new MemoryFileSystem(['/'], names)
+    for (const path of names.keys()) this.#files.makeDirectory(dirname(path))
   }
 
   /** The files in a directory with their durable content, for faults and checks. */

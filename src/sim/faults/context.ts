@@ -4,6 +4,8 @@ import type { SimNode } from '../fleet/node.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Victim } from '../kernel/workload.ts'
 import type { SimWorld } from '../kernel/world.ts'
+import type { LogsWorkload } from '../logs/logs-workload.ts'
+import type { SimLog } from '../logs/sim-log.ts'
 import { FaultAtlas } from './atlas.ts'
 import type { FaultTarget } from './fault.ts'
 
@@ -25,22 +27,37 @@ export interface MomentNodes {
 /** The state that all faults share. */
 export class FaultContext {
   readonly world: SimWorld
-  readonly fleet: SimFleet
   readonly atlas: FaultAtlas
+  /** Only in a run with several logs. */
+  readonly logsWorkload: LogsWorkload | undefined
+  readonly #first: SimFleet
   readonly #victims: ReadonlyMap<string, Victim>
   healed = false
   /** The nodes of the current ambush. */
   occasion: MomentNodes | undefined
+  /** The log of the current fault, in a run with several. */
+  log: SimLog | undefined
 
-  constructor(world: SimWorld, fleet: SimFleet, victims: readonly Victim[]) {
+  constructor(world: SimWorld, fleet: SimFleet, victims: readonly Victim[], logsWorkload?: LogsWorkload) {
     this.world = world
-    this.fleet = fleet
+    this.#first = fleet
+    this.logsWorkload = logsWorkload
     this.atlas = new FaultAtlas(
       () => fleet.nodes,
       () => fleet.raftChecks.configurations.all,
       (nodeId) => fleet.raftChecks.promisedBefore(nodeId),
     )
     this.#victims = new Map(victims.map((victim) => [victim.name, victim]))
+  }
+
+  /** The fleet that the current fault hits. */
+  get fleet(): SimFleet {
+    return this.log?.fleet ?? this.#first
+  }
+
+  /** All fleets that are not lost. */
+  get fleets(): readonly SimFleet[] {
+    return this.logsWorkload?.logs.running.map(({ fleet }) => fleet) ?? [this.#first]
   }
 
   get victims(): Iterable<Victim> {

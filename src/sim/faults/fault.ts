@@ -118,6 +118,21 @@ export type FaultAction =
   /** A coordinator stops, and starts with the newer release. */
   | { readonly kind: 'upgrade'; readonly target: FaultTarget; readonly downMs: number }
   | { readonly kind: 'wallJump'; readonly target: FaultTarget; readonly byMs: number }
+  /** A fleet loses all its directories and restarts; or another one with the same name starts beside it. */
+  | { readonly kind: 'wipe' | 'twin' }
+  /**
+   * The directories of a fleet are copied, and started after `startMs`: as they are, or recovered with a guard, which an
+   * operator lifts after `liftMs`. With `replaces`, the original is lost at that moment.
+   */
+  | {
+      readonly kind: 'copy'
+      readonly guarded: boolean
+      readonly replaces: boolean
+      readonly startMs: number
+      readonly liftMs: number | undefined
+    }
+  /** An application gets no answers for `blindMs`, and then its addresses lead to the fault's log. */
+  | { readonly kind: 'move'; readonly application: number; readonly blindMs: number }
 
 /** The fault action of one kind. */
 export type ActionOf<Kind extends FaultAction['kind']> = Extract<FaultAction, { kind: Kind }>
@@ -127,5 +142,7 @@ export interface Fault {
   readonly id: number
   readonly atMs: number
   readonly ambush?: Ambush | undefined
+  /** In a run with several logs, the one that it hits (`LogSet.at`). */
+  readonly log?: number
   readonly action: FaultAction
 }

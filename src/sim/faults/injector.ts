@@ -4,6 +4,7 @@ import { Ambushes } from './ambushes.ts'
 import type { FaultContext } from './context.ts'
 import { badDisk, bitFlip, fullDisk, misdirect, slowDisk } from './disk-faults.ts'
 import type { Fault, FaultAction } from './fault.ts'
+import { copy, move, twin, wipe } from './log-faults.ts'
 import { changeNetwork, cut, partition, reset, splitJoint, swallow } from './network-faults.ts'
 import {
   addMember,
@@ -41,10 +42,10 @@ export class Injector {
 
   /** Undoes all faults, and starts every process that is down. */
   heal(): void {
-    const { world, fleet, victims } = this.#context
+    const { world, fleets, victims } = this.#context
     this.#context.healed = true
     world.network.heal()
-    for (const node of fleet.nodes) {
+    for (const node of fleets.flatMap(({ nodes }) => nodes)) {
       node.disk.conditions = HEALTHY
       node.disk.misdirectBy = undefined
       node.supervised = true
@@ -58,10 +59,12 @@ export class Injector {
     }
   }
 
-  #inject({ id, action }: Fault): void {
-    const { world, healed } = this.#context
+  #inject({ id, log: number = 0, action }: Fault): void {
+    const { world, healed, logsWorkload } = this.#context
     if (healed) return
-    world.note('FAULT', () => `#${id} ${JSON.stringify(action)}`)
+    const log = logsWorkload?.logs.at(number)
+    this.#context.log = log
+    world.note('FAULT', () => `#${id} ${JSON.stringify({ ...action, log: log?.history.name })}`)
     world.mark(`fault ${action.kind}`)
     carryOut(this.#context, action)
   }
@@ -121,6 +124,14 @@ function carryOut(context: FaultContext, action: FaultAction): void {
       return upgrade(context, action)
     case 'wallJump':
       return wallJump(context, action)
+    case 'wipe':
+      return wipe(context)
+    case 'twin':
+      return twin(context)
+    case 'copy':
+      return copy(context, action)
+    case 'move':
+      return move(context, action)
     default:
       return unreachable(action)
   }

@@ -5,6 +5,7 @@ import { seedOf } from '../kernel/hash.ts'
 import type { WorkloadSize } from '../kernel/workload.ts'
 import { drawConsensusScenes } from './consensus-scenes.ts'
 import { drawFaults, drawLeaderJumps, FLEET_FAULTS } from './draw-faults.ts'
+import { drawLogFaults } from './draw-log-faults.ts'
 import type { Fault } from './fault.ts'
 import { PARTICIPANT_FAULTS } from './participant-faults.ts'
 import { drawScenes } from './scenes.ts'
@@ -14,7 +15,7 @@ import { drawRollingUpgrade, withCloseClocks } from './upgrades.ts'
 export interface Plan {
   readonly seed: number
   readonly fleet: SimFleetOptions
-  readonly workload: WorkloadSize & { readonly kind: 'decisions' | 'bank' | 'raw' | 'mixed' }
+  readonly workload: WorkloadSize & { readonly kind: 'decisions' | 'bank' | 'raw' | 'mixed' | 'logs' }
   readonly faults: readonly Fault[]
   /** When the faults end. */
   readonly faultsMs: number
@@ -30,15 +31,19 @@ export interface Plan {
  * - `joining`: the same, and one database is behind a service that joins the transactions of its callers;
  * - `consensus`: five coordinators and few transactions, in scenes that each belong to a known mistake in consensus;
  * - `clocks`: as `databases`, and the leader's wall clock jumps again and again;
+ * - `logs`: fleets are wiped, copied and restored, twins share their databases, and clients move between them;
  * - `legacy`: as `databases`, with protocols 1.0 and 1.1 only, and so without claims.
  *
  * The same seed gives another run in each profile, so a new profile changes no existing run.
  */
 export type Profile = (typeof PROFILES)[number]
-export const PROFILES = ['databases', 'participants', 'joining', 'consensus', 'clocks', 'legacy'] as const
+export const PROFILES = ['databases', 'participants', 'joining', 'consensus', 'clocks', 'logs', 'legacy'] as const
 
 /** A branch without an inquiry waits until its transaction's time is over, and after a restart for 40 s. */
 const PARTICIPANTS_LIVENESS_MS = 120_000
+
+/** A branch counts as an orphan after a minute at the latest. */
+const LOGS_LIVENESS_MS = 90_000
 
 /** Draws the whole plan of a run from its seed. */
 export function planOf(seed: number, profile: Profile = 'databases'): Plan {
@@ -56,6 +61,8 @@ export function planOf(seed: number, profile: Profile = 'databases'): Plan {
       return withScenesAlone(plan)
     case 'clocks':
       return withLeaderJumps(plan)
+    case 'logs':
+      return withSeveralLogs(plan)
     case 'legacy':
       return withoutClaims(plan)
   }
@@ -99,6 +106,23 @@ function withLeaderJumps(plan: Plan): Plan {
   const { seed, faultsMs, faults } = plan
   const jumps = drawLeaderJumps(new Prng(seedOf(seed, 'clocks')), faultsMs, nextId(faults))
   return { ...plan, fleet: { ...plan.fleet, protocolMinor: PROTOCOL_MINOR }, faults: [...faults, ...jumps] }
+}
+
+function withSeveralLogs({ seed, fleet }: Plan): Plan {
+  const prng = new Prng(seedOf(seed, 'logs'))
+  const faultsMs = prng.pick([5_000, 10_000, 15_000])
+  const [nodes, applications] = [prng.pick([1, 1, 3]), prng.between(2, 3)]
+  const legacyApplications = prng.chance(0.4) ? prng.between(1, applications) : 0
+  const forgetting = prng.chance(0.6) ? { keepMs: 500, keepCount: 0, fenceMs: 1_000, watermarkPeriodMs: 500 } : {}
+  const transactions = (faultsMs / 1_000) * prng.pick([8, 20])
+  return {
+    seed,
+    fleet: { ...fleet, nodes, protocolMinor: PROTOCOL_MINOR, coordination: { ...fleet.coordination, ...forgetting } },
+    workload: { kind: 'logs', applications, legacyApplications, transactions, durationMs: faultsMs },
+    faults: drawLogFaults(prng, { nodes, databases: 2, applications, legacyApplications }, faultsMs),
+    faultsMs,
+    livenessMs: LOGS_LIVENESS_MS,
+  }
 }
 
 /** A fleet of an earlier release is usually upgraded during the run, and some of its applications send no claims. */

@@ -4,6 +4,7 @@ import { CLAIMS_MINOR, PROTOCOL_MINOR } from '../../transport/index.ts'
 import { codeOf, isRefusedForGood } from '../checks/fatal-errors.ts'
 import { LedgerChecks } from '../checks/ledger-checks.ts'
 import { RaftChecks } from '../checks/raft-checks.ts'
+import type { SimDisk } from '../disk/sim-disk.ts'
 import type { Process } from '../kernel/process.ts'
 import type { CoordinatorView, FleetView, Surroundings } from '../kernel/workload.ts'
 import type { SimWorld } from '../kernel/world.ts'
@@ -12,6 +13,14 @@ import { ReadProbes } from './read-probes.ts'
 
 export type { SimFleetOptions }
 
+/** The directories from which a fleet starts. */
+export interface FleetOrigin {
+  /** One for each member. */
+  readonly disks: ReadonlyMap<NodeId, SimDisk>
+  /** The last entry in them. */
+  readonly index: number
+}
+
 const PORT = 7400
 /** A node that had no contact with the leader for this long after all faults is refused by the others. */
 const SHUNNED_MS = 20_000
@@ -19,6 +28,7 @@ const SHUNNED_MS = 20_000
 /** All coordinators: complete servers, each on its own machine. */
 export class SimFleet implements FleetView {
   readonly clusterId: ClusterId = parseClusterId('sim')
+  readonly options: SimFleetOptions
   readonly nodes: SimNode[]
   /** The errors with which coordinators ended by themselves. */
   readonly fatals: { readonly node: string; readonly code: string; readonly atMs: number }[] = []
@@ -33,17 +43,25 @@ export class SimFleet implements FleetView {
   readonly #nodeOf = new Map<string, SimNode>()
   #surroundings: Surroundings = { resources: () => [] }
 
-  constructor(world: SimWorld, options: SimFleetOptions) {
+  /** @param origin default: empty directories */
+  constructor(world: SimWorld, options: SimFleetOptions, origin?: FleetOrigin) {
     this.#world = world
+    this.options = options
     this.#upgradeMinor = options.upgradeMinor ?? PROTOCOL_MINOR
     this.#ledgerChecks = new LedgerChecks(world)
-    const members = Array.from({ length: options.nodes }, (_, i) => memberOf(i + 1))
+    const members = [...(origin?.disks.keys() ?? Array.from({ length: options.nodes }, (_, i) => i + 1))].map(memberOf)
     this.raftChecks = new RaftChecks(
       world,
       members.map(({ id }) => id),
+      origin?.index,
     )
     this.#settings = { ...options, clusterId: this.clusterId, members, surroundings: () => this.#surroundings }
     this.nodes = members.map((member) => this.#make(member, false))
+    if (origin !== undefined) for (const { nodeId, disk } of this.nodes) disk.copyFrom(origin.disks.get(nodeId)!)
+  }
+
+  get subnet(): number {
+    return this.options.subnet ?? 0
   }
 
   /** Creates a new machine, which an operator may add later. */

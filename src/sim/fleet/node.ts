@@ -9,8 +9,11 @@ import type { RaftChecks } from '../checks/raft-checks.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Surroundings } from '../kernel/workload.ts'
 import type { SimWorld } from '../kernel/world.ts'
+import { hostIn, networkIn } from '../network/subnets.ts'
 import { Machine } from './machine.ts'
 import { nodeLogger } from './node-logger.ts'
+
+export const DATA_DIRECTORY = '/data'
 
 /** The options of a simulated fleet. */
 export interface SimFleetOptions {
@@ -22,6 +25,8 @@ export interface SimFleetOptions {
   readonly protocolMinor?: number
   /** That of upgraded and added nodes. Default: that of this release. */
   readonly upgradeMinor?: number
+  /** Separates the fleets of one run (network/subnets.ts). Default: 0. */
+  readonly subnet?: number
 }
 
 /** The settings that all coordinators of a fleet share. */
@@ -56,9 +61,10 @@ export class SimNode extends Machine<CoordinatorServer> {
     joins: boolean,
     onFatal: (node: SimNode, error: Error) => void,
   ) {
-    const name = `node-${member.id}`
+    const { subnet = 0 } = settings
+    const name = `${subnet === 0 ? '' : `log-${subnet}-`}node-${member.id}`
     const prng = world.random(name)
-    super(world, name, member.address.slice(0, member.address.lastIndexOf(':')), prng)
+    super(world, name, hostIn(subnet, member.address.slice(0, member.address.lastIndexOf(':'))), prng)
     this.nodeId = member.id
     this.address = member.address
     this.listen = member.address
@@ -76,14 +82,14 @@ export class SimNode extends Machine<CoordinatorServer> {
   }
 
   protected open(process: Process): Promise<CoordinatorServer> {
-    const { tuning, coordination } = this.#settings
+    const { tuning, coordination, subnet = 0 } = this.#settings
     const surroundings = this.#settings.surroundings()
     const tap = this.#checks.tap(this.nodeId, () => process.alive)
     const resources = surroundings.resources(process)
     return CoordinatorServer.start(this.#config(resources), nodeLogger(this.world, process), {
       clock: process.clock,
       disk: this.disk.attach(process),
-      network: process.network,
+      network: networkIn(subnet, process.network),
       randomFill: process.randomFill,
       later: process.later,
       resources,
@@ -120,7 +126,7 @@ export class SimNode extends Machine<CoordinatorServer> {
     return {
       cluster: clusterId,
       node: this.nodeId,
-      data: '/data',
+      data: DATA_DIRECTORY,
       listen: this.listen,
       members: [...members],
       join: this.#joins,

@@ -4,6 +4,7 @@ import { FaultContext } from '../faults/context.ts'
 import type { Plan } from '../faults/plan.ts'
 import { SimFleet } from '../fleet/fleet.ts'
 import { type Note, SimWorld } from '../kernel/world.ts'
+import { LogsWorkload } from '../logs/logs-workload.ts'
 import { calmBank, drawBank } from '../workload/bank-plan.ts'
 import { BankWorkload } from '../workload/bank-workload.ts'
 import { calmMixed, drawMixed } from '../workload/mixed-plan.ts'
@@ -21,16 +22,17 @@ export class SimRun {
     this.world = new SimWorld({ seed: plan.seed, onNote })
     this.fleet = new SimFleet(this.world, plan.fleet)
     this.workload = makeWorkload(this.world, this.fleet, plan.workload)
-    this.context = new FaultContext(this.world, this.fleet, this.workload.victims)
+    const logsWorkload = this.workload instanceof LogsWorkload ? this.workload : undefined
+    this.context = new FaultContext(this.world, this.fleet, this.workload.victims, logsWorkload)
     this.fleet.excuses = (node, error) => isExcused(node, error, this.context.atlas)
     this.world.onStep = (owner) => {
-      if (owner !== undefined) this.fleet.checkStep(owner)
+      if (owner !== undefined) for (const fleet of this.context.fleets) fleet.checkStep(owner)
     }
   }
 
   /** Why the run has not settled. Empty when all transactions are decided, all locks free, and all ledgers equal. */
   unsettled(): readonly string[] {
-    return [...this.fleet.unsettled(), ...this.workload.unsettled()]
+    return [...this.context.fleets.flatMap((fleet) => fleet.unsettled()), ...this.workload.unsettled()]
   }
 }
 
@@ -38,6 +40,8 @@ function makeWorkload(world: SimWorld, fleet: SimFleet, size: Plan['workload']):
   switch (size.kind) {
     case 'decisions':
       return new DecisionsWorkload(world, fleet, size)
+    case 'logs':
+      return new LogsWorkload(world, fleet, size)
     case 'raw':
       return new RawWorkload(world, fleet, size)
     case 'bank':

@@ -1,9 +1,16 @@
 import { type ClusterId, parseAddress } from '../../base/index.ts'
 import { RemoteCoordinators } from '../../client/index.ts'
 import { silentLogger } from '../../coordinator/index.ts'
+import type { Network } from '../../transport/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Victim } from '../kernel/workload.ts'
 import type { Workload } from './workload.ts'
+
+/** How a client reaches the coordinators. */
+interface Route {
+  readonly addresses: readonly string[]
+  readonly network: Network
+}
 
 /** A program of a workload. The object survives the deaths of its process, so its fields stand for the program's disk. */
 export abstract class Application implements Victim {
@@ -28,13 +35,14 @@ export abstract class Application implements Victim {
   }
 
   /** The production client's connections to the coordinators. */
-  protected connect(process: Process, clusterId: ClusterId | undefined): RemoteCoordinators {
+  protected connect(process: Process, clusterId: ClusterId | undefined, route?: Route): RemoteCoordinators {
+    const { addresses, network } = route ?? { addresses: this.workload.fleet.addresses, network: process.network }
     return new RemoteCoordinators({
-      addresses: this.workload.fleet.addresses.map((address) => parseAddress(address)!),
+      addresses: addresses.map((address) => parseAddress(address)!),
       tls: undefined,
       name: this.name,
       clusterId,
-      network: process.network,
+      network,
       clock: process.clock,
       random: () => process.random.uint32() / 2 ** 32,
       logger: { ...silentLogger, warn: (details, message) => this.#warned(details, message) },

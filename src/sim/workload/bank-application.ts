@@ -1,7 +1,8 @@
-import { InvariantError, type Prng, sleep } from '../../base/index.ts'
+import { type Prng, sleep } from '../../base/index.ts'
 import { Concordat, OutcomeUnknownError, type Transaction, TransactionAbortedError } from '../../client/index.ts'
 import type { Process } from '../kernel/process.ts'
 import { Application } from './application.ts'
+import { isMistake } from './client-errors.ts'
 import { isOpen, type NotebookEntry, type OperationResult } from './notebook.ts'
 import { ObservedCoordinators } from './observed-coordinators.ts'
 import { type BankOperation, drawMisbehaviour, type Misbehaviour } from './operation.ts'
@@ -241,14 +242,4 @@ export class BankApplication extends Application {
     entry.progress = result
     this.workload.count(result)
   }
-}
-
-/** Whether the error shows a bug in the product, and is not one of its documented errors. */
-function isMistake(thrown: unknown): thrown is Error {
-  return (
-    thrown instanceof InvariantError ||
-    thrown instanceof TypeError ||
-    thrown instanceof ReferenceError ||
-    thrown instanceof RangeError
-  )
 }

@@ -70,8 +70,7 @@ export class ObservedCoordinators implements CoordinatorClient {
 
   protected async sendClaim(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply> {
     const reply = await this.#coordinators.claim(request, timeoutMs)
-    const isConfirmed = reply.kind === 'claimed' && (reply.logId === undefined || reply.logId === request.logId)
-    if (isConfirmed) this.#oracle.confirmedClaims.add(request)
+    if (isConfirmed(request, reply)) this.#oracle.confirmedClaims.add(request)
     return reply
   }
 
@@ -83,4 +82,9 @@ export class ObservedCoordinators implements CoordinatorClient {
     } else this.#oracle.refused(txid, reply.code)
     return reply
   }
+}
+
+/** Whether the client may now prepare the txids of its claim. */
+export function isConfirmed(request: ClaimRequest, reply: ClaimReply): boolean {
+  return reply.kind === 'claimed' && (reply.logId === undefined || reply.logId === request.logId)
 }
