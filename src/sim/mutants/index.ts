@@ -1,4 +1,7 @@
+import { CLAIM_MUTANTS } from './claims.ts'
 import { CONSENSUS_MUTANTS } from './consensus.ts'
+import { FINALITY_MUTANTS } from './finality.ts'
+import { JUDGEMENT_MUTANTS } from './judgements.ts'
 import type { Mutant } from './mutant.ts'
 import { PARTICIPANT_MUTANTS } from './participants.ts'
 import { PROTOCOL_MUTANTS } from './protocol.ts'
@@ -11,5 +14,8 @@ export const MUTANTS: readonly Mutant[] = [
   ...CONSENSUS_MUTANTS,
   ...STORAGE_MUTANTS,
   ...PROTOCOL_MUTANTS,
+  ...FINALITY_MUTANTS,
+  ...CLAIM_MUTANTS,
+  ...JUDGEMENT_MUTANTS,
   ...PARTICIPANT_MUTANTS,
 ]

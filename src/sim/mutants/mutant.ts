@@ -18,11 +18,27 @@ export interface Mutant {
   readonly edits: readonly Edit[]
   /** The profile whose runs can find it. Default: `databases`. */
   readonly profile?: Profile
+  /** The variant of the model that makes the same mistake (lab/models/README.md). */
+  readonly variant?: string
 }
 
 /** Creates a mutant with one edit. */
 export function mutant(name: string, mistake: string, file: string, find: string, replace: string): Mutant {
   return { name, mistake, edits: [{ file, find, replace }] }
+}
+
+export function edit(file: string, find: string, replace: string): Edit {
+  return { file, find, replace }
+}
+
+/** Creates the mutant for a variant of the model, under the same name. */
+export function variantOf(name: string, profile: Profile, mistake: string, ...edits: readonly Edit[]): Mutant {
+  return { name, variant: name, profile, mistake, edits }
+}
+
+/** Notes that a mutant makes the mistake of a variant of the model. */
+export function asVariant(variant: string, planted: Mutant): Mutant {
+  return { ...planted, variant }
 }
 
 /**

@@ -19,3 +19,11 @@ test.each(MUTANTS)('the mutant $name changes a place that is there exactly once'
     sources.set(edit.file, changed)
   }
 })
+
+test('each variant of the model has one mutant, and no mutant names another variant', () => {
+  const readme = readFileSync(fileURLToPath(new URL('lab/models/README.md', root)), 'utf8')
+  const section = readme.split('\n## ').find((each) => each.startsWith('Rules and their variants')) ?? ''
+  const cells = section.split('\n').map((line) => line.split('|')[2] ?? '')
+  const variants = [...cells.join().matchAll(/`([a-z-]+)`/g)].map(([, name]) => name)
+  expect(MUTANTS.flatMap(({ variant }) => variant ?? []).sort()).toEqual(variants.sort())
+})

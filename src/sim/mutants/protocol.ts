@@ -1,20 +1,26 @@
-import { type Mutant, mutant } from './mutant.ts'
+import { asVariant, type Mutant, mutant } from './mutant.ts'
 
 /** Mistakes in two-phase commit, in the ledger, and around the databases. */
 export const PROTOCOL_MUTANTS: readonly Mutant[] = [
-  mutant(
-    'told-at-append',
-    'the caller hears "committed" when the leader has appended the decision, not when it is committed and applied',
-    'src/coordinator/leading-coordinator.ts',
-    '    this.#queue.add({ command: this.#firstRecord(proposer, boundedMs, branches), proposer, reserve: false })\n',
-    "    const first = this.#firstRecord(proposer, boundedMs, branches)\n    this.#queue.add({ command: first, proposer, reserve: false })\n    if (first.kind === 'commit') this.#answerAll(proposer, { kind: 'outcome', outcome: { kind: 'committed' } })\n",
+  asVariant(
+    'answer-before-commit-is-logged',
+    mutant(
+      'told-at-append',
+      'the caller hears "committed" when the leader has appended the decision, not when it is committed and applied',
+      'src/coordinator/leading-coordinator.ts',
+      '    this.#queue.add({ command: this.#firstRecord(proposer, boundedMs, branches), proposer, reserve: false })\n',
+      "    const first = this.#firstRecord(proposer, boundedMs, branches)\n    this.#queue.add({ command: first, proposer, reserve: false })\n    if (first.kind === 'commit') this.#answerAll(proposer, { kind: 'outcome', outcome: { kind: 'committed' } })\n",
+    ),
   ),
-  mutant(
-    'abort-from-stale-state',
-    'an unknown transaction is called aborted without the record that forbids its commit (presumed abort, P5)',
-    'src/coordinator/leading-coordinator.ts',
-    '    return this.#abortUnknown(tombstone, reply)\n',
-    "    return { kind: 'outcome', outcome: { kind: 'aborted', reason: 'presumed', participant: undefined } }\n",
+  asVariant(
+    'answer-before-abort-is-logged',
+    mutant(
+      'abort-from-stale-state',
+      'an unknown transaction is called aborted without the record that forbids its commit (presumed abort, P5)',
+      'src/coordinator/leading-coordinator.ts',
+      '    return this.#abortUnknown(tombstone, reply)\n',
+      "    return { kind: 'outcome', outcome: { kind: 'aborted', reason: 'presumed', participant: undefined } }\n",
+    ),
   ),
   mutant(
     'commits-before-every-vote',
@@ -23,12 +29,15 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     '    this.#branches.set(branch, { ...record, vote, evidence })\n    if (this.#missing.size === 0)',
     '    this.#branches.set(branch, { ...record, vote, evidence })\n    if (this.#missing.size >= 0)',
   ),
-  mutant(
-    'forgets-before-every-ack',
-    'a transaction is completed when the first branch has acknowledged',
-    'src/coordinator/decision-delivery.ts',
-    '    if (delivery.branches.length > 0) return\n    this.#undelivered.delete(txid)',
-    '    this.#undelivered.delete(txid)',
+  asVariant(
+    'forget-unacknowledged',
+    mutant(
+      'forgets-before-every-ack',
+      'a transaction is completed when the first branch has acknowledged',
+      'src/coordinator/decision-delivery.ts',
+      '    if (delivery.branches.length > 0) return\n    this.#undelivered.delete(txid)',
+      '    this.#undelivered.delete(txid)',
+    ),
   ),
   mutant(
     'decisions-not-told-again',
@@ -39,6 +48,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   ),
   {
     name: 'last-decision-wins',
+    variant: 'second-decision-wins',
     // Either of the two checks hides a mistake in the other: a leader proposes one decision for each transaction, and
     // the ledger accepts one.
     mistake: 'an abort is written while a commit is under way, and the later record overturns the first (P2)',
@@ -64,12 +74,15 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     'return state.watermarkMs > 0 && txidTimeMs(txid) < state.watermarkMs',
     'return state.watermarkMs > 0 && txidTimeMs(txid) < 0',
   ),
-  mutant(
-    'vote-before-prepare',
-    'an application asks for the decision while its databases are still preparing',
-    'src/client/branches/database-branch.ts',
-    "    const vote = await session.prepare().catch((thrown): PrepareResult => ({ kind: 'unknown', cause: toError(thrown) }))\n",
-    "    void session.prepare().catch(() => undefined)\n    const vote: PrepareResult = { kind: 'commit', evidence: undefined }\n",
+  asVariant(
+    'commit-before-votes',
+    mutant(
+      'vote-before-prepare',
+      'an application asks for the decision while its databases are still preparing',
+      'src/client/branches/database-branch.ts',
+      "    const vote = await session.prepare().catch((thrown): PrepareResult => ({ kind: 'unknown', cause: toError(thrown) }))\n",
+      "    void session.prepare().catch(() => undefined)\n    const vote: PrepareResult = { kind: 'commit', evidence: undefined }\n",
+    ),
   ),
   mutant(
     'lost-prepare-is-an-abort-elsewhere',
