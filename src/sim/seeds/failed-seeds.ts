@@ -5,9 +5,8 @@ export interface FailedSeed {
 }
 
 /**
- * All seeds of the profile `databases` that ever failed. `npm run test:long` runs them all, with the first seeds. A
- * seed determines the same run only as long as faults are drawn in the same way, so each mistake also has its own test
- * beside the code.
+ * The failed seeds of the profile `legacy`. `npm run test:long` runs them all. A seed determines the same run only as
+ * long as faults are drawn in the same way, so each mistake also has its own test beside the code.
  */
 export const FAILED_SEEDS: readonly FailedSeed[] = [
   { seed: 5_154, reason: 'a draft of a snapshot was removed by an install' },
@@ -36,10 +35,16 @@ export const FAILED_SEEDS: readonly FailedSeed[] = [
   { seed: 605_921, reason: 'a second of three disks was harmed by a write that had been sent astray long before' },
 ]
 
+/** The failed seeds of the profile `databases`. */
+export const FAILED_DATABASE_SEEDS: readonly FailedSeed[] = [
+  { seed: 163, reason: 'a deposed leader refused a txid as foreign that its successor owned' },
+]
+
 /** The failed seeds of the profile `participants`. */
 export const FAILED_PARTICIPANT_SEEDS: readonly FailedSeed[] = [
+  { seed: 1, reason: 'an abort arrived before the claim of its txid, and was refused as foreign' },
   {
-    seed: 14,
+    seed: 1_082,
     reason: 'an instance that had committed for another one repeated that vote, and the check wanted a vote of its own',
   },
 ]
@@ -49,14 +54,13 @@ export const FAILED_JOINING_SEEDS: readonly FailedSeed[] = [
   { seed: 8, reason: 'a service was open again before the death of its last process was told, and passed for down' },
 ]
 
-/** Seeds of the profile `consensus` that find known mistakes (sim/mutants). */
+/** Seeds of the profile `consensus` that find known mistakes. `npm run sim:mutants -- --json` names the first of each. */
 export const FAILED_CONSENSUS_SEEDS: readonly FailedSeed[] = [
   { seed: 2, reason: 'members were changed before anything of the leader’s term was committed' },
-  { seed: 3, reason: 'a follower answered in a term that was not on its disk, and forgot it' },
+  { seed: 3, reason: 'a node campaigned by an old configuration' },
   { seed: 4, reason: 'a read was answered by a round that began before it' },
-  { seed: 8, reason: 'as 3' },
+  { seed: 6, reason: 'a leader without a vote counted itself' },
+  { seed: 8, reason: 'a follower answered in a term that was not on its disk, and forgot it' },
   { seed: 10, reason: 'one majority of a joint configuration committed an entry' },
   { seed: 14, reason: 'members were changed while another change was pending' },
-  { seed: 17, reason: 'a leader without a vote counted itself' },
-  { seed: 26, reason: 'a node campaigned by an old configuration' },
 ]

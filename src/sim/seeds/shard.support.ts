@@ -4,7 +4,7 @@ import { planOf } from '../faults/plan.ts'
 import { simulate } from '../run/simulation.ts'
 import { replayCommand } from '../shrink/story.ts'
 import { FAULTS_OF } from './failed-faults.ts'
-import { FAILED_SEEDS } from './failed-seeds.ts'
+import { FAILED_DATABASE_SEEDS, FAILED_SEEDS } from './failed-seeds.ts'
 
 /**
  * The set has the seeds from 1 to this, and those that once failed: every sixteenth one in `npm test`.
@@ -16,17 +16,23 @@ const SHARDS = 2
 
 /** Defines the tests of one shard, 0 or 1. */
 export function testShard(shard: number): void {
-  const seeds = [
+  const failed = FAILED_SEEDS.filter((_, i) => isLongRun || i % 16 === 8)
+  const current = new Set([
     ...range(FIXED_SEEDS),
-    ...FAILED_SEEDS.map(({ seed }) => seed).filter((_, i) => isLongRun || i % 16 === 8),
+    ...FAILED_DATABASE_SEEDS.filter(() => isLongRun).map(({ seed }) => seed),
+  ])
+  const runs = [
+    ...[...current].map((seed) => ({ seed, profile: 'databases', faults: undefined }) as const),
+    ...failed.map(({ seed }) => ({ seed, profile: 'legacy', faults: FAULTS_OF[seed] }) as const),
   ]
-  const mine = seeds.filter((_, i) => i % SHARDS === shard)
+  const mine = runs.filter((_, i) => i % SHARDS === shard)
   test(`no fault of ${mine.length} seeds breaks a promise`, async () => {
     const broken: string[] = []
-    for (const seed of mine) {
-      const plan = planOf(seed)
-      const { failure } = await simulate({ ...plan, faults: FAULTS_OF[seed] ?? plan.faults })
-      if (failure !== undefined) broken.push(`${failure.check}: ${failure.what}\n  ${replayCommand(seed)}`)
+    for (const { seed, profile, faults } of mine) {
+      const plan = planOf(seed, profile)
+      const { failure } = await simulate({ ...plan, faults: faults ?? plan.faults })
+      if (failure === undefined) continue
+      broken.push(`${failure.check}: ${failure.what}\n  ${replayCommand(seed, { profile })}`)
     }
     expect(broken.join('\n')).toBe('')
   })
