@@ -111,14 +111,14 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
     'identity-before-upgrade',
     'a leader writes the identity while a member runs a release that cannot read it',
     RECORDER,
-    'minor >= CLAIMS_MINOR))) return',
-    'true)) || log.protocolMinor < CLAIMS_MINOR) return',
+    'minor >= CLAIMS_MINOR))) {',
+    'true)) || log.protocolMinor < CLAIMS_MINOR) {',
   ),
   mutant(
     'upgrade-disowns-running',
     'an upgraded log does not own the txids that were begun before it could record claims',
     RECORDER,
-    'unclaimedBeforeMs: isNew ? 0 : nowMs + UNCLAIMED_MS,',
+    'unclaimedBeforeMs: isNew ? 0 : this.#unclaimedBeforeMs(nowMs),',
     'unclaimedBeforeMs: 0,',
   ),
   mutant(
@@ -144,8 +144,8 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
       'orphans-not-reported',
       'the resolver does not count the branches that belong to another log',
       'src/coordinator/in-doubt-scanner.ts',
-      '(cluster !== clusterId || coordinator.needsOperator(txid))',
-      'cluster !== clusterId',
+      'cluster !== clusterId || coordinator.needsOperator(txid))',
+      'cluster !== clusterId)',
     ),
   },
 ]
