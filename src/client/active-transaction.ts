@@ -75,6 +75,8 @@ export class ActiveTransaction implements Transaction {
   #ended = false
   #deciding = false
   readonly #committed: (() => void)[] = []
+  /** See `beforePrepare` in commit-order.ts. */
+  readonly prepareHooks: (() => Promise<void>)[] = []
   #dying = false
 
   constructor(parts: TransactionParts) {

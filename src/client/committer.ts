@@ -55,6 +55,7 @@ export class Committer {
    * @throws OutcomeUnknownError when no coordinator knows the outcome yet; the client goes on asking in the background
    */
   async commit(tx: ActiveTransaction): Promise<void> {
+    if (tx.branches.length > 1 && tx.prepareHooks.length > 0) await this.#runPrepareHooks(tx)
     await this.#checkWork(tx)
     const [only, second] = tx.branches
     if (only === undefined) return tx.startDecision()
@@ -119,6 +120,12 @@ export class Committer {
       if (objection !== undefined) throw votedAbort(txid, participant, objection)
     }
     for (const branch of branches) branch.seal?.()
+  }
+
+  async #runPrepareHooks(tx: ActiveTransaction): Promise<void> {
+    // `#checkWork` reports these, and its error names the cause.
+    if (tx.abortCause !== undefined || tx.branches.some((branch) => branch.objection?.() !== undefined)) return
+    for (const hook of tx.prepareHooks) await tx.unlessAborted(hook())
   }
 
   /** Commits the transaction's only branch, without the coordinators. */

@@ -10,9 +10,11 @@ import {
   toError,
 } from '../base/index.ts'
 import type { CoordinatorClient } from '../coordinator/index.ts'
+import type { Resource } from '../resources/index.ts'
 import { tcpNetwork } from '../transport/index.ts'
 import { refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
+import { uncommittedBy } from './commit-order.ts'
 import { Committer } from './committer.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
@@ -237,6 +239,15 @@ export class Concordat {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  /** @internal See `uncommitted` in commit-order.ts. */
+  async uncommitted(txid: Txid, databases: readonly Resource<unknown>[]): Promise<readonly string[]> {
+    if (this.#closing !== undefined) throw new ConcordatClosedError()
+    const timeoutMs = DEFAULTS.outcomeTimeoutMs
+    const clusterId = this.#clusterId ?? (await this.#askClusterId(timeoutMs, new AbortController().signal))
+    const reply = await this.#coordinators.inquire({ clusterId, txid, settle: false }, timeoutMs)
+    return uncommittedBy(reply, txid, [...(this.#coordinators.databases ?? []), ...databases])
   }
 
   async #askClusterId(timeoutMs: number, signal: AbortSignal): Promise<ClusterId> {

@@ -86,7 +86,7 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<Coordinato
     )
     return coordinators.commit(request)
   }
-  return { ...coordinators, commit, close }
+  return { ...coordinators, databases: resources, commit, close }
 }
 
 const check = option.object({

@@ -112,7 +112,9 @@ export class RequestTable {
   onReply(message: ServerMessage, from: Connection): void {
     if (message.kind === 'outcome') {
       const request = this.#requests.get(message.requestId)
-      if (request !== undefined) this.#finish(request, { kind: 'outcome', outcome: message.outcome })
+      const { outcome, uncommitted } = message
+      if (request !== undefined)
+        this.#finish(request, { kind: 'outcome', outcome, ...(uncommitted && { uncommitted }) })
     } else if (message.kind === 'claimed') {
       const request = this.#requests.get(message.requestId)
       if (request !== undefined) this.#claimed(request, message.logId)

@@ -158,6 +158,15 @@ export class Coordinator {
     if (now !== undefined) this.#answer(reply, now)
   }
 
+  /** As `inquire`. Without `settle`, the answer for a commit also names the participants that have not acknowledged it. */
+  inquireProgress(request: InquireRequest, reply: ReplyTo): void {
+    this.inquire(request, (answer) => {
+      if (request.settle || answer.kind !== 'outcome' || answer.outcome.kind !== 'committed') return reply(answer)
+      const uncommitted = this.awaited(request.txid)?.map(({ participant }) => participant)
+      reply(uncommitted === undefined ? refusal('NOT_LEADER', this.#leader) : { ...answer, uncommitted })
+    })
+  }
+
   /**
    * Notes that branches have carried out the decision. A coordinator that does not lead ignores this; the sender repeats it.
    *

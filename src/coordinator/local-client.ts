@@ -30,7 +30,7 @@ export function localClient(
       repeat<Reply>(coordinator, clock, timeoutMs, (reply) => coordinator.abort(request, reply)),
     inquire: (request, timeoutMs) => {
       coordinator.running.ended(source, request.txid)
-      return repeat<Reply>(coordinator, clock, timeoutMs, (reply) => coordinator.inquire(request, reply))
+      return repeat<Reply>(coordinator, clock, timeoutMs, (reply) => coordinator.inquireProgress(request, reply))
     },
     claim: (request, timeoutMs) =>
       repeat<ClaimReply>(coordinator, clock, timeoutMs, (reply) => coordinator.claim(request, reply)),

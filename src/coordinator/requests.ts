@@ -1,4 +1,5 @@
 import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../base/index.ts'
+import type { Resource } from '../resources/index.ts'
 import type { BlockingSession, WaitingTransaction } from '../transport/index.ts'
 import type { BranchRecord, Claim, Knowledge, OrderedBranch } from '../txn/index.ts'
 import type { DeadlockVictim } from './deadlock/index.ts'
@@ -57,7 +58,14 @@ export type ClaimReply =
   | Refusal
 
 /** The coordinator's answer to a request. */
-export type Reply = { readonly kind: 'outcome'; readonly outcome: Knowledge } | Refusal
+export type Reply =
+  | {
+      readonly kind: 'outcome'
+      readonly outcome: Knowledge
+      /** See `Coordinator.inquireProgress`. Releases before protocol 1.5 don't send it. */
+      readonly uncommitted?: readonly string[] | undefined
+    }
+  | Refusal
 
 /** A request that was not carried out. With the code OUTCOME_PENDING it may still take effect: ask again. */
 export interface Refusal {
@@ -125,6 +133,8 @@ export interface CoordinatorClient {
   inquire(request: InquireRequest, timeoutMs: number): Promise<Reply>
   /** Repeated like `commit`. Without this method txids name no issuer, and a log can't tell them from those of a twin. */
   claim?(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply>
+  /** The databases of a coordinator in this process. */
+  readonly databases?: readonly Resource<unknown>[]
   /** Describes, for an error message, why no leader answers. */
   describe?(): string
   /** One-way. Repeated automatically after a change of the leader. */

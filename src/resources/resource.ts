@@ -28,6 +28,8 @@ export interface Resource<Session> {
   readonly poolState?: string | undefined
   /** Sessions that its pool opens, at most. Left out: unknown. */
   readonly sessionsMax?: number | undefined
+  /** Keeps one session of its pool free of transactions, until the returned function is called. */
+  reserveSession?(): (() => void) | undefined
 
   /** What the resolver and operators use. */
   readonly inDoubt: PreparedBranches

@@ -16,7 +16,9 @@ const SPARING_MAX = 6
 const LONE = 20
 
 class Pool {
-  readonly max: () => number
+  readonly #size: () => number
+  /** How many callers want one session left to statements outside of transactions. */
+  reservations = 0
   /** Databases that are reached through it: a transaction may want a session for each. */
   readonly resources = new Set<string>()
   /** The oldest first: a txid begins with its time. */
@@ -27,8 +29,14 @@ class Pool {
   /** Transactions that ended without another pool. */
   lone = 0
 
-  constructor(max: () => number) {
-    this.max = max
+  constructor(size: () => number) {
+    this.#size = size
+  }
+
+  /** Sessions that transactions may hold. */
+  max(): number {
+    const size = this.#size()
+    return this.reservations > 0 && size > 1 ? size - 1 : size
   }
 
   get free(): number {
@@ -90,15 +98,26 @@ export class SessionShares {
     pool.resources.add(resource)
   }
 
+  /** Keeps transactions from taking the pool's last session, unless it has only one. @returns ends the reservation */
+  reserve({ key }: SharedPool): () => void {
+    const pool = this.#pools.get(key)!
+    pool.reservations += 1
+    return () => {
+      pool.reservations -= 1
+      this.#share()
+    }
+  }
+
   /** Whether `txid` holds or waits for a session. */
   has(txid: Txid): boolean {
     return this.#owners.has(txid)
   }
 
   /** For an error message. */
-  describe({ key }: SharedPool): string {
-    const { held, max } = this.#pools.get(key)!
-    return `transactions hold ${held} of the ${max()} sessions in its pool`
+  describe({ key, max }: SharedPool): string {
+    const { held, reservations } = this.#pools.get(key)!
+    const reserved = reservations > 0 && max() > 1 ? ', and one is reserved for the heartbeat of sagas' : ''
+    return `transactions hold ${held} of the ${max()} sessions in its pool${reserved}`
   }
 
   /**

@@ -71,7 +71,7 @@ export class ClientSession extends Session implements WaitSource {
         return coordinator.abort(message, (reply) => this.reply(message, reply))
       case 'inquire':
         coordinator.running.ended(this, message.txid)
-        return coordinator.inquire(message, (reply) => this.reply(message, reply))
+        return coordinator.inquireProgress(message, (reply) => this.reply(message, reply))
       case 'ack':
         return this.#ack(message)
       case 'vote':

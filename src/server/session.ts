@@ -30,7 +30,7 @@ export abstract class Session {
   }
 
   protected reply({ requestId, txid }: { readonly requestId: RequestId; readonly txid: Txid }, reply: Reply): void {
-    if (reply.kind === 'outcome') this.answer({ kind: 'outcome', requestId, txid, outcome: reply.outcome })
+    if (reply.kind === 'outcome') this.answer({ ...reply, requestId, txid })
     else this.answer({ ...reply, requestId, leader: this.#hint(reply.leader) })
   }
 

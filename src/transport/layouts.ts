@@ -104,6 +104,7 @@ const heldBranches = upTo(
 )
 
 const lastHeldBranches = last(heldBranches)
+const lastNames = last(names)
 
 /** What every message of Raft begins with. */
 const ids = (read: Reading) => ({ from: read(nodeIdField), to: read(nodeIdField), term: read(term) })
@@ -241,6 +242,7 @@ export const LAYOUTS: { readonly [Kind in Message['kind']]: Field<Extract<Messag
     requestId: read(u53),
     txid: read(txidField),
     outcome: read(knowledge),
+    uncommitted: read(lastNames),
   })),
   refused: record((read) => ({
     kind: 'refused',

@@ -231,7 +231,14 @@ export type ClientMessage =
 
 export type ServerMessage =
   /** The answer to commit, abort and inquire. */
-  | { readonly kind: 'outcome'; readonly requestId: RequestId; readonly txid: Txid; readonly outcome: Knowledge }
+  | {
+      readonly kind: 'outcome'
+      readonly requestId: RequestId
+      readonly txid: Txid
+      readonly outcome: Knowledge
+      /** For an application's inquiry without `settle`: the participants that have not acknowledged the commit. */
+      readonly uncommitted?: readonly string[] | undefined
+    }
   /**
    * The request was refused and had no effect. Exception: with the code OUTCOME_PENDING it may still take effect; ask
    * again.

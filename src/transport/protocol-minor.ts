@@ -13,7 +13,8 @@ import { CLAIMS_MINOR, type Message } from './messages.ts'
  * coordinators.
  * 1.4: a request to commit, PREPARE and a decision name the sender's span. It is left out for an older side.
  * A leader without work rests.
- * 1.5: applications claim their txids; a participant also lists its overdue branches without a vote.
+ * 1.5: applications claim their txids; a participant also lists its overdue branches without a vote; an outcome names
+ * the participants that have not committed yet.
  */
 export function minorOf(message: Message): number {
   switch (message.kind) {
@@ -56,6 +57,7 @@ export function minorOf(message: Message): number {
  */
 export function convertFor(minor: number, message: Message): Message {
   if (message.kind === 'inDoubt' && minor < CLAIMS_MINOR) return { ...message, unvoted: undefined }
+  if (message.kind === 'outcome' && minor < CLAIMS_MINOR) return { ...message, uncommitted: undefined }
   if (minor >= 4) return message
   if ('trace' in message && message.trace !== undefined) return convertFor(minor, { ...message, trace: undefined })
   if (minor >= 3) return message

@@ -149,6 +149,11 @@ export class MysqlResource<Client> implements Resource<Client> {
     return this.#access.pool?.max()
   }
 
+  reserveSession(): (() => void) | undefined {
+    const { pool } = this.#access
+    return pool && sessionShares.reserve(pool)
+  }
+
   get poolState(): string | undefined {
     const { pool } = this.#access
     return pool && sessionShares.describe(pool)

@@ -187,6 +187,11 @@ export class PostgresResource<Client> implements Resource<Client> {
     return this.#access.pool?.max()
   }
 
+  reserveSession(): (() => void) | undefined {
+    const { pool } = this.#access
+    return pool && sessionShares.reserve(pool)
+  }
+
   get poolState(): string | undefined {
     const { pool } = this.#access
     return pool && sessionShares.describe(pool)

@@ -223,7 +223,12 @@ export const arbitraries: { readonly [Kind in Message['kind']]: fc.Arbitrary<Ext
   askInDoubt: of('askInDoubt', { requestId: u53 }),
   kvCall: of('kvCall', { requestId: u53, payload }),
   kvAnswer: of('kvAnswer', { requestId: u53, payload }),
-  outcome: of('outcome', { requestId: u53, txid, outcome }),
+  outcome: of('outcome', {
+    requestId: u53,
+    txid,
+    outcome,
+    uncommitted: fc.option(fc.array(text, { maxLength: 5 }), { nil: undefined }),
+  }),
   refused: of('refused', { requestId: u53, code: text, message: text, retryable: fc.boolean(), leader }),
   adminResult: of('adminResult', { requestId: u53, json: text }),
   leader: of('leader', { leader }),
