@@ -1,9 +1,7 @@
-import { parseTxid, type Txid } from '../base/index.ts'
-import type { Reply } from '../coordinator/index.ts'
+import { parseTxid } from '../base/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import type { Concordat } from './concordat.ts'
-import { CoordinatorUnavailableError, RequestRefusedError } from './errors.ts'
 import type { Transaction } from './transaction.ts'
 
 // Phase two is not atomic: a row may be visible in one database while another branch is still prepared. Sagas and the outbox start work
@@ -53,22 +51,4 @@ export async function uncommitted(
   databases: readonly Resource<unknown>[] = [],
 ): Promise<readonly string[]> {
   return concordat.uncommitted(parseTxid(txid), databases)
-}
-
-/** Evaluates the coordinators' reply. They can't tell if another log has decided the transaction, or if they run an older release. */
-export async function uncommittedBy(
-  reply: Reply,
-  txid: Txid,
-  databases: readonly Resource<unknown>[],
-): Promise<readonly string[]> {
-  if (reply.kind === 'outcome' && reply.uncommitted !== undefined) return reply.uncommitted
-  if (reply.kind === 'outcome' && reply.outcome.kind === 'forgotten') return []
-  if (reply.kind === 'refused' && reply.retryable) {
-    const message = `no coordinator could tell whether ${txid} is committed everywhere (${reply.message})`
-    throw new CoordinatorUnavailableError(message, { cause: new RequestRefusedError(reply) })
-  }
-  const found = [...new Set(databases)].map(async ({ name, inDoubt }) =>
-    (await inDoubt.list()).some((branch) => branch.txid === txid) ? [name] : [],
-  )
-  return (await Promise.all(found)).flat()
 }
