@@ -8,6 +8,8 @@ export {
   detached,
   type Enlistable,
   inBranch,
+  type NestedTransaction,
+  openNested,
   outside,
   type RawUse,
   supervised,

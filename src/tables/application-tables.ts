@@ -1,7 +1,15 @@
 import { type Clock, type ConcordatError, systemClock, toError, withinTime } from '../base/index.ts'
-import { type Concordat, commitLast, InvalidOptionsError, outside, type Transaction } from '../client/index.ts'
-import type { Resource } from '../resources/index.ts'
+import {
+  type Concordat,
+  commitLast,
+  InvalidOptionsError,
+  isJoined,
+  outside,
+  type Transaction,
+} from '../client/index.ts'
+import { ambientTransaction, openNested, type Resource } from '../resources/index.ts'
 import { findSession, insertNew } from './dialect.ts'
+import { handleOf, type JoinedCall } from './join.ts'
 import { type Send, sendIn } from './send.ts'
 
 export interface TablesPlan {
@@ -33,6 +41,7 @@ export class ApplicationTables {
   readonly #resource: Resource<unknown>
   readonly #plan: TablesPlan
   #opened: Promise<void> | undefined
+  #mayCreate = false
 
   constructor(concordat: Pick<Concordat, 'transaction'>, resource: Resource<unknown>, plan: TablesPlan) {
     this.#concordat = concordat
@@ -43,6 +52,41 @@ export class ApplicationTables {
   /** Statements that create the tables, for a migration. */
   get schema(): string {
     return this.#statements.map((statement) => `${statement};\n`).join('')
+  }
+
+  /** Lets the first use create missing tables. Call it right after the constructor, with the option `create`. */
+  allowCreate(create: boolean): void {
+    this.#mayCreate = create
+  }
+
+  /**
+   * Runs a call of the application in its caller's transaction, after checking the tables. That transaction is the first of:
+   *
+   * 1. the ORM's or driver's own transaction whose handle is in the option `transaction`;
+   * 2. the running Concordat transaction, or the ORM's transaction that is nested in it. It aborts if the call is not awaited;
+   * 3. none: `call.alone` runs.
+   *
+   * Call it before the first `await`, so that the transaction counts the call from its start.
+   *
+   * @throws TransactionEndedError in code that outlives its transaction; InvalidOptionsError for a handle that is not that of an open
+   * transaction; what `open` throws
+   */
+  async join<T>(call: JoinedCall<T>): Promise<T> {
+    const handle = handleOf(call.options)
+    const ambient = ambientTransaction()
+    const tx = ambient?.transaction as Transaction | undefined
+    const done = ambient?.started(this.#resource.name)
+    // A service that joined may answer within the application's code, which would count as not awaited.
+    if (call.runsApplicationCode && tx !== undefined && isJoined(tx)) done?.()
+    const nested = ambient && openNested(ambient, this.#resource.name)
+    try {
+      await this.open(this.#mayCreate)
+      if (handle !== undefined) return await call.joined(sendIn(this.#resource.kind, handle), nested && tx)
+      if (tx === undefined) return await call.alone()
+      return await call.joined(nested || !('pool' in this.#resource) ? await this.sendIn(tx) : this.plainly, tx)
+    } finally {
+      done?.()
+    }
   }
 
   /** Checks the tables once, and creates those that are missing if that is wanted. @throws what `plan.error` makes */
@@ -136,6 +180,12 @@ export class ApplicationTables {
   /** The same for work that must not take effect twice. @throws OutcomeUnknownError when the answer to its commit was lost */
   runOnce<T>(work: (send: Send) => Promise<T>): Promise<T> {
     return outside(() => this.#concordat.transaction({ attempts: ATTEMPTS }, async (tx) => work(await this.sendIn(tx))))
+  }
+
+  /** Like `run`, for deleting old rows: at READ COMMITTED, where InnoDB locks no gaps and PostgreSQL reports no conflicts. */
+  runCleanUp<T>(work: (send: Send) => Promise<T>): Promise<T> {
+    const options = { attempts: ATTEMPTS, isolation: 'read committed' } as const
+    return outside(() => this.#concordat.transaction(options, async (tx) => work(await this.sendIn(tx))))
   }
 
   /**

@@ -7,6 +7,9 @@ export {
   MISSED_MS,
   type TablesPlan,
 } from './application-tables.ts'
+export { deleteByKey, type KeyedRows } from './delete-by-key.ts'
 export { type Columns, columnsOf, insertNew, nowOf, quoted, type SqlKind, sessionOf } from './dialect.ts'
+export type { JoinedCall, JoinOptions } from './join.ts'
 export { databaseOption, tableOptions } from './options.ts'
+export { Retention, type RetentionParts, retentionOption } from './retention.ts'
 export { type Frequent, frequent, type Send } from './send.ts'

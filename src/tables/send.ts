@@ -1,4 +1,4 @@
-type Value = string | number | null
+export type Value = string | number | null
 
 /** The result of one statement: rows as lists, because drivers may rename columns, and the number of rows found or changed. */
 export interface SqlResult {

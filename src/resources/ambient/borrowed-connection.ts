@@ -3,6 +3,7 @@ import type { Resource } from '../resource.ts'
 import { LEADING } from '../statement-head.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import { LEVEL_OPTION, levelStatement } from './levels.ts'
+import { beginNested, type NestedTransaction } from './nested.ts'
 import { type AmbientTransaction, inBranch } from './transaction.ts'
 
 /** A database whose branches' sessions can be borrowed, and how its driver sends. */
@@ -35,6 +36,7 @@ interface Savepoint {
   /** Tells the transaction that no work of it is under way. */
   readonly done: () => void
   readonly errorsBefore: number
+  readonly nested: NestedTransaction
 }
 
 type TransactionStatement = 'begin' | 'commit' | 'rollback'
@@ -145,7 +147,8 @@ export class BorrowedConnection<Client> {
     try {
       const name = this.#queue.nextSavepoint()
       const answer = await this.#sendText(`SAVEPOINT ${name}`, true)
-      this.#savepoint = { name, done, errorsBefore: this.#queue.work.errors }
+      const nested = beginNested(this.#tx, this.#lender.resource.name)
+      this.#savepoint = { name, done, errorsBefore: this.#queue.work.errors, nested }
       return answer
     } catch (error) {
       this.#leave(done)
@@ -154,11 +157,11 @@ export class BorrowedConnection<Client> {
   }
 
   commit(): Promise<unknown> {
-    return this.#end(({ name }) => this.#sendText(`RELEASE SAVEPOINT ${name}`))
+    return this.#end('committed', ({ name }) => this.#sendText(`RELEASE SAVEPOINT ${name}`))
   }
 
   rollback(): Promise<unknown> {
-    return this.#end(async ({ name, errorsBefore }) => {
+    return this.#end('rolledBack', async ({ name, errorsBefore }) => {
       const hasFailed = this.#queue.work.errors > errorsBefore
       try {
         await this.#sendText(`ROLLBACK TO SAVEPOINT ${name}`)
@@ -177,10 +180,11 @@ export class BorrowedConnection<Client> {
     if (this.#savepoint !== undefined) this.rollback().catch(() => {})
   }
 
-  async #end(work: (savepoint: Savepoint) => Promise<unknown>): Promise<unknown> {
+  async #end(state: NestedTransaction['state'], work: (savepoint: Savepoint) => Promise<unknown>): Promise<unknown> {
     const savepoint = this.#savepoint
     if (savepoint === undefined) throw new BranchStatementRefusedError('COMMIT or ROLLBACK without BEGIN')
     this.#savepoint = undefined
+    savepoint.nested.state = state
     try {
       return await work(savepoint)
     } finally {

@@ -8,6 +8,7 @@ export {
   supervised,
   within,
 } from './context.ts'
+export { type NestedTransaction, openNested } from './nested.ts'
 export { atPlace } from './place.ts'
 export type { RawUse } from './raw-use.ts'
 export { type AmbientTransaction, type Enlistable, inBranch } from './transaction.ts'

@@ -1,0 +1,23 @@
+import type { AmbientTransaction } from './transaction.ts'
+
+/** An ORM's or a driver's own transaction inside a branch, where it is a savepoint. */
+export interface NestedTransaction {
+  /** Changes when its end is requested, not when the database has answered. */
+  state: 'open' | 'committed' | 'rolledBack'
+}
+
+/** The latest one of each branch, by the name of its database. A branch has one at a time: see `StatementQueue`. */
+const latest = new WeakMap<AmbientTransaction, Map<string, NestedTransaction>>()
+
+/** Records that a savepoint was created for a nested transaction. */
+export function beginNested(tx: AmbientTransaction, resource: string): NestedTransaction {
+  const nested: NestedTransaction = { state: 'open' }
+  latest.set(tx, (latest.get(tx) ?? new Map()).set(resource, nested))
+  return nested
+}
+
+/** The nested transaction that is open in the branch of this database, if any. Does not open the branch. */
+export function openNested(tx: AmbientTransaction, resource: string): NestedTransaction | undefined {
+  const nested = latest.get(tx)?.get(resource)
+  return nested?.state === 'open' ? nested : undefined
+}

@@ -1,0 +1,51 @@
+import type { SqlKind } from './dialect.ts'
+import type { Send, Value } from './send.ts'
+
+/** The keys in one statement. */
+const KEYS_MAX = 500
+
+export interface KeyedRows {
+  /** As `quoted` returns it. */
+  readonly table: string
+  /** The columns of the primary key, or its first ones. String columns must have a type from `columnsOf`. */
+  readonly columns: readonly string[]
+  /** One value for each column. */
+  readonly keys: readonly (readonly Value[])[]
+  /** A further condition on the table's columns, without `?`. It is evaluated on the locked row. */
+  readonly where?: string
+}
+
+/**
+ * Deletes rows by their primary key, or by a prefix of it, and visits no other rows. For `IN (…)` MySQL's optimizer often scans the
+ * table, and InnoDB then waits for every row that an open transaction has written. A join looks up each key.
+ *
+ * Under REPEATABLE READ, InnoDB also locks the gap next to a prefix or a missing key. `ApplicationTables.runCleanUp` avoids that.
+ *
+ * @returns the number of deleted rows
+ */
+export async function deleteByKey(send: Send, kind: SqlKind, rows: KeyedRows): Promise<number> {
+  let deleted = 0
+  for (let from = 0; from < rows.keys.length; from += KEYS_MAX) {
+    const batch = { ...rows, keys: rows.keys.slice(from, from + KEYS_MAX) }
+    const text = kind === 'postgres' ? postgresDelete(batch) : mysqlDelete(batch)
+    deleted += (await send(text, ...batch.keys.flat())).count
+  }
+  return deleted
+}
+
+function postgresDelete({ table, columns, keys, where = 'TRUE' }: KeyedRows): string {
+  const list = keys.map((key) => `(${key.map((value) => (typeof value === 'number' ? '?::bigint' : '?')).join(', ')})`)
+  return `DELETE FROM ${table} WHERE (${columns.join(', ')}) IN (VALUES ${list.join(', ')}) AND (${where})`
+}
+
+function mysqlDelete({ table, columns, keys, where = 'TRUE' }: KeyedRows): string {
+  const list = keys.map((key) => `SELECT ${key.map((_, index) => `? AS key_${index}`).join(', ')}`).join(' UNION ALL ')
+  // The index is used only for a value in the column's own collation.
+  const matches = columns.map((column, index) =>
+    typeof keys[0]?.[index] === 'string'
+      ? `${column} = CONVERT(key_${index} USING utf8mb4) COLLATE utf8mb4_bin`
+      : `${column} = key_${index}`,
+  )
+  const join = `(${list}) AS wanted STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON ${matches.join(' AND ')}`
+  return `DELETE ${table} FROM ${join} WHERE ${where}`
+}
