@@ -2,6 +2,8 @@
 export {
   type CallContext,
   type CallOptions,
+  type CodeChanges,
+  type CompensationContext,
   type CrashCheck,
   type CrashedSaga,
   type EventOptions,

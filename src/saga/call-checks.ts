@@ -1,6 +1,7 @@
 import { currentTransaction, InvalidOptionsError, type Logger } from '../client/index.ts'
 import { SagaNestedError } from './errors.ts'
 import type { Owned } from './journal/saga-rows.ts'
+import type { SagaOptions } from './saga.ts'
 import { checkMs, checkName } from './stored.ts'
 
 /** The receipt of a reservation's confirmation has a longer name. */
@@ -45,6 +46,23 @@ function checkLimits({ attempts, timeoutMs }: { readonly attempts?: unknown; rea
     throw new InvalidOptionsError('attempts', 'a number from 1', attempts)
   }
   if (timeoutMs !== undefined) checkMs('timeoutMs', timeoutMs)
+}
+
+/** Checks the options of `define`. @throws SagaValueError, InvalidOptionsError */
+export function checkSagaOptions(options: SagaOptions): void {
+  checkKeys(options, ['deadlineMs', 'version', 'renamed', 'removed', 'added', 'errors', 'replace'])
+  const { deadlineMs, version, renamed = {}, removed = [], added = [], errors = [] } = options
+  if (deadlineMs !== undefined) checkMs('deadlineMs', deadlineMs)
+  if (version !== undefined && !(Number.isSafeInteger(version) && version >= 1))
+    throw new InvalidOptionsError('version', 'a whole number from 1', version)
+  if (typeof renamed !== 'object' || renamed === null || Array.isArray(renamed))
+    throw new InvalidOptionsError('renamed', "an object such as { oldName: 'newName' }", renamed)
+  for (const [key, names] of Object.entries({ removed, added })) {
+    if (!Array.isArray(names)) throw new InvalidOptionsError(key, 'an array of names', names)
+  }
+  for (const name of [...Object.entries(renamed).flat(), ...removed, ...added]) checkName('step', name)
+  if (!Array.isArray(errors) || errors.some((each) => typeof each !== 'function'))
+    throw new InvalidOptionsError('errors', 'an array of classes', errors)
 }
 
 /** Checks a reservation before it reserves anything. @throws SagaValueError, InvalidOptionsError */

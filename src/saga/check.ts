@@ -1,9 +1,10 @@
 import type { Clock } from '../base/index.ts'
 import { unlessMissing } from './journal/missing-table.ts'
+import { VERSION_NOTE } from './journal/notes.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
 import type { SagaRow } from './journal/saga-rows.ts'
-import { Rehearsal } from './rehearsal.ts'
-import type { SagaCode } from './saga-runner.ts'
+import { rehearse } from './rehearsal.ts'
+import type { SagaCode } from './saga.ts'
 
 export interface StoppingSaga {
   readonly name: string
@@ -38,8 +39,12 @@ export async function checkSagas({ journal, clock, codeOf }: CheckParts): Promis
     if (code === undefined) return void unknown.add(name)
     checked += 1
     const steps = await journal.steps(journal.plainly, row)
-    const events = await unlessMissing(journal.events.of(journal.plainly, name, id))
-    const problem = await new Rehearsal(clock, { row, steps, events }).run(code.run)
+    const events = await unlessMissing(journal.events.all(journal.plainly, name, id))
+    const version = events.find(({ event }) => event === VERSION_NOTE)?.dueMs ?? 0
+    const problem =
+      version > (code.options.version ?? 0)
+        ? `it needs version ${version}, and this code has ${code.options.version ?? 'none'}`
+        : await rehearse(clock, { row, steps, events }, code)
     if (problem !== undefined) stopping.push({ name, id, problem })
   }
   for (let last = { name: '', id: '' }; ; ) {

@@ -142,7 +142,8 @@ test.each(['begin', 'addStep'] as const)('no call leaves after close() when %s i
   await trips.start()
   const ran = late.run('1', {}, { waitMs: 0 }).catch(() => {})
   await reached.fired
-  await trips.close()
+  // As if its time for running attempts were over.
+  await trips.runner.close(0)
   goOn.fire()
   await Promise.all([ran, sleep(systemClock, 100)])
   expect(pay).not.toHaveBeenCalled()

@@ -3,15 +3,12 @@ import type { SagaRow } from './journal/saga-rows.ts'
 
 /** Calls `pass` when a saga has run for too long. */
 export class Deadline {
-  /** By the database's clock. */
-  readonly atMs: number
   readonly #clock: Clock
   readonly #untilMs: number
   readonly #pass: () => void
   #timer: Timer | undefined
 
-  constructor(clock: Clock, { begunMs, ageMs }: SagaRow, deadlineMs: number, pass: () => void) {
-    this.atMs = begunMs + Math.ceil(deadlineMs)
+  constructor(clock: Clock, { ageMs }: SagaRow, deadlineMs: number, pass: () => void) {
     this.#clock = clock
     this.#untilMs = clock.monotonicMs() + deadlineMs - ageMs
     this.#pass = pass

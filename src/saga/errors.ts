@@ -1,11 +1,27 @@
 import { ConcordatError } from '../base/index.ts'
+import { InvalidOptionsError } from '../client/index.ts'
 
 /**
- * A "no" that no repetition changes: the seat is taken, the card was declined. Throw it in a step. The saga then turns back, unless its
- * function catches the error. Any other error is taken for a passing one, and the step is tried again.
+ * A permanent failure: the seat is taken, the card was declined. Throw it in a step. The saga then compensates, unless its function
+ * catches the error. Any other error counts as transient, and the step is retried.
  */
 export class Refused extends ConcordatError {
   readonly code = 'SAGA_REFUSED'
+
+  /** A refusal that is restored from the journal is an instance of the subclass that was thrown, which is known only by its name. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: `this` is the subclass that is asked about
+    const { name, prototype } = this
+    const isInstance = Object.prototype.isPrototypeOf.call(prototype, value as object)
+    return isInstance || classNames.get(value as object)?.includes(name) === true
+  }
+}
+
+const classNames = new WeakMap<object, readonly string[]>()
+
+/** Gives a restored error the names of its original class and superclasses. */
+export function nameClasses(error: Error, names: readonly string[]): void {
+  if (names.includes(Refused.name)) classNames.set(error, names)
 }
 
 /** The saga has turned back, and everything that it did is compensated. `cause` is the refusal. */
@@ -61,6 +77,16 @@ export class SagaNestedError extends ConcordatError {
 /** The tables of the sagas are missing, or of another version. Nothing was changed. */
 export class SagaTablesError extends ConcordatError {
   readonly code = 'SAGA_TABLES'
+}
+
+/** `define` was called twice with one name. */
+export class SagaDefinedError extends InvalidOptionsError {
+  override readonly name = InvalidOptionsError.name
+
+  constructor(saga: string) {
+    super('name', 'unique', saga)
+    this.message = `A saga named ${JSON.stringify(saga)} is already defined. Give each saga its own name, or pass { replace: true } if a hot reload runs define() again`
+  }
 }
 
 /** Nothing was written: the saga has another epoch, or its step has a receipt already. Never leaves this folder. */

@@ -82,7 +82,7 @@ test('a function of several steps that is not awaited is done whole, or turns th
 test('steps of one name that forEach begins at the same time are an error of the code, which is tried again', async () => {
   const { end, lines } = await run('loop', (saga) => [1, 2].forEach(() => void step(saga, 'seat')), 300)
   expect(end).toMatchObject({ code: 'SAGA_PENDING' })
-  expect(lines[0]).toMatch(/^the saga failed and is tried again.*give them different names/)
+  expect(lines[0]).toMatch(/^the saga failed and is retried.*give them different names/)
 })
 
 test('an answer that the function handles later was not forgotten', async () => {

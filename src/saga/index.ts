@@ -20,6 +20,8 @@ export type { Override, OverrideAuthor } from './override-plan.ts'
 export type {
   CallContext,
   CallOptions,
+  CodeChanges,
+  CompensationContext,
   EventOptions,
   Reservation,
   Saga,

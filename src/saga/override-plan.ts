@@ -1,7 +1,6 @@
-import { mustBeUndone } from './afterwards.ts'
 import { SagaOverrideError } from './errors.ts'
 import type { SagaRow, StepRow } from './journal/saga-rows.ts'
-import { confirmationOf } from './step-runner.ts'
+import { confirmationOf, isDueAfterReturn, mustBeUndone } from './receipts.ts'
 
 /** What a person decides about one step of a stuck saga. */
 export type Override =
@@ -29,7 +28,7 @@ export interface PlannedOverride {
  * @throws SagaOverrideError when the saga is not stuck, or the step is none of those that it is stuck with
  */
 export function planOverride(
-  saga: Pick<SagaRow, 'name' | 'id' | 'state' | 'hasReturned'>,
+  saga: Pick<SagaRow, 'name' | 'id' | 'state' | 'hasReturned'> & { readonly hasDiverged?: boolean },
   steps: readonly StepRow[],
   override: Override,
 ): PlannedOverride {
@@ -37,8 +36,13 @@ export function planOverride(
   if (saga.state !== 'stuck') {
     throw new SagaOverrideError(`${what} is ${saga.state}, and only the steps of a stuck saga can be decided by hand`)
   }
+  if (saga.hasDiverged === true) {
+    throw new SagaOverrideError(
+      `${what} is stuck because its code does not match its steps; deploy code that does, or cancel it`,
+    )
+  }
   const { hasReturned } = saga
-  const open = steps.filter((row) => (hasReturned ? row.state === 'due' : mustBeUndone(row)))
+  const open = steps.filter(hasReturned ? isDueAfterReturn : mustBeUndone)
   const answerable = hasReturned
     ? steps.filter(({ step }) => open.some((due) => due.step === confirmationOf(step)))
     : open
@@ -53,6 +57,6 @@ export function planOverride(
     const effect = `the ${hasReturned ? 'confirmation' : 'compensation'} of ${row.step} gets the result ${override.result || 'undefined'}`
     return { after: { ...row, state: 'done', result: override.result }, effect }
   }
-  if (hasReturned) return { after: { ...row, state: 'done' }, effect: `${row.step} does not run` }
+  if (row.state === 'due') return { after: { ...row, state: 'done' }, effect: `${row.step} does not run` }
   return { after: { ...row, hasUndo: false }, effect: `${row.step} is not compensated, and what it did stays` }
 }

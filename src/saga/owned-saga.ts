@@ -1,34 +1,39 @@
-import { sleep, toError } from '../base/index.ts'
+import { toError } from '../base/index.ts'
 import { isOutcomeUnknown, type Send } from '../tables/index.ts'
+import { CommitBarrier } from './commit-barrier.ts'
 import { NotWritten, Refused } from './errors.ts'
-import type { EventRow } from './journal/event-table.ts'
+import { rowOf, type StepNote, stepNote, stepNoteName } from './journal/notes.ts'
+import type { EventRow } from './journal/saga-rows.ts'
 import {
   type Owned,
   type SagaEnd,
-  type SagaRow,
+  type SagaHistory,
   type SagaState,
   type StepRow,
   type StepState,
   UNCONFIRMED,
 } from './journal/saga-rows.ts'
+import type { Pacer } from './pacer.ts'
 import { reasonOf, withObstacle } from './problem.ts'
 import { Receipts } from './receipts.ts'
+import type { CodeChanges } from './saga.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
-import { never, Signal } from './signal.ts'
-
-const PAUSE_MS_MIN = 100
-const PAUSE_MS_MAX = 5 * 60_000
+import { never } from './signal.ts'
 
 /**
- * A saga in the hands of one runner: its epoch and receipts, and why it turns back. Each write names the epoch. When another runner has
- * taken the saga, the write changes nothing, and the caller's promise never settles: this runner does nothing more for it.
+ * A saga in the hands of one runner: its epoch, receipts and notes, and why it compensates.
+ *
+ * 1. Each write names the epoch. When another runner has taken the saga, the write changes nothing, and the caller's promise never settles.
+ * 2. No method throws an error of the journal: each waits until the outage is over.
  */
 export class OwnedSaga {
   readonly name: string
   readonly id: string
   readonly receipts: Receipts
-  /** The last error after which something is tried again. */
-  failure: Error | undefined
+  readonly pacer: Pacer
+  readonly commits: CommitBarrier
+  /** The events that are over, and the notes, by their names. */
+  readonly events = new Map<string, EventRow>()
   /** How the saga ended, once this runner has committed that. */
   outcome: SagaEnd | undefined
   readonly #parts: SagaRunParts
@@ -36,21 +41,20 @@ export class OwnedSaga {
   #reason: string | undefined
   /** What the function returned, as JSON. */
   #returned: string | undefined
-  /** Ends the pauses between attempts. */
-  readonly #turning = new Signal()
-  readonly #closing = new Signal()
-  readonly #halted = new Signal()
 
-  /** @param row as it is since this runner took the saga */
-  constructor(parts: SagaRunParts, row: SagaRow, steps: readonly StepRow[]) {
+  /** @param history as it is since this runner took the saga */
+  constructor(parts: SagaRunParts, pacer: Pacer, { row, steps, events }: SagaHistory, changes: CodeChanges) {
     this.#parts = parts
+    this.pacer = pacer
     this.name = row.name
     this.id = row.id
     this.#epoch = row.epoch
     // A running saga has a problem only if it was cancelled.
     this.#reason = reasonOf(row.problem) ?? (row.state === 'turning' ? 'it turned back' : undefined)
     this.#returned = row.hasReturned ? row.result : undefined
-    this.receipts = new Receipts(steps)
+    this.receipts = new Receipts(steps, changes)
+    this.commits = new CommitBarrier(parts, pacer)
+    this.#remember(events)
   }
 
   /** What writes name, so that a runner that was replaced changes nothing. */
@@ -58,12 +62,12 @@ export class OwnedSaga {
     return { name: this.name, id: this.id, epoch: this.#epoch }
   }
 
-  /** Why the saga turns back, once it does. */
+  /** Why the saga compensates, once it does. */
   get reason(): string | undefined {
     return this.#reason
   }
 
-  /** Whether its function has returned. From then on it can't turn back, and reservations are confirmed. */
+  /** Whether its function has returned. From then on it can't compensate, and reservations are confirmed. */
   get hasReturned(): boolean {
     return this.#returned !== undefined
   }
@@ -73,51 +77,42 @@ export class OwnedSaga {
     return this.#reason ?? (this.hasReturned ? 'the saga has returned already' : undefined)
   }
 
-  /** Turns the saga back: its function hears the reason as a refusal of its next step. */
+  /** Makes the saga compensate: its function gets the reason as a refusal of its next step. */
   turn(reason: string): void {
-    if (this.hasReturned) return
-    this.#reason ??= reason
-    this.#turning.fire()
+    if (this.hasReturned || this.#reason !== undefined) return
+    this.#reason = reason
+    this.pacer.wake()
   }
 
-  /** Resolves when this runner does nothing more for the saga. */
-  get halted(): Promise<void> {
-    return this.#halted.fired
+  noteOf(step: string): StepNote {
+    const row = this.events.size === 0 ? undefined : this.events.get(stepNoteName(step))
+    return row === undefined ? { step } : (JSON.parse(row.data) as StepNote)
   }
 
-  /** Begins no more steps and attempts. Those under way may still be noted. */
-  close(): void {
-    this.#closing.fire()
+  /** Changes the note of a step. */
+  async annotate(step: string, change: Partial<StepNote>): Promise<void> {
+    await this.#write(async () => {}, { note: { ...this.noteOf(step), ...change } })
   }
 
-  /** This runner writes nothing more for the saga. */
-  halt(): void {
-    this.#closing.fire()
-    this.#halted.fire()
-  }
-
-  /** Never resolves after `close()`: another runner begins what would come next. */
-  async unlessClosing(): Promise<void> {
-    if (this.#closing.isFired) await never()
-  }
-
-  /** Adds the receipt of a step that has none. @throws Refused when the saga was cancelled */
-  async add(row: StepRow): Promise<void> {
+  /** Adds the receipt of a step that has none, atomically with a change of its note. @throws NotWritten when the saga was cancelled */
+  async add(row: StepRow, change?: Partial<StepNote>): Promise<void> {
     const isThere = (): boolean => this.receipts.find(row.step) !== undefined
     const isCancelled = (): boolean => row.state === 'begun' && this.#reason !== undefined
     const write = (send: Send): Promise<void> => this.#parts.journal.addStep(send, this.owned, row)
-    const isWritten = await this.#write(write, () => isThere() || isCancelled())
+    const note = change && { ...this.noteOf(row.step), ...change }
+    const isWritten = await this.#write(write, { note, isOver: () => isThere() || isCancelled() })
     if (isThere()) return
-    if (!isWritten) throw new Refused(this.#reason ?? '')
+    if (!isWritten) throw new NotWritten()
     this.receipts.note(row)
   }
 
-  /** Changes the receipt of a step. */
-  async note(row: StepRow, state: StepState, result: string): Promise<void> {
+  /** Changes the receipt of a step, atomically with its note. */
+  async note(row: StepRow, state: StepState, result: string, change?: Partial<StepNote>): Promise<void> {
     const write = (send: Send): Promise<void> =>
       this.#parts.journal.changeStep(send, this.owned, row.step, state, result)
-    const isThere = (): boolean => this.receipts.find(row.step)?.state === state
-    if (await this.#write(write, isThere)) this.receipts.note({ ...row, state, result })
+    const isOver = (): boolean => this.receipts.find(row.step)?.state === state
+    const note = change && { ...this.noteOf(row.step), ...change }
+    if (await this.#write(write, { note, isOver })) this.receipts.note({ ...row, state, result })
   }
 
   async change(state: SagaState | typeof UNCONFIRMED, result: string, problem?: string): Promise<void> {
@@ -126,7 +121,7 @@ export class OwnedSaga {
   }
 
   /**
-   * Notes what the function returned.
+   * Records what the function returned.
    *
    * @param isOver whether nothing is left to confirm
    * @returns false when the saga was cancelled in the last moment
@@ -135,7 +130,7 @@ export class OwnedSaga {
     const ended = this.receipts.all.filter((row) => row.state !== 'begun').length
     const state = isOver ? 'done' : 'running'
     const write = (send: Send): Promise<void> => this.#parts.journal.return(send, this.owned, state, result, ended)
-    const isWritten = await this.#write(write, () => this.#reason !== undefined)
+    const isWritten = await this.#write(write, { isOver: () => this.#reason !== undefined })
     if (isWritten) this.#returned = result
     if (isWritten && isOver) this.outcome = { state, result, problem: undefined }
     return isWritten
@@ -146,28 +141,45 @@ export class OwnedSaga {
     await this.change('done', this.#returned ?? '')
   }
 
+  /** Stops a saga whose compensation or confirmation can't go on. */
   async stuck(problem: string): Promise<void> {
-    this.#parts.logger.error({ saga: this.name, id: this.id, problem }, 'a saga is stuck and needs a person')
+    this.#logStuck(problem)
     if (this.#returned !== undefined) return this.change(UNCONFIRMED, this.#returned, problem)
     await this.change('stuck', '', this.#reason === undefined ? problem : withObstacle(this.#reason, problem))
   }
 
+  /** Stops a saga whose code does not match its history, after its running attempts. If it was cancelled, the next run compensates it. */
+  async diverge(problem: string): Promise<never> {
+    const { journal } = this.#parts
+    this.pacer.close()
+    await this.pacer.idle()
+    if (await this.#access(() => journal.run((send) => journal.diverge(send, this.owned, problem))))
+      this.#logStuck(problem)
+    return this.#abandon()
+  }
+
   /**
-   * Asks for an event, and notes that the saga waits for it.
+   * Asks for an event, and records that the saga waits for it.
    *
    * @param withinMs after this time it is late
-   * @returns undefined while it is awaited
-   * @throws Refused when the saga turns back
+   * @throws Refused when the saga compensates
    */
-  async hear(event: string, withinMs: number | undefined): Promise<EventRow | undefined> {
+  async listen(event: string, withinMs: number | undefined): Promise<EventRow> {
     const { journal } = this.#parts
     const lateWords = `no answer to ${JSON.stringify(event)} came within ${withinMs} ms`
     for (;;) {
-      const heard = await journal.run((send) => journal.events.listen(send, this.owned, event, withinMs, lateWords))
-      if (heard !== undefined && heard.state !== 'awaited') return heard
+      const heard = await this.#access(() =>
+        journal.run((send) => journal.events.listen(send, this.owned, event, withinMs, lateWords)),
+      )
+      if (heard !== undefined && heard.state !== 'awaited') {
+        // The transaction that told it may have other branches.
+        if (heard.state === 'told') await this.refresh()
+        this.events.set(event, heard)
+        return heard
+      }
       if (this.refusal !== undefined) throw new Refused(this.refusal)
-      await this.unlessClosing()
-      if (heard !== undefined) return undefined
+      await this.pacer.unlessClosing()
+      if (heard !== undefined) return heard
       await this.refresh()
     }
   }
@@ -180,32 +192,38 @@ export class OwnedSaga {
    */
   async rest(events: readonly string[], untilMs: number | undefined): Promise<boolean> {
     const { journal, logger } = this.#parts
-    // From now on this runner writes nothing more for it.
-    this.halt()
+    this.pacer.halt()
     try {
-      return await journal.run((send) => journal.rest(send, this.owned, events, untilMs))
+      return await journal.run(async (send) => {
+        const isResting = await journal.rest(send, this.owned, events, untilMs)
+        // So the next run needs no coordinator.
+        if (isResting)
+          for (const note of this.commits.passed) await journal.events.forget(send, this.name, this.id, note)
+        return isResting
+      })
     } catch (error) {
-      // The runner still has it, and looks after it again.
+      // The runner still has it, and picks it up again.
       logger.warn({ saga: this.name, id: this.id, err: toError(error) }, 'a saga could not be left waiting')
       return false
     }
   }
 
-  /**
-   * Reads the epoch and the receipts again: a step beside this one may have raised the epoch, and the answer to a commit may have been lost.
-   */
+  /** Reads the saga again: a step beside this one may have raised the epoch, and the answer to a commit may have been lost. */
   async refresh(): Promise<void> {
-    const { journal, runner } = this.#parts
+    const { journal, runner, onReplaced } = this.#parts
     const known = this.receipts.all
-    const { row, steps } = await journal.runPlain(async (send) => ({
-      row: await journal.look(send, this.name, this.id),
-      steps: await journal.steps(send, this.owned),
-    }))
-    const stored = new Receipts(steps)
-    if (row?.runner !== runner || known.some((receipt) => stored.lacks(receipt))) await this.#abandon()
-    this.#epoch = row!.epoch
-    if (row!.state === 'running' && row!.problem !== undefined) this.turn(row!.problem)
-    for (const step of steps) this.receipts.note(step)
+    const history = await this.#access(() => journal.runPlain((send) => journal.history(send, this.name, this.id)))
+    if (history?.row.runner !== runner) onReplaced()
+    const stored = new Receipts(history?.steps ?? [])
+    if (history?.row.runner !== runner || known.some((receipt) => stored.lacks(receipt))) return this.#abandon()
+    const { row, steps, events } = history
+    this.#epoch = row.epoch
+    if (row.state === 'running' && row.problem !== undefined) this.turn(row.problem)
+    await this.commits.pass(events)
+    this.#remember(events)
+    // A step beside the caller may have moved on while this one waited.
+    for (const step of steps)
+      if (this.receipts.find(step.step) === known.find((each) => each.step === step.step)) this.receipts.note(step)
   }
 
   /**
@@ -214,54 +232,67 @@ export class OwnedSaga {
   async unlessLost(receipts: readonly StepRow[]): Promise<void> {
     if (receipts.length === 0) return
     const { journal } = this.#parts
-    const stored = new Receipts(await journal.runPlain((send) => journal.steps(send, this.owned)))
+    const stored = new Receipts(await this.#access(() => journal.runPlain((send) => journal.steps(send, this.owned))))
     if (receipts.some(({ step, state }) => stored.find(step)?.state !== state)) await this.#abandon()
   }
 
+  /**
+   * If an error leaves open whether a commit took effect, brings the receipts up to date. Raising the epoch waits for that commit, or
+   * prevents it.
+   */
+  async resolveUnknown(thrown: unknown): Promise<void> {
+    if (!isOutcomeUnknown(thrown)) return
+    const { journal, runner } = this.#parts
+    await this.#access(() => journal.run((send) => journal.take(send, this.owned, runner)))
+    await this.refresh()
+  }
+
+  #remember(events: readonly EventRow[]): void {
+    for (const row of events) if (row.state !== 'awaited') this.events.set(row.event, row)
+  }
+
+  #logStuck(problem: string): void {
+    this.#parts.logger.error({ saga: this.name, id: this.id, problem }, 'a saga is stuck and needs a person')
+  }
+
   #abandon(): Promise<never> {
-    this.halt()
+    this.pacer.halt()
     return never()
   }
 
-  /**
-   * Whether an error leaves open if a commit took effect. Raising the epoch waits for that commit, or prevents it. So afterwards the
-   * receipts tell.
-   */
-  async isUnknown(thrown: unknown): Promise<boolean> {
-    if (!isOutcomeUnknown(thrown)) return false
-    const { journal, runner } = this.#parts
-    await journal.run((send) => journal.take(send, this.owned, runner))
-    await this.refresh()
+  #access<T>(work: () => Promise<T>): Promise<T> {
+    return this.pacer.throughOutages('a statement in the journal', work)
+  }
+
+  /** Writes while the saga is this runner's. @returns false when `isOver` says that the write is not needed any more */
+  async #write(write: (send: Send) => Promise<void>, { note, isOver }: WriteOptions = {}): Promise<boolean> {
+    const { journal } = this.#parts
+    const row = note && stepNote(note)
+    const withNote = async (send: Send): Promise<void> => {
+      await write(send)
+      await journal.events.putOwnedNote(send, this.owned, row!)
+    }
+    const attempt = (): Promise<void> => (row === undefined ? journal.runPlain(write) : journal.run(withNote))
+    while (!(await this.#access(() => isWritten(attempt())))) {
+      await this.refresh()
+      if (isOver?.() === true) return false
+    }
+    if (row !== undefined) this.events.set(row.note, rowOf(row))
     return true
   }
+}
 
-  /** Logs a failure, and waits until it is time for the next attempt. */
-  async pauseAfter(what: string, thrown: unknown, failures: number): Promise<void> {
-    if (this.#halted.isFired) await never()
-    const { clock, random, logger } = this.#parts
-    this.failure = toError(thrown)
-    const details = { saga: this.name, id: this.id, failures, err: this.failure }
-    const hint = failures === 1 ? '. If this is a no, throw Refused' : ''
-    logger.warn(details, `${what} failed and is tried again${hint}`)
-    const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** Math.min(failures - 1, 20)) * (0.5 + random() / 2)
-    // Compensations are no shorter for it, because the saga turned back before.
-    const turning = this.#reason === undefined ? [this.#turning.fired] : []
-    await Promise.race([sleep(clock, pauseMs), this.#closing.fired, ...turning])
-    await this.unlessClosing()
-  }
+interface WriteOptions {
+  readonly note?: StepNote | undefined
+  readonly isOver?: () => boolean
+}
 
-  /** Sends one statement that writes while the saga is this runner's. @param isOver whether that is needed no more. @returns false when it was not */
-  async #write(write: (send: Send) => Promise<void>, isOver = (): boolean => false): Promise<boolean> {
-    for (;;) {
-      if (this.#halted.isFired) await never()
-      try {
-        await this.#parts.journal.runPlain(write)
-        return true
-      } catch (thrown) {
-        if (!(thrown instanceof NotWritten)) throw thrown
-        await this.refresh()
-        if (isOver()) return false
-      }
-    }
-  }
+function isWritten(write: Promise<void>): Promise<boolean> {
+  return write.then(
+    () => true,
+    (thrown: unknown) => {
+      if (thrown instanceof NotWritten) return false
+      throw thrown
+    },
+  )
 }

@@ -2,11 +2,11 @@ import { expect, test } from 'vitest'
 import { type Clock, systemClock } from '../base/index.ts'
 import { Refused, type Saga } from './index.ts'
 import type { SagaRow, StepRow } from './journal/saga-rows.ts'
-import { Rehearsal } from './rehearsal.ts'
+import { rehearse as rehearseCode } from './rehearsal.ts'
 
 const row: SagaRow = {
   ...{ name: 'trip', id: '1', state: 'running', input: '"Ann"', result: '', hasReturned: false, problem: undefined },
-  ...{ epoch: 1, runner: undefined, begunMs: 0, ageMs: 0 },
+  ...{ hasDiverged: false, epoch: 1, runner: undefined, begunMs: 0, ageMs: 0 },
 }
 const step = (name: string, rest: Partial<StepRow> = {}): StepRow => ({
   ...{ step: name, place: 1, state: 'done', hasUndo: true, result: '7' },
@@ -24,20 +24,45 @@ const code =
 /** A function that stands still is given up sooner. */
 const clock: Clock = { ...systemClock, after: (delayMs, task) => systemClock.after(delayMs / 20, task) }
 const rehearse = (steps: readonly StepRow[], run: (saga: Saga) => unknown, rest: Partial<SagaRow> = {}) =>
-  new Rehearsal(clock, { row: { ...row, ...rest }, steps, events: [] }).run(run)
+  rehearseCode(clock, { row: { ...row, ...rest }, steps, events: [] }, { run, options: {} })
 
 test('code that reaches all finished steps can go on, whatever it does later', async () => {
   expect(await rehearse([step('seat'), step('room')], code('seat', 'room', 'car'))).toBeUndefined()
   expect(await rehearse([step('seat'), step('room')], code('room', 'seat'))).toBeUndefined()
-  expect(await rehearse([step('mail', { hasUndo: false })], code('car'))).toBeUndefined()
+  expect(await rehearse([step('mail', { state: 'refused' })], code('car'))).toBeUndefined()
+  expect(await rehearse([step('seat'), step('room')], code('seat', 'insurance', 'room'))).toBeUndefined()
   expect(await rehearse([step('seat'), step('seat#2')], code('seat', 'seat', 'seat'))).toBeUndefined()
 })
 
-test('a finished step that must be compensated and is not reached is named, and where the code was then', async () => {
+test('a finished step that is not reached is named, and where the code was then', async () => {
   const steps = [step('seat'), step('room')]
   expect(await rehearse(steps, code('seat'))).toBe('its code does not reach room before it ends')
-  const inserted = await rehearse(steps, code('seat', 'insurance', 'room'))
-  expect(inserted).toBe('its code does not reach room before it reaches insurance, which is not finished')
+  const renamed = await rehearse(steps, code('seat', 'hotel'))
+  expect(renamed).toBe('its code does not reach room before it reaches hotel, which is not finished')
+  expect(await rehearse([step('mail', { hasUndo: false })], code('car'))).toContain('does not reach mail')
+})
+
+test.each<[string, (result: never) => unknown]>([
+  [
+    'takes it apart',
+    ({ quote: { prices } }: { quote: { prices: number[] } }) => `${[...prices].map(String)}`.length + 1,
+  ],
+  ['goes on only without one', (result) => !result],
+])('a step that was added before a finished one is recognized if the code %s', async (_, goesOn) => {
+  const added = async (saga: Saga): Promise<void> => {
+    if (goesOn((await saga.step('quote', compensate)) as never)) await code('seat')(saga)
+  }
+  expect(await rehearse([step('seat')], added)).toBeUndefined()
+})
+
+test('no code behind an event runs before the event', async () => {
+  let isShipped = false
+  const approved = async (saga: Saga): Promise<void> => {
+    await saga.event('approved')
+    isShipped = true
+  }
+  expect(await rehearse([step('seat')], approved)).toContain('before it reaches approved')
+  expect(isShipped).toBe(false)
 })
 
 test('steps that run side by side with an unfinished one count as reached', async () => {
@@ -70,8 +95,8 @@ test('a saga that turns back hears a no where it had not finished, and so reache
   const instead = async (saga: Saga): Promise<void> => {
     await saga.step('seat', compensate).catch((error: unknown) => {
       if (!(error instanceof Refused)) throw error
+      return code('bus')(saga)
     })
-    await code('bus')(saga)
   }
   expect(await rehearse([step('bus')], instead, { state: 'turning', problem: 'cancelled' })).toBeUndefined()
   expect(await rehearse([step('bus')], instead)).toContain('does not reach bus')

@@ -1,122 +1,149 @@
 import { type Clock, sleep, toError } from '../base/index.ts'
 import { supervised } from '../resources/index.ts'
-import { mustBeUndone } from './afterwards.ts'
 import { Refused } from './errors.ts'
-import type { EventRow } from './journal/event-table.ts'
-import type { SagaRow, StepRow } from './journal/saga-rows.ts'
-import { Receipts } from './receipts.ts'
+import { type StepNote, stepNoteName } from './journal/notes.ts'
+import type { EventRow, SagaHistory, SagaRow } from './journal/saga-rows.ts'
+import { confirmationOf, isDueAfterReturn, mustBeUndone, Receipts } from './receipts.ts'
 import { refusalOf } from './refusal.ts'
-import type { CallContext, CallOptions, EventOptions, Reservation, Saga, SagaFunction, StepOptions } from './saga.ts'
+import { asEvent, dataOf, resultOf } from './replay.ts'
+import type { CallOptions, Saga, SagaCode, StepOptions } from './saga.ts'
 import { never, Signal } from './signal.ts'
-import { confirmationOf } from './step-runner.ts'
-import { fromText, isValue, type Stored } from './stored.ts'
+import { fromText, type Stored, wellFormed } from './stored.ts'
 
 const ignored = (): (() => void) => () => {}
 
-/** A saga with everything that is stored of it. */
-export interface WholeSaga {
-  readonly row: SagaRow
-  readonly steps: readonly StepRow[]
-  readonly events: readonly EventRow[]
-}
-
 /** A function that reads something between two steps may take this long for it. */
 const IDLE_MS = 1_000
+/** How many requests without a stored answer a function gets answered. It may be in an endless loop. */
+const GUESSES_MAX = 1_000
+
+/** Stands for the result of a step that has not run. Each property and each call of it is itself, and it iterates over nothing. */
+const ANYTHING: unknown = new Proxy(() => {}, {
+  get(_, key) {
+    if (key === 'then') return undefined
+    if (key === Symbol.toPrimitive) return () => ''
+    return key === Symbol.iterator ? () => [].values() : ANYTHING
+  },
+  apply: () => ANYTHING,
+})
 
 /**
- * Runs a saga's function without any effect: what is finished answers from its receipt, and the first thing that is not ends the run. Tells
- * whether the function reaches all steps that must still be compensated or confirmed.
+ * Tells whether code matches a saga's history, by running its function without any step's work. Finished steps answer from their receipts.
+ * An unfinished step ends the run, unless finished ones are still to be reached: it may have been added before them, so it gets a
+ * placeholder as its result. An unfinished event or sleep always ends the run.
+ *
+ * @returns why the saga would stop with this code; undefined: it can go on
  */
-export class Rehearsal implements Saga {
+export async function rehearse(clock: Clock, history: SagaHistory, code: SagaCode): Promise<string | undefined> {
+  const first = new Rehearsal(clock, history, code, ANYTHING)
+  const problem = await first.run()
+  // The code may go on only if the result is falsy.
+  if (problem === undefined || !first.hasGuessed) return problem
+  return (await new Rehearsal(clock, history, code, undefined).run()) === undefined ? undefined : problem
+}
+
+class Rehearsal implements Saga {
   readonly id: string
   readonly begunAt: Date
   readonly #clock: Clock
   readonly #row: SagaRow
+  readonly #code: SagaCode
+  readonly #placeholder: unknown
   readonly #receipts: Receipts
   readonly #events: ReadonlyMap<string, EventRow>
-  /** What must be reached, and was not yet. */
-  readonly #missing: Set<string>
-  /** How many steps were asked for. */
-  #asked = 0
-  #stoppedAt: string | undefined
-  /** Everything was reached, and then something that is not finished. */
+  /** Why no new step may begin, if the saga compensates or has returned. */
+  readonly #refusal: string | undefined
+  /** The compensations and confirmations that must be declared, and were not yet. */
+  readonly #undeclared: Set<string>
+  #requests = 0
+  #guesses = 0
+  /** The first step or event that is not finished. */
+  #unfinished: string | undefined
   readonly #passed = new Signal()
 
-  constructor(clock: Clock, { row, steps, events }: WholeSaga) {
+  constructor(clock: Clock, { row, steps, events }: SagaHistory, code: SagaCode, placeholder: unknown) {
     this.id = row.id
     this.begunAt = new Date(row.begunMs)
     this.#clock = clock
     this.#row = row
-    this.#receipts = new Receipts(steps)
+    this.#code = code
+    this.#placeholder = placeholder
+    this.#receipts = new Receipts(steps, code.options)
     this.#events = new Map(events.map((event) => [event.event, event]))
-    const open = steps.filter((step) => step.state === 'due' || (!row.hasReturned && mustBeUndone(step)))
-    this.#missing = new Set(open.map(({ step }) => step))
+    const ended = row.hasReturned || row.state === 'turning' ? 'it has ended' : undefined
+    this.#refusal = row.hasDiverged ? undefined : (row.problem ?? ended)
+    const open = this.#receipts.current.filter(
+      (step) => isDueAfterReturn(step) || (!row.hasReturned && mustBeUndone(step)),
+    )
+    this.#undeclared = new Set(open.map(({ step }) => step))
   }
 
-  /** @returns why the saga would stop with this code; undefined: it can go on */
-  async run(code: SagaFunction<unknown, unknown>): Promise<string | undefined> {
+  get hasGuessed(): boolean {
+    return this.#guesses > 0
+  }
+
+  async run(): Promise<string | undefined> {
     const ended = Promise.resolve()
-      // A forgotten await must not end the process. The run itself will tell of it.
-      .then(() => supervised(ignored, () => code(this, fromText(this.#row.input))))
+      // A forgotten await must not end the process. The real run reports it.
+      .then(() => supervised(ignored, () => this.#code.run(this, fromText(this.#row.input))))
       .then(
         () => 'ends',
-        (error: unknown) => (refusalOf(error) === undefined ? `throws ${String(toError(error))}` : 'turns back'),
+        (error: unknown) => (refusalOf(error) === undefined ? `throws ${String(toError(error))}` : 'compensates'),
       )
     const end = await Promise.race([ended, this.#passed.fired.then(() => undefined), this.#idle()])
-    // A saga that turns back needs only the compensations that its function has named, however that ends.
-    const canTurn = this.#missing.size === 0 && !this.#row.hasReturned && this.#row.problem !== undefined
-    if (end?.startsWith('throws') === true && !canTurn) return `its code ${end}`
-    if (this.#missing.size === 0) return undefined
+    // Steps that the function did not await may follow.
+    if (this.#missing.length > 0) await sleep(this.#clock, 0)
+    const missing = this.#missing
+    // A saga that compensates needs only the compensations that its function has declared, however that ends.
+    const canCompensate = missing.length === 0 && !this.#row.hasReturned && this.#refusal !== undefined
+    if (end?.startsWith('throws') === true && !canCompensate && this.#unfinished === undefined) return `its code ${end}`
+    if (missing.length === 0) return undefined
     const where =
-      this.#stoppedAt === undefined
-        ? `it ${end ?? 'stands still'}`
-        : `it reaches ${this.#stoppedAt}, which is not finished`
-    return `its code does not reach ${[...this.#missing].join(', ')} before ${where}`
+      this.#unfinished === undefined ? `it ${end ?? 'stalls'}` : `it reaches ${this.#unfinished}, which is not finished`
+    return `its code does not reach ${missing.join(', ')} before ${where}`
   }
 
   step<T>(name: string, _work: unknown, { compensate }: StepOptions<T> = {}): Promise<Stored<T>> {
     return this.#answer(name, compensate !== undefined)
   }
 
-  call<T>(
-    name: string,
-    _work: (context: CallContext) => unknown,
-    { compensate }: CallOptions<T> = {},
-  ): Promise<Stored<T>> {
+  call<T>(name: string, _work: unknown, { compensate }: CallOptions<T> = {}): Promise<Stored<T>> {
     return this.#answer(name, compensate !== undefined)
   }
 
-  tcc<T>(name: string, _reservation: Reservation<T>): Promise<Stored<T>> {
+  tcc<T>(name: string): Promise<Stored<T>> {
     return this.#answer(name, true, true)
   }
 
-  async event<T>(name: string, _options?: EventOptions): Promise<Stored<T>> {
-    const event = await this.#hear(name)
-    if (event.state === 'late') throw new Refused(event.data)
-    return fromText(event.data) as Stored<T>
+  async event<T>(name: string): Promise<Stored<T>> {
+    const event = this.#over(wellFormed(name))
+    return (event === undefined ? await this.#stop(name, this.#receipts.isAdded(name)) : dataOf(event)) as Stored<T>
   }
 
-  async sleep(_ms: number, name = 'sleep'): Promise<void> {
-    const pause = this.#receipts.begin(`#${name}`)
-    try {
-      await this.#hear(pause)
-    } finally {
-      this.#receipts.ended(`#${name}`)
-    }
+  sleep(_ms: number, name = 'sleep'): Promise<void> {
+    return asEvent(
+      this.#receipts,
+      name,
+      async (event) => this.#over(event) ?? this.#stop(event, this.#receipts.isAdded(name)),
+    )
+  }
+
+  /** A saga that goes forward must reach every receipt. One that has ended needs only its compensations or confirmations. */
+  get #missing(): readonly string[] {
+    return [...new Set([...this.#undeclared, ...(this.#refusal === undefined ? this.#receipts.unreached : [])])]
   }
 
   async #answer<T>(name: string, hasUndo: boolean, hasConfirmation = false): Promise<Stored<T>> {
     const step = this.#receipts.begin(name)
     try {
-      this.#asked += 1
-      if (hasUndo) this.#missing.delete(step)
-      if (hasConfirmation) this.#missing.delete(confirmationOf(step))
-      this.#pass()
+      this.#requests += 1
+      if (hasUndo) this.#undeclared.delete(step)
+      if (hasConfirmation) this.#undeclared.delete(confirmationOf(step))
       const row = this.#receipts.find(step)
-      if (row === undefined || row.state === 'begun') return await this.#stop(step)
-      const hasResult = (row.state === 'done' || row.state === 'undone') && isValue(row.result)
-      if (!hasResult) throw new Refused(row.result)
-      return fromText(row.result) as Stored<T>
+      if (row === undefined || row.state === 'begun') return (await this.#stop(step, true)) as Stored<T>
+      if (this.#unfinished !== undefined && this.#missing.length === 0) return await this.#pass()
+      const note = JSON.parse(this.#events.get(stepNoteName(step))?.data ?? '{}') as StepNote
+      return resultOf(row, note, this.#code.options) as Stored<T>
     } finally {
       // Later, as after a real step: two of them at the same time can't have one name.
       await undefined
@@ -124,32 +151,37 @@ export class Rehearsal implements Saga {
     }
   }
 
-  async #hear(name: string): Promise<EventRow> {
-    this.#asked += 1
+  #over(name: string): EventRow | undefined {
+    this.#requests += 1
     const event = this.#events.get(name)
-    return event === undefined || event.state === 'awaited' ? this.#stop(name) : event
+    // A loop may ask for one event for ever.
+    const isLooping = this.#requests > this.#events.size + this.#receipts.all.length + 100 * GUESSES_MAX
+    return event?.state === 'awaited' || isLooping ? undefined : event
   }
 
-  /** Something that is not finished. A saga that turns back hears a no there, any other one goes no further. */
-  async #stop(name: string): Promise<never> {
-    const { problem, hasReturned, state } = this.#row
-    const refusal = problem ?? (hasReturned || state === 'turning' ? 'it has ended' : undefined)
-    if (refusal !== undefined) throw new Refused(refusal)
-    this.#stoppedAt ??= name
-    this.#pass()
+  /** Answers a request that has no stored answer. */
+  async #stop(name: string, mayGuess: boolean): Promise<unknown> {
+    if (this.#refusal === undefined) this.#unfinished ??= name
+    // Steps beside this one may reach the rest.
+    if (this.#missing.length > 0) await sleep(this.#clock, 0)
+    if (this.#missing.length === 0) return this.#pass()
+    if (this.#guesses >= GUESSES_MAX || (this.#refusal === undefined && !mayGuess)) return never()
+    this.#guesses += 1
+    if (this.#refusal !== undefined) throw new Refused(this.#refusal)
+    return this.#placeholder
+  }
+
+  #pass(): Promise<never> {
+    this.#passed.fire()
     return never()
-  }
-
-  #pass(): void {
-    if (this.#missing.size === 0 && this.#stoppedAt !== undefined) this.#passed.fire()
   }
 
   /** Resolves when the function asks for nothing more. */
   async #idle(): Promise<undefined> {
-    let asked: number
+    let requests: number
     do {
-      asked = this.#asked
+      requests = this.#requests
       await sleep(this.#clock, IDLE_MS)
-    } while (asked !== this.#asked)
+    } while (requests !== this.#requests)
   }
 }

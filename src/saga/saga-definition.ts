@@ -1,7 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { awake, type Clock, ConcordatError, sleep, waitAtMost } from '../base/index.ts'
-import { currentTransaction, InvalidOptionsError } from '../client/index.ts'
-import type { Send } from '../tables/index.ts'
+import { InvalidOptionsError, type Transaction } from '../client/index.ts'
+import type { JoinOptions, Send } from '../tables/index.ts'
+import { isHeaderValue, plainKey } from './call-keys.ts'
 import { assertNotChecking } from './checking.ts'
 import {
   Refused,
@@ -10,14 +11,16 @@ import {
   SagaPendingError,
   SagaStuckError,
   SagaTablesError,
+  SagaValueError,
 } from './errors.ts'
 import { MISSING } from './journal/missing-table.ts'
+import { KEYS_NOTE, type Note, rowOf, VERSION_NOTE } from './journal/notes.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
-import type { SagaEnd, SagaRow } from './journal/saga-rows.ts'
+import type { SagaEnd, SagaHistory } from './journal/saga-rows.ts'
 import { override } from './override.ts'
 import type { Override, OverrideAuthor } from './override-plan.ts'
 import type { SagaRunner } from './saga-runner.ts'
-import { checkId, checkName, fromText, type Stored, toText } from './stored.ts'
+import { checkId, checkName, fromText, type Stored, toText, wellFormed } from './stored.ts'
 
 const WAIT_MS = 30_000
 const LOOK_MS_MIN = 10
@@ -29,6 +32,8 @@ export interface DefinitionParts {
   readonly journal: SagaJournal
   readonly runner: SagaRunner
   readonly clock: Clock
+  /** Of the present code, which `define` may replace. */
+  readonly version: () => number | undefined
 }
 
 /** A saga with its code, as `define` returns it. */
@@ -58,28 +63,28 @@ export class SagaDefinition<Input, Result> {
   run(id: string, input: Input, { waitMs = WAIT_MS }: { readonly waitMs?: number } = {}): Promise<Stored<Result>> {
     return awake(this.#parts.clock, async () => {
       const { journal, runner } = this.#parts
-      const text = this.#check(id, input)
+      const [stored, text] = [this.#checkId(id), this.#checkInput(input)]
       if (Number.isNaN(Number(waitMs))) throw new InvalidOptionsError('waitMs', 'a number of milliseconds', waitMs)
-      await runner.begin((owner) => journal.runPlain((send) => this.#insert(send, id, text, owner)))
-      return this.#wait(id, waitMs)
+      await runner.begin(this.name, (owner) => {
+        const insert = (send: Send): Promise<SagaHistory | undefined> => this.#insert(send, stored, text, owner)
+        return this.#notesOf(stored).length === 0 ? journal.runPlain(insert) : journal.run(insert)
+      })
+      return this.#wait(stored, waitMs)
     })
   }
 
   /**
-   * Begins the saga without waiting for it. Within `concordat.transaction()` it begins exactly if that commits.
+   * Begins the saga without waiting for it. In a transaction the saga begins if and only if that commits, and its first step runs when
+   * every participant has committed.
    *
    * @returns false when there is one with this id
-   * @throws SagaOtherInputError, SagaValueError
+   * @throws SagaOtherInputError, SagaValueError, TransactionEndedError
    */
-  async begin(id: string, input: Input): Promise<boolean> {
-    const { journal, runner } = this.#parts
-    const text = this.#check(id, input)
-    const tx = currentTransaction()
-    const insert = async (send: Send): Promise<boolean> => (await this.#insert(send, id, text, undefined)) !== undefined
-    if (tx !== undefined) return insert(await journal.sendLastIn(tx, () => runner.look()))
-    const isNew = await journal.runOnce(insert)
-    runner.look()
-    return isNew
+  async begin(id: string, input: Input, options?: JoinOptions): Promise<boolean> {
+    const [stored, text] = [this.#checkId(id), this.#checkInput(input)]
+    const insert = async (send: Send): Promise<boolean> =>
+      (await this.#insert(send, stored, text, undefined)) !== undefined
+    return this.#join('begin', stored, options, insert, () => this.#parts.journal.runOnce(insert))
   }
 
   /**
@@ -89,32 +94,30 @@ export class SagaDefinition<Input, Result> {
    * @returns false when it has ended or turns back already
    */
   async cancel(id: string, reason: string): Promise<boolean> {
-    this.#checkId(id)
+    const stored = this.#checkId(id)
     if (typeof reason !== 'string' || reason === '') throw new InvalidOptionsError('reason', 'a text', reason)
     const { journal, runner } = this.#parts
-    const isCancelled = await journal.runOnce((send) => journal.operations.cancel(send, this.name, id, reason))
+    const isCancelled = await journal.runOnce((send) =>
+      journal.operations.cancel(send, this.name, stored, wellFormed(reason).replaceAll('\0', '\uFFFD')),
+    )
     runner.look()
     return isCancelled
   }
 
   /**
-   * Answers `saga.event(event)`, also before the saga asks. The first answer counts. Within `concordat.transaction()` the saga hears it
-   * exactly if that commits.
+   * Answers `saga.event(event)`, also before the saga asks or has begun. The first answer counts. In a transaction the saga gets it if and
+   * only if that commits.
    *
-   * @returns false when the saga has ended or turns back, or the event has another answer or is late
-   * @throws SagaValueError
+   * @returns false when the saga has ended or was cancelled, or the event has another answer or is late
+   * @throws SagaValueError, TransactionEndedError
    */
-  async tell(id: string, event: string, data?: unknown): Promise<boolean> {
-    this.#checkId(id)
+  async tell(id: string, event: string, data?: unknown, options?: JoinOptions): Promise<boolean> {
+    const stored = this.#checkId(id)
     checkName('event', event)
-    const { journal, runner } = this.#parts
+    const { journal } = this.#parts
     const text = toText(data, `the data of ${event}`)
-    const tx = currentTransaction()
-    if (tx !== undefined)
-      return journal.tell(await journal.sendLastIn(tx, () => runner.look()), this.name, id, event, text)
-    const isTold = await journal.run((send) => journal.tell(send, this.name, id, event, text))
-    runner.look()
-    return isTold
+    const tell = (send: Send): Promise<boolean> => journal.tell(send, this.name, stored, wellFormed(event), text)
+    return this.#join('tell', stored, options, tell, () => journal.run(tell))
   }
 
   /** Lets a stuck saga go on, for example after its code was corrected. @returns false when it is not stuck */
@@ -152,25 +155,61 @@ export class SagaDefinition<Input, Result> {
     this.#parts.runner.look()
   }
 
-  /** Each call that may change something begins with it. */
-  #checkId(id: unknown): void {
-    assertNotChecking()
-    checkId(id)
+  /** Runs `write` in the caller's transaction, or else `alone`. Both return whether the saga has something new to do. */
+  #join(
+    name: string,
+    id: string,
+    options: JoinOptions | undefined,
+    write: (send: Send) => Promise<boolean>,
+    alone: () => Promise<boolean>,
+  ): Promise<boolean> {
+    const { journal, runner } = this.#parts
+    const joined = async (send: Send, tx: Transaction | undefined): Promise<boolean> => {
+      const isWritten = await write(send)
+      if (tx === undefined || !isWritten) return isWritten
+      await journal.noteCommit(tx, await journal.sendLastIn(tx, () => runner.look()), { name: this.name, id })
+      return true
+    }
+    return journal.join({ name, options, joined, alone: () => alone().finally(() => runner.look()) })
   }
 
-  #check(id: unknown, input: Input): string {
-    this.#checkId(id)
+  /** Each call that may change something begins with it. @returns the id as the database stores it */
+  #checkId(id: unknown): string {
+    assertNotChecking()
+    checkId(id)
+    return wellFormed(id)
+  }
+
+  #checkInput(input: Input): string {
     return toText(input, `the input of ${this.name}`)
   }
 
-  /** @returns undefined when the saga exists. @throws SagaOtherInputError */
-  async #insert(send: Send, id: string, text: string, runner: string | undefined): Promise<SagaRow | undefined> {
+  /** The notes with which a new saga begins. */
+  #notesOf(id: string): readonly Note[] {
+    const version = this.#parts.version()
+    return [
+      ...(version === undefined ? [] : [{ note: VERSION_NOTE, number: version }]),
+      ...(isHeaderValue(plainKey(this.name, id, '')) ? [] : [{ note: KEYS_NOTE }]),
+    ]
+  }
+
+  /** @returns undefined when the saga exists. @throws SagaOtherInputError, SagaValueError */
+  async #insert(send: Send, id: string, text: string, runner: string | undefined): Promise<SagaHistory | undefined> {
     const { journal } = this.#parts
     const begun = await journal.begin(send, this.name, id, text, runner).catch(explainMissing)
-    const row = begun ?? (await journal.look(send, this.name, id))
-    if (row === undefined || row.input === text) return begun
+    if (begun !== undefined) {
+      const notes = this.#notesOf(id)
+      for (const note of notes) await journal.events.putNote(send, this.name, id, note)
+      return { row: begun, steps: [], events: notes.map(rowOf) }
+    }
+    const row = await journal.look(send, this.name, id)
+    if (row !== undefined && row.id !== id) {
+      const ids = `${JSON.stringify(id)} and ${JSON.stringify(row.id)}`
+      throw new SagaValueError(`the database can't tell the ids ${ids} apart, because it ignores trailing spaces`)
+    }
+    if (row === undefined || row.input === text) return undefined
     // A column of the type jsonb, for example, gives fields back in another order.
-    if (isDeepStrictEqual(fromText(row.input), fromText(text))) return begun
+    if (isDeepStrictEqual(fromText(row.input), fromText(text))) return undefined
     const message = `${this.name} ${JSON.stringify(row.id)} was begun with another input. Take another id for other work`
     throw new SagaOtherInputError(message)
   }

@@ -1,6 +1,7 @@
 import type { Clock } from '../base/index.ts'
 import type { Concordat, Logger } from '../client/index.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
+import type { Slots } from './slots.ts'
 
 /** A moment at which `everyCrash` can end a runner. */
 export interface SagaPoint {
@@ -12,7 +13,7 @@ export interface SagaPoint {
   readonly when: 'beforeReceipt' | 'beforeCommit' | 'afterCommit'
 }
 
-export interface SagaRunParts {
+export interface RunnerBase {
   readonly concordat: Concordat
   readonly journal: SagaJournal
   readonly clock: Clock
@@ -23,4 +24,10 @@ export interface SagaRunParts {
   readonly runner: string
   /** For `everyCrash`. */
   readonly onPoint?: ((point: SagaPoint) => Promise<void> | void) | undefined
+}
+
+export interface SagaRunParts extends RunnerBase {
+  readonly slots: Slots
+  /** Called when another runner has taken a saga that this one was running. */
+  readonly onReplaced: () => void
 }

@@ -3,7 +3,7 @@ import type { Stored } from './stored.ts'
 
 /** Limits of a step. Default: it is tried until it succeeds or the answer is no. */
 export interface StepLimits {
-  /** After so many attempts the answer counts as a no. */
+  /** After this many attempts the step counts as refused. Attempts that a crash ended count too. */
   readonly attempts?: number
   /** The time for one attempt, in ms. Default 30,000. */
   readonly timeoutMs?: number
@@ -16,15 +16,21 @@ export interface StepOptions<T> extends StepLimits {
 
 /** What a call outside of transactions gets. */
 export interface CallContext {
-  /** The same for each attempt. Send it as the idempotency key, so that the other side can tell repetitions. */
+  /** The same for each attempt, and valid in an HTTP header. Send it as the idempotency key. */
   readonly key: string
   /** Fires when the attempt's time is over. */
   readonly signal: AbortSignal
 }
 
+/** What the compensation of a call gets. `key` is the key of the call. */
+export interface CompensationContext extends CallContext {
+  /** The idempotency key for the compensation itself. */
+  readonly compensationKey: string
+}
+
 export interface CallOptions<T> extends StepLimits {
   /** Undoes the call when the saga turns back. Without a result it is unknown whether the call happened. May run more than once. */
-  readonly compensate?: (result: Stored<T> | undefined, context: CallContext) => unknown
+  readonly compensate?: (result: Stored<T> | undefined, context: CompensationContext) => unknown
 }
 
 /** A reservation that outlives its transaction. Each part runs in a transaction, and takes effect exactly once. */
@@ -42,7 +48,25 @@ export interface EventOptions {
   readonly withinMs?: number
 }
 
-export interface SagaOptions {
+/** How the code differs from the code that began sagas which are still open. */
+export interface CodeChanges {
+  /** The new name of each renamed step, by its old name. The step keeps its result and its key. */
+  readonly renamed?: Readonly<Record<string, string>>
+  /** Steps that the code no longer has. They are neither compensated nor confirmed. */
+  readonly removed?: readonly string[]
+  /** New steps or events before finished steps. Needed only if the path to those depends on the result of a new one. */
+  readonly added?: readonly string[]
+}
+
+export type ErrorClass = abstract new (...args: never[]) => Error
+
+export interface SagaOptions extends CodeChanges {
+  /** A whole number from 1 that grows with the code. A process never runs a saga that code of a higher version has begun or continued. */
+  readonly version?: number
+  /** Classes that the `cause` of a refusal keeps, for `instanceof`. Subclasses of `Refused` need not be listed. */
+  readonly errors?: readonly ErrorClass[]
+  /** Replaces an earlier definition with this name, as hot reloading needs. Running sagas keep the old code until they wait. */
+  readonly replace?: boolean
   /**
    * How long the saga may run, in ms. After it the saga turns back: its function hears a `Refused` at its next step. Compensations and
    * confirmations have no deadline.
@@ -100,3 +124,9 @@ export interface Saga {
 
 /** A saga's code. */
 export type SagaFunction<Input, Result> = (saga: Saga, input: Stored<Input>) => Promise<Result> | Result
+
+/** A saga's code, as `define` was given it. */
+export interface SagaCode {
+  readonly run: SagaFunction<unknown, unknown>
+  readonly options: SagaOptions
+}

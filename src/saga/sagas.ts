@@ -1,20 +1,22 @@
 import { awake, type Clock, option, systemClock } from '../base/index.ts'
 import { type Concordat, consoleLogger, InvalidOptionsError, type Logger } from '../client/index.ts'
 import type { Resource } from '../resources/index.ts'
-import { checkConcordat, databaseOption, tableOptions } from '../tables/index.ts'
-import { checkKeys } from './call-checks.ts'
+import { checkConcordat, databaseOption, type Retention, retentionOption, tableOptions } from '../tables/index.ts'
+import { checkSagaOptions } from './call-checks.ts'
 import { checkSagas, type SagaCheck } from './check.ts'
 import { assertNotChecking, checking } from './checking.ts'
+import { SagaDefinedError } from './errors.ts'
 import type { SagaCount } from './journal/operations.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import type { SagaRow, SagaState } from './journal/saga-rows.ts'
 import { DEFAULT_TABLE } from './journal/tables.ts'
-import type { SagaFunction, SagaOptions } from './saga.ts'
+import { sagaRetention } from './retention.ts'
+import type { SagaCode, SagaFunction, SagaOptions } from './saga.ts'
 import { SagaDefinition } from './saga-definition.ts'
 import type { SagaPoint } from './saga-run-parts.ts'
-import { type SagaCode, SagaRunner } from './saga-runner.ts'
+import { SagaRunner } from './saga-runner.ts'
 import { type SagaView, viewOf } from './saga-view.ts'
-import { checkMs, checkName } from './stored.ts'
+import { checkName } from './stored.ts'
 
 export interface SagasOptions {
   /** The database that keeps the sagas, as `postgres()` or `mysql()` returns it. Steps in it need no coordinator. */
@@ -24,8 +26,10 @@ export interface SagasOptions {
   readonly create?: boolean
   /** The name of the first table, with or without a schema. The others begin with it. Default `concordat_saga`. */
   readonly table?: string
-  /** How many sagas this process runs at a time. Default 50. */
+  /** How many sagas this process works on at a time. Those that wait, or pause between attempts, don't count. Default 50. */
   readonly concurrency?: number
+  /** Deletes each saga this long after its end, in the background. Its id then begins a new saga. Default: sagas stay. */
+  readonly retentionMs?: number
   /** Gets failures that are tried again. Default: warnings on stderr. */
   readonly logger?: Logger
 }
@@ -34,6 +38,7 @@ const checkOptions = option.object({
   journal: databaseOption,
   ...tableOptions(DEFAULT_TABLE),
   concurrency: option.withDefault(option.whole(1, Number.POSITIVE_INFINITY, 'a whole number from 1'), 50),
+  retentionMs: retentionOption,
   logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
 } satisfies option.ChecksOf<SagasOptions>)
 const CLOSE_MS = 10_000
@@ -82,10 +87,11 @@ export class Sagas {
   readonly #options: SagasOptions
   readonly #codes = new Map<string, SagaCode>()
   readonly #runner: SagaRunner
+  readonly #retention: Retention | undefined
 
   constructor(concordat: Concordat, options: SagasOptions, seams: SagaSeams = {}) {
     const { clock = systemClock, random = Math.random, onPoint, onTaken } = seams
-    const { journal, table, concurrency, logger } = checkOptions(options)
+    const { journal, table, concurrency, retentionMs, logger } = checkOptions(options)
     checking()?.made.push(this)
     this.#concordat = concordat
     this.#options = options
@@ -93,6 +99,8 @@ export class Sagas {
     this.random = random
     this.logger = logger
     this.#journal = seams.journal ?? new SagaJournal(concordat, journal, table)
+    this.#journal.allowCreate(options.create === true)
+    if (retentionMs !== undefined) this.#retention = sagaRetention(this.#journal.cleanUp, retentionMs, clock, logger)
     this.#runner = new SagaRunner({
       concordat,
       journal: this.#journal,
@@ -103,6 +111,7 @@ export class Sagas {
       concurrency,
       codeOf: (name) => this.#codes.get(name),
       names: () => [...this.#codes.keys()].filter((name) => !this.underTest.has(name)),
+      reserveSession: () => journal.reserveSession?.(),
       onPoint,
       onTaken,
     })
@@ -125,9 +134,8 @@ export class Sagas {
   ): SagaDefinition<Input, Result> {
     checkName('saga', name)
     if (typeof code !== 'function') throw new InvalidOptionsError('code', 'a function of the saga and its input', code)
-    checkKeys(options, ['deadlineMs'])
-    if (options.deadlineMs !== undefined) checkMs('deadlineMs', options.deadlineMs)
-    if (this.#codes.has(name)) throw new InvalidOptionsError('name', 'new: a saga with it is defined already', name)
+    checkSagaOptions(options)
+    if (this.#codes.has(name) && options.replace !== true) throw new SagaDefinedError(name)
     this.#codes.set(name, { run: code as SagaFunction<unknown, unknown>, options })
     return this.definition(name)
   }
@@ -141,6 +149,7 @@ export class Sagas {
     if (checking() !== undefined) return
     await this.open()
     await this.#runner.start()
+    this.#retention?.start()
   }
 
   /** @internal Checks the tables, and creates them if that is wanted. */
@@ -176,11 +185,9 @@ export class Sagas {
     assertNotChecking()
     const beforeMs = before instanceof Date ? before.getTime() : Number.NaN
     if (Number.isNaN(beforeMs)) throw new InvalidOptionsError('before', 'a valid Date', before)
-    for (let deleted = 0; ; ) {
-      const more = await this.#journal.run((send) => this.#journal.operations.deleteEnded(send, beforeMs))
-      if (more === 0) return deleted
-      deleted += more
-    }
+    let deleted = 0
+    for await (const count of this.#journal.cleanUp.batches(beforeMs)) deleted += count
+    return deleted
   }
 
   /**
@@ -194,7 +201,9 @@ export class Sagas {
 
   /** Lets steps under way end. Other processes go on with the sagas at once. Call it before `concordat.close()`. */
   close(): Promise<void> {
-    return awake(this.clock, () => this.#runner.close(CLOSE_MS))
+    return awake(this.clock, async () => {
+      await Promise.all([this.#runner.close(CLOSE_MS), this.#retention?.stop()])
+    })
   }
 
   /** @internal See `SagaRunner`. */
@@ -205,13 +214,20 @@ export class Sagas {
   /** @internal */
   definition<Input, Result>(name: string): SagaDefinition<Input, Result> {
     if (!this.#codes.has(name)) throw new InvalidOptionsError('name', 'that of a defined saga', name)
-    return new SagaDefinition(name, { sagas: this, journal: this.#journal, runner: this.#runner, clock: this.clock })
+    return new SagaDefinition(name, {
+      sagas: this,
+      journal: this.#journal,
+      runner: this.#runner,
+      clock: this.clock,
+      version: () => this.#codes.get(name)?.options.version,
+    })
   }
 
   /** @internal The same application in another process: the same code, and a runner of its own. */
   another(seams: SagaSeams): Sagas {
     const own = { clock: this.clock, random: this.random, journal: this.#journal }
-    const other = new Sagas(this.#concordat, { ...this.#options, create: false }, { ...own, ...seams })
+    const { retentionMs: _, ...options } = this.#options
+    const other = new Sagas(this.#concordat, options, { ...own, ...seams })
     for (const [name, code] of this.#codes) other.#codes.set(name, code)
     return other
   }

@@ -1,19 +1,18 @@
 import { toError } from '../base/index.ts'
 import { outside, type Transaction } from '../client/index.ts'
+import { compensationKeyOf, encodeKey, isHeaderValue, plainKey } from './call-keys.ts'
 import { NotWritten, Refused } from './errors.ts'
+import { KEYS_NOTE, type StepNote } from './journal/notes.ts'
 import type { StepRow, StepState } from './journal/saga-rows.ts'
 import type { OwnedSaga } from './owned-saga.ts'
+import { confirmationOf } from './receipts.ts'
 import { refusalOf } from './refusal.ts'
-import type { CallContext, StepLimits } from './saga.ts'
+import type { CallContext, CompensationContext, StepLimits } from './saga.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
-import { toText } from './stored.ts'
+import { toReason, toText } from './stored.ts'
+import { storeError } from './stored-error.ts'
 
 const ATTEMPT_MS = 30_000
-
-/** The receipt of a reservation's confirmation. No step can have this name, because # is not allowed there. */
-export function confirmationOf(step: string): string {
-  return `${step}#confirm`
-}
 
 /** What follows a step when the saga has ended. */
 export interface Sequel {
@@ -21,91 +20,105 @@ export interface Sequel {
   readonly hasConfirmation?: boolean
 }
 
+/** How `#insist` runs a step or a call. */
+interface Attempts {
+  /** How many have started in earlier runs. */
+  readonly started: number
+  /** Runs attempt number `attempt`, and writes the receipt. */
+  run(attempt: number): Promise<void>
+  /** Writes the receipt of a refusal. @param isCertain whether no attempt can have had an effect outside of transactions */
+  refuse(reason: string, note: Partial<StepNote>, isCertain: boolean): Promise<void>
+}
+
 /** Runs the work of steps and calls, and of their compensations, and writes the receipts. */
 export class StepRunner {
   readonly #parts: SagaRunParts
   readonly #saga: OwnedSaga
-  /** Attempts that run now. */
-  readonly #underWay = new Set<Promise<unknown>>()
 
   constructor(parts: SagaRunParts, saga: OwnedSaga) {
     this.#parts = parts
     this.#saga = saga
   }
 
-  /** Resolves when the attempts that run now have ended, and are noted. */
-  async ended(): Promise<void> {
-    await Promise.allSettled(this.#underWay)
-  }
-
-  /** Runs `work` and writes its receipt in one transaction. @returns the result as JSON. @throws Refused */
+  /** Runs `work` and writes its receipt in one transaction, or the receipt of its refusal. @throws Refused when the saga compensates */
   async transact<T>(
     step: string,
     { hasUndo, hasConfirmation = false }: Sequel,
     work: (tx: Transaction) => Promise<T> | T,
     limits: StepLimits,
-  ): Promise<string> {
-    const { journal } = this.#parts
-    const { receipts } = this.#saga
-    const place = receipts.nextPlace()
+  ): Promise<void> {
+    const { journal, onPoint } = this.#parts
+    const saga = this.#saga
+    const place = saga.receipts.nextPlace()
     const row = (state: StepState, result: string): StepRow => ({ step, place, state, hasUndo, result })
     const confirmation: StepRow = { step: confirmationOf(step), place, state: 'due', hasUndo: false, result: '' }
-    const attempt = async (): Promise<string> => {
-      const result = await this.#transaction(limits, async (tx) => {
-        const text = toText(await work(tx), `the result of step ${step}`)
-        await this.#parts.onPoint?.({ step, when: 'beforeReceipt' })
-        const send = await journal.sendIn(tx)
-        await journal.addStep(send, this.#saga.owned, row('done', text))
-        if (hasConfirmation) await journal.addStep(send, this.#saga.owned, confirmation)
-        await this.#parts.onPoint?.({ step, when: 'beforeCommit' })
-        return text
-      })
-      await this.#parts.onPoint?.({ step, when: 'afterCommit' })
-      receipts.note(row('done', result))
-      if (hasConfirmation) receipts.note(confirmation)
-      return result
-    }
-    return this.#insist(step, limits, attempt, (reason) => this.#saga.add(row('refused', reason)))
+    await this.#insist(step, limits, {
+      started: saga.noteOf(step).attempts ?? 0,
+      run: async (attempts) => {
+        if (limits.attempts !== undefined) await saga.annotate(step, { attempts })
+        await this.#transaction(step, limits, async (tx) => {
+          const receipts = [row('done', toText(await work(tx), `the result of step ${step}`))]
+          if (hasConfirmation) receipts.push(confirmation)
+          await onPoint?.({ step, when: 'beforeReceipt' })
+          const send = await journal.sendIn(tx)
+          for (const receipt of receipts) await journal.addStep(send, saga.owned, receipt)
+          return receipts
+        })
+      },
+      refuse: (reason, note) => saga.add(row('refused', reason), note),
+    })
   }
 
-  /** Runs `work` at least once, between two receipts. @returns the result as JSON. @throws Refused */
+  /** Runs `work` at least once, between two receipts. @throws Refused when the saga compensates */
   async call<T>(
     step: string,
     hasUndo: boolean,
     work: (context: CallContext) => Promise<T> | T,
     limits: StepLimits,
-  ): Promise<string> {
-    const { receipts } = this.#saga
-    const known = receipts.find(step)
-    const row: StepRow = known ?? { step, place: receipts.nextPlace(), state: 'begun', hasUndo, result: '' }
-    // It is on disk before the call leaves, so that no crash hides that it may have happened.
-    if (known === undefined) await this.#saga.add(row)
-    let attempts = 0
-    const attempt = async (): Promise<string> => {
-      // No fence stops a call. So a repeat first asks whether the saga is still this runner's.
-      if (attempts++ > 0) await this.#saga.refresh()
-      const noted = receipts.find(step)
-      if (noted?.state === 'done') return noted.result
-      const result = toText(await this.#callOnce(step, limits, work), `the result of call ${step}`)
-      await this.#noteCall(step, row, 'done', result)
-      // If an earlier attempt was noted after all, its result counts, as in every later run.
-      return receipts.find(step)!.result
-    }
-    return this.#insist(step, limits, attempt, (reason, isSure) =>
-      this.#saga.note(row, isSure ? 'refused' : 'gaveUp', reason),
-    )
+  ): Promise<void> {
+    const saga = this.#saga
+    const known = saga.receipts.find(step)
+    const row: StepRow = known ?? { step, place: saga.receipts.nextPlace(), state: 'begun', hasUndo, result: '' }
+    await this.#insist(step, limits, {
+      started: known === undefined ? 0 : (saga.noteOf(step).attempts ?? 1),
+      run: async (attempts) => {
+        // The receipt is on disk before the call leaves, so that no crash hides that it may have happened.
+        if (attempts === 1) await saga.add(row, this.#keyNote(step))
+        // No fence stops a call. So a retry first makes sure that the saga is still this runner's.
+        else if (limits.attempts !== undefined) await saga.annotate(step, { attempts })
+        else await saga.refresh()
+        const result = await this.#callOnce(step, limits, (signal) => work({ key: this.#keyOf(step), signal }))
+        await this.#noteCall(step, row, 'done', toText(result, `the result of call ${step}`))
+      },
+      refuse: (reason, note, isCertain) => saga.note(row, isCertain ? 'refused' : 'gaveUp', reason, note),
+    })
   }
 
-  /** Runs the compensation of a step, and notes it in the same transaction. */
+  /** Runs the compensation of a step, and records it in the same transaction. */
   async undo(row: StepRow, compensate: (tx: Transaction) => unknown): Promise<void> {
     const confirmation = this.#saga.receipts.find(confirmationOf(row.step))
     const ends = [row, ...(confirmation === undefined ? [] : [confirmation])]
-    await this.#during(this.#follow(`undo ${row.step}`, compensate, 'undone', ends))
+    await this.#follow(`undo ${row.step}`, compensate, 'undone', ends)
   }
 
-  /** Confirms a reservation, and notes it in the same transaction. @param row the receipt of the confirmation */
+  /** Confirms a reservation, and records it in the same transaction. @param row the receipt of the confirmation */
   async confirm(row: StepRow, confirm: (tx: Transaction) => unknown): Promise<void> {
-    await this.#during(this.#follow(`confirm ${row.step}`, confirm, 'done', [row]))
+    await this.#follow(`confirm ${row.step}`, confirm, 'done', [row])
+  }
+
+  /** Runs the compensation of a call, and records it afterwards. */
+  async undoCall(
+    row: StepRow,
+    limits: StepLimits,
+    compensate: (context: CompensationContext) => unknown,
+  ): Promise<void> {
+    const key = this.#keyOf(row.step)
+    await this.#callOnce(row.step, limits, (signal) =>
+      compensate({ key, compensationKey: compensationKeyOf(key), signal }),
+    )
+    // A call without a result was refused in this run, and must be so in later ones.
+    const result = row.state === 'begun' ? toReason(this.#saga.reason ?? '') : row.result
+    await this.#noteCall(`undo ${row.step}`, row, 'undone', result)
   }
 
   async #follow(
@@ -115,33 +128,13 @@ export class StepRunner {
     rows: readonly StepRow[],
   ): Promise<void> {
     const { journal, onPoint } = this.#parts
-    await this.#transaction({}, async (tx) => {
+    await this.#transaction(point, {}, async (tx) => {
       await work(tx)
       await onPoint?.({ step: point, when: 'beforeReceipt' })
       const send = await journal.sendIn(tx)
       for (const { step, result } of rows) await journal.changeStep(send, this.#saga.owned, step, state, result)
-      await onPoint?.({ step: point, when: 'beforeCommit' })
+      return rows.map((row) => ({ ...row, state }))
     })
-    await onPoint?.({ step: point, when: 'afterCommit' })
-    for (const row of rows) this.#saga.receipts.note({ ...row, state })
-  }
-
-  /** Runs the compensation of a call, and notes it afterwards. */
-  async undoCall(row: StepRow, limits: StepLimits, compensate: (context: CallContext) => unknown): Promise<void> {
-    const call = async (): Promise<void> => {
-      await this.#callOnce(row.step, limits, compensate)
-      await this.#noteCall(`undo ${row.step}`, row, 'undone', row.result)
-    }
-    await this.#during(call())
-  }
-
-  async #during<T>(attempt: Promise<T>): Promise<T> {
-    this.#underWay.add(attempt)
-    try {
-      return await attempt
-    } finally {
-      this.#underWay.delete(attempt)
-    }
   }
 
   async #noteCall(point: string, row: StepRow, state: StepState, result: string): Promise<void> {
@@ -152,61 +145,86 @@ export class StepRunner {
     await onPoint?.({ step: point, when: 'afterCommit' })
   }
 
-  /** Repeats `attempt` until it succeeds or the answer is no. @throws Refused */
+  /** Repeats attempts until the step has a final receipt. @throws Refused when the saga compensates before that */
   async #insist(
     step: string,
-    { attempts = Number.POSITIVE_INFINITY }: StepLimits,
-    attempt: () => Promise<string>,
-    refuse: (reason: string, isSure: boolean) => Promise<void>,
-  ): Promise<string> {
+    { attempts: limit = Number.POSITIVE_INFINITY }: StepLimits,
+    attempts: Attempts,
+  ): Promise<void> {
     const saga = this.#saga
-    for (let failures = 1; ; failures++) {
-      await saga.unlessClosing()
+    const refuse = (message: string, isCertain: boolean, thrown?: { readonly cause: unknown }): Promise<void> =>
+      attempts.refuse(toReason(message), { refusal: { message, cause: thrown && storeError(thrown.cause) } }, isCertain)
+    if (attempts.started >= limit)
+      return refuse(`${step} failed ${attempts.started} times: its process stopped during the last attempt`, false)
+    for (let attempt = attempts.started + 1; ; ) {
       try {
-        const result = await this.#during(attempt())
-        saga.failure = undefined
-        return result
+        return await saga.pacer.attempt(async () => {
+          // The saga may have begun to compensate during the pause, or the wait for a slot.
+          if (saga.reason !== undefined) throw new NotWritten()
+          await attempts.run(attempt)
+        })
       } catch (thrown) {
+        if (thrown instanceof NotWritten) await saga.refresh()
+        else await saga.resolveUnknown(thrown)
+        if (saga.receipts.find(step)?.state === 'done') return
         if (thrown instanceof NotWritten) {
-          await saga.refresh()
-          const known = saga.receipts.find(step)
-          if (known?.state === 'done') return known.result
           if (saga.reason !== undefined) throw new Refused(saga.reason)
           continue
         }
         const reason = refusalOf(thrown)
-        const isLast = failures >= attempts
-        if (reason !== undefined || isLast) {
-          const words = reason ?? `${step} failed ${failures} times: ${toError(thrown).message}`
-          await refuse(words, reason !== undefined)
-          // The refusal waited for an attempt whose answer was lost, and that attempt has committed.
-          const known = saga.receipts.find(step)
-          if (known?.state === 'done') return known.result
-          throw new Refused(words, { cause: thrown })
-        }
-        if (await saga.isUnknown(thrown)) {
-          const known = saga.receipts.find(step)
-          if (known?.state === 'done') return known.result
-        }
-        await saga.pauseAfter(`step ${step}`, thrown, failures)
-        // The saga turned back meanwhile, because of a step beside this one.
-        if (saga.reason !== undefined) throw new Refused(saga.reason)
+        if (reason !== undefined) return refuse(reason, attempt === 1, { cause: thrown })
+        if (attempt >= limit)
+          return refuse(`${step} failed ${attempt} times: ${toError(thrown).message}`, false, { cause: thrown })
+        if (saga.reason === undefined) await saga.pacer.pauseAfter(`step ${step}`, thrown, attempt - attempts.started)
+        attempt += 1
       }
     }
   }
 
-  #transaction<T>({ timeoutMs = ATTEMPT_MS }: StepLimits, work: (tx: Transaction) => Promise<T>): Promise<T> {
+  /** Runs `work`, which returns the receipts that it has written. Resolves when every participant has committed. */
+  async #transaction(
+    point: string,
+    { timeoutMs = ATTEMPT_MS }: StepLimits,
+    work: (tx: Transaction) => Promise<readonly StepRow[]>,
+  ): Promise<void> {
+    const { concordat, journal, onPoint } = this.#parts
+    const saga = this.#saga
+    let distributed: Transaction | undefined
+    const callback = async (tx: Transaction): Promise<readonly StepRow[]> => {
+      const receipts = await work(tx)
+      await journal.noteCommit(tx, await journal.sendIn(tx), saga.owned, () => {
+        distributed = tx
+      })
+      await onPoint?.({ step: point, when: 'beforeCommit' })
+      return receipts
+    }
     // The function may have been called within a transaction of its caller, which has nothing to do with this one.
-    return outside(() => this.#parts.concordat.transaction({ timeoutMs }, work))
+    const receipts = await outside(() => concordat.transaction({ timeoutMs }, callback))
+    if (distributed !== undefined) await saga.commits.passOwn(distributed)
+    await onPoint?.({ step: point, when: 'afterCommit' })
+    for (const receipt of receipts) saga.receipts.note(receipt)
+  }
+
+  #keyOf(step: string): string {
+    const saga = this.#saga
+    return saga.noteOf(step).key ?? plainKey(saga.name, saga.id, step)
+  }
+
+  /** The note for a new call whose key must be encoded. A saga that an earlier release began with such an id keeps its plain keys. */
+  #keyNote(step: string): Partial<StepNote> | undefined {
+    const { name, id, events } = this.#saga
+    const key = plainKey(name, id, step)
+    const isOlder = !isHeaderValue(plainKey(name, id, '')) && !events.has(KEYS_NOTE)
+    return isHeaderValue(key) || isOlder ? undefined : { key: encodeKey(key) }
   }
 
   async #callOnce<T>(
     step: string,
     { timeoutMs = ATTEMPT_MS }: StepLimits,
-    work: (context: CallContext) => Promise<T> | T,
+    work: (signal: AbortSignal) => Promise<T> | T,
   ): Promise<T> {
+    await this.#saga.pacer.unlessHalted()
     const { clock } = this.#parts
-    const { name, id } = this.#saga
     const controller = new AbortController()
     const { signal } = controller
     const late = new Promise<never>((_, reject) => {
@@ -217,7 +235,7 @@ export class StepRunner {
       controller.abort(new DOMException(`${step} took longer than ${timeoutMs} ms`, 'TimeoutError')),
     )
     try {
-      return await Promise.race([outside(async () => work({ key: `${name}/${id}/${step}`, signal })), late])
+      return await Promise.race([outside(async () => work(signal)), late])
     } finally {
       clock.cancel(timer)
     }

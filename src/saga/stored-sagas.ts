@@ -2,10 +2,9 @@ import type { Transaction } from '../client/index.ts'
 import type { Send } from '../tables/index.ts'
 import { databaseAt, type NamedDatabase } from './database-at.ts'
 import { SagaOverrideError, SagaTablesError } from './errors.ts'
-import type { EventRow, EventState } from './journal/event-table.ts'
 import { unlessMissing } from './journal/missing-table.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
-import type { SagaState, StepRow, StepState } from './journal/saga-rows.ts'
+import type { EventRow, EventState, SagaState, StepRow, StepState } from './journal/saga-rows.ts'
 import { DEFAULT_TABLE } from './journal/tables.ts'
 import { lookAtOverride, override } from './override.ts'
 import type { Override, OverrideAuthor } from './override-plan.ts'
@@ -105,7 +104,13 @@ export class StoredSagas {
   async tell(name: string, id: string, event: string, data: string): Promise<boolean> {
     checkName('event', event)
     const text = toText(fromText(data), `the data of ${event}`)
-    return this.#asked(() => this.#journal.run((send) => this.#journal.tell(send, name, id, event, text)))
+    return this.#asked(() =>
+      this.#journal.run(
+        async (send) =>
+          // An operator who names an unknown saga has probably mistyped its id.
+          (await this.#journal.look(send, name, id)) !== undefined && this.#journal.tell(send, name, id, event, text),
+      ),
+    )
   }
 
   /** What a decision about a step of a stuck saga would do, for people. @throws SagaOverrideError */

@@ -54,6 +54,16 @@ export function isValue(text: string): boolean {
   }
 }
 
+/** The reason of a refusal, in a form that `isValue` does not mistake for a result. */
+export function toReason(message: string): string {
+  return isValue(message) ? `${message}.` : message
+}
+
+/** A string as databases store it: half of a surrogate pair becomes U+FFFD. */
+export function wellFormed(text: string): string {
+  return text.replace(/\p{Cs}/gu, '\uFFFD')
+}
+
 /** Checks the name of a saga or a step. @throws SagaValueError */
 export function checkName(what: string, name: unknown, max = NAME_MAX): asserts name is string {
   if (typeof name === 'string' && NAME.test(name) && [...name].length <= max) return

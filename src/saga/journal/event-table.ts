@@ -1,22 +1,8 @@
 import { frequent, type Send } from '../../tables/index.ts'
-import type { Owned } from './saga-rows.ts'
+import { NotWritten } from '../errors.ts'
+import { isNote, type Note } from './notes.ts'
+import type { EventRow, EventState, Owned } from './saga-rows.ts'
 import { type SagaTables, WAKE } from './tables.ts'
-
-/**
- * - `awaited`: the saga waits for it.
- * - `told`: it has its data.
- * - `late`: no answer came in time.
- */
-export type EventState = 'awaited' | 'told' | 'late'
-
-export interface EventRow {
-  readonly event: string
-  readonly state: EventState
-  /** JSON, or why it is late. */
-  readonly data: string
-  /** When it will be late, by the database's clock. */
-  readonly dueMs: number | undefined
-}
 
 /** What sagas wait for. The first answer to an event counts; being late is one, too. */
 export class EventTable {
@@ -66,15 +52,37 @@ export class EventTable {
     const rows = await this.#find(send, name, id, `AND event IN (${marks}) ${share}`, ...events)
     if (rows.some(({ state }) => state !== 'awaited')) return false
     const times = [untilMs, ...rows.map(({ dueMs }) => dueMs)].filter((time) => time !== undefined)
-    await this.forgetWake(send, name, id)
+    await this.forget(send, name, id, WAKE)
     if (times.length === 0) return true
     const add = insertNew(`${table} (name, id, event, state, due_ms, data)`, "VALUES (?, ?, ?, 'awaited', ?, '')")
     await send(add, name, id, WAKE, Math.min(...times))
     return true
   }
 
-  async forgetWake(send: Send, name: string, id: string): Promise<void> {
-    await send(frequent(`DELETE FROM ${this.#tables.event} WHERE name = ? AND id = ? AND event = '${WAKE}'`), name, id)
+  /** Deletes a note, or the wake-up time. */
+  async forget(send: Send, name: string, id: string, event: string): Promise<void> {
+    await send(frequent(`DELETE FROM ${this.#tables.event} WHERE name = ? AND id = ? AND event = ?`), name, id, event)
+  }
+
+  /** Adds or replaces a note. */
+  async putNote(send: Send, name: string, id: string, { note, data = '', number }: Note): Promise<void> {
+    const { event: table, replacing } = this.#tables
+    const text = `INSERT INTO ${table} (name, id, event, state, due_ms, data) VALUES (?, ?, ?, 'note', ?, ?)
+      ${replacing('name, id, event', ['due_ms', 'data'])}`
+    await send(frequent(text), name, id, note, number ?? null, data)
+  }
+
+  /** The same behind the fence, in a transaction. @throws NotWritten */
+  async putOwnedNote(send: Send, { name, id, epoch }: Owned, note: Note): Promise<void> {
+    const { saga, share } = this.#tables
+    const { rows } = await send(
+      `SELECT 1 FROM ${saga} WHERE name = ? AND id = ? AND epoch = ? ${share}`,
+      name,
+      id,
+      epoch,
+    )
+    if (rows.length === 0) throw new NotWritten()
+    await this.putNote(send, name, id, note)
   }
 
   /** @returns false when the event is over */
@@ -83,8 +91,8 @@ export class EventTable {
     const answer = `UPDATE ${table} SET state = 'told', data = ?
       WHERE name = ? AND id = ? AND event = ? AND state = 'awaited' AND (due_ms IS NULL OR due_ms > ${now})`
     if ((await send(answer, data, name, id, event)).count === 1) return true
-    // The saga has not asked yet.
-    const add = insertNew(`${table} (name, id, event, state, data)`, "VALUES (?, ?, ?, 'told', ?)")
+    // The saga has not asked yet, and may not have begun. `due_ms` dates the answer, so that it can be deleted if none begins.
+    const add = insertNew(`${table} (name, id, event, state, due_ms, data)`, `VALUES (?, ?, ?, 'told', ${now}, ?)`)
     return (await send(add, name, id, event, data)).count === 1
   }
 
@@ -95,7 +103,12 @@ export class EventTable {
   }
 
   /** The events of a saga, for people. */
-  of(send: Send, name: string, id: string): Promise<readonly EventRow[]> {
+  async of(send: Send, name: string, id: string): Promise<readonly EventRow[]> {
+    return (await this.all(send, name, id)).filter(({ event }) => !isNote(event))
+  }
+
+  /** The events and the notes of a saga. */
+  all(send: Send, name: string, id: string): Promise<readonly EventRow[]> {
     return this.#find(send, name, id, `AND event <> '${WAKE}' ORDER BY event`)
   }
 

@@ -1,5 +1,5 @@
 import { frequent, type SqlKind } from '../../tables/index.ts'
-import { sagaColumns } from './saga-rows.ts'
+import { DIVERGED, sagaColumns } from './saga-rows.ts'
 import { OPEN, type SagaTables } from './tables.ts'
 
 /** The statements that every saga sends. `SagaJournal` says what they mean. */
@@ -24,7 +24,8 @@ export function frequentStatements(kind: SqlKind, { saga, step, now, share, inse
       `SELECT step, place, state, has_undo, result FROM ${step} WHERE name = ? AND id = ? ORDER BY place`,
     ),
     take: frequent(`UPDATE ${saga} SET epoch = epoch + 1, runner = ?, changed_ms = ${now},
-      state = CASE state WHEN 'waiting' THEN 'running' ELSE state END WHERE ${owned} AND state IN (${OPEN}, 'waiting')`),
+      problem = CASE state WHEN '${DIVERGED}' THEN NULL ELSE problem END, state = CASE state WHEN 'turning' THEN state ELSE 'running' END
+      WHERE ${owned} AND state IN (${OPEN}, 'waiting', '${DIVERGED}')`),
     addStep: frequent(addStep(`${owned} AND problem IS NULL`)),
     addRefusal: frequent(addStep(owned)),
     changeStep: frequent(`UPDATE ${step} SET state = ?, result = ? WHERE name = ? AND id = ? AND step = ? AND state <> ?

@@ -1,13 +1,18 @@
-import type { Concordat } from '../../client/index.ts'
+import { beforePrepare, type Concordat, type Transaction } from '../../client/index.ts'
 import type { Resource } from '../../resources/index.ts'
 import { ApplicationTables, type Send } from '../../tables/index.ts'
 import { NotWritten, SagaTablesError } from '../errors.ts'
+import { CleanUp } from './clean-up.ts'
 import { EventTable } from './event-table.ts'
 import { frequentStatements } from './frequent-statements.ts'
+import { commitNote, VERSION_NOTE } from './notes.ts'
 import { Operations } from './operations.ts'
 import { OverrideTable } from './override-table.ts'
 import {
+  DIVERGED,
   type Owned,
+  type Runnable,
+  type SagaHistory,
   type SagaRow,
   type SagaState,
   type SilentRunner,
@@ -19,6 +24,9 @@ import {
 } from './saga-rows.ts'
 import { OPEN, type SagaTables, SESSION, sagaTables, TABLES_VERSION, WAKE } from './tables.ts'
 
+/** A saga whose code did not match its history is tried again after this time: another process may have other code. */
+export const RECHECK_MS = 60_000
+
 /**
  * The sagas' tables in the application's database.
  *
@@ -27,9 +35,11 @@ import { OPEN, type SagaTables, SESSION, sagaTables, TABLES_VERSION, WAKE } from
  *    epoch, which waits for them. So afterwards every earlier step has its receipt, or never will.
  */
 export class SagaJournal extends ApplicationTables {
+  readonly cleanUp: CleanUp
   readonly events: EventTable
   readonly operations: Operations
   readonly overrides: OverrideTable
+  readonly #resource: Resource<unknown>
   readonly #tables: SagaTables
   readonly #sql: ReturnType<typeof frequentStatements>
 
@@ -43,8 +53,10 @@ export class SagaJournal extends ApplicationTables {
       added: [tables.event, tables.override],
       error: (message, options) => new SagaTablesError(message, options),
     })
+    this.#resource = resource
     this.#tables = tables
     this.#sql = frequentStatements(resource.kind, tables)
+    this.cleanUp = new CleanUp(this, resource.kind, tables)
     this.events = new EventTable(tables)
     this.operations = new Operations(tables)
     this.overrides = new OverrideTable(tables)
@@ -75,6 +87,27 @@ export class SagaJournal extends ApplicationTables {
     return rows[0] && sagaOf(rows[0])
   }
 
+  /** Reads the receipts before the notes, so it has the notes that were committed with each receipt. */
+  async history(send: Send, name: string, id: string): Promise<SagaHistory | undefined> {
+    const steps = await this.steps(send, { name, id })
+    const events = await this.events.all(send, name, id)
+    const row = await this.look(send, name, id)
+    return row && { row, steps, events }
+  }
+
+  /** If `tx` turns out to have branches besides the journal's, adds a note with its txid to the saga, and calls `onNoted`. */
+  noteCommit(
+    tx: Transaction,
+    send: Send,
+    { name, id }: Pick<Owned, 'name' | 'id'>,
+    onNoted?: () => void,
+  ): Promise<void> {
+    return beforePrepare(tx, this.#resource, async () => {
+      await this.events.putNote(send, name, id, commitNote(tx.txid))
+      onNoted?.()
+    })
+  }
+
   /** The open sagas of a runner, and why they were cancelled if they were. */
   async ofRunner(
     send: Send,
@@ -90,10 +123,10 @@ export class SagaJournal extends ApplicationTables {
     }))
   }
 
-  /** Open sagas of these names that no living runner has. @param dead runners that count as dead before `silentMs` */
+  /** Open sagas that can be run here, and that no living runner has. @param dead runners that count as dead before `silentMs` */
   async abandoned(
     send: Send,
-    names: readonly string[],
+    wanted: readonly Runnable[],
     silentMs: number,
     limit: number,
     dead: readonly string[] = [],
@@ -101,35 +134,42 @@ export class SagaJournal extends ApplicationTables {
     const { saga, runner, now } = this.#tables
     const { rows } = await send(
       `SELECT ${sagaColumns(this.#tables.now)} FROM ${saga} s LEFT JOIN ${runner} r ON r.id = s.runner
-        WHERE s.state IN (${OPEN}) AND s.name IN (${names.map(() => '?').join(', ')})
+        WHERE s.state IN (${OPEN}) AND ${this.#isRunnable(wanted)}
         AND (r.id IS NULL OR r.seen_ms < ${now} - ${silentMs}${' OR r.id = ?'.repeat(dead.length)}) ORDER BY s.changed_ms LIMIT ${limit}`,
-      ...names,
+      ...wanted.map(({ name }) => name),
       ...dead,
     )
     return rows.map(sagaOf)
   }
 
-  /** Waiting sagas of these names whose time has come. */
-  async due(send: Send, names: readonly string[], limit: number): Promise<readonly SagaRow[]> {
+  /** Waiting sagas that can be run here, and whose time has come. */
+  async due(send: Send, wanted: readonly Runnable[], limit: number): Promise<readonly SagaRow[]> {
     const { saga, event, now } = this.#tables
     const { rows } = await send(
       `SELECT ${sagaColumns(this.#tables.now)} FROM ${event} e JOIN ${saga} s ON s.name = e.name AND s.id = e.id
-        WHERE e.event = '${WAKE}' AND e.due_ms <= ${now} AND s.state = 'waiting'
-        AND s.name IN (${names.map(() => '?').join(', ')}) ORDER BY e.due_ms LIMIT ${limit}`,
-      ...names,
+        WHERE e.event = '${WAKE}' AND e.due_ms <= ${now} AND s.state IN ('waiting', '${DIVERGED}')
+        AND ${this.#isRunnable(wanted)} ORDER BY e.due_ms LIMIT ${limit}`,
+      ...wanted.map(({ name }) => name),
     )
     return rows.map(sagaOf)
+  }
+
+  /** A condition on the saga `s`, with one parameter for each name. */
+  #isRunnable(wanted: readonly Runnable[]): string {
+    const stored = `SELECT v.due_ms FROM ${this.#tables.event} v WHERE v.name = s.name AND v.id = s.id AND v.event = '${VERSION_NOTE}'`
+    const own = wanted.map(({ version }) => `WHEN s.name = ? THEN ${version}`).join(' ')
+    return `COALESCE((${stored}), 0) <= CASE ${own} ELSE -1 END`
   }
 
   /** Raises the epoch, and so takes the saga from the runner that has it. @returns false when another one was quicker */
   async take(send: Send, { name, id, epoch }: Owned, runner: string): Promise<boolean> {
     const isTaken = (await send(this.#sql.take, runner, name, id, epoch)).count === 1
-    if (isTaken) await this.events.forgetWake(send, name, id)
+    if (isTaken) await this.events.forget(send, name, id, WAKE)
     return isTaken
   }
 
   /**
-   * Lets a running saga wait for one of these events, without a runner.
+   * Lets a running saga wait for one of these events, without a runner. For a waiting one it replaces `untilMs`.
    *
    * @param untilMs a time at which it runs again in any case
    * @returns false when one of them is over already, or the saga was cancelled: then the next runner goes on with it
@@ -143,25 +183,50 @@ export class SagaJournal extends ApplicationTables {
     const { saga, now } = this.#tables
     // The saga's row first: `tell` changes it too. So either of both sees what the other did.
     const text = `UPDATE ${saga} SET state = 'waiting', runner = NULL, changed_ms = ${now}
-      WHERE name = ? AND id = ? AND epoch = ? AND state = 'running' AND problem IS NULL AND result IS NULL`
+      WHERE name = ? AND id = ? AND epoch = ? AND state IN ('running', 'waiting') AND problem IS NULL AND result IS NULL`
     if ((await send(text, name, id, epoch)).count !== 1) return false
     if (await this.events.await(send, name, id, events, untilMs)) return true
     await send(`UPDATE ${saga} SET state = 'running' WHERE name = ? AND id = ?`, name, id)
     return false
   }
 
-  /** Repeating it changes nothing. @returns false when the saga does not run, or the event has ended otherwise */
-  async tell(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
+  /** Stops a running saga whose code does not match its history. @returns false when it was cancelled, or has another runner */
+  async diverge(send: Send, { name, id, epoch }: Owned, problem: string): Promise<boolean> {
     const { saga, now } = this.#tables
-    const text = `UPDATE ${saga} SET state = 'running', changed_ms = ${now}
-      WHERE name = ? AND id = ? AND state IN ('running', 'waiting') AND result IS NULL`
-    const isOpen = (await send(text, name, id)).count === 1
-    return (
-      (isOpen && (await this.events.tell(send, name, id, event, data))) || this.events.has(send, name, id, event, data)
-    )
+    const text = `UPDATE ${saga} SET state = '${DIVERGED}', problem = ?, runner = NULL, changed_ms = ${now}
+      WHERE name = ? AND id = ? AND epoch = ? AND state = 'running' AND problem IS NULL AND result IS NULL`
+    if ((await send(text, storable(problem), name, id, epoch)).count !== 1) return false
+    const { begunMs, ageMs } = (await this.look(send, name, id))!
+    await this.events.putNote(send, name, id, { note: WAKE, number: begunMs + ageMs + RECHECK_MS })
+    return true
   }
 
-  async steps(send: Send, { name, id }: Owned): Promise<readonly StepRow[]> {
+  /**
+   * Stores the answer to an event, also for a saga that has not begun. Repeating it changes nothing.
+   *
+   * @returns false when the saga has ended or compensates, or the event has ended otherwise
+   */
+  async tell(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
+    const isOpen = await this.wake(send, name, id)
+    const hasBegun = isOpen || (await this.look(send, name, id)) !== undefined
+    // The saga may have begun between the two statements.
+    const isTold =
+      (!hasBegun || isOpen || (await this.wake(send, name, id))) &&
+      (await this.events.tell(send, name, id, event, data))
+    // Or since then, and it may be waiting already.
+    if (isTold && !hasBegun) await this.wake(send, name, id)
+    return isTold || this.events.has(send, name, id, event, data)
+  }
+
+  /** Locks a saga that can still get events, and makes it run if it waits. @returns false when there is no such saga */
+  protected async wake(send: Send, name: string, id: string): Promise<boolean> {
+    const { saga, now } = this.#tables
+    const text = `UPDATE ${saga} SET state = CASE state WHEN 'waiting' THEN 'running' ELSE state END, changed_ms = GREATEST(${now}, changed_ms + 1)
+      WHERE name = ? AND id = ? AND (state = '${DIVERGED}' OR (state IN ('running', 'waiting') AND problem IS NULL AND result IS NULL))`
+    return (await send(text, name, id)).count === 1
+  }
+
+  async steps(send: Send, { name, id }: Pick<Owned, 'name' | 'id'>): Promise<readonly StepRow[]> {
     const { rows } = await send(this.#sql.steps, name, id)
     return rows.map(([step, place, state, hasUndo, result]) => ({
       step: String(step),
@@ -220,9 +285,9 @@ export class SagaJournal extends ApplicationTables {
     )
   }
 
-  /** Says that a runner lives. */
-  async beat(send: Send, runner: string): Promise<void> {
-    await send(this.#tables.beat, runner, runner + SESSION)
+  /** Says that a runner lives. @param graceMs dates the heartbeat ahead */
+  async beat(send: Send, runner: string, graceMs = 0): Promise<void> {
+    await send(this.#tables.beat, runner, graceMs, runner + SESSION)
   }
 
   /** All runners that have not left, and how long each has been silent. */

@@ -11,7 +11,7 @@ export type SagaState = 'running' | 'waiting' | 'turning' | 'done' | 'compensate
  * - `begun`: a call has left, and may have happened.
  * - `done`: it has a result.
  * - `refused`: the answer was no, and nothing was done.
- * - `gaveUp`: a call was tried as often as it may be, and may have happened.
+ * - `gaveUp`: a call has failed for good, and one of its attempts may have had an effect.
  * - `undone`: it is compensated.
  * - `due`: a confirmation that follows when the saga has returned.
  */
@@ -27,6 +27,8 @@ export interface SagaRow {
   readonly result: string
   /** Its function has returned `result`. From then on it can't turn back. */
   readonly hasReturned: boolean
+  /** It is stuck because its code does not match its history. */
+  readonly hasDiverged: boolean
   /** Why it turned back or is stuck. */
   readonly problem: string | undefined
   readonly epoch: number
@@ -41,6 +43,40 @@ export type SagaEnd = Pick<SagaRow, 'state' | 'result' | 'problem'>
 
 /** How a saga is stored that is stuck because a reservation can't be confirmed. It has returned, so it must not turn back. */
 export const UNCONFIRMED = 'unconfirmed'
+
+/** How a saga is stored that is stuck because its code does not match its history. It goes on when the code does. */
+export const DIVERGED = 'diverged'
+
+/**
+ * - `awaited`: the saga waits for it.
+ * - `told`: it has its data.
+ * - `late`: no answer came in time.
+ * - `note`: no event, see notes.ts.
+ */
+export type EventState = 'awaited' | 'told' | 'late' | 'note'
+
+export interface EventRow {
+  readonly event: string
+  readonly state: EventState
+  /** JSON, or why it is late. */
+  readonly data: string
+  /** When it will be late, by the database's clock. */
+  readonly dueMs: number | undefined
+}
+
+/** A saga with everything that is stored of it. */
+export interface SagaHistory {
+  readonly row: SagaRow
+  readonly steps: readonly StepRow[]
+  /** With the notes. */
+  readonly events: readonly EventRow[]
+}
+
+/** The sagas of one name that a process can run: those up to its version. */
+export interface Runnable {
+  readonly name: string
+  readonly version: number
+}
 
 /** The receipt of a step. */
 export interface StepRow {
@@ -74,12 +110,17 @@ export function sagaColumns(now: string): string {
   return [...SAGA_COLUMNS.map((column) => `s.${column}`), `${now} - s.begun_ms`].join(', ')
 }
 
+export function shownState(stored: unknown): SagaState {
+  return stored === UNCONFIRMED || stored === DIVERGED ? 'stuck' : (stored as SagaState)
+}
+
 export function sagaOf(row: readonly unknown[]): SagaRow {
   const [name, id, state, input, result, problem, epoch, runner, begunMs, ageMs] = row
   return {
     name: String(name),
     id: String(id),
-    state: state === UNCONFIRMED ? 'stuck' : (state as SagaState),
+    state: shownState(state),
+    hasDiverged: state === DIVERGED,
     hasReturned: state === UNCONFIRMED || state === 'done' || (state === 'running' && result !== null),
     input: String(input),
     result: result === null ? '' : String(result),

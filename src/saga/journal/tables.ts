@@ -25,6 +25,8 @@ export interface SagaTables {
   readonly share: string
   /** Adds rows unless they exist, and counts only new ones. @param source VALUES, or a SELECT */
   insertNew(into: string, source: string): string
+  /** Ends an INSERT that changes these columns if a row with its key exists. */
+  readonly replacing: (key: string, columns: readonly string[]) => string
   /** Adds or renews a runner's two rows. */
   readonly beat: string
 }
@@ -46,10 +48,10 @@ export function sagaTables(kind: SqlKind, table: string): SagaTables {
   const indexNamed = (suffix: string): string => `"${table.split('.').at(-1)}${suffix}"`
   const { short, id, long, end } = columnsOf(kind)
   const now = nowOf(kind)
-  const renew =
+  const replacing = (key: string, columns: readonly string[]): string =>
     kind === 'postgres'
-      ? 'ON CONFLICT (id) DO UPDATE SET seen_ms = excluded.seen_ms'
-      : 'ON DUPLICATE KEY UPDATE seen_ms = VALUES(seen_ms)'
+      ? `ON CONFLICT (${key}) DO UPDATE SET ${columns.map((column) => `${column} = excluded.${column}`).join(', ')}`
+      : `ON DUPLICATE KEY UPDATE ${columns.map((column) => `${column} = VALUES(${column})`).join(', ')}`
   return {
     saga,
     step,
@@ -59,8 +61,9 @@ export function sagaTables(kind: SqlKind, table: string): SagaTables {
     meta,
     now,
     insertNew: (into, source) => insertNew(kind, into, source),
+    replacing,
     share: kind === 'postgres' ? 'FOR SHARE' : 'LOCK IN SHARE MODE',
-    beat: `INSERT INTO ${runner} (id, seen_ms) VALUES (?, ${now}), (?, ${sessionOf(kind)}) ${renew}`,
+    beat: `INSERT INTO ${runner} (id, seen_ms) VALUES (?, ${now} + ?), (?, ${sessionOf(kind)}) ${replacing('id', ['seen_ms'])}`,
     schema: [
       `CREATE TABLE IF NOT EXISTS ${saga} (
   name ${short} NOT NULL,

@@ -1,7 +1,9 @@
 import type { Row } from '../../sim/databases/index.ts'
 import type { Send } from '../../tables/index.ts'
-import { type EventRow, type EventState, EventTable } from '../journal/event-table.ts'
-import type { Owned } from '../journal/saga-rows.ts'
+import { NotWritten } from '../errors.ts'
+import { EventTable } from '../journal/event-table.ts'
+import type { Note } from '../journal/notes.ts'
+import type { EventRow, EventState, Owned } from '../journal/saga-rows.ts'
 import { sagaTables, WAKE } from '../journal/tables.ts'
 import { type Carrier, keyOf } from './journal.support.ts'
 
@@ -49,15 +51,35 @@ export class SimEvents extends EventTable {
     }
     if (rows.some(({ state }) => state !== 'awaited')) return false
     const times = [untilMs, ...rows.map(({ dueMs }) => dueMs)].filter((time) => time !== undefined).map(Number)
-    await this.forgetWake(send, name, id)
+    await this.forget(send, name, id, WAKE)
     if (times.length > 0) {
       await this.#put(send, { ...this.#row(name, id, WAKE), state: 'awaited', dueMs: Math.min(...times) })
     }
     return true
   }
 
-  override async forgetWake(send: Send, name: string, id: string): Promise<void> {
-    await (send as Carrier).session.put('event', keyOf(name, id, WAKE), undefined)
+  override async forget(send: Send, name: string, id: string, event: string): Promise<void> {
+    await (send as Carrier).session.put('event', keyOf(name, id, event), undefined)
+  }
+
+  override async putNote(send: Send, name: string, id: string, { note, data = '', number }: Note): Promise<void> {
+    await this.#put(send, {
+      ...this.#row(name, id, note),
+      state: 'note',
+      data,
+      ...(number !== undefined && { dueMs: number }),
+    })
+  }
+
+  override async putOwnedNote(send: Send, { name, id, epoch }: Owned, note: Note): Promise<void> {
+    if ((await (send as Carrier).session.lock('saga', keyOf(name, id)))?.epoch !== epoch) throw new NotWritten()
+    await this.putNote(send, name, id, note)
+  }
+
+  override async all(send: Send, name: string, id: string): Promise<readonly EventRow[]> {
+    const rows = await (send as Carrier).session.scan('event')
+    const own = rows.filter((row) => row.name === name && row.id === id && row.event !== WAKE)
+    return own.map(viewOf).sort((a, b) => (a.event < b.event ? -1 : 1))
   }
 
   override async tell(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {

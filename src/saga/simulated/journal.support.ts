@@ -3,9 +3,12 @@ import type { Resource } from '../../resources/index.ts'
 import type { Row, SimDatabase, SimSession } from '../../sim/databases/index.ts'
 import type { Send } from '../../tables/index.ts'
 import { NotWritten } from '../errors.ts'
-import { SagaJournal } from '../journal/saga-journal.ts'
+import { VERSION_NOTE } from '../journal/notes.ts'
+import { RECHECK_MS, SagaJournal } from '../journal/saga-journal.ts'
 import {
+  DIVERGED,
   type Owned,
+  type Runnable,
   type SagaRow,
   type SagaState,
   type StepRow,
@@ -21,6 +24,9 @@ export type Carrier = Send & { readonly session: SimSession }
 
 const OPEN = new Set(['running', 'turning'])
 const TABLES = ['saga', 'step', 'runner', 'event']
+
+const isOpen = (row: Row): boolean =>
+  (row.state === 'running' || row.state === 'waiting') && !('problem' in row) && !('result' in row)
 
 export const keyOf = (...parts: readonly string[]): string => parts.join('\n')
 
@@ -90,7 +96,7 @@ export class SimJournal extends SagaJournal {
 
   override async abandoned(
     send: Send,
-    names: readonly string[],
+    wanted: readonly Runnable[],
     silentMs: number,
     limit: number,
     dead: readonly string[] = [],
@@ -101,31 +107,34 @@ export class SimJournal extends SagaJournal {
       runner === undefined ||
       dead.includes(String(runner)) ||
       (seen.get(runner) ?? Number.NEGATIVE_INFINITY) < this.#nowMs() - silentMs
-    const rows = await session.scan('saga')
+    const [rows, isRunnable] = [await session.scan('saga'), await this.#runnable(send, wanted)]
     return rows
-      .filter((row) => OPEN.has(String(row.state)) && names.includes(String(row.name)) && isDead(row))
+      .filter((row) => OPEN.has(String(row.state)) && isRunnable(row) && isDead(row))
       .sort((a, b) => Number(a.changedMs) - Number(b.changedMs))
       .slice(0, limit)
       .map((row) => this.#view(row))
   }
 
-  override async due(send: Send, names: readonly string[], limit: number) {
+  override async due(send: Send, wanted: readonly Runnable[], limit: number) {
+    const isRunnable = await this.#runnable(send, wanted)
     const { session } = send as Carrier
     const due = (await session.scan('event')).filter((row) => row.event === WAKE && Number(row.dueMs) <= this.#nowMs())
     const found: SagaRow[] = []
     for (const { name, id } of due.sort((a, b) => Number(a.dueMs) - Number(b.dueMs))) {
       const row = await session.read('saga', keyOf(String(name), String(id)))
-      if (row?.state === 'waiting' && names.includes(String(name))) found.push(this.#view(row))
+      if ((row?.state === 'waiting' || row?.state === DIVERGED) && isRunnable(row)) found.push(this.#view(row))
     }
     return found.slice(0, limit)
   }
 
   override async take(send: Send, { name, id, epoch }: Owned, runner: string): Promise<boolean> {
     const row = await this.#lockRow(send, name, id)
-    if (row?.epoch !== epoch || !(OPEN.has(String(row.state)) || row.state === 'waiting')) return false
-    const state = row.state === 'waiting' ? 'running' : row.state
-    await this.#put(send, { ...row, epoch: epoch + 1, runner, state: state as string })
-    await this.events.forgetWake(send, name, id)
+    if (row?.epoch !== epoch || !(OPEN.has(String(row.state)) || row.state === 'waiting' || row.state === DIVERGED))
+      return false
+    const { problem: _, ...others } = row
+    const state = row.state === 'turning' ? 'turning' : 'running'
+    await this.#put(send, { ...(row.state === DIVERGED ? others : row), epoch: epoch + 1, runner, state } as Row)
+    await this.events.forget(send, name, id, WAKE)
     return true
   }
 
@@ -136,7 +145,7 @@ export class SimJournal extends SagaJournal {
     untilMs: number | undefined,
   ): Promise<boolean> {
     const row = await this.#lockRow(send, name, id)
-    const mayRest = row?.epoch === epoch && row.state === 'running' && !('problem' in row) && !('result' in row)
+    const mayRest = row?.epoch === epoch && isOpen(row)
     if (!mayRest) return false
     const { runner: _, ...others } = row
     const isAwaiting = await this.events.await(send, name, id, events, untilMs)
@@ -149,16 +158,22 @@ export class SimJournal extends SagaJournal {
     return this.run(work)
   }
 
-  override async tell(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
+  protected override async wake(send: Send, name: string, id: string): Promise<boolean> {
     const row = await this.#lockRow(send, name, id)
-    const isOpen = (row?.state === 'running' || row?.state === 'waiting') && !('result' in row)
-    if (isOpen) await this.#put(send, { ...row, state: 'running' })
-    return (
-      (isOpen && (await this.events.tell(send, name, id, event, data))) || this.events.has(send, name, id, event, data)
-    )
+    if (row !== undefined && isOpen(row)) await this.#put(send, { ...row, state: 'running' })
+    return row !== undefined && (isOpen(row) || row.state === DIVERGED)
   }
 
-  override async steps(send: Send, { name, id }: Owned): Promise<readonly StepRow[]> {
+  override async diverge(send: Send, { name, id, epoch }: Owned, problem: string): Promise<boolean> {
+    const row = await this.#lockRow(send, name, id)
+    if (row?.epoch !== epoch || row.state !== 'running' || !isOpen(row)) return false
+    const { runner: _, ...others } = row
+    await this.#put(send, { ...others, state: DIVERGED, problem } as Row)
+    await this.events.putNote(send, name, id, { note: WAKE, number: this.#nowMs() + RECHECK_MS })
+    return true
+  }
+
+  override async steps(send: Send, { name, id }: Pick<Owned, 'name' | 'id'>): Promise<readonly StepRow[]> {
     const rows = (await (send as Carrier).session.scan('step')).filter((row) => row.name === name && row.id === id)
     return rows
       .sort((a, b) => Number(a.place) - Number(b.place))
@@ -191,7 +206,7 @@ export class SimJournal extends SagaJournal {
   }
 
   override async return(send: Send, { name, id, epoch }: Owned, state: 'running' | 'done', result: string, ended = 0) {
-    const steps = await this.steps(send, { name, id, epoch })
+    const steps = await this.steps(send, { name, id })
     if (steps.filter((step) => step.state !== 'begun').length < ended) throw new NotWritten()
     const row = await this.#lockRow(send, name, id)
     if (row?.epoch !== epoch || 'problem' in row) throw new NotWritten()
@@ -211,8 +226,8 @@ export class SimJournal extends SagaJournal {
     await this.#put(send, { ...others, state, result, ...(problem !== undefined && { problem }) } as Row)
   }
 
-  override async beat(send: Send, runner: string): Promise<void> {
-    await (send as Carrier).session.put('runner', runner, { key: runner, seenMs: this.#nowMs() })
+  override async beat(send: Send, runner: string, graceMs = 0): Promise<void> {
+    await (send as Carrier).session.put('runner', runner, { key: runner, seenMs: this.#nowMs() + graceMs })
   }
 
   override async runners(send: Send) {
@@ -231,17 +246,30 @@ export class SimJournal extends SagaJournal {
 
   async #cancel(send: Send, name: string, id: string, reason: string): Promise<boolean> {
     const row = await this.#lockRow(send, name, id)
-    const isOpen = (row?.state === 'running' || row?.state === 'waiting') && !('problem' in row) && !('result' in row)
-    if (isOpen) await this.#put(send, { ...row, state: 'running', problem: reason })
-    return isOpen
+    if (row === undefined || !(isOpen(row) || row.state === DIVERGED)) return false
+    await this.#put(send, { ...row, state: 'running', problem: reason })
+    return true
   }
 
   async #retry(send: Send, name: string, id: string): Promise<boolean> {
     const row = await this.#lockRow(send, name, id)
-    if (row?.state !== 'stuck') return false
-    const { runner: _, ...others } = row
-    await this.#put(send, { ...others, state: 'turning' })
+    if (row?.state !== 'stuck' && row?.state !== DIVERGED) return false
+    const { runner: _, problem, ...others } = row
+    await this.#put(send, {
+      ...others,
+      ...(row.state === 'stuck'
+        ? { state: 'turning', ...(problem !== undefined && { problem }) }
+        : { state: 'running' }),
+    } as Row)
     return true
+  }
+
+  async #runnable(send: Send, wanted: readonly Runnable[]): Promise<(saga: Row) => boolean> {
+    const notes = (await (send as Carrier).session.scan('event')).filter(({ event }) => event === VERSION_NOTE)
+    return (saga) => {
+      const stored = Number(notes.find(({ name, id }) => name === saga.name && id === saga.id)?.dueMs ?? 0)
+      return wanted.some(({ name, version }) => name === saga.name && version >= stored)
+    }
   }
 
   /** An UPDATE and a SELECT … FOR SHARE both wait for the row's lock, and then see what is committed. */

@@ -6,6 +6,7 @@ import { loopbackOfTest } from '../../sim/databases/loopback.support.ts'
 import type { Send } from '../../tables/index.ts'
 import { useApplication } from '../application.support.ts'
 import { NotWritten } from '../errors.ts'
+import { VERSION_NOTE } from '../journal/notes.ts'
 import { SagaJournal } from '../journal/saga-journal.ts'
 import type { SagaState, StepState } from '../journal/saga-rows.ts'
 import { overPg } from '../ledgers.support.ts'
@@ -42,6 +43,7 @@ function drawCall(prng: Prng, epochs: ReadonlyMap<string, number>): Call {
   // Either it is late at once, or it never is.
   const withinMs = prng.pick([undefined, 0, 10_000_000])
   const row = { step, place, state: stepState, hasUndo: prng.chance(0.5), result: '7' }
+  const wanted = [{ name: 'saga', version: place % 2 }]
   const calls: readonly (readonly [string, Call['run']])[] = [
     ['begin', (journal, send) => journal.begin(send, 'saga', id, '{}', prng.pick([runner]))],
     ['take', (journal, send) => journal.take(send, owned, runner)],
@@ -59,8 +61,11 @@ function drawCall(prng: Prng, epochs: ReadonlyMap<string, number>): Call {
     ['beat', (journal, send) => journal.beat(send, runner)],
     ['leave', (journal, send) => journal.leave(send, runner)],
     ['ofRunner', (journal, send) => journal.ofRunner(send, runner)],
-    ['abandoned', (journal, send) => journal.abandoned(send, ['saga'], 1_000_000, 5, ['r2'])],
-    ['due', (journal, send) => journal.due(send, ['saga'], 5)],
+    ['abandoned', (journal, send) => journal.abandoned(send, wanted, 1_000_000, 5, ['r2'])],
+    ['due', (journal, send) => journal.due(send, wanted, 5)],
+    ['diverge', (journal, send) => journal.diverge(send, owned, 'other code')],
+    ['note', (journal, send) => journal.events.putOwnedNote(send, owned, { note: VERSION_NOTE, number: place % 3 })],
+    ['all', (journal, send) => journal.events.all(send, 'saga', id)],
   ]
   const [name, run] = prng.pick(calls)
   return { words: `${name} ${JSON.stringify({ ...owned, runner, event, withinMs, state, problem, row })}`, run }
@@ -77,9 +82,7 @@ async function answerOf(journal: SagaJournal, { run }: Call): Promise<unknown> {
   const found = await journal.run(async (send) => {
     const rows = ['1', '2'].map(async (id) => ({
       saga: await journal.look(send, 'saga', id),
-      steps: (await journal.steps(send, { name: 'saga', id, epoch: 0 })).toSorted((a, b) =>
-        a.step.localeCompare(b.step),
-      ),
+      steps: (await journal.steps(send, { name: 'saga', id })).toSorted((a, b) => a.step.localeCompare(b.step)),
     }))
     return [await rows[0], await rows[1]]
   })

@@ -108,6 +108,23 @@ const SCENES: readonly Scene[] = [
   { scene: 'S4: the process dies after the decision', prepare: diesAt('client.decision.heard') },
   { scene: 'S4: the process dies in phase two', prepare: diesAt('client.branch.settled') },
   {
+    scene: 'S20: the journal has committed a step, and the other database has not',
+    refuses: true,
+    prepare: (played) => {
+      // The seat's compensation needs only the journal's database, so nothing else holds it back.
+      const parts = [part('step', 'seat', [0]), [{ ...part('step', 'room', [0, 1])[0]!, undo: false }]]
+      played.setPlan({ parts, refuses: true })
+      let isDown = false
+      const { disarm } = armFailpoints(({ name }) => {
+        if (isDown || name !== 'client.decision.heard') return
+        isDown = true
+        played.kill(played.world.process('hotels')!, 20_000, 'power')
+      })
+      armed.push({ disarm })
+      return () => isDown
+    },
+  },
+  {
     scene: 'S5: the process stands still, and another one takes its saga',
     prepare: at('room', 'beforeReceipt', standStill),
   },

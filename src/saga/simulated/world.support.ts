@@ -32,7 +32,7 @@ export class SagaWorld extends ApplicationWorld {
   onPoint: (point: SagaPoint, process: Process) => Promise<void> | void = () => {}
   /** The saga's code, which a test can replace in the runs that follow. */
   plan: Plan
-  readonly #options: SagaWorldOptions
+  #options: SagaWorldOptions
   readonly #paid = new Set<string>()
   /** The bank remembers a key after its refund, because the call of a process that stood still may come later (S5). */
   readonly #refunded = new Set<string>()
@@ -46,6 +46,12 @@ export class SagaWorld extends ApplicationWorld {
     SimJournal.createTables(this.databases[0]!)
     for (const { store } of this.databases) store.createTable('effects')
     this.#generated = new GeneratedSagas(this.#effects())
+  }
+
+  /** Replaces the plan before the run. */
+  setPlan(plan: Plan): void {
+    this.plan = plan
+    this.#options = { ...this.#options, plan }
   }
 
   protected unfinished(): string | undefined {
@@ -112,14 +118,33 @@ export class SagaWorld extends ApplicationWorld {
     return {
       add: async (saga, place, row, tx: Transaction) => {
         const session: SimSession = await tx.enlist(this.#resources.get(this.#processes.get(saga)!)![place]!)
-        await session.insert('effects', { ...row })
+        await session.insert('effects', { ...row, overtakes: this.#halfCommitted() })
       },
       pay: (saga, key) => outside(saga, () => void this.#paid.add(key)),
       refund: (saga, key) => outside(saga, () => void this.#refunded.add(key)),
     }
   }
 
+  /** The steps whose receipt is committed while their work in the other database is not. */
+  #halfCommitted(): string {
+    const { parts } = this.#options.plan
+    if (parts.some(({ length }) => length > 1)) return ''
+    const [journal, other] = this.databases.map(({ store }) => store)
+    const isThere = (name: string, what: string): boolean =>
+      other!.committedRows('effects').some((row) => row.step === name && row.what === what)
+    const halves = journal!.committedRows('step').filter(({ step, state }) => {
+      const part = parts.flat().find(({ name }) => name === step)
+      const what = { done: 'do', undone: 'undo' }[String(state)]
+      return part?.places.includes(1) === true && what !== undefined && !isThere(part.name, what)
+    })
+    return halves.map(({ step }) => step).join()
+  }
+
   protected problems(): readonly string[] {
+    const early = this.databases
+      .flatMap(({ store }) => store.committedRows('effects'))
+      .find(({ overtakes }) => overtakes !== '')
+    if (early !== undefined) return [`${early.what} ${early.step} has overtaken ${early.overtakes}`]
     const effects = this.databases.flatMap(({ store }, place) =>
       store.committedRows('effects').map((row) => ({ ...row, place }) as unknown as Effect & { readonly at: number }),
     )

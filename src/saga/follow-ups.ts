@@ -1,0 +1,105 @@
+import { toError } from '../base/index.ts'
+import { NotWritten } from './errors.ts'
+import type { StepRow } from './journal/saga-rows.ts'
+import type { OwnedSaga } from './owned-saga.ts'
+import { isDueAfterReturn, mustBeUndone } from './receipts.ts'
+import { refusalOf } from './refusal.ts'
+
+/** Compensates or confirms one step, and records that in its receipt. */
+export type FollowUp = (receipt: StepRow) => Promise<unknown>
+
+const COMPENSATION = { noun: 'compensation', verb: 'compensated', end: 'undone' } as const
+const CONFIRMATION = { noun: 'confirmation', verb: 'confirmed', end: 'done' } as const
+/** After this many failures of one compensation or confirmation the saga is stuck. */
+const FAILURES_MAX = 10
+
+/** The compensations and confirmations that a saga's function has declared. Runs them when the function has ended. */
+export class FollowUps {
+  readonly #saga: OwnedSaga
+  readonly #declared = new Map<string, FollowUp>()
+  /** Whether an earlier run may have stopped during one of them. */
+  readonly #isResumed: boolean
+
+  constructor(saga: OwnedSaga) {
+    this.#saga = saga
+    this.#isResumed = saga.refusal !== undefined
+  }
+
+  declare(step: string, followUp: FollowUp): void {
+    this.#declared.set(step, followUp)
+  }
+
+  /** The receipts that need one, in the order in which they run: compensations backwards, then confirmations forwards. */
+  pending(hasReturned = this.#saga.hasReturned): readonly StepRow[] {
+    const rank = ({ state, place }: StepRow): number => (state === 'due' ? place : -place)
+    return this.#saga.receipts.current
+      .filter(hasReturned ? isDueAfterReturn : mustBeUndone)
+      .sort((a, b) => rank(a) - rank(b))
+  }
+
+  /** The pending ones that the function has not declared. */
+  get undeclared(): readonly StepRow[] {
+    return this.pending().filter(({ step }) => !this.#declared.has(step))
+  }
+
+  /** P7: runs each pending one exactly once, and ends the saga; or leaves it stuck. */
+  async run(): Promise<void> {
+    const saga = this.#saga
+    await saga.refresh()
+    const [first, ...others] = this.undeclared
+    if (first !== undefined) {
+      const steps = [first, ...others].map(({ step }) => step).join(', ')
+      return saga.stuck(
+        `its code no longer reaches ${steps}, so nothing was ${kindOf(first).verb}; deploy code that does`,
+      )
+    }
+    const rows = this.pending()
+    for (const row of rows) {
+      const problem = await this.#insist(row)
+      if (problem === undefined) continue
+      // A retry by a person gets all attempts again.
+      if (saga.noteOf(row.step).followUps !== undefined) await saga.annotate(row.step, { followUps: 0 })
+      return saga.stuck(`step ${row.step} can't be ${kindOf(row).verb}: ${problem}`)
+    }
+    await saga.unlessLost(rows.map((row) => ({ ...row, state: kindOf(row).end })))
+    await (saga.hasReturned ? saga.end() : saga.change('compensated', '', saga.reason))
+  }
+
+  /**
+   * Compensates a call that may have happened, before the function gets its refusal and tries something else. If this attempt fails, the
+   * compensation follows at the saga's end, so that a service that is down does not hold up its replacement.
+   */
+  async tryEarly(row: StepRow): Promise<void> {
+    const followUp = this.#declared.get(row.step)
+    if (followUp !== undefined) await this.#saga.pacer.attempt(() => followUp(row)).catch(() => {})
+  }
+
+  /** @returns why the saga is stuck */
+  async #insist(row: StepRow): Promise<string | undefined> {
+    const saga = this.#saga
+    const { noun, end } = kindOf(row)
+    const started = saga.noteOf(row.step).followUps ?? 0
+    if (started >= FAILURES_MAX) return 'its process stopped during the last attempt'
+    for (let followUps = started + 1; ; followUps++) {
+      try {
+        await saga.pacer.attempt(async () => {
+          // The first attempt of the first run is not counted, which saves a write in the common case.
+          if (followUps > 1 || this.#isResumed) await saga.annotate(row.step, { followUps })
+          await this.#declared.get(row.step)!(row)
+        })
+        return undefined
+      } catch (thrown) {
+        if (thrown instanceof NotWritten) await saga.refresh()
+        else await saga.resolveUnknown(thrown)
+        if (saga.receipts.find(row.step)?.state === end) return undefined
+        const reason = refusalOf(thrown)
+        if (reason !== undefined || followUps >= FAILURES_MAX) return reason ?? toError(thrown).message
+        await saga.pacer.pauseAfter(`the ${noun} of ${row.step}`, thrown, followUps - started)
+      }
+    }
+  }
+}
+
+function kindOf({ state }: StepRow): typeof COMPENSATION | typeof CONFIRMATION {
+  return state === 'due' ? CONFIRMATION : COMPENSATION
+}

@@ -1,0 +1,76 @@
+import { type ApplicationTables, deleteByKey, type Send, type SqlKind } from '../../tables/index.ts'
+import type { SagaTables } from './tables.ts'
+
+/** No index has the time at which a saga ended. So one scan of the table finds many, and each transaction deletes few. */
+const FOUND_MAX = 50_000
+const BATCH = 500
+
+type Key = readonly string[]
+
+/** Deletes the sagas that ended before a time, and the events that were told before it for a saga that has never begun. */
+export class CleanUp {
+  readonly #journal: ApplicationTables
+  readonly #kind: SqlKind
+  readonly #tables: SagaTables
+
+  constructor(journal: ApplicationTables, kind: SqlKind, tables: SagaTables) {
+    this.#journal = journal
+    this.#kind = kind
+    this.#tables = tables
+  }
+
+  /** The database's clock. */
+  async nowMs(): Promise<number> {
+    return Number((await this.#find(`SELECT ${this.#tables.now}`))[0]?.[0])
+  }
+
+  /** Deletes one batch for each step of the iteration, and yields the number of deleted sagas. */
+  async *batches(beforeMs: number): AsyncGenerator<number> {
+    const { saga, event } = this.#tables
+    const isOld = `state IN ('done', 'compensated') AND changed_ms < ${Math.floor(beforeMs)}`
+    for await (const keys of this.#inBatches(`SELECT name, id FROM ${saga} WHERE ${isOld}`))
+      yield await this.#deleteSagas(keys, isOld)
+    const unclaimed = `SELECT name, id, event FROM ${event} e WHERE due_ms < ${Math.floor(beforeMs)}
+      AND NOT EXISTS (SELECT 1 FROM ${saga} s WHERE s.name = e.name AND s.id = e.id)`
+    for await (const keys of this.#inBatches(unclaimed)) {
+      const rows = { table: event, columns: ['name', 'id', 'event'], keys, where: `due_ms < ${Math.floor(beforeMs)}` }
+      await this.#journal.runCleanUp((send) => deleteByKey(send, this.#kind, rows))
+      yield 0
+    }
+  }
+
+  async *#inBatches(select: string): AsyncGenerator<readonly Key[]> {
+    for (let found = FOUND_MAX; found === FOUND_MAX; ) {
+      const keys = await this.#find(`${select} LIMIT ${FOUND_MAX}`)
+      found = keys.length
+      for (let from = 0; from < found; from += BATCH) yield keys.slice(from, from + BATCH)
+    }
+  }
+
+  async #find(select: string): Promise<readonly Key[]> {
+    return (await this.#journal.runPlain((send) => send(select))).rows.map((row) => row.map(String))
+  }
+
+  /** Another process may have deleted some of them, and a new saga may have one of their ids. Its rows must stay. */
+  async #deleteSagas(keys: readonly Key[], isOld: string): Promise<number> {
+    const { saga, step, event, override } = this.#tables
+    const remove = (send: Send, table: string, where = 'TRUE'): Promise<number> =>
+      deleteByKey(send, this.#kind, { table, columns: ['name', 'id'], keys, where })
+    try {
+      return await this.#journal.runCleanUp(async (send) => {
+        const deleted = await remove(send, saga, isOld)
+        if (deleted === 0) return 0
+        if (deleted < keys.length) throw new PartlyGone()
+        for (const table of [step, event, override]) await remove(send, table)
+        return deleted
+      })
+    } catch (thrown) {
+      if (!(thrown instanceof PartlyGone)) throw thrown
+      const half = Math.ceil(keys.length / 2)
+      return (await this.#deleteSagas(keys.slice(0, half), isOld)) + (await this.#deleteSagas(keys.slice(half), isOld))
+    }
+  }
+}
+
+/** Rolls a batch back, so that its halves can be tried. */
+class PartlyGone extends Error {}

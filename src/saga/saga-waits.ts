@@ -1,0 +1,90 @@
+import type { Clock, Timer } from '../base/index.ts'
+import type { EventRow, SagaRow } from './journal/saga-rows.ts'
+import type { OwnedSaga } from './owned-saga.ts'
+import { UNCONFIRMED_WAIT_MS, type Wait } from './resting-sagas.ts'
+import { Signal } from './signal.ts'
+
+/** How long a function must be idle before its saga is left as a row. */
+export const IDLE_MS = 100
+
+/** The events that one run of a function waits for. When it waits for nothing else, its saga is left as a row. */
+export class SagaWaits {
+  /** Resolves if the function goes on after its saga was left, because it had awaited something besides the events. */
+  readonly resumed = new Signal()
+  /** Defined once the saga is being left. Resolves to false when it can go on at once. */
+  resting: Promise<boolean> | undefined
+  /** Defined if the saga was left with a wake-up time that it does not need if the function stays idle. */
+  unconfirmed: Wait | undefined
+  readonly #clock: Clock
+  readonly #saga: OwnedSaga
+  readonly #isIdle: () => boolean
+  readonly #deadlineMs: number | undefined
+  /** The database's clock minus the monotonic one. */
+  readonly #offsetMs: number
+  /** When each event is late, by the database's clock. */
+  readonly #awaited = new Map<string, number | undefined>()
+  #idleMs: number
+  #idleSinceMs = 0
+  #timer: Timer | undefined
+
+  /** @param isIdle whether the function is running, and none of its steps is */
+  constructor(clock: Clock, saga: OwnedSaga, row: SagaRow, options: WaitOptions, isIdle: () => boolean) {
+    this.#clock = clock
+    this.#saga = saga
+    this.#isIdle = isIdle
+    this.#idleMs = options.idleMs
+    this.#deadlineMs = options.deadlineMs === undefined ? undefined : row.begunMs + Math.ceil(options.deadlineMs)
+    this.#offsetMs = row.begunMs + row.ageMs - clock.monotonicMs()
+  }
+
+  /** How long the next run must wait before it leaves the saga. */
+  get idleMs(): number {
+    return this.#idleMs
+  }
+
+  add({ event, dueMs }: EventRow): void {
+    this.#awaited.set(event, dueMs)
+    this.touch()
+  }
+
+  /** The function begins anew. */
+  restart(): void {
+    this.#awaited.clear()
+  }
+
+  /** Something has begun or ended, so the idle time starts again. */
+  touch(): void {
+    if (this.#awaited.size === 0) return
+    this.stop()
+    this.#idleSinceMs = this.#clock.monotonicMs()
+    this.#timer = this.#clock.after(this.#idleMs, () => this.#rest())
+  }
+
+  stop(): void {
+    if (this.#timer !== undefined) this.#clock.cancel(this.#timer)
+    this.#timer = undefined
+  }
+
+  /** Call it when the function does anything. @returns whether that comes too late for this run */
+  isTooLate(): boolean {
+    if (this.resting === undefined) return false
+    if (!this.resumed.isFired) this.#idleMs = 2 * (this.#clock.monotonicMs() - this.#idleSinceMs)
+    this.resumed.fire()
+    return true
+  }
+
+  #rest(): void {
+    if (this.#awaited.size === 0 || !this.#isIdle()) return
+    const events = [...this.#awaited.keys()]
+    const untilMs = this.#deadlineMs
+    const wakeMs = Math.ceil(this.#offsetMs + this.#clock.monotonicMs() + UNCONFIRMED_WAIT_MS)
+    const wakesAnyway = [untilMs, ...this.#awaited.values()].some((dueMs) => dueMs !== undefined && dueMs <= wakeMs)
+    if (!wakesAnyway) this.unconfirmed = { owned: this.#saga.owned, events, untilMs }
+    this.resting = this.#saga.rest(events, wakesAnyway ? untilMs : wakeMs)
+  }
+}
+
+interface WaitOptions {
+  readonly idleMs: number
+  readonly deadlineMs: number | undefined
+}

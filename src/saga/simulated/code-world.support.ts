@@ -1,0 +1,73 @@
+import type { Transaction } from '../../client/index.ts'
+import type { SimSession } from '../../sim/databases/index.ts'
+import { ApplicationWorld, insist, type SimApplication } from '../../tables/simulated-world.support.ts'
+import { quiet } from '../application.support.ts'
+import { Sagas, type SagasOptions } from '../index.ts'
+import { SimJournal } from './journal.support.ts'
+
+export interface CodeApplication extends SimApplication {
+  readonly sagas: Sagas
+  /** How many applications have started before this one. */
+  readonly number: number
+  /** Adds a word to the second database, in `tx`. */
+  add(tx: Transaction, word: string): Promise<unknown>
+}
+
+export interface CodeWorldOptions extends Pick<SagasOptions, 'concurrency'> {
+  /** Defines the sagas of one application. The first one to start also runs the function that this returns. */
+  readonly define: (application: CodeApplication, world: CodeWorld) => () => Promise<unknown>
+  /** The run ends when this holds. Default: every saga has ended or is stuck. */
+  readonly until?: (world: CodeWorld) => boolean
+}
+
+/** Two simulated applications that run the sagas of a test. */
+export class CodeWorld extends ApplicationWorld {
+  readonly #options: CodeWorldOptions
+  #started = 0
+
+  constructor(options: CodeWorldOptions) {
+    super({ seed: 1 })
+    this.#options = options
+    SimJournal.createTables(this.databases[0]!)
+    this.databases[1]!.store.createTable('words')
+  }
+
+  get states(): readonly string[] {
+    return this.databases[0]!.store.committedRows('saga').map(({ state }) => String(state))
+  }
+
+  get problem(): string {
+    return String(this.databases[0]!.store.committedRows('saga')[0]?.problem)
+  }
+
+  get words(): readonly string[] {
+    return this.databases[1]!.store.committedRows('words').map(({ word }) => String(word))
+  }
+
+  protected unfinished(): string | undefined {
+    const { states } = this
+    const isOver = this.#options.until?.(this) ?? (states.length > 0 && states.every((state) => !/ing$/.test(state)))
+    return isOver ? undefined : `the sagas are ${[...new Set(states)]}`
+  }
+
+  protected problems(): readonly string[] {
+    return []
+  }
+
+  protected async run(application: SimApplication): Promise<void> {
+    const { process, concordat, resources, random } = application
+    const { concurrency = 50, define } = this.#options
+    const journal = new SimJournal(concordat, resources[0], () => this.world.nowMs)
+    const sagas = new Sagas(
+      concordat,
+      { journal: resources[0], logger: quiet, concurrency },
+      { clock: process.clock, random, journal },
+    )
+    const add: CodeApplication['add'] = async (tx, word) =>
+      ((await tx.enlist(resources[1])) as SimSession).insert('words', { word })
+    const number = this.#started++
+    const begin = define({ ...application, sagas, number, add }, this)
+    await insist(process, () => sagas.start())
+    if (number === 0) await insist(process, begin)
+  }
+}
