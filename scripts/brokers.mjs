@@ -7,6 +7,8 @@ import { ensureBuilt, ensureInstalled, requireNode, root, run } from './lib/prep
 
 const CLIENTS = {
   amqplib: '2.4.4',
+  // The last major version for Node 20.
+  '@platformatic/kafka': '1.35.0',
   '@nats-io/jetstream': '3.4.0',
   '@nats-io/transport-node': '3.4.0',
   bullmq: '6.7.12',
@@ -25,6 +27,8 @@ const BROKERS = {
   nats: { find: () => program('nats-server'), install: 'nats-server' },
   bullmq: { find: () => program('redis-server'), install: 'redis-server' },
   kafka: { find: kafkaLibraries, install: 'default-jre-headless maven' },
+  // The same server with another client.
+  platformatic: { find: kafkaLibraries, install: 'default-jre-headless maven' },
 }
 
 requireNode()

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Concordat } from '../../src/client/index.ts'
 import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
 import { inbox, type Publish, type WaitingMessage } from '../../src/messages/index.ts'
@@ -11,10 +11,11 @@ import { postgres } from '../../src/resources/index.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { type Broker, brokerNames, brokerOf, clients, isFound, load, type Received } from './brokers/broker.support.ts'
-import { LARGE } from './brokers/nats.support.ts'
+
+type Connector = (load: NodeJS.Require, url: string, onClose: typeof onTestFinished) => Publish | Promise<Publish>
 
 const { connectors } = (await import('./brokers/connectors.mjs' as string)) as {
-  readonly connectors: Readonly<Record<string, (load: NodeJS.Require, url: string) => Publish | Promise<Publish>>>
+  readonly connectors: Readonly<Record<string, Connector>>
 }
 
 const CUSTOMERS = ['ann', 'bob', 'eve']
@@ -129,17 +130,19 @@ describe.each(brokerNames)('messages through %s', (name) => {
     test.runIf(REFUSES_UNKNOWN.has(name))(
       'a message to a queue that does not exist is not taken for published',
       async () => {
-        const publish = await connectors[name]!(load, broker.url)
+        const publish = await connectors[name]!(load, broker.url, onTestFinished)
         await expect(publish([message({ topic: 'nowhere' })])).rejects.toThrow()
       },
     )
 
-    test.runIf(name === 'nats')('a message that its stream refuses holds up later ones with its key', async () => {
-      const publish = await connectors.nats!(load, broker.url)
-      const before = (await broker.consume()).length
-      const [large, small] = [message({ body: JSON.stringify('x'.repeat(LARGE)) }), message({})]
-      await expect(publish([large, small])).rejects.toThrow()
-      expect((await broker.consume()).length).toBe(before)
+    test('a message that the broker rejects is not overtaken by the next one with its key', async () => {
+      const publish = await connectors[name]!(load, broker.url, onTestFinished)
+      const [rejected, next, other] = [message(await broker.rejectable()), message({}), message({ key: 'bob' })]
+      await expect(publish([rejected, next])).rejects.toThrow()
+      await publish([other])
+      const ids = (await broker.consume()).map(({ id }) => id)
+      expect(ids).toContain(other.id)
+      expect(ids).not.toContain(next.id)
     })
   })
 })

@@ -1,5 +1,6 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import type { WaitingMessage } from '../../../src/messages/index.ts'
 import { root } from '../../support/program.support.ts'
 import { BullMqOnRedis } from './bullmq.support.ts'
 import { Kafka } from './kafka.support.ts'
@@ -23,6 +24,8 @@ export interface Broker {
   stop(): Promise<void>
   /** Creates the queue. */
   open(): Promise<void>
+  /** Returns the fields of a message that the broker rejects from now on, while it accepts others in the same batch. */
+  rejectable(): Promise<Partial<WaitingMessage>>
   /** Consumes all messages of the queue, in their order. */
   consume(): Promise<readonly Received[]>
 }
@@ -34,7 +37,7 @@ export interface BrokerSetting {
   readonly load: NodeJS.Require
 }
 
-const KINDS = { rabbitmq: RabbitMq, nats: Nats, bullmq: BullMqOnRedis, kafka: Kafka }
+const KINDS = { rabbitmq: RabbitMq, nats: Nats, bullmq: BullMqOnRedis, kafka: Kafka, platformatic: Kafka }
 export type BrokerName = keyof typeof KINDS
 
 type Found = Readonly<Partial<Record<BrokerName, string>>> & { readonly clients?: string }

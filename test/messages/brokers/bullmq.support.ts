@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { freePorts } from '../../../src/localfleet/index.ts'
+import type { WaitingMessage } from '../../../src/messages/index.ts'
 import type { Broker, BrokerSetting, Received } from './broker.support.ts'
 import { Server } from './server.support.ts'
 
@@ -14,6 +15,11 @@ interface Queue {
 interface Job {
   readonly id: string
   readonly data: Received['body']
+}
+
+/** The part of `ioredis` that is used here. */
+interface IoRedis {
+  readonly Redis: new (url: string) => { call(...command: readonly string[]): Promise<unknown>; disconnect(): void }
 }
 
 export class BullMqOnRedis implements Broker {
@@ -47,6 +53,14 @@ export class BullMqOnRedis implements Broker {
 
   /** BullMQ creates a queue with its first job. */
   async open(): Promise<void> {}
+
+  /** Denies access to the key of one job, so its command fails as it does when Redis is out of memory. */
+  async rejectable(): Promise<Partial<WaitingMessage>> {
+    const redis = new (this.#setting.load('ioredis') as IoRedis).Redis(this.url)
+    await redis.call('ACL', 'SETUSER', 'default', 'resetkeys', '~bull:sales:', '~bull:sales:[^z]*')
+    redis.disconnect()
+    return { id: 'z' }
+  }
 
   async consume(): Promise<readonly Received[]> {
     const { Queue } = this.#setting.load('bullmq') as BullMq

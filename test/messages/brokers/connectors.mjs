@@ -2,22 +2,34 @@
 import { toBullMq } from '../../../examples/messages/bullmq.mjs'
 import { toKafka } from '../../../examples/messages/kafka.mjs'
 import { toNats } from '../../../examples/messages/nats.mjs'
+import { toKafka as toKafkaWithPlatformatic } from '../../../examples/messages/platformatic-kafka.mjs'
 import { toRabbitMq } from '../../../examples/messages/rabbitmq.mjs'
 
+/** Each returns `publish`, and may pass a function that closes its client to `onClose`. */
 export const connectors = {
   rabbitmq: (load, url) => toRabbitMq(() => load('amqplib').connect(url)),
-  nats: async (load, url) => {
+  nats: async (load, url, onClose) => {
     const connection = await load('@nats-io/transport-node').connect({ servers: url, maxReconnectAttempts: -1 })
+    onClose?.(() => connection.close())
     return toNats(load('@nats-io/jetstream').jetstream(connection))
   },
-  bullmq: (load, url) => {
-    const { Queue } = load('bullmq')
-    return toBullMq(new Queue('sales', { connection: { url } }))
+  bullmq: (load, url, onClose) => {
+    const queue = new (load('bullmq').Queue)('sales', { connection: { url } })
+    onClose?.(() => queue.close())
+    return toBullMq(queue)
   },
-  kafka: async (load, url) => {
+  kafka: async (load, url, onClose) => {
     const { Kafka } = load('kafkajs')
     const producer = new Kafka({ brokers: [url], logLevel: 0 }).producer()
     await producer.connect()
+    onClose?.(() => producer.disconnect())
     return toKafka(producer)
+  },
+  platformatic: (load, url, onClose) => {
+    const { Producer, stringSerializers, compatibilityPartitioner } = load('@platformatic/kafka')
+    const options = { serializers: stringSerializers, partitioner: compatibilityPartitioner }
+    const producer = new Producer({ clientId: 'shop', bootstrapBrokers: [url], ...options })
+    onClose?.(() => producer.close())
+    return toKafkaWithPlatformatic(producer)
   },
 }

@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { freePorts } from '../../../src/localfleet/index.ts'
+import type { WaitingMessage } from '../../../src/messages/index.ts'
 import { until } from '../../support/waiting.support.ts'
 import type { Broker, BrokerSetting, Received } from './broker.support.ts'
 import { Server } from './server.support.ts'
@@ -62,6 +63,12 @@ export class Kafka implements Broker {
     return this.#administer(async (admin) => {
       await admin.createTopics({ waitForLeaders: true, topics: [{ topic: 'sales', numPartitions: 3 }] })
     })
+  }
+
+  async rejectable(): Promise<Partial<WaitingMessage>> {
+    const small = { topic: 'small', configEntries: [{ name: 'max.message.bytes', value: '1000' }] }
+    await this.#administer((admin) => admin.createTopics({ waitForLeaders: true, topics: [small] }))
+    return { topic: 'small', body: JSON.stringify('x'.repeat(2_000)) }
   }
 
   async consume(): Promise<readonly Received[]> {

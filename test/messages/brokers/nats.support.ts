@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { freePorts } from '../../../src/localfleet/index.ts'
+import type { WaitingMessage } from '../../../src/messages/index.ts'
 import type { Broker, BrokerSetting, Received } from './broker.support.ts'
 import { Server } from './server.support.ts'
 
@@ -26,7 +27,7 @@ interface StoredMessage {
 }
 
 /** Larger messages are refused, bytes. */
-export const LARGE = 10_000
+const LARGE = 10_000
 
 export class Nats implements Broker {
   url = ''
@@ -60,6 +61,10 @@ export class Nats implements Broker {
     return this.#use(async ({ streams }) => {
       await streams.add({ name: 'sales', subjects: ['sales'], max_msg_size: LARGE })
     })
+  }
+
+  async rejectable(): Promise<Partial<WaitingMessage>> {
+    return { body: JSON.stringify('x'.repeat(LARGE)) }
   }
 
   consume(): Promise<readonly Received[]> {

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../../src/localfleet/index.ts'
+import type { WaitingMessage } from '../../../src/messages/index.ts'
 import type { Broker, BrokerSetting, Received } from './broker.support.ts'
 import { Server } from './server.support.ts'
 
@@ -49,6 +50,12 @@ export class RabbitMq implements Broker {
     return this.#use(async (channel) => {
       await channel.assertQueue('sales', { durable: true })
     })
+  }
+
+  async rejectable(): Promise<Partial<WaitingMessage>> {
+    const full = { durable: true, arguments: { 'x-max-length': 0, 'x-overflow': 'reject-publish' } }
+    await this.#use((channel) => channel.assertQueue('full', full))
+    return { topic: 'full' }
   }
 
   consume(): Promise<readonly Received[]> {
