@@ -1,4 +1,4 @@
-import { parseTxid } from '../base/index.ts'
+import { type ClusterId, parseTxid } from '../base/index.ts'
 import type { Resource } from '../resources/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import type { Concordat } from './concordat.ts'
@@ -51,4 +51,9 @@ export async function uncommitted(
   databases: readonly Resource<unknown>[] = [],
 ): Promise<readonly string[]> {
   return concordat.uncommitted(parseTxid(txid), databases)
+}
+
+/** The id of the cluster that decides the transactions of `concordat`. @throws CoordinatorUnavailableError */
+export function clusterOf(concordat: Concordat): Promise<ClusterId> {
+  return concordat.cluster()
 }

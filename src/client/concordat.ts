@@ -250,6 +250,11 @@ export class Concordat {
     return uncommittedBy(reply, txid, [...(this.#coordinators.databases ?? []), ...databases])
   }
 
+  /** @internal See `clusterOf` in commit-order.ts. */
+  async cluster(): Promise<ClusterId> {
+    return this.#clusterId ?? this.#askClusterId(DEFAULTS.outcomeTimeoutMs, new AbortController().signal)
+  }
+
   async #askClusterId(timeoutMs: number, signal: AbortSignal): Promise<ClusterId> {
     this.#clusterId = await this.#coordinators.clusterId({ timeoutMs, signal })
     return this.#clusterId

@@ -5,7 +5,7 @@ export { type IsolationLevel, outside } from '../resources/index.ts'
 export { currentTransaction } from './ambient.ts'
 export type { AnswerHeaders } from './answer-headers.ts'
 export { ServiceBranch } from './branches/service-branch.ts'
-export { beforePrepare, commitLast, hasCommittedEverywhere, isJoined, uncommitted } from './commit-order.ts'
+export { beforePrepare, clusterOf, commitLast, hasCommittedEverywhere, isJoined, uncommitted } from './commit-order.ts'
 export {
   Concordat,
   type ConcordatSeams,

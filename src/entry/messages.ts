@@ -3,6 +3,7 @@ export {
   type Inbox,
   type InboxOptions,
   inbox,
+  type ListMessagesOptions,
   type Message,
   MessageTablesError,
   MessageValueError,

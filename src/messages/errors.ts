@@ -5,7 +5,7 @@ export class MessageValueError extends ConcordatError {
   readonly code = 'MESSAGE_VALUE'
 }
 
-/** The tables of the outbox or the inbox are missing, or of another version. Nothing was changed. */
+/** The tables of the outbox or the inbox are missing, of another version, or belong to another application. Nothing was changed. */
 export class MessageTablesError extends ConcordatError {
   readonly code = 'MESSAGE_TABLES'
 }

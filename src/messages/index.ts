@@ -1,5 +1,6 @@
 export { MessageTablesError, MessageValueError } from './errors.ts'
 export { Inbox, type InboxOptions, inbox } from './inbox.ts'
 export type { Message, WaitingMessage } from './message.ts'
-export { Outbox, type OutboxOptions, outbox } from './outbox.ts'
-export type { Publish } from './publisher.ts'
+export { type ListMessagesOptions, Outbox, outbox } from './outbox.ts'
+export type { OutboxOptions } from './outbox-options.ts'
+export type { Publish } from './publishing/delivery.ts'

@@ -38,7 +38,7 @@ export function toWaiting(id: string, message: Message): WaitingMessage {
   checkText('the topic of a message', topic, 100)
   if (key !== undefined) checkText('the key of a message', key, 200)
   for (const [name, header] of Object.entries(headers)) {
-    if (typeof header !== 'string') throw new MessageValueError(`the header ${name} of a message is not a text`)
+    if (typeof header !== 'string') throw new MessageValueError(`the header ${name} of a message is not a string`)
   }
   const body = toJson(value)
   const bytes = Buffer.byteLength(body) + Buffer.byteLength(JSON.stringify(headers))

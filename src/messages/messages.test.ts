@@ -14,9 +14,12 @@ import { Concordat, JoinedTransaction, JoinedWork } from '../client/index.ts'
 import { findMariadb, findMysql, LocalServers } from '../localdb/index.ts'
 import { mysql, postgres, type Resource } from '../resources/index.ts'
 import { nowOf } from '../tables/index.ts'
-import { sendIn } from '../tables/send.ts'
-import { inbox, type Outbox, type OutboxOptions, outbox, type WaitingMessage } from './index.ts'
-import { OutboxTable } from './outbox-table.ts'
+import { inbox, type Outbox, type OutboxOptions, outbox } from './index.ts'
+import { Broker, type MessagesWorld, type Words } from './messages.support.ts'
+import { mistakesContract } from './mistakes.contract.ts'
+import { otherBranchesContract } from './publishing/other-branches.contract.ts'
+import { OutboxTable } from './storage/outbox-table.ts'
+import { storageContract } from './storage/storage.contract.ts'
 
 const servers = new LocalServers()
 const directory = mkdtempSync(join(tmpdir(), 'cdt-messages-'))
@@ -26,15 +29,6 @@ afterAll(async () => {
   await servers.close()
   rmSync(directory, { recursive: true, force: true })
 })
-
-/** A database with a table of words, over one driver. */
-interface Words {
-  readonly resource: Resource<unknown>
-  add(word: string): Promise<unknown>
-  all(): Promise<string[]>
-  /** The number of rows in a table. */
-  count(table: string): Promise<number>
-}
 
 async function overPg(name: string): Promise<Words> {
   const pool = new pg.Pool({ connectionString: (await servers.startPostgres()).url() })
@@ -80,12 +74,20 @@ async function overMysql(name: string, uri: string): Promise<Words> {
   }
 }
 
+/** The default since MariaDB 11.6.2. Older servers ignore it. */
+const SNAPSHOT_ISOLATION = { 'loose-innodb-snapshot-isolation': 'ON' }
+
 const drivers = [
   { driver: 'pg', open: () => overPg('first') },
   ...(isLongRun ? [{ driver: 'postgres.js', open: () => overPostgresJs('second') }] : []),
   ...(findMariadb() === undefined
     ? []
-    : [{ driver: 'MariaDB', open: async () => overMysql('third', (await servers.startMariadb()).url()) }]),
+    : [
+        {
+          driver: 'MariaDB',
+          open: async () => overMysql('third', (await servers.startMariadb({ settings: SNAPSHOT_ISOLATION })).url()),
+        },
+      ]),
   ...(!isLongRun || findMysql() === undefined
     ? []
     : [{ driver: 'MySQL', open: async () => overMysql('fourth', (await servers.startMysql()).url()) }]),
@@ -96,27 +98,6 @@ beforeAll(async () => {
   other = await overPg('other')
   concordat = await Concordat.embedded({ dataDir: join(directory, 'log'), resources: [other.resource as never] })
 })
-
-/** A broker that keeps what it is given. */
-class Broker {
-  readonly messages: WaitingMessage[] = []
-  /** Called with each batch before it is taken. */
-  onBatch: (messages: readonly WaitingMessage[]) => Promise<unknown> | undefined = () => undefined
-
-  readonly publish = async (messages: readonly WaitingMessage[]): Promise<void> => {
-    await this.onBatch(messages)
-    this.messages.push(...messages)
-  }
-
-  bodies(topic: string): unknown[] {
-    return this.messages.filter((message) => message.topic === topic).map(({ body }) => JSON.parse(body))
-  }
-
-  async has(topic: string, count: number): Promise<unknown[]> {
-    await expect.poll(() => this.bodies(topic).length).toBeGreaterThanOrEqual(count)
-    return this.bodies(topic)
-  }
-}
 
 const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
 
@@ -138,6 +119,11 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     await events.start()
     return events
   }
+
+  const world = (): MessagesWorld => ({ concordat, words, other, started })
+  otherBranchesContract(driver, world)
+  storageContract(driver, world)
+  mistakesContract(world)
 
   test('sendAll stores a list in its order, all of it or none', async () => {
     const broker = new Broker()
@@ -225,30 +211,6 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     expect(found).toContain(`${driver} slow`)
   })
 
-  test('S17: with waitFor no message leaves while a branch that was prepared before it has not ended', async () => {
-    const broker = new Broker()
-    let looks = 0
-    const list = () => words.resource.inDoubt.list().finally(() => looks++)
-    const events = await started(broker, {
-      database: other.resource,
-      table: 'held',
-      waitFor: [{ inDoubt: { list } } as never],
-    })
-    // A branch as a dead application of any cluster leaves it.
-    const branch = await words.resource.begin({
-      cluster: 'another',
-      txid: await concordat.transaction((tx) => tx.txid),
-      branch: 1,
-    } as never)
-    await sendIn(words.resource.kind, branch.session)("INSERT INTO words VALUES ('in doubt')")
-    await branch.prepare()
-    await events.send({ topic: 'held', value: 1 })
-    await expect.poll(() => looks).toBeGreaterThan(3)
-    expect(broker.bodies('held')).toEqual([])
-    await branch.commit()
-    expect(await broker.has('held', 1)).toEqual([1])
-  })
-
   test('the tables can have a name and a schema of their own, and keys without messages are forgotten', async () => {
     const broker = new Broker()
     const schema = words.resource.kind === 'postgres' ? 'public' : 'app'
@@ -299,7 +261,7 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     expect(sent).toHaveLength(24)
   })
 
-  test('what the broker refuses is published again with the same id, and later messages wait behind it', async () => {
+  test('what the broker refuses is published again with the same id, and later messages with its key wait behind it', async () => {
     const broker = new Broker()
     let isDown = true
     const tried: string[] = []
@@ -308,9 +270,9 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
       if (isDown) throw new Error('the broker is down')
     }
     const events = await started(broker)
-    const id = await events.send({ topic: 'down', value: 1 })
+    const id = await events.send({ topic: 'down', key: 'ann', value: 1 })
     await expect.poll(() => tried.length).toBeGreaterThan(1)
-    await events.send({ topic: 'down', value: 2 })
+    await events.send({ topic: 'down', key: 'ann', value: 2 })
     expect((await events.list()).map(({ body }) => body)).toEqual(['1', '2'])
     isDown = false
     expect(await broker.has('down', 2)).toEqual([1, 2])
@@ -348,8 +310,8 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
       if (messages.some(({ body }) => body === '"bad"')) throw new Error('not this one')
     }
     const events = await started(broker)
-    const bad = await events.send({ topic: 'bad', value: 'bad' })
-    await events.send({ topic: 'bad', value: 'good' })
+    const bad = await events.send({ topic: 'bad', key: 'ann', value: 'bad' })
+    await events.send({ topic: 'bad', key: 'ann', value: 'good' })
     await expect.poll(async () => (await events.list()).length).toBe(2)
     expect(await events.delete(bad)).toBe(true)
     expect(await events.delete(bad)).toBe(false)
@@ -379,8 +341,8 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     await table.open(true)
     const hourMs = 3_600_000
     // To a process with longer leases the holder seems to have been silent for an hour.
-    const takes = (forMs: number): Promise<boolean> => table.lease(table.plainly, 'next', forMs)
-    expect(await table.lease(table.plainly, 'first', hourMs)).toBe(true)
+    const takes = (forMs: number): Promise<boolean> => table.meta.lease(table.plainly, 'next', forMs)
+    expect(await table.meta.lease(table.plainly, 'first', hourMs)).toBe(true)
     expect(await takes(2 * hourMs)).toBe(false)
     await table.plainly("UPDATE leased_meta SET publisher = 'of an older release'")
     expect(await takes(2 * hourMs)).toBe(false)
@@ -506,7 +468,7 @@ test('bad input is refused before anything is stored, with what to do', async ()
   expect(await refused({ topic: 'a', value: 'x'.repeat(300_000) })).toMatch(/at most 262144 are stored; send a key/)
   expect(await refused({ topic: 'a', payload: 1 })).toMatch(/no field payload/)
   expect(await refused('hello')).toMatch(/a message is an object with topic and value/)
-  expect(await refused({ topic: 'a', value: 1, headers: { n: 1 } })).toMatch(/header n of a message is not a text/)
+  expect(await refused({ topic: 'a', value: 1, headers: { n: 1 } })).toMatch(/header n of a message is not a string/)
   await expect(events.send({ topic: 'a', value: 1 })).rejects.toMatchObject({
     code: 'MESSAGE_TABLES',
     message: expect.stringContaining('or set the option create to true:\nCREATE TABLE'),

@@ -1,49 +1,24 @@
 import { randomUUID } from 'node:crypto'
 import { awake, type Clock, option, systemClock } from '../base/index.ts'
-import {
-  type Concordat,
-  commitLast,
-  consoleLogger,
-  currentTransaction,
-  InvalidOptionsError,
-  type Logger,
-} from '../client/index.ts'
-import { ambientTransaction, type Resource } from '../resources/index.ts'
-import { checkConcordat, databaseOption, tableOptions } from '../tables/index.ts'
-import { afterCommits } from './after-commits.ts'
+import { type Concordat, InvalidOptionsError } from '../client/index.ts'
+import { checkConcordat, type JoinOptions, type Send } from '../tables/index.ts'
 import { MessageValueError } from './errors.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
-import { OutboxTable } from './outbox-table.ts'
-import { type Publish, Publisher } from './publisher.ts'
+import { MissingPublisher } from './missing-publisher.ts'
+import { checkOutboxOptions, DEFAULT_TABLE, type OutboxOptions } from './outbox-options.ts'
+import { Ownership } from './ownership.ts'
+import { otherBranches } from './publishing/other-branches.ts'
+import { Publisher } from './publishing/publisher.ts'
+import { Sender } from './sender.ts'
+import { OutboxTable } from './storage/outbox-table.ts'
 
-export interface OutboxOptions {
-  /** The database that keeps messages until they are published, as `postgres()` or `mysql()` returns it. */
-  // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
-  readonly database: Resource<any>
-  /** Gives messages to your broker. Needed in processes that call `start()`. */
-  readonly publish?: Publish
-  /** The other databases of your transactions. No message leaves before they have committed, even after a crash, or while one is down. */
-  // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
-  readonly waitFor?: readonly Resource<any>[]
-  /** Create missing tables. Default false: create them in a migration (see `schema`). */
-  readonly create?: boolean
-  /** The name of the first table, with or without a schema. The others begin with it. Default `concordat_outbox`. */
-  readonly table?: string
-  /** Gets failures that are tried again. Default: warnings on stderr. */
-  readonly logger?: Logger
+export interface ListMessagesOptions {
+  /** Default 100, at most 1,000. */
+  readonly limit?: number
+  /** List the messages that are set aside, instead of those that wait. */
+  readonly setAside?: boolean
 }
 
-const databases = option.rule<readonly Resource<unknown>[]>(
-  'a list of databases, as postgres() or mysql() returns them',
-  (list) => Array.isArray(list) && list.every((each) => each?.inDoubt !== undefined),
-)
-const checkOptions = option.object({
-  database: databaseOption,
-  publish: option.optional(option.callback<Publish>()),
-  waitFor: option.withDefault(databases, []),
-  ...tableOptions('concordat_outbox'),
-  logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
-} satisfies option.ChecksOf<OutboxOptions>)
 const LISTED_MAX = 1_000
 
 /**
@@ -72,29 +47,47 @@ interface OutboxSeams {
 
 /** The messages of an application that wait for its broker. */
 export class Outbox {
-  readonly #database: Resource<unknown>
   readonly #table: OutboxTable
   readonly #create: boolean
   readonly #clock: Clock
   readonly #newId: () => string
+  readonly #sender: Sender
+  readonly #ownership: Ownership
+  readonly #missingPublisher: MissingPublisher
+  /** Watches the default table, where messages may be left from before the outbox had a name. */
+  readonly #leftBehind: MissingPublisher | undefined
   readonly #publisher: Publisher | undefined
 
   constructor(concordat: Concordat, options: OutboxOptions, seams: OutboxSeams = {}) {
     const { clock = systemClock, Table = OutboxTable, newId = randomUUID } = seams
-    const { database, create, table, publish, waitFor, logger } = checkOptions(options)
-    this.#database = database
+    const settings = checkOutboxOptions(options)
+    const { database, create, name, publish, waitFor, logger, isTableNamed } = settings
+    const table = new Table(concordat, database, settings.table)
+    table.allowCreate(create)
+    this.#table = table
     this.#create = create
     this.#clock = clock
     this.#newId = newId
-    this.#table = new Table(concordat, database, table)
-    if (publish === undefined) return
-    this.#publisher = new Publisher({
-      table: this.#table,
-      publish: afterCommits(waitFor, clock, publish),
-      clock,
-      logger,
-      id: newId(),
+    this.#ownership = new Ownership(table, settings)
+    this.#missingPublisher = new MissingPublisher({ table, name: settings.table, clock, logger })
+    if (isTableNamed) {
+      const unnamed = new Table(concordat, database, DEFAULT_TABLE)
+      this.#leftBehind = new MissingPublisher({ table: unnamed, name: DEFAULT_TABLE, clock, logger })
+    }
+    this.#sender = new Sender({
+      table,
+      database,
+      verify: name === undefined || isTableNamed ? undefined : (send) => this.#ownership.verify(send),
+      onInserted: () => this.#missingPublisher.watch(),
+      onCommitted: (completeTxid) => {
+        this.#missingPublisher.watch()
+        if (completeTxid !== undefined) this.#publisher?.complete(completeTxid)
+        this.#publisher?.look()
+      },
     })
+    if (publish === undefined) return
+    const branches = otherBranches(concordat, waitFor)
+    this.#publisher = new Publisher({ table, publish, branches, clock, logger, id: newId() })
   }
 
   /** Statements that create the tables, for a migration. */
@@ -103,15 +96,15 @@ export class Outbox {
   }
 
   /**
-   * Stores a message in the running transaction. It is published only if that commits, after the other databases (for crashes see
-   * `waitFor`). Outside of a transaction it is stored at once.
+   * Stores a message in the running transaction, or in the one of an ORM that `options.transaction` names. It is published only if that
+   * commits, and after all of its branches have. Outside of a transaction it is stored at once.
    *
    * @returns the message's id: your broker's consumers can tell by it that a message came twice
    * @throws MessageValueError, MessageTablesError
    */
-  async send(message: Message): Promise<string> {
+  async send(message: Message, options?: JoinOptions): Promise<string> {
     const row = toWaiting(this.#newId(), message)
-    await this.#store([row])
+    await this.#sender.store('send', [row], options)
     return row.id
   }
 
@@ -121,30 +114,12 @@ export class Outbox {
    * @returns their ids
    * @throws MessageValueError, MessageTablesError
    */
-  async sendAll(messages: readonly Message[]): Promise<string[]> {
+  async sendAll(messages: readonly Message[], options?: JoinOptions): Promise<string[]> {
     if (!Array.isArray(messages))
       throw new MessageValueError('sendAll() takes a list of messages; give a single one to send()')
     const rows = Array.from(messages, (message) => toWaiting(this.#newId(), message))
-    if (rows.length > 0) await this.#store(rows)
+    if (rows.length > 0) await this.#sender.store('sendAll', rows, options)
     return rows.map(({ id }) => id)
-  }
-
-  async #store(rows: readonly WaitingMessage[]): Promise<void> {
-    // Counted from here on: a transaction must not commit without a message because this call was not awaited.
-    const done = ambientTransaction()?.started(this.#database.name)
-    try {
-      await this.#table.open(this.#create)
-      const tx = currentTransaction()
-      if (tx === undefined) {
-        await this.#table.runOnce((send) => this.#table.add(send, rows))
-        this.#publisher?.look()
-      } else {
-        await this.#table.add(this.#table.plainly, rows)
-        commitLast(tx, this.#database, () => this.#publisher?.look())
-      }
-    } finally {
-      done?.()
-    }
   }
 
   /**
@@ -157,30 +132,60 @@ export class Outbox {
     if (this.#publisher === undefined)
       throw new InvalidOptionsError('publish', 'set in a process that starts', undefined)
     await this.#table.open(this.#create)
+    await this.#ownership.claim()
+    this.#missingPublisher.stop()
+    this.#leftBehind?.watch()
     this.#publisher.start()
   }
 
-  /** The messages that wait to be published, the oldest first, at most `limit` (100). */
-  async list({ limit = 100 }: { readonly limit?: number } = {}): Promise<readonly WaitingMessage[]> {
+  /** The messages that wait to be published, or those that are set aside. The oldest first. */
+  async list({ limit = 100, setAside = false }: ListMessagesOptions = {}): Promise<readonly WaitingMessage[]> {
+    const isSetAside = option.flag(setAside, 'setAside')
     await this.#table.open(this.#create)
     const most = Math.max(1, Math.min(LISTED_MAX, Math.floor(limit)))
-    const rows = await this.#table.run((send) => this.#table.waiting(send, most))
+    const rows = await this.#table.runPlain((send) => this.#table.waiting(send, { limit: most, isSetAside }))
     return rows.map(({ message }) => message)
   }
 
-  /** Deletes a message that its broker will never take, so that those behind it can leave. @returns false when there is none with this id */
-  async delete(id: string): Promise<boolean> {
+  /**
+   * Keeps a message in the table, but does not publish it until `putBack`. Later messages with its key then leave before it.
+   *
+   * @returns false when there is none with this id
+   */
+  setAside(id: string): Promise<boolean> {
+    return this.#change(id, (send) => this.#table.marks.setAside(send, id).then(() => true))
+  }
+
+  /**
+   * Lets a message that was set aside leave: before those of its key that still wait, but after those that have left meanwhile.
+   *
+   * @returns false when no message with this id is set aside
+   */
+  putBack(id: string): Promise<boolean> {
+    return this.#change(id, (send) => this.#table.marks.putBack(send, id))
+  }
+
+  /** Deletes a message for good, whether it waits or is set aside. @returns false when there is none with this id */
+  delete(id: string): Promise<boolean> {
+    return this.#change(id, async (send, number) => (await this.#table.remove(send, [number])) === 1)
+  }
+
+  async #change(id: string, change: (send: Send, number: number) => Promise<boolean>): Promise<boolean> {
     checkText('the id of a message', id, 100)
     await this.#table.open(this.#create)
-    const number = await this.#table.run((send) => this.#table.numberOf(send, id))
+    // Outside of a transaction, where InnoDB locks no rows at any isolation level.
+    const number = await this.#table.runPlain((send) => this.#table.numberOf(send, id))
     if (number === undefined) return false
-    const isDeleted = (await this.#table.runOnce((send) => this.#table.remove(send, [number]))) === 1
-    this.#publisher?.look()
-    return isDeleted
+    const isChanged = await this.#table.runOnce((send) => change(send, number))
+    this.#publisher?.refresh()
+    return isChanged
   }
 
   /** Lets the batch under way end. Another process goes on at once. Call it before `concordat.close()`. */
   async close(): Promise<void> {
+    this.#missingPublisher.stop()
+    this.#leftBehind?.stop()
+    this.#ownership.release()
     const publisher = this.#publisher
     if (publisher !== undefined) await awake(this.#clock, () => publisher.close())
   }

@@ -1,10 +1,13 @@
-import { currentTransaction } from '../../client/index.ts'
+import { currentTransaction, type Transaction } from '../../client/index.ts'
 import type { SimSession } from '../../sim/databases/index.ts'
 import { MISSED_MS, type Send } from '../../tables/index.ts'
 import type { SimApplication } from '../../tables/simulated-world.support.ts'
 import { InboxTable } from '../inbox.ts'
 import type { WaitingMessage } from '../message.ts'
-import { OutboxTable } from '../outbox-table.ts'
+import { MessageMarks } from '../storage/message-marks.ts'
+import { OutboxMeta } from '../storage/outbox-meta.ts'
+import { OutboxTable } from '../storage/outbox-table.ts'
+import type { Selection, WaitingRow } from '../storage/rows.ts'
 
 /** The tables of outbox and inbox in a simulated database, which knows no SQL. Each method does to rows what its statement does. */
 export function simTables({ concordat, resources }: SimApplication, nowMs: () => number, nextNumber: () => number) {
@@ -13,10 +16,79 @@ export function simTables({ concordat, resources }: SimApplication, nowMs: () =>
     return tx === undefined ? concordat.transaction(() => plainly(work)) : work(await tx.enlist(resources[0]))
   }
 
+  type SimSend = Send & { readonly session: SimSession }
+
+  class SimMarks extends MessageMarks {
+    override async addTxid(send: Send, ids: readonly string[], txid: string) {
+      for (const id of ids) await (send as SimSend).session.insert('key', { key: `txid ${id}`, txid })
+    }
+
+    override removeTxids(_: Send, marked: readonly { readonly id: string }[]) {
+      return plainly(async (session) => {
+        for (const { id } of marked) await session.put('key', `txid ${id}`, undefined)
+      })
+    }
+
+    override setAside(_: Send, id: string) {
+      return plainly((session) => session.put('key', `aside ${id}`, { key: `aside ${id}` }))
+    }
+
+    override putBack(_: Send, id: string) {
+      return plainly(async (session) => {
+        const wasSetAside = (await session.lock('key', `aside ${id}`)) !== undefined
+        await session.put('key', `aside ${id}`, undefined)
+        return wasSetAside
+      })
+    }
+  }
+
+  class SimMeta extends OutboxMeta {
+    /** All simulated processes are one application. */
+    override async read(): Promise<undefined> {}
+    override async claim(_: Send, __: string, value: string): Promise<string> {
+      return value
+    }
+
+    /** The worst case: each session seems to have ended, so living publishers are replaced too. */
+    override lease(_: Send, publisher: string) {
+      return plainly(async (session) => {
+        const row = await session.lock('lease', 1)
+        const isFree = row === undefined || row.publisher === publisher || Number(row.seenMs) < nowMs() - MISSED_MS
+        if (isFree) await session.put('lease', 1, { key: 1, publisher, seenMs: nowMs() })
+        return isFree
+      })
+    }
+  }
+
+  const select = ({ limit, numbers, except = [], isSetAside = false }: Selection): Promise<readonly WaitingRow[]> =>
+    plainly(async (session) => {
+      const stored = await session.scan('outbox')
+      const marks = new Map((await session.scan('key')).map(({ key, txid }) => [key, txid as string | undefined]))
+      const hidden = new Set(except.map(({ number, key = number }) => key))
+      return stored
+        .map((row) => {
+          const message = JSON.parse(String(row.message)) as WaitingMessage
+          const { id, topic, key } = message
+          return { number: Number(row.key), topic, key, message, txid: marks.get(`txid ${id}`), isLegacy: false }
+        })
+        .filter(({ number, key = number }) => (numbers?.includes(number) ?? true) && !hidden.has(key))
+        .filter(({ message }) => marks.has(`aside ${message.id}`) === isSetAside)
+        .sort((a, b) => a.number - b.number)
+        .slice(0, limit)
+    })
+
   class SimOutbox extends OutboxTable {
+    override readonly marks = new SimMarks('postgres', 'key')
+    override readonly meta = new SimMeta('postgres', 'lease', async () => true)
+
     override async open(): Promise<void> {}
+    override async removeOrphanedMarks(): Promise<void> {}
     override async removeKeys(): Promise<boolean> {
       return false
+    }
+
+    override async sendIn(tx: Transaction): Promise<SimSend> {
+      return Object.assign(await super.sendIn(tx), { session: await tx.enlist(resources[0]) })
     }
 
     override add(_: Send, messages: readonly WaitingMessage[]) {
@@ -28,27 +100,23 @@ export function simTables({ concordat, resources }: SimApplication, nowMs: () =>
       })
     }
 
-    override async waiting(_: Send, limit: number) {
-      return (await plainly((session) => session.scan('outbox')))
-        .map(({ key, message }) => ({ number: Number(key), message: JSON.parse(String(message)) as WaitingMessage }))
-        .sort((a, b) => a.number - b.number)
-        .slice(0, limit)
+    override heads(_: Send, selection: Selection) {
+      return select(selection)
+    }
+
+    override waiting(_: Send, selection: Selection) {
+      return select(selection)
+    }
+
+    override async numberOf(_: Send, id: string) {
+      const stored = await plainly((session) => session.scan('outbox'))
+      return stored.find(({ message }) => JSON.parse(String(message)).id === id)?.key as number | undefined
     }
 
     override remove(_: Send, numbers: readonly number[]) {
       return plainly(async (session) => {
         for (const number of numbers) await session.put('outbox', number, undefined)
         return numbers.length
-      })
-    }
-
-    /** The worst case: each session seems to have ended, so living publishers are replaced too. */
-    override lease(_: Send, publisher: string) {
-      return plainly(async (session) => {
-        const row = await session.lock('lease', 1)
-        const isFree = row === undefined || row.publisher === publisher || Number(row.seenMs) < nowMs() - MISSED_MS
-        if (isFree) await session.put('lease', 1, { key: 1, publisher, seenMs: nowMs() })
-        return isFree
       })
     }
   }

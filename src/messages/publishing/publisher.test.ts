@@ -1,47 +1,38 @@
 import { expect, test, vi } from 'vitest'
-import { deferred, silentLogger } from '../base/index.ts'
-import { settle, VirtualClock } from '../base/testing/virtual-clock.ts'
-import { BEAT_MS } from '../tables/index.ts'
-import { OutboxTable } from './outbox-table.ts'
+import { deferred, silentLogger } from '../../base/index.ts'
+import { settle, VirtualClock } from '../../base/testing/virtual-clock.ts'
+import { BEAT_MS } from '../../tables/index.ts'
+import { OutboxTable } from '../storage/outbox-table.ts'
+import { otherBranches } from './other-branches.ts'
 import { Publisher } from './publisher.ts'
-
-/** A publisher with one waiting message, which the broker confirms when the test says so. */
-function publishing() {
-  const clock = new VirtualClock()
-  const confirmed = deferred()
-  const table = {
-    sendInTime: () => {},
-    waiting: async () => [{ number: 1, message: {} }],
-    remove: async () => 1,
-    lease: vi.fn(async () => true),
-    leave: vi.fn(async () => {}),
-  }
-  const parts = { table: table as never, publish: () => confirmed.promise, clock, logger: silentLogger, id: 'one' }
-  return { clock, confirmed, table, publisher: new Publisher(parts) }
-}
+import { Publishing } from './publishing.support.ts'
 
 test('a start that ends after close() leaves no timer', async () => {
-  const { clock, publisher } = publishing()
+  const { clock, publisher } = new Publishing()
   await publisher.close()
   publisher.start()
   expect(clock.timers).toBe(0)
 })
 
 test('each close() waits for the batch, and no renewal takes the lease again afterwards', async () => {
-  const { clock, confirmed, table, publisher } = publishing()
+  const publishing = new Publishing()
+  const { clock, meta, publisher } = publishing
+  const confirmed = deferred()
+  publishing.broker = () => confirmed.promise
+  publishing.store({})
   publisher.start()
   await settle()
   const renewed = deferred<boolean>()
-  table.lease.mockReturnValueOnce(renewed.promise)
+  meta.lease.mockReturnValueOnce(renewed.promise)
   await clock.advance(BEAT_MS)
   const closed = vi.fn()
   const closing = [publisher.close().then(closed), publisher.close().then(closed)]
   confirmed.resolve()
   await settle()
-  expect([closed.mock.calls.length, table.leave.mock.calls.length]).toEqual([0, 0])
+  expect([closed.mock.calls.length, meta.leave.mock.calls.length]).toEqual([0, 0])
   renewed.resolve(true)
   await Promise.all(closing)
-  expect(table.leave).toHaveBeenCalledOnce()
+  expect(meta.leave).toHaveBeenCalledOnce()
 })
 
 test('a statement without an answer stops the publisher for 30 s, and takes only one session of the pool', async () => {
@@ -52,7 +43,8 @@ test('a statement without an answer stops the publisher for 30 s, and takes only
   const branch = { query: vi.fn(async () => empty) }
   const concordat = { transaction: (_: object, work: (tx: object) => unknown) => work({ enlist: async () => branch }) }
   const table = new OutboxTable(concordat as never, { kind: 'postgres', pool } as never, 'outbox')
-  const publisher = new Publisher({ table, publish: async () => {}, clock, logger: silentLogger, id: 'one' })
+  const branches = otherBranches(concordat as never, [])
+  const publisher = new Publisher({ table, publish: async () => {}, branches, clock, logger: silentLogger, id: 'one' })
   publisher.start()
   await clock.advance(29_000)
   expect(branch.query).not.toHaveBeenCalled()

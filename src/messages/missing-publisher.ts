@@ -1,0 +1,68 @@
+import type { Clock, Timer } from '../base/index.ts'
+import type { Logger } from '../client/index.ts'
+import type { OutboxTable } from './storage/outbox-table.ts'
+
+export interface MissingPublisherParts {
+  readonly table: OutboxTable
+  /** The table's name, for the warning. */
+  readonly name: string
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+/** A publisher looks for messages several times between two checks. */
+const CHECK_MS = 2_000
+/** A publisher whose broker is down takes the lease at least every 30 s. */
+const SILENT_MS = 45_000
+/** Limits the load on the database, and repeated warnings. */
+const REST_MS = 60_000
+
+/** In a process that sends but does not publish: warns if a message stays in the table and no other process publishes either. */
+export class MissingPublisher {
+  readonly #parts: MissingPublisherParts
+  #timer: Timer | undefined
+  #restsUntilMs = 0
+  #isStopped = false
+
+  constructor(parts: MissingPublisherParts) {
+    this.#parts = parts
+  }
+
+  /** Called when a message was stored, and when its transaction has committed. */
+  watch(): void {
+    if (this.#timer === undefined) this.#schedule(undefined)
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
+  }
+
+  /** @param oldest the number of the oldest message at the previous check */
+  #schedule(oldest: number | undefined): void {
+    if (this.#isStopped) return
+    const { clock } = this.#parts
+    this.#timer = clock.after(Math.max(CHECK_MS, this.#restsUntilMs - clock.monotonicMs()), async () => {
+      // The application may have closed its pool. Other errors of the database show in its own calls.
+      const waiting = await this.#check(oldest).catch(() => undefined)
+      this.#timer = undefined
+      if (waiting !== undefined) this.#schedule(waiting)
+    })
+  }
+
+  /** @returns the number of the oldest message, if it must be checked again */
+  async #check(previous: number | undefined): Promise<number | undefined> {
+    const { table, name, clock, logger } = this.#parts
+    const send = table.sendInTime(clock)
+    const [oldest] = await table.heads(send, { limit: 1 })
+    if (oldest === undefined) return undefined
+    const hasPublisher = await table.meta.hasPublisher(send, SILENT_MS)
+    if (!hasPublisher && oldest.number !== previous) return oldest.number
+    this.#restsUntilMs = clock.monotonicMs() + REST_MS
+    if (hasPublisher) return oldest.number
+    const remedy = 'call start() of an outbox with the option publish, in this process or in another one'
+    if (!this.#isStopped)
+      logger.warn({ table: name }, `messages wait in ${name}, but no process publishes them; ${remedy}`)
+    return undefined
+  }
+}

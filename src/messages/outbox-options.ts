@@ -1,0 +1,62 @@
+import { option } from '../base/index.ts'
+import { consoleLogger, type Logger } from '../client/index.ts'
+import type { Resource } from '../resources/index.ts'
+import { databaseOption, tableOptions } from '../tables/index.ts'
+import type { Publish } from './publishing/delivery.ts'
+
+export interface OutboxOptions {
+  /** The database that keeps messages until they are published, as `postgres()` or `mysql()` returns it. */
+  // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
+  readonly database: Resource<any>
+  /** Gives messages to your broker. Needed in processes that call `start()`. */
+  readonly publish?: Publish
+  /**
+   * The application that owns the outbox. Set it if applications share a database: each name has its own tables,
+   * `concordat_<name>_outbox`. Up to 30 lowercase letters, digits, `_` and `-`.
+   */
+  readonly name?: string
+  /**
+   * Other databases of your transactions. Needed only where the coordinators can't tell whether these have committed: for messages that
+   * 0.3.0 stored, with coordinators of 0.3.0, and if processes with separate logs share the outbox.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
+  readonly waitFor?: readonly Resource<any>[]
+  /** Create missing tables. Default false: create them in a migration (see `schema`). */
+  readonly create?: boolean
+  /** The name of the first table, with or without a schema. The others begin with it. Default without `name`: `concordat_outbox`. */
+  readonly table?: string
+  /** Gets failures that are tried again. Default: warnings on stderr. */
+  readonly logger?: Logger
+}
+
+export const DEFAULT_TABLE = 'concordat_outbox'
+
+const checks = {
+  database: databaseOption,
+  publish: option.optional(option.callback<Publish>()),
+  name: option.optional(
+    option.text('at most 30 lowercase letters, digits, _ and -', (name) => /^[a-z0-9_-]{1,30}$/.test(name)),
+  ),
+  waitFor: option.withDefault(
+    option.rule<readonly Resource<unknown>[]>(
+      'a list of databases, as postgres() or mysql() returns them',
+      (list) => Array.isArray(list) && list.every((each) => each?.inDoubt !== undefined),
+    ),
+    [],
+  ),
+  ...tableOptions(DEFAULT_TABLE),
+  logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
+} satisfies option.ChecksOf<OutboxOptions>
+
+export type OutboxSettings = option.Checked<typeof checks> & {
+  /** Whether `table` was derived from `name`. */
+  readonly isTableNamed: boolean
+}
+
+/** @throws InvalidOptionsError */
+export function checkOutboxOptions(options: OutboxOptions): OutboxSettings {
+  const checked = option.object(checks)(options)
+  const { name } = checked
+  if (name === undefined || options.table !== undefined) return { ...checked, isTableNamed: false }
+  return { ...checked, table: `concordat_${name.replaceAll('-', '_')}_outbox`, isTableNamed: true }
+}

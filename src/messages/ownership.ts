@@ -1,0 +1,75 @@
+import type { Send } from '../tables/index.ts'
+import { MessageTablesError } from './errors.ts'
+import type { OutboxSettings } from './outbox-options.ts'
+import { formatProgram, isOtherApplication, parseProgram, thisProgram } from './program.ts'
+import type { OutboxTable } from './storage/outbox-table.ts'
+
+const REMEDY =
+  "Give each application's outbox its own name. If this is one application, set the same name and table in all of its processes"
+
+/** The outboxes without a name that have started in this process, by database. */
+const started = new WeakMap<object, Set<OutboxSettings>>()
+
+/**
+ * A publisher gives every message in its table to its own broker, whoever sent it. So a table must belong to one application. A name
+ * enforces that. Without one, a publisher warns if it seems to be another application than the one that started before.
+ */
+export class Ownership {
+  readonly #table: OutboxTable
+  readonly #settings: OutboxSettings
+
+  constructor(table: OutboxTable, settings: OutboxSettings) {
+    this.#table = table
+    this.#settings = settings
+  }
+
+  /** Called before publishing. @throws MessageTablesError if the tables belong to an outbox with another name */
+  async claim(): Promise<void> {
+    const { table, name, logger } = this.#settings
+    if (name !== undefined)
+      return this.#refuseOther(await this.#table.runPlain((send) => this.#table.meta.claim(send, 'owner', name)))
+    // Publishing does not need the privilege to insert into that table, so a failure must not prevent it.
+    const other =
+      this.#otherInProcess() ?? (await this.#table.runPlain((send) => this.#otherInTable(send)).catch(() => undefined))
+    if (other === undefined) return
+    logger.warn({ table }, `${table} is also used by ${other}, and each publishes the messages of both. ${REMEDY}`)
+  }
+
+  /** Called before sending. @throws MessageTablesError if the tables belong to an outbox with another name */
+  async verify(send: Send): Promise<void> {
+    this.#refuseOther(await this.#table.meta.read(send, 'owner'))
+  }
+
+  release(): void {
+    started.get(this.#settings.database)?.delete(this.#settings)
+  }
+
+  #refuseOther(owner: string | undefined): void {
+    const { table, name } = this.#settings
+    if (owner === undefined || owner === name) return
+    throw new MessageTablesError(
+      `${table} belongs to the outbox named "${owner}", so "${name}" can't use it; give each name its own table`,
+    )
+  }
+
+  #otherInProcess(): string | undefined {
+    const { database, table, publish } = this.#settings
+    const others = started.get(database) ?? new Set()
+    started.set(database, others.add(this.#settings))
+    const isShared = [...others].some((other) => other.table === table && other.publish !== publish)
+    return isShared ? 'another outbox of this process with a different publish function' : undefined
+  }
+
+  async #otherInTable(send: Send): Promise<string | undefined> {
+    const { meta } = this.#table
+    const owner = await meta.read(send, 'owner')
+    if (owner !== undefined) return `the outbox named "${owner}"`
+    const own = formatProgram(thisProgram(this.#settings.publish))
+    const last = await meta.claim(send, 'program', own)
+    if (last === own) return undefined
+    await meta.replace(send, 'program', own)
+    const other = parseProgram(last)
+    if (!isOtherApplication(other, parseProgram(own))) return undefined
+    return `${other.script} of the package "${other.packageName}"`
+  }
+}

@@ -1,0 +1,109 @@
+import type { Send } from '../../tables/index.ts'
+import type { OutboxTable } from '../storage/outbox-table.ts'
+import type { RowHead, WaitingRow } from '../storage/rows.ts'
+import type { CommitGate } from './commit-gate.ts'
+import type { Retries } from './retries.ts'
+
+/** Each read names all held messages. When there are this many, the whole outbox waits. */
+const HELD_MAX = 5_000
+/** How many rows `probe` looks at. */
+const PROBED_MAX = 5_000
+
+export interface BacklogParts {
+  readonly table: OutboxTable
+  readonly send: Send
+  readonly gate: CommitGate
+  readonly retries: Retries
+}
+
+/** Chooses the messages that may leave. A message is held by the gate or until its retry, and it holds back later ones with its key. */
+export class Backlog {
+  readonly #parts: BacklogParts
+
+  constructor(parts: BacklogParts) {
+    this.#parts = parts
+  }
+
+  /** Whether a message waits that is not known to be held. */
+  async hasNew(): Promise<boolean> {
+    const { table, send } = this.#parts
+    return (await table.heads(send, { limit: 1, except: this.#held })).length > 0
+  }
+
+  /** The oldest messages that may leave. */
+  async next(limit: number): Promise<readonly WaitingRow[]> {
+    const { table, send } = this.#parts
+    for (let except = this.#held; except.length < HELD_MAX; except = this.#held) {
+      const rows = await table.waiting(send, { limit, except })
+      const ready = await this.#ready(rows)
+      if (ready.length > 0 || rows.length < limit) return ready
+    }
+    return []
+  }
+
+  /** One message that shows whether the broker is up: if possible, to a topic in which nothing has failed. */
+  async probe(): Promise<readonly WaitingRow[]> {
+    const { table, send, retries } = this.#parts
+    const failing = new Set(retries.rows.map(({ topic }) => topic))
+    const heads = await table.heads(send, { limit: PROBED_MAX, except: this.#held })
+    if (heads.length === 0) return []
+    const chosen = firstOfEachKey(heads).find(({ topic }) => !failing.has(topic))
+    const ready = chosen === undefined ? [] : await this.#ready(await this.reread(chosen))
+    return ready.length > 0 ? ready : this.next(1)
+  }
+
+  /** Empty if the message no longer waits. */
+  reread({ number }: RowHead): Promise<readonly WaitingRow[]> {
+    const { table, send } = this.#parts
+    return table.waiting(send, { limit: 1, numbers: [number] })
+  }
+
+  /** Deletes messages that the broker has confirmed. */
+  async remove(rows: readonly WaitingRow[]): Promise<void> {
+    const { table, send } = this.#parts
+    const numbers = rows.map(({ number }) => number)
+    await table.remove(send, numbers)
+    this.forget(numbers)
+    await table.marks.removeTxids(
+      send,
+      rows.flatMap(({ message: { id }, txid }) => (txid === undefined ? [] : { id, txid })),
+    )
+  }
+
+  /** Releases the keys of held messages that were deleted, set aside, or published by another process. */
+  async forgetMissing(): Promise<void> {
+    const { table, send, gate, retries } = this.#parts
+    const numbers = [...gate.numbers, ...retries.rows.map(({ number }) => number)]
+    if (numbers.length === 0) return
+    const present = new Set((await table.heads(send, { limit: numbers.length, numbers })).map(({ number }) => number))
+    this.forget(numbers.filter((number) => !present.has(number)))
+  }
+
+  forget(numbers: readonly number[]): void {
+    this.#parts.gate.forget(numbers)
+    this.#parts.retries.forget(numbers)
+  }
+
+  get #held(): readonly RowHead[] {
+    return [...this.#parts.gate.held, ...this.#parts.retries.rows]
+  }
+
+  /** @param rows for each key, its oldest messages without a gap */
+  async #ready(rows: readonly WaitingRow[]): Promise<readonly WaitingRow[]> {
+    const { gate } = this.#parts
+    await gate.admit(rows)
+    // A held row hides its whole key from later reads. So only the first of a key is held: it must not hide an earlier one.
+    for (const row of firstOfEachKey(rows)) gate.hold(row)
+    const blocked = new Set<string | number>()
+    return rows.filter(({ number, key = number }) => {
+      if (!gate.isOpen(number)) blocked.add(key)
+      return !blocked.has(key)
+    })
+  }
+}
+
+/** A message without a key counts as the first of its own. */
+function firstOfEachKey<Row extends RowHead>(rows: readonly Row[]): readonly Row[] {
+  const seen = new Set<string | number>()
+  return rows.filter(({ number, key = number }) => !seen.has(key) && seen.add(key))
+}

@@ -1,0 +1,44 @@
+import type { WaitingRow } from '../storage/rows.ts'
+
+const MESSAGES_MAX = 200
+/** Half of what Kafka and NATS accept by default. */
+const BYTES_MAX = 512 * 1024
+/** After a failure, this many batches must succeed before the size grows. Otherwise every second one would exceed a broker's limit. */
+const SUCCESSES_BEFORE_GROWTH = 4
+
+/** How many messages the next batch may have. It halves after a failure, and doubles after successes. */
+export class BatchSize {
+  #limit = MESSAGES_MAX
+  #successesToGrow = 0
+
+  get limit(): number {
+    return this.#limit
+  }
+
+  /** The first rows that fit into a batch, at least one. */
+  cut(rows: readonly WaitingRow[]): readonly WaitingRow[] {
+    let bytes = 0
+    const excess = rows.findIndex((row, index) => {
+      bytes += bytesOf(row)
+      return index > 0 && bytes > BYTES_MAX
+    })
+    if (excess === -1) return rows
+    // Rows that don't fit were read in vain.
+    this.#limit = excess
+    return rows.slice(0, excess)
+  }
+
+  succeeded(): void {
+    if (this.#successesToGrow > 0) this.#successesToGrow -= 1
+    if (this.#successesToGrow === 0) this.#limit = Math.min(MESSAGES_MAX, this.#limit * 2)
+  }
+
+  failed(messages: number): void {
+    this.#limit = Math.ceil(messages / 2)
+    this.#successesToGrow = SUCCESSES_BEFORE_GROWTH
+  }
+}
+
+function bytesOf({ message: { id, topic, key = '', body, headers } }: WaitingRow): number {
+  return Buffer.byteLength(body) + Buffer.byteLength(id + topic + key + JSON.stringify(headers))
+}

@@ -1,0 +1,169 @@
+import { type Clock, type Deferred, deferred, sleep, toError, waitAtMost } from '../../base/index.ts'
+import type { Logger } from '../../client/index.ts'
+import type { RowHead, WaitingRow } from '../storage/rows.ts'
+import type { OtherBranches, Uncommitted } from './other-branches.ts'
+
+export interface CommitGateParts {
+  readonly branches: OtherBranches
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Called when a held message may leave. */
+  readonly onOpen: () => void
+}
+
+/** How long a batch waits for its transactions, before it leaves without their messages. Acknowledgements are gathered for 25 ms. */
+const PATIENCE_MS = 100
+const POLL_MS_MIN = 10
+const POLL_MS_MAX = 1_000
+const WARN_AFTER_MS = 8_000
+const WARN_EVERY_MS = 60_000
+/** Questions in flight. Each may need a connection of the application's pools. */
+const LANES = 8
+/** Transactions that are remembered as complete. */
+const COMPLETE_MAX = 10_000
+
+/** The messages of one transaction, or the legacy messages of one read. */
+interface Wait {
+  readonly txid: string | undefined
+  readonly numbers: Set<number>
+  readonly ended: Deferred<void>
+  isOver: boolean
+}
+
+/** Keeps each message back until every branch of its transaction has committed. It asks in the background, so other messages can leave. */
+export class CommitGate {
+  readonly #parts: CommitGateParts
+  readonly #byNumber = new Map<number, Wait>()
+  readonly #byTxid = new Map<string, Wait>()
+  readonly #held = new Map<number, RowHead>()
+  readonly #complete = new Set<string>()
+  readonly #lanes: Promise<unknown>[] = Array.from({ length: LANES }, () => Promise.resolve())
+  #warnedMs = Number.NEGATIVE_INFINITY
+  #isClosed = false
+
+  constructor(parts: CommitGateParts) {
+    this.#parts = parts
+  }
+
+  /** The rows given to `hold`, while they wait. */
+  get held(): readonly RowHead[] {
+    return [...this.#held.values()]
+  }
+
+  /** The numbers of all rows that the gate remembers. */
+  get numbers(): readonly number[] {
+    return [...this.#byNumber.keys()]
+  }
+
+  /** Begins to ask about rows that were just read, and waits briefly for the answers. */
+  async admit(rows: readonly WaitingRow[]): Promise<void> {
+    const unknown = rows.filter(({ number }) => !this.#byNumber.has(number))
+    const begun = [...this.#beginLegacy(unknown), ...unknown.flatMap((row) => this.#beginTxid(row))]
+    if (begun.length === 0) return
+    await waitAtMost(this.#parts.clock, PATIENCE_MS, Promise.all(begun.map(({ ended }) => ended.promise)))
+  }
+
+  /** Whether an admitted row may leave. */
+  isOpen(number: number): boolean {
+    return this.#byNumber.get(number)?.isOver ?? true
+  }
+
+  /** Adds an admitted row to `held`, unless it may leave. */
+  hold({ number, topic, key }: RowHead): void {
+    if (!this.isOpen(number)) this.#held.set(number, { number, topic, key })
+  }
+
+  /** Notes that every branch of a transaction has committed. */
+  complete(txid: string): void {
+    this.#complete.add(txid)
+    if (this.#complete.size > COMPLETE_MAX) this.#complete.delete(this.#complete.values().next().value!)
+    const wait = this.#byTxid.get(txid)
+    if (wait !== undefined) this.#end(wait)
+  }
+
+  /** For rows that no longer wait in the table. */
+  forget(numbers: readonly number[]): void {
+    for (const number of numbers) {
+      const wait = this.#byNumber.get(number)
+      this.#byNumber.delete(number)
+      this.#held.delete(number)
+      wait?.numbers.delete(number)
+      if (wait?.numbers.size === 0) this.#end(wait)
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+  }
+
+  #beginLegacy(rows: readonly WaitingRow[]): readonly Wait[] {
+    const legacy = rows.filter(({ isLegacy }) => isLegacy)
+    const ask = legacy.length > 0 ? this.#parts.branches.ofLegacy() : undefined
+    if (ask === undefined) return []
+    const wait = this.#begin(undefined, ask)
+    for (const { number } of legacy) this.#add(wait, number)
+    return [wait]
+  }
+
+  #beginTxid({ number, txid }: WaitingRow): readonly Wait[] {
+    if (txid === undefined || this.#complete.has(txid)) return []
+    const known = this.#byTxid.get(txid)
+    const wait = known ?? this.#begin(txid, this.#parts.branches.of(txid))
+    this.#byTxid.set(txid, wait)
+    this.#add(wait, number)
+    return known === undefined ? [wait] : []
+  }
+
+  #add(wait: Wait, number: number): void {
+    wait.numbers.add(number)
+    this.#byNumber.set(number, wait)
+  }
+
+  #begin(txid: string | undefined, ask: Uncommitted): Wait {
+    const wait = { txid, numbers: new Set<number>(), ended: deferred(), isOver: false }
+    void this.#poll(wait, ask)
+    return wait
+  }
+
+  async #poll(wait: Wait, ask: Uncommitted): Promise<void> {
+    const { clock } = this.#parts
+    const startMs = clock.monotonicMs()
+    const isWanted = (): boolean => !wait.isOver && !this.#isClosed
+    for (let pauseMs = POLL_MS_MIN; isWanted(); pauseMs = Math.min(POLL_MS_MAX, pauseMs * 2)) {
+      const answer = await this.#inLane(async () => (isWanted() ? ask().catch(toError) : undefined))
+      if (answer === undefined) return
+      if (!(answer instanceof Error) && answer.length === 0)
+        return wait.txid === undefined ? this.#end(wait) : this.complete(wait.txid)
+      if (isWanted() && clock.monotonicMs() - startMs > WARN_AFTER_MS) this.#warn(wait, answer)
+      await sleep(clock, pauseMs)
+    }
+  }
+
+  #inLane<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#lanes.shift()!.then(work)
+    this.#lanes.push(result)
+    return result
+  }
+
+  #end(wait: Wait): void {
+    if (wait.isOver) return
+    wait.isOver = true
+    wait.ended.resolve()
+    if (wait.txid !== undefined) this.#byTxid.delete(wait.txid)
+    if ([...wait.numbers].filter((number) => this.#held.delete(number)).length > 0) this.#parts.onOpen()
+  }
+
+  #warn({ txid }: Wait, answer: readonly string[] | Error): void {
+    const { clock, logger } = this.#parts
+    if (clock.monotonicMs() - this.#warnedMs < WARN_EVERY_MS) return
+    this.#warnedMs = clock.monotonicMs()
+    const held = 'the outbox holds back messages, and later ones with their keys,'
+    if (answer instanceof Error)
+      logger.warn(
+        { txid, err: answer },
+        `${held} because it can't find out whether their transaction has committed everywhere`,
+      )
+    else
+      logger.warn({ txid, participants: answer }, `${held} until a transaction has committed in ${answer.join(', ')}`)
+  }
+}

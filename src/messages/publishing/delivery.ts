@@ -1,0 +1,111 @@
+import { type Clock, toError, withinTime } from '../../base/index.ts'
+import type { Logger } from '../../client/index.ts'
+import type { WaitingMessage } from '../message.ts'
+import type { RowHead, WaitingRow } from '../storage/rows.ts'
+import type { Backlog } from './backlog.ts'
+import { BatchSize } from './batch-size.ts'
+import type { Lease } from './lease.ts'
+import type { Retries } from './retries.ts'
+
+/** Gives messages to a broker, in this order. Resolves when the broker has confirmed all of them. */
+export type Publish = (messages: readonly WaitingMessage[]) => Promise<unknown>
+
+export interface DeliveryParts {
+  readonly backlog: Backlog
+  readonly retries: Retries
+  readonly lease: Lease
+  readonly publish: Publish
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Called with messages that have left. */
+  readonly onPublished: (rows: readonly WaitingRow[]) => void
+}
+
+/** A broker that does not confirm within this time has failed. */
+const PUBLISH_MS_MAX = 60_000
+/** A broker with a low limit rejects batches again and again, so this is logged at most once in this time. */
+const BATCH_WARNING_MS = 60_000
+
+/**
+ * Gives the backlog to the broker. A batch that fails is halved without a pause, until a single message fails. That message is retried by
+ * itself after growing pauses, while messages with other keys leave.
+ */
+export class Delivery {
+  readonly #parts: DeliveryParts
+  readonly #size = new BatchSize()
+  #warnedMs = Number.NEGATIVE_INFINITY
+
+  constructor(parts: DeliveryParts) {
+    this.#parts = parts
+  }
+
+  /** Makes one retry that is due, and publishes one batch. @returns false if there was nothing to do */
+  async step(): Promise<boolean> {
+    const { backlog, retries, clock } = this.#parts
+    const { firstOfStreak } = retries
+    const rows = firstOfStreak === undefined ? await backlog.next(this.#size.limit) : await backlog.probe()
+    const due = retries.due(clock.monotonicMs())
+    if (rows.length === 0 && due === undefined) return false
+    // The oldest goes first, so that after an outage the backlog leaves in its order.
+    if (firstOfStreak !== undefined && (await this.#retry(firstOfStreak, firstOfStreak === due))) return true
+    if (due !== undefined && due !== firstOfStreak) await this.#retry(due, true)
+    if (rows.length > 0) await this.#publishBatch(this.#size.cut(rows))
+    return true
+  }
+
+  /** @returns whether the message no longer waits */
+  async #retry(head: RowHead, isDue: boolean): Promise<boolean> {
+    const { backlog } = this.#parts
+    const [row] = await backlog.reread(head)
+    if (row === undefined) {
+      backlog.forget([head.number])
+      return true
+    }
+    const error = await this.#publish([row])
+    if (error !== undefined && isDue) this.#failedAlone(row, error)
+    return error === undefined
+  }
+
+  async #publishBatch(rows: readonly WaitingRow[]): Promise<void> {
+    const error = await this.#publish(rows)
+    if (error === undefined) this.#size.succeeded()
+    else if (rows.length === 1) this.#failedAlone(rows[0]!, error)
+    else this.#failedTogether(rows.length, error)
+  }
+
+  /** @returns the broker's error. @throws the database's */
+  async #publish(rows: readonly WaitingRow[]): Promise<Error | undefined> {
+    const { backlog, retries, lease, clock, publish, onPublished } = this.#parts
+    const messages = rows.map(({ message }) => message)
+    const late = (): Error => new Error(`no confirmation within ${PUBLISH_MS_MAX} ms`)
+    try {
+      await lease.keepDuring(() => withinTime(clock, PUBLISH_MS_MAX, Promise.resolve(publish(messages)), late))
+    } catch (thrown) {
+      return toError(thrown)
+    }
+    retries.succeeded(rows[0]!)
+    await backlog.remove(rows)
+    onPublished(rows)
+    return undefined
+  }
+
+  #failedTogether(messages: number, err: Error): void {
+    const { clock, logger } = this.#parts
+    this.#size.failed(messages)
+    if (clock.monotonicMs() - this.#warnedMs < BATCH_WARNING_MS) return
+    this.#warnedMs = clock.monotonicMs()
+    logger.warn({ err }, `the outbox could not publish ${messages} messages; it retries them in smaller batches`)
+  }
+
+  #failedAlone(row: WaitingRow, err: Error): void {
+    const { retries, clock, logger } = this.#parts
+    const failures = retries.failed(row, clock.monotonicMs())
+    if (!Number.isInteger(Math.log2(failures))) return
+    const { id, topic, key } = row.message
+    const effect = key === undefined ? 'it is retried' : 'it is retried, and later messages with its key wait'
+    logger.warn(
+      { err, id, topic, failures },
+      `the outbox could not publish message ${id} to ${topic}; ${effect}. If the broker will never accept it, call setAside('${id}')`,
+    )
+  }
+}

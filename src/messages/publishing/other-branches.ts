@@ -1,0 +1,37 @@
+import { type Concordat, clusterOf, uncommitted } from '../../client/index.ts'
+import type { Resource } from '../../resources/index.ts'
+
+/** Returns the names of the participants that have not committed yet. It is called until there are none. */
+export type Uncommitted = () => Promise<readonly string[]>
+
+/** Finds out whether the other branches of a message's transaction have committed. */
+export interface OtherBranches {
+  of(txid: string): Uncommitted
+  /** For messages without a recorded txid that are visible now. Undefined if there is nothing to wait for. */
+  ofLegacy(): Uncommitted | undefined
+}
+
+/** @param waitFor the option of the outbox */
+export function otherBranches(concordat: Concordat, waitFor: readonly Resource<unknown>[]): OtherBranches {
+  return {
+    of: (txid) => () => uncommitted(concordat, txid, waitFor),
+    ofLegacy: () => (waitFor.length === 0 ? undefined : preparedNow(concordat, waitFor)),
+  }
+}
+
+/**
+ * Waits for all branches of this cluster that are prepared at the first call. A message is visible only after all branches of its
+ * transaction were prepared, so those that have not committed are among them (S17).
+ */
+function preparedNow(concordat: Concordat, databases: readonly Resource<unknown>[]): Uncommitted {
+  let awaited: ReadonlySet<string> | undefined
+  return async () => {
+    const cluster = await clusterOf(concordat)
+    const lists = databases.map(async ({ name, inDoubt }) =>
+      (await inDoubt.list(cluster)).map(({ gid }) => ({ name, gid })),
+    )
+    const left = (await Promise.all(lists)).flat().filter(({ gid }) => awaited?.has(gid) ?? true)
+    awaited = new Set(left.map(({ gid }) => gid))
+    return [...new Set(left.map(({ name }) => name))]
+  }
+}

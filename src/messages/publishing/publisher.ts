@@ -1,0 +1,169 @@
+import { type Clock, type Timer, toError } from '../../base/index.ts'
+import { type Logger, outside } from '../../client/index.ts'
+import type { Send } from '../../tables/index.ts'
+import type { OutboxTable } from '../storage/outbox-table.ts'
+import type { WaitingRow } from '../storage/rows.ts'
+import { Backlog } from './backlog.ts'
+import { CommitGate } from './commit-gate.ts'
+import { Delivery, type Publish } from './delivery.ts'
+import { Lease } from './lease.ts'
+import type { OtherBranches } from './other-branches.ts'
+import { Retries } from './retries.ts'
+
+export interface PublisherParts {
+  readonly table: OutboxTable
+  readonly publish: Publish
+  readonly branches: OtherBranches
+  readonly clock: Clock
+  readonly logger: Logger
+  /** The name of this process in the lease. */
+  readonly id: string
+}
+
+/** How often a process looks for messages that it was not notified of. */
+const LOOK_MS = 500
+/** The shortest time between two searches for orphaned marks. */
+const SWEEP_MS = 60_000
+
+/** Publishes the waiting messages of an outbox, while no other process does. */
+export class Publisher {
+  readonly #parts: PublisherParts
+  readonly #send: Send
+  readonly #lease: Lease
+  readonly #gate: CommitGate
+  readonly #retries = new Retries()
+  readonly #backlog: Backlog
+  readonly #delivery: Delivery
+  #timer: Timer | undefined
+  #looking: Promise<void> | undefined
+  #looksAgain = false
+  #closing: Promise<void> | undefined
+  /** Whether held messages may have left the table since that was checked. */
+  #areHoldsStale = false
+  /** Whether the table of keys may have rows that are not needed any more. */
+  #hasUsedKeys = false
+  #hasPublished = false
+  #sweptMs = Number.NEGATIVE_INFINITY
+  /** Lets the process end. */
+  #release: (() => void) | undefined
+
+  constructor(parts: PublisherParts) {
+    const { table, publish, branches, clock, logger, id } = parts
+    const send = table.sendInTime(clock)
+    const retries = this.#retries
+    const lease = new Lease({ meta: table.meta, send, clock, id })
+    const gate = new CommitGate({ branches, clock, logger, onOpen: () => this.look() })
+    const backlog = new Backlog({ table, send, gate, retries })
+    const onPublished = (rows: readonly WaitingRow[]): void => {
+      this.#hasPublished = true
+      this.#hasUsedKeys ||= rows.some(({ key }) => key !== undefined)
+    }
+    this.#parts = parts
+    this.#send = send
+    this.#lease = lease
+    this.#gate = gate
+    this.#backlog = backlog
+    this.#delivery = new Delivery({ backlog, retries, lease, publish, clock, logger, onPublished })
+  }
+
+  get isStarted(): boolean {
+    return this.#timer !== undefined && !this.#isClosed
+  }
+
+  start(): void {
+    if (this.#isClosed) return
+    const { clock } = this.#parts
+    this.#timer ??= clock.every(LOOK_MS, () => this.refresh())
+    // A process that does nothing else must not end while it waits for messages.
+    this.#release ??= clock.hold?.()
+    this.look()
+  }
+
+  /** Looks for messages now. */
+  look(): void {
+    if (!this.isStarted) return
+    if (this.#looking !== undefined) {
+      this.#looksAgain = true
+      return
+    }
+    this.#looking = outside(() => this.#publishAll()).finally(() => {
+      this.#looking = undefined
+      if (!this.#looksAgain) return
+      this.#looksAgain = false
+      this.look()
+    })
+  }
+
+  /** Like `look`, after a message may have been deleted or set aside. */
+  refresh(): void {
+    this.#areHoldsStale = true
+    this.look()
+  }
+
+  /** Notes that this process saw every branch of a transaction commit, which saves asking the coordinators. */
+  complete(txid: string): void {
+    if (this.isStarted) this.#gate.complete(txid)
+  }
+
+  /** Lets a batch under way end, and leaves the others to another process at once. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  get #isClosed(): boolean {
+    return this.#closing !== undefined
+  }
+
+  async #close(): Promise<void> {
+    if (this.#timer === undefined) return
+    this.#parts.clock.cancel(this.#timer)
+    await this.#looking
+    this.#gate.close()
+    await this.#lease.leave().catch((error: unknown) => this.#warn(error, 'could not end its lease'))
+    this.#release?.()
+  }
+
+  async #publishAll(): Promise<void> {
+    try {
+      await this.#checkHolds()
+      if (this.#isPaused) return
+      // A process that has the lease looks at once. Others look first, because asking for the lease is a write.
+      if (!this.#lease.isFresh && !(await this.#hasWork())) return await this.#cleanUp()
+      while (!this.#isClosed && !this.#isPaused && (this.#lease.isFresh || (await this.#lease.take()))) {
+        if (!(await this.#delivery.step())) return await this.#cleanUp()
+        await this.#checkHolds()
+      }
+    } catch (error) {
+      this.#warn(error, 'could not read its tables; this is tried again')
+    }
+  }
+
+  get #isPaused(): boolean {
+    return this.#retries.isPaused(this.#parts.clock.monotonicMs())
+  }
+
+  async #hasWork(): Promise<boolean> {
+    return this.#retries.due(this.#parts.clock.monotonicMs()) !== undefined || this.#backlog.hasNew()
+  }
+
+  async #checkHolds(): Promise<void> {
+    if (!this.#areHoldsStale) return
+    this.#areHoldsStale = false
+    await this.#backlog.forgetMissing()
+  }
+
+  /** Runs when nothing is ready to leave. A row that stays does no harm, so errors are ignored: MariaDB before 10.6 has no SKIP LOCKED. */
+  async #cleanUp(): Promise<void> {
+    const { table, clock } = this.#parts
+    if (this.#hasUsedKeys) this.#hasUsedKeys = await table.removeKeys(this.#send).catch(() => false)
+    if (!this.#hasPublished || clock.monotonicMs() - this.#sweptMs < SWEEP_MS) return
+    this.#hasPublished = false
+    this.#sweptMs = clock.monotonicMs()
+    await table.removeOrphanedMarks(this.#send).catch(() => {})
+  }
+
+  #warn(error: unknown, what: string): void {
+    this.#parts.logger.warn({ err: toError(error) }, `the outbox ${what}`)
+  }
+}

@@ -1,0 +1,72 @@
+import { beforePrepare, commitLast, hasCommittedEverywhere, type Transaction } from '../client/index.ts'
+import type { Resource } from '../resources/index.ts'
+import type { JoinOptions, Send } from '../tables/index.ts'
+import type { WaitingMessage } from './message.ts'
+import type { OutboxTable } from './storage/outbox-table.ts'
+
+export interface SenderParts {
+  readonly table: OutboxTable
+  readonly database: Resource<unknown>
+  /** Runs before the first message is stored, until it has succeeded. */
+  readonly verify: ((send: Send) => Promise<void>) | undefined
+  /** Called when messages were inserted. Their transaction may still be open. */
+  readonly onInserted: () => void
+  /** Called when they have committed, if this process sees that. @param completeTxid is set if all other branches have committed too */
+  readonly onCommitted: (completeTxid?: string) => void
+}
+
+/** Stores messages in their caller's transaction. */
+export class Sender {
+  readonly #parts: SenderParts
+  /** The ids of each transaction's messages whose txid is not recorded yet. */
+  readonly #unmarked = new WeakMap<Transaction, string[]>()
+  #isVerified = false
+
+  constructor(parts: SenderParts) {
+    this.#parts = parts
+  }
+
+  /** @param name of the application's call */
+  store(name: string, messages: readonly WaitingMessage[], options: JoinOptions | undefined): Promise<void> {
+    const { table, onCommitted } = this.#parts
+    return table.join({
+      name,
+      options,
+      joined: async (send, tx) => {
+        // Before the insert: if the application catches an error, no message may be left without its txid.
+        if (tx !== undefined) await this.#follow(tx, messages)
+        await this.#insert(send, messages)
+      },
+      alone: async () => {
+        await table.runOnce((send) => this.#insert(send, messages))
+        onCommitted()
+      },
+    })
+  }
+
+  async #insert(send: Send, messages: readonly WaitingMessage[]): Promise<void> {
+    const { table, verify, onInserted } = this.#parts
+    if (!this.#isVerified) await verify?.(send)
+    this.#isVerified = true
+    await table.add(send, messages)
+    onInserted()
+  }
+
+  /** Records the txid if the transaction turns out to have other branches, and reports its commit. */
+  async #follow(tx: Transaction, messages: readonly WaitingMessage[]): Promise<void> {
+    const { table, database, onCommitted } = this.#parts
+    const send = await table.sendIn(tx)
+    const ids = this.#unmarked.get(tx) ?? []
+    const isFirst = ids.length === 0
+    this.#unmarked.set(tx, ids)
+    for (const { id } of messages) ids.push(id)
+    if (!isFirst) return
+    let isMarked = false
+    // The publisher would hold the messages back in any case. Committing them last saves it the wait.
+    commitLast(tx, database, () => onCommitted(isMarked && hasCommittedEverywhere(tx) ? tx.txid : undefined))
+    await beforePrepare(tx, database, async () => {
+      await table.marks.addTxid(send, ids.splice(0), tx.txid)
+      isMarked = true
+    })
+  }
+}

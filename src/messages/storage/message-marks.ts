@@ -1,0 +1,94 @@
+import { deleteByKey, insertNew, type Send, type SqlKind } from '../../tables/index.ts'
+import { placeholders } from './placeholders.ts'
+
+// A mark is a row in the table of keys. Keys of messages have no control characters, so the two can't collide.
+//
+//   \x01aside:<message id>           the message is set aside
+//   \x01txid:<message id>:<txid>     its transaction has other branches
+//
+// So tables of version 1 need no migration, and a publisher of version 0.3.0 passes nothing of this on to the broker. A mark is committed with
+// its message or after it, and deleted after it. A mark without a message has no effect.
+const ASIDE = '\x01aside:'
+const TXID = '\x01txid:'
+/** The rows of one statement. */
+const ROWS_MAX = 500
+
+/** What the outbox records about a message after inserting it. */
+export class MessageMarks {
+  readonly #kind: SqlKind
+  readonly #table: string
+
+  /** @param table the table of keys, quoted */
+  constructor(kind: SqlKind, table: string) {
+    this.#kind = kind
+    this.#table = table
+  }
+
+  /**
+   * An expression for a statement on the messages: 1 if the row is set aside, otherwise 0. A scalar subquery is one index lookup for each
+   * row. `NOT IN` may become a join, after which the whole table is sorted.
+   */
+  get asideCount(): { readonly text: string; readonly value: string } {
+    const mark = this.#kind === 'postgres' ? '? || id' : 'CONCAT(?, id)'
+    return { text: `(SELECT COUNT(*) FROM ${this.#table} WHERE message_key = ${mark})`, value: ASIDE }
+  }
+
+  /** An expression that is NULL if no message has a txid, which saves the call of `txids`. */
+  get anyTxid(): { readonly text: string; readonly values: readonly string[] } {
+    const text = `(SELECT MIN(message_key) FROM ${this.#table} WHERE message_key > ? AND message_key < ?)`
+    return { text, values: rangeOf(TXID) }
+  }
+
+  async addTxid(send: Send, ids: readonly string[], txid: string): Promise<void> {
+    for (let from = 0; from < ids.length; from += ROWS_MAX) {
+      const marks = ids.slice(from, from + ROWS_MAX).map((id) => txidMark(id, txid))
+      await send(`INSERT INTO ${this.#table} (message_key, uses) VALUES ${placeholders(marks, '(?, 0)')}`, ...marks)
+    }
+  }
+
+  /** The txids of those messages that have one, by message id. */
+  async txids(send: Send, ids: readonly string[]): Promise<ReadonlyMap<string, string>> {
+    const ranges = placeholders(ids, '(message_key > ? AND message_key < ?)', ' OR ')
+    const bounds = ids.flatMap((id) => rangeOf(txidMark(id, '')))
+    const { rows } = await send(`SELECT message_key FROM ${this.#table} WHERE ${ranges}`, ...bounds)
+    return new Map(rows.map(([mark]) => String(mark).split(':').slice(1) as [string, string]))
+  }
+
+  async removeTxids(send: Send, marked: readonly { readonly id: string; readonly txid: string }[]): Promise<void> {
+    await this.remove(
+      send,
+      marked.map(({ id, txid }) => txidMark(id, txid)),
+    )
+  }
+
+  async setAside(send: Send, id: string): Promise<void> {
+    await send(insertNew(this.#kind, `${this.#table} (message_key, uses)`, 'VALUES (?, 0)'), `${ASIDE}${id}`)
+  }
+
+  /** @returns false if the message was not set aside */
+  async putBack(send: Send, id: string): Promise<boolean> {
+    return (await this.remove(send, [`${ASIDE}${id}`])) > 0
+  }
+
+  /** The next marks after `cursor`, each with the id of its message. Empty at the end. */
+  async list(send: Send, cursor = '\x01'): Promise<readonly { readonly mark: string; readonly id: string }[]> {
+    const where = 'message_key > ? AND message_key < ?'
+    const text = `SELECT message_key FROM ${this.#table} WHERE ${where} ORDER BY message_key LIMIT ${ROWS_MAX}`
+    const { rows } = await send(text, cursor, '\x02')
+    return rows.map(([mark]) => ({ mark: String(mark), id: String(mark).split(':')[1] ?? '' }))
+  }
+
+  remove(send: Send, marks: readonly string[]): Promise<number> {
+    const keys = marks.map((mark) => [mark])
+    return deleteByKey(send, this.#kind, { table: this.#table, columns: ['message_key'], keys })
+  }
+}
+
+function txidMark(id: string, txid: string): string {
+  return `${TXID}${id}:${txid}`
+}
+
+/** The bounds of all strings that begin with `prefix`, which ends with a colon. */
+function rangeOf(prefix: string): readonly [string, string] {
+  return [prefix, `${prefix.slice(0, -1)};`]
+}

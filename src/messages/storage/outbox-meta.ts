@@ -1,0 +1,77 @@
+import { insertNew, MISSED_MS, nowOf, type Send, type SqlKind, sessionOf } from '../../tables/index.ts'
+
+/** Row 1 has the version and the lease. Version 0.3.0 reads no other row. These have their value in the column `publisher`. */
+const ROWS = {
+  /** The `name` of the outbox that owns the tables. */
+  owner: 2,
+  /** The `Program` that started a publisher without a name last. */
+  program: 3,
+} as const
+
+export type MetaEntry = keyof typeof ROWS
+
+/** The table that says who publishes. */
+export class OutboxMeta {
+  readonly #kind: SqlKind
+  readonly #table: string
+  readonly #now: string
+  readonly #hasEnded: (session: number) => Promise<boolean>
+
+  /** @param table quoted */
+  constructor(kind: SqlKind, table: string, hasEnded: (session: number) => Promise<boolean>) {
+    this.#kind = kind
+    this.#table = table
+    this.#now = nowOf(kind)
+    this.#hasEnded = hasEnded
+  }
+
+  /** Takes or renews the right to publish. @returns false while another process has it */
+  async lease(send: Send, publisher: string, forMs: number): Promise<boolean> {
+    const take = `UPDATE ${this.#table} SET publisher = REPLACE(?, '%', CONCAT(${sessionOf(this.#kind)})), until_ms = ${this.#now} + ${forMs}`
+    const own = patternOf(publisher)
+    const isFree = `publisher LIKE ? OR publisher IS NULL OR until_ms < ${this.#now}`
+    if ((await send(`${take} WHERE one = 1 AND (${isFree})`, own, own)).count === 1) return true
+    // The lease of a killed process ends early.
+    const isSilent = `one = 1 AND until_ms < ${this.#now} + ${forMs - MISSED_MS}`
+    const holder = String((await send(`SELECT publisher FROM ${this.#table} WHERE ${isSilent}`)).rows[0]?.[0])
+    const [, session] = holder.split('@')
+    if (session === undefined || !(await this.#hasEnded(Number(session)))) return false
+    return (await send(`${take} WHERE ${isSilent} AND publisher = ?`, own, holder)).count === 1
+  }
+
+  /** Lets another process publish at once. */
+  async leave(send: Send, publisher: string): Promise<void> {
+    await send(`UPDATE ${this.#table} SET publisher = NULL WHERE one = 1 AND publisher LIKE ?`, patternOf(publisher))
+  }
+
+  /** Whether a process held the lease within the last `withinMs`, and has not closed since. */
+  async hasPublisher(send: Send, withinMs: number): Promise<boolean> {
+    const isRecent = `publisher IS NOT NULL AND until_ms > ${this.#now} - ${withinMs}`
+    return (await send(`SELECT 1 FROM ${this.#table} WHERE one = 1 AND ${isRecent}`)).count > 0
+  }
+
+  async read(send: Send, entry: MetaEntry): Promise<string | undefined> {
+    const { rows } = await send(`SELECT publisher FROM ${this.#table} WHERE one = ${ROWS[entry]}`)
+    return rows[0] && String(rows[0][0])
+  }
+
+  /** Sets an entry unless it has a value. @returns its value */
+  async claim(send: Send, entry: MetaEntry, value: string): Promise<string> {
+    const known = await this.read(send, entry)
+    if (known !== undefined) return known
+    await send(
+      insertNew(this.#kind, `${this.#table} (one, version, publisher)`, `VALUES (${ROWS[entry]}, 0, ?)`),
+      value,
+    )
+    return (await this.read(send, entry)) ?? value
+  }
+
+  async replace(send: Send, entry: MetaEntry, value: string): Promise<void> {
+    await send(`UPDATE ${this.#table} SET publisher = ? WHERE one = ${ROWS[entry]}`, value)
+  }
+}
+
+/** The lease names its publisher, and in place of % the session that renewed it last. */
+function patternOf(publisher: string): string {
+  return `${publisher}@%`
+}

@@ -1,0 +1,181 @@
+import type { Concordat } from '../../client/index.ts'
+import type { Resource } from '../../resources/index.ts'
+import {
+  ApplicationTables,
+  columnsOf,
+  deleteByKey,
+  type Frequent,
+  frequent,
+  quoted,
+  type Send,
+  type SqlKind,
+} from '../../tables/index.ts'
+import { MessageTablesError } from '../errors.ts'
+import type { WaitingMessage } from '../message.ts'
+import { KEYS_MAX, KeyLocks } from './key-locks.ts'
+import { MessageMarks } from './message-marks.ts'
+import { OutboxMeta } from './outbox-meta.ts'
+import { placeholders } from './placeholders.ts'
+import type { RowHead, Selection, WaitingRow } from './rows.ts'
+
+const VERSION = 1
+/** The rows of one INSERT. With the largest messages it stays below MariaDB's default `max_allowed_packet`, even when escaped. */
+const ROWS_MAX = 25
+/** Precedes the JSON of the headers, where parsers ignore it. It says that a message without a txid has no other branch to wait for. */
+const RECORDS_TXID = ' '
+
+/**
+ * The messages that wait to be published.
+ *
+ * 1. A message's row is written in the transaction that sends it, so both are there, or neither.
+ * 2. A transaction that sends with a key holds a lock on the key until it has committed. So messages of a key have rising numbers in the
+ *    order of their commits, and none becomes visible before an earlier one.
+ * 3. One process publishes at a time: the one whose lease has not run out. If a replaced one goes on, it only repeats messages: both
+ *    publish the oldest of each key first, and delete only what the broker has confirmed.
+ * 4. The publisher never waits for a sender. It reads without locks, and deletes committed rows by their primary key.
+ */
+export class OutboxTable extends ApplicationTables {
+  readonly marks: MessageMarks
+  readonly meta: OutboxMeta
+  readonly #keys: KeyLocks
+  readonly #kind: SqlKind
+  readonly #table: string
+  /** For one row, for two, and so on. */
+  readonly #inserts: readonly Frequent[]
+
+  constructor(concordat: Concordat, resource: Resource<unknown>, name: string) {
+    const { kind } = resource
+    const [table, keys, meta] = [quoted(kind, name), quoted(kind, `${name}_key`), quoted(kind, `${name}_meta`)]
+    super(concordat, resource, {
+      what: 'outbox',
+      meta,
+      version: VERSION,
+      error: (message, options) => new MessageTablesError(message, options),
+      schema: schemaOf(kind, table, keys, meta),
+    })
+    this.#kind = kind
+    this.#table = table
+    this.#keys = new KeyLocks(kind, keys)
+    this.marks = new MessageMarks(kind, keys)
+    this.meta = new OutboxMeta(kind, meta, (session) => this.hasEnded(session))
+    const insert = `INSERT INTO ${table} (id, topic, message_key, body, headers) VALUES (?, ?, ?, ?, ?)`
+    this.#inserts = Array.from({ length: ROWS_MAX }, (_, more) => frequent(insert + ', (?, ?, ?, ?, ?)'.repeat(more)))
+  }
+
+  async add(send: Send, messages: readonly WaitingMessage[]): Promise<void> {
+    await this.#keys.lock(
+      send,
+      messages.flatMap(({ key }) => key ?? []),
+    )
+    for (let from = 0; from < messages.length; from += ROWS_MAX) {
+      const rows = messages.slice(from, from + ROWS_MAX)
+      const values = rows.flatMap(({ id, topic, key, body, headers }) => [
+        id,
+        topic,
+        key ?? null,
+        body,
+        RECORDS_TXID + JSON.stringify(headers),
+      ])
+      await send(this.#inserts[rows.length - 1]!, ...values)
+    }
+  }
+
+  async heads(send: Send, selection: Selection): Promise<readonly RowHead[]> {
+    const { text, values } = this.#from(selection)
+    return (await send(`SELECT number, topic, message_key ${text}`, ...values)).rows.map(headOf)
+  }
+
+  async waiting(send: Send, selection: Selection): Promise<readonly WaitingRow[]> {
+    const [from, { anyTxid }] = [this.#from(selection), this.marks]
+    const columns = `number, topic, message_key, id, body, headers, ${anyTxid.text}`
+    const { rows } = await send(`SELECT ${columns} ${from.text}`, ...anyTxid.values, ...from.values)
+    const ids = rows.map((row) => String(row[3]))
+    const txids = rows.length > 0 && rows[0]![6] !== null ? await this.marks.txids(send, ids) : undefined
+    return rows.map((row) => {
+      const head = headOf(row)
+      const [id, body, headers] = row.slice(3, 6).map(String) as [string, string, string]
+      const message = { id, topic: head.topic, key: head.key, body, headers: JSON.parse(headers) }
+      return { ...head, message, txid: txids?.get(id), isLegacy: !headers.startsWith(RECORDS_TXID) }
+    })
+  }
+
+  /** The number of the message with this id, if it waits or is set aside. */
+  async numberOf(send: Send, id: string): Promise<number | undefined> {
+    const { rows } = await send(`SELECT number FROM ${this.#table} WHERE id = ?`, id)
+    return rows[0] && Number(rows[0][0])
+  }
+
+  /** @returns how many of them were still there */
+  remove(send: Send, numbers: readonly number[]): Promise<number> {
+    const keys = numbers.map((number) => [number])
+    return deleteByKey(send, this.#kind, { table: this.#table, columns: ['number'], keys })
+  }
+
+  /** Deletes the rows of keys that no transaction sends with now. @returns whether more may be left */
+  async removeKeys(plainly: Send): Promise<boolean> {
+    const keys = await this.#keys.list(plainly)
+    if (keys.length > 0) await this.runCleanUp((send) => this.#keys.removeUnlocked(send, keys))
+    return keys.length === KEYS_MAX
+  }
+
+  /** Deletes marks whose message is gone: after a crash, a rollback to a savepoint, or a publisher of version 0.3.0. */
+  async removeOrphanedMarks(send: Send): Promise<void> {
+    let marks = await this.marks.list(send)
+    while (marks.length > 0) {
+      const ids = marks.map(({ id }) => id)
+      const { rows } = await send(`SELECT id FROM ${this.#table} WHERE id IN (${placeholders(ids)})`, ...ids)
+      const present = new Set(rows.map(([id]) => String(id)))
+      await this.marks.remove(
+        send,
+        marks.flatMap(({ mark, id }) => (present.has(id) ? [] : mark)),
+      )
+      marks = await this.marks.list(send, marks.at(-1)!.mark)
+    }
+  }
+
+  /**
+   * Always one statement that begins with the oldest row. Continuing after the last number of an earlier statement would miss a message that
+   * committed in between, and find the next one with its key.
+   */
+  #from({ limit, numbers, except = [], isSetAside = false }: Selection): { text: string; values: readonly string[] } {
+    const keys = [...new Set(except.flatMap(({ key }) => key ?? []))]
+    const keyless = except.flatMap(({ number, key }) => (key === undefined ? number : []))
+    const { asideCount } = this.marks
+    const conditions = [
+      numbers !== undefined && `number IN (${numbers.join(', ')})`,
+      keyless.length > 0 && `number NOT IN (${keyless.join(', ')})`,
+      keys.length > 0 && `(message_key IS NULL OR message_key NOT IN (${placeholders(keys)}))`,
+      `${asideCount.text} ${isSetAside ? '=' : '<>'} 1`,
+    ]
+    const text = `FROM ${this.#table} WHERE ${conditions.filter(Boolean).join(' AND ')} ORDER BY number LIMIT ${limit}`
+    return { text, values: [...keys, asideCount.value] }
+  }
+}
+
+function headOf([number, topic, key]: readonly unknown[]): RowHead {
+  return { number: Number(number), topic: String(topic), key: key === null ? undefined : String(key) }
+}
+
+function schemaOf(kind: SqlKind, table: string, keys: string, meta: string): readonly string[] {
+  const { short, id, long, serial, end } = columnsOf(kind)
+  return [
+    `CREATE TABLE IF NOT EXISTS ${table} (
+  number ${serial} PRIMARY KEY,
+  id ${short} NOT NULL,
+  topic ${short} NOT NULL,
+  message_key ${id},
+  body ${long} NOT NULL,
+  headers ${long} NOT NULL
+${end}`,
+    `CREATE TABLE IF NOT EXISTS ${keys} (
+  message_key ${id} NOT NULL PRIMARY KEY,
+  uses bigint NOT NULL
+${end}`,
+    `CREATE TABLE IF NOT EXISTS ${meta} (
+  one smallint NOT NULL PRIMARY KEY,
+  version integer NOT NULL,
+  publisher ${short},
+  until_ms bigint
+${end}`,
+  ]
+}

@@ -1,0 +1,27 @@
+import type { WaitingMessage } from '../message.ts'
+
+/** A message's place in the table, without its content. */
+export interface RowHead {
+  readonly number: number
+  readonly topic: string
+  readonly key: string | undefined
+}
+
+export interface WaitingRow extends RowHead {
+  readonly message: WaitingMessage
+  /** Of its transaction, if that has other branches. */
+  readonly txid: string | undefined
+  /** Whether version 0.3.0 stored it, which recorded no txid. */
+  readonly isLegacy: boolean
+}
+
+/** Which rows to read. They are returned oldest first. */
+export interface Selection {
+  readonly limit: number
+  /** Only the rows with these numbers. Not empty. */
+  readonly numbers?: readonly number[]
+  /** Neither these rows nor any other with their keys. */
+  readonly except?: readonly RowHead[]
+  /** Selects the messages that are set aside instead of the others. */
+  readonly isSetAside?: boolean
+}
