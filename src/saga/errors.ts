@@ -19,6 +19,10 @@ export class Refused extends ConcordatError {
 
 const classNames = new WeakMap<object, readonly string[]>()
 
+export function classesNamed(error: object): readonly string[] | undefined {
+  return classNames.get(error)
+}
+
 /** Gives a restored error the names of its original class and superclasses. */
 export function nameClasses(error: Error, names: readonly string[]): void {
   if (names.includes(Refused.name)) classNames.set(error, names)

@@ -4,6 +4,7 @@ import type { StepRow } from './journal/saga-rows.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { isDueAfterReturn, mustBeUndone } from './receipts.ts'
 import { refusalOf } from './refusal.ts'
+import { shortened } from './stored-error.ts'
 
 /** Compensates or confirms one step, and records that in its receipt. */
 export type FollowUp = (receipt: StepRow) => Promise<unknown>
@@ -59,7 +60,7 @@ export class FollowUps {
       if (problem === undefined) continue
       // A retry by a person gets all attempts again.
       if (saga.noteOf(row.step).followUps !== undefined) await saga.annotate(row.step, { followUps: 0 })
-      return saga.stuck(`step ${row.step} can't be ${kindOf(row).verb}: ${problem}`)
+      return saga.stuck(`step ${row.step} can't be ${kindOf(row).verb}: ${shortened(problem)}`)
     }
     await saga.unlessLost(rows.map((row) => ({ ...row, state: kindOf(row).end })))
     await (saga.hasReturned ? saga.end() : saga.change('compensated', '', saga.reason))

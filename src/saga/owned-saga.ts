@@ -2,7 +2,7 @@ import { toError } from '../base/index.ts'
 import { isOutcomeUnknown, type Send } from '../tables/index.ts'
 import { CommitBarrier } from './commit-barrier.ts'
 import { NotWritten, Refused } from './errors.ts'
-import { rowOf, type StepNote, stepNote, stepNoteName } from './journal/notes.ts'
+import { type Note, rowOf, type StepNote, stepNote, stepNoteIn } from './journal/notes.ts'
 import type { EventRow } from './journal/saga-rows.ts'
 import {
   type Owned,
@@ -19,6 +19,7 @@ import { Receipts } from './receipts.ts'
 import type { CodeChanges } from './saga.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
 import { never } from './signal.ts'
+import { shortened } from './stored-error.ts'
 
 /**
  * A saga in the hands of one runner: its epoch, receipts and notes, and why it compensates.
@@ -37,6 +38,7 @@ export class OwnedSaga {
   /** How the saga ended, once this runner has committed that. */
   outcome: SagaEnd | undefined
   readonly #parts: SagaRunParts
+  #appended: Promise<unknown> | undefined
   #epoch: number
   #reason: string | undefined
   /** What the function returned, as JSON. */
@@ -80,18 +82,24 @@ export class OwnedSaga {
   /** Makes the saga compensate: its function gets the reason as a refusal of its next step. */
   turn(reason: string): void {
     if (this.hasReturned || this.#reason !== undefined) return
-    this.#reason = reason
+    this.#reason = shortened(reason)
     this.pacer.wake()
   }
 
   noteOf(step: string): StepNote {
-    const row = this.events.size === 0 ? undefined : this.events.get(stepNoteName(step))
-    return row === undefined ? { step } : (JSON.parse(row.data) as StepNote)
+    return stepNoteIn(this.events, step)
+  }
+
+  /** Adds a note. Resolves when it is stored, and all that were added this way before it. */
+  append(note: Note | undefined): Promise<unknown> | undefined {
+    if (note !== undefined)
+      this.#appended = Promise.resolve(this.#appended).then(() => this.#write(async () => {}, { note }))
+    return this.#appended
   }
 
   /** Changes the note of a step. */
   async annotate(step: string, change: Partial<StepNote>): Promise<void> {
-    await this.#write(async () => {}, { note: { ...this.noteOf(step), ...change } })
+    await this.#write(async () => {}, { note: stepNote({ ...this.noteOf(step), ...change }) })
   }
 
   /** Adds the receipt of a step that has none, atomically with a change of its note. @throws NotWritten when the saga was cancelled */
@@ -99,7 +107,7 @@ export class OwnedSaga {
     const isThere = (): boolean => this.receipts.find(row.step) !== undefined
     const isCancelled = (): boolean => row.state === 'begun' && this.#reason !== undefined
     const write = (send: Send): Promise<void> => this.#parts.journal.addStep(send, this.owned, row)
-    const note = change && { ...this.noteOf(row.step), ...change }
+    const note = change && stepNote({ ...this.noteOf(row.step), ...change })
     const isWritten = await this.#write(write, { note, isOver: () => isThere() || isCancelled() })
     if (isThere()) return
     if (!isWritten) throw new NotWritten()
@@ -111,7 +119,7 @@ export class OwnedSaga {
     const write = (send: Send): Promise<void> =>
       this.#parts.journal.changeStep(send, this.owned, row.step, state, result)
     const isOver = (): boolean => this.receipts.find(row.step)?.state === state
-    const note = change && { ...this.noteOf(row.step), ...change }
+    const note = change && stepNote({ ...this.noteOf(row.step), ...change })
     if (await this.#write(write, { note, isOver })) this.receipts.note({ ...row, state, result })
   }
 
@@ -267,23 +275,22 @@ export class OwnedSaga {
   /** Writes while the saga is this runner's. @returns false when `isOver` says that the write is not needed any more */
   async #write(write: (send: Send) => Promise<void>, { note, isOver }: WriteOptions = {}): Promise<boolean> {
     const { journal } = this.#parts
-    const row = note && stepNote(note)
     const withNote = async (send: Send): Promise<void> => {
       await write(send)
-      await journal.events.putOwnedNote(send, this.owned, row!)
+      await journal.events.putOwnedNote(send, this.owned, note!)
     }
-    const attempt = (): Promise<void> => (row === undefined ? journal.runPlain(write) : journal.run(withNote))
+    const attempt = (): Promise<void> => (note === undefined ? journal.runPlain(write) : journal.run(withNote))
     while (!(await this.#access(() => isWritten(attempt())))) {
       await this.refresh()
       if (isOver?.() === true) return false
     }
-    if (row !== undefined) this.events.set(row.note, rowOf(row))
+    if (note !== undefined) this.events.set(note.note, rowOf(note))
     return true
   }
 }
 
 interface WriteOptions {
-  readonly note?: StepNote | undefined
+  readonly note?: Note | undefined
   readonly isOver?: () => boolean
 }
 

@@ -38,6 +38,11 @@ export class Pacer {
     return this.#halted.fired
   }
 
+  /** Whether an attempt is running, or the pause before one. */
+  get isBusy(): boolean {
+    return this.#underWay.size > 0 || this.#wakers.size > 0
+  }
+
   /** Starts no more attempts. Running ones may still write their receipts. */
   close(): void {
     this.#closing.fire()

@@ -1,7 +1,8 @@
 import { type Clock, sleep, toError } from '../base/index.ts'
 import { supervised } from '../resources/index.ts'
+import { AnswerOrder, STALL_MS } from './answer-order.ts'
 import { Refused } from './errors.ts'
-import { type StepNote, stepNoteName } from './journal/notes.ts'
+import { stepNoteIn } from './journal/notes.ts'
 import type { EventRow, SagaHistory, SagaRow } from './journal/saga-rows.ts'
 import { confirmationOf, isDueAfterReturn, mustBeUndone, Receipts } from './receipts.ts'
 import { refusalOf } from './refusal.ts'
@@ -13,7 +14,7 @@ import { fromText, type Stored, wellFormed } from './stored.ts'
 const ignored = (): (() => void) => () => {}
 
 /** A function that reads something between two steps may take this long for it. */
-const IDLE_MS = 1_000
+const IDLE_MS = 2 * STALL_MS
 /** How many requests without a stored answer a function gets answered. It may be in an endless loop. */
 const GUESSES_MAX = 1_000
 
@@ -50,11 +51,13 @@ class Rehearsal implements Saga {
   readonly #code: SagaCode
   readonly #placeholder: unknown
   readonly #receipts: Receipts
+  readonly #order: AnswerOrder
   readonly #events: ReadonlyMap<string, EventRow>
   /** Why no new step may begin, if the saga compensates or has returned. */
   readonly #refusal: string | undefined
   /** The compensations and confirmations that must be declared, and were not yet. */
   readonly #undeclared: Set<string>
+  readonly #steps: number
   #requests = 0
   #guesses = 0
   /** The first step or event that is not finished. */
@@ -66,10 +69,12 @@ class Rehearsal implements Saga {
     this.begunAt = new Date(row.begunMs)
     this.#clock = clock
     this.#row = row
+    this.#steps = steps.length
     this.#code = code
     this.#placeholder = placeholder
     this.#receipts = new Receipts(steps, code.options)
     this.#events = new Map(events.map((event) => [event.event, event]))
+    this.#order = new AnswerOrder(clock, events)
     const ended = row.hasReturned || row.state === 'turning' ? 'it has ended' : undefined
     this.#refusal = row.hasDiverged ? undefined : (row.problem ?? ended)
     const open = this.#receipts.current.filter(
@@ -116,7 +121,7 @@ class Rehearsal implements Saga {
   }
 
   async event<T>(name: string): Promise<Stored<T>> {
-    const event = this.#over(wellFormed(name))
+    const event = await this.#over(wellFormed(name))
     return (event === undefined ? await this.#stop(name, this.#receipts.isAdded(name)) : dataOf(event)) as Stored<T>
   }
 
@@ -124,7 +129,7 @@ class Rehearsal implements Saga {
     return asEvent(
       this.#receipts,
       name,
-      async (event) => this.#over(event) ?? this.#stop(event, this.#receipts.isAdded(name)),
+      async (event) => (await this.#over(event)) ?? this.#stop(event, this.#receipts.isAdded(name)),
     )
   }
 
@@ -142,8 +147,8 @@ class Rehearsal implements Saga {
       const row = this.#receipts.find(step)
       if (row === undefined || row.state === 'begun') return (await this.#stop(step, true)) as Stored<T>
       if (this.#unfinished !== undefined && this.#missing.length === 0) return await this.#pass()
-      const note = JSON.parse(this.#events.get(stepNoteName(step))?.data ?? '{}') as StepNote
-      return resultOf(row, note, this.#code.options) as Stored<T>
+      await this.#order.inTurn(step, Promise.resolve())
+      return resultOf(row, stepNoteIn(this.#events, step), this.#code.options) as Stored<T>
     } finally {
       // Later, as after a real step: two of them at the same time can't have one name.
       await undefined
@@ -151,12 +156,13 @@ class Rehearsal implements Saga {
     }
   }
 
-  #over(name: string): EventRow | undefined {
+  async #over(name: string): Promise<EventRow | undefined> {
     this.#requests += 1
     const event = this.#events.get(name)
     // A loop may ask for one event for ever.
-    const isLooping = this.#requests > this.#events.size + this.#receipts.all.length + 100 * GUESSES_MAX
-    return event?.state === 'awaited' || isLooping ? undefined : event
+    const isLooping = this.#requests > this.#events.size + this.#steps + 100 * GUESSES_MAX
+    if (event === undefined || event.state === 'awaited' || isLooping) return undefined
+    return this.#order.inTurn(`?${name}`, Promise.resolve(event))
   }
 
   /** Answers a request that has no stored answer. */

@@ -67,6 +67,18 @@ describe.each(drivers)('sagas in ordinary application code over $driver', ({ ope
     }
   })
 
+  test('the caller gets the class of the refusal, and a huge message is shortened', async () => {
+    const saga = await deploy('declined', (each) =>
+      each.call('pay', () => Promise.reject(new Declined('x'.repeat(100_000)))),
+    )
+    const { cause } = await saga.run('1', {}).then(
+      () => ({ cause: undefined }),
+      (error) => error,
+    )
+    expect(cause).toBeInstanceOf(Declined)
+    expect(cause.message).toHaveLength(4_097)
+  })
+
   test('S13: a renamed call stops the saga until the change is declared, and then keeps its key', async () => {
     const log: string[] = []
     const pay = (name: string) => (saga: Saga) =>

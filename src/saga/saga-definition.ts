@@ -14,13 +14,15 @@ import {
   SagaValueError,
 } from './errors.ts'
 import { MISSING } from './journal/missing-table.ts'
-import { KEYS_NOTE, type Note, rowOf, VERSION_NOTE } from './journal/notes.ts'
+import { FUNCTION, KEYS_NOTE, type Note, rowOf, stepNoteIn, VERSION_NOTE } from './journal/notes.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
 import type { SagaEnd, SagaHistory } from './journal/saga-rows.ts'
 import { override } from './override.ts'
 import type { Override, OverrideAuthor } from './override-plan.ts'
+import type { SagaOptions } from './saga.ts'
 import type { SagaRunner } from './saga-runner.ts'
 import { checkId, checkName, fromText, type Stored, toText, wellFormed } from './stored.ts'
+import { restoreRefusal } from './stored-error.ts'
 
 const WAIT_MS = 30_000
 const LOOK_MS_MIN = 10
@@ -33,7 +35,7 @@ export interface DefinitionParts {
   readonly runner: SagaRunner
   readonly clock: Clock
   /** Of the present code, which `define` may replace. */
-  readonly version: () => number | undefined
+  readonly options: () => SagaOptions
 }
 
 /** A saga with its code, as `define` returns it. */
@@ -186,7 +188,7 @@ export class SagaDefinition<Input, Result> {
 
   /** The notes with which a new saga begins. */
   #notesOf(id: string): readonly Note[] {
-    const version = this.#parts.version()
+    const { version } = this.#parts.options()
     return [
       ...(version === undefined ? [] : [{ note: VERSION_NOTE, number: version }]),
       ...(isHeaderValue(plainKey(this.name, id, '')) ? [] : [{ note: KEYS_NOTE }]),
@@ -222,7 +224,7 @@ export class SagaDefinition<Input, Result> {
       const what = `${this.name} ${JSON.stringify(id)}`
       if (row?.state === 'done') return fromText(row.result) as Stored<Result>
       if (row?.state === 'compensated') {
-        const refusal = new Refused(row.problem ?? '')
+        const refusal = await this.#refusal(id, row.problem ?? '')
         throw new SagaCompensatedError(`${what} turned back, and is compensated: ${refusal.message}`, {
           cause: refusal,
         })
@@ -231,6 +233,17 @@ export class SagaDefinition<Input, Result> {
       if (clock.monotonicMs() >= untilMs) throw this.#pending(what, id, waitMs, row, cause)
       await sleep(clock, lookMs)
     }
+  }
+
+  /** Why a saga has compensated, with the class and the causes of what its function threw. */
+  async #refusal(id: string, message: string): Promise<Refused> {
+    const { journal, options } = this.#parts
+    const rows = await journal.runPlain((send) => journal.events.all(send, this.name, id))
+    const { refusal } = stepNoteIn(new Map(rows.map((row) => [row.event, row])), FUNCTION)
+    // A cancellation may have come first.
+    if (refusal?.message !== message) return new Refused(message)
+    const restored = restoreRefusal(refusal, options().errors ?? [])
+    return restored.cause instanceof Refused && restored.cause.message === message ? restored.cause : restored
   }
 
   /** Waits while the saga runs in this process. Asks the database unless it ended here. */

@@ -1,11 +1,13 @@
 import { sleep, waitAtMost } from '../base/index.ts'
 import type { Transaction } from '../client/index.ts'
 import { supervised } from '../resources/index.ts'
+import { AnswerOrder } from './answer-order.ts'
 import { assertBetweenSteps, checkKeys, checkReservation, checkWork, warnIfNested } from './call-checks.ts'
 import { Deadline } from './deadline.ts'
 import { DivergenceCheck } from './divergence.ts'
 import { Refused } from './errors.ts'
 import { type FollowUp, FollowUps } from './follow-ups.ts'
+import { FUNCTION } from './journal/notes.ts'
 import type { EventRow, SagaEnd, SagaHistory } from './journal/saga-rows.ts'
 import { OwnedSaga } from './owned-saga.ts'
 import { Pacer } from './pacer.ts'
@@ -28,6 +30,7 @@ import { never, Signal } from './signal.ts'
 import type { Slot } from './slots.ts'
 import { StepRunner } from './step-runner.ts'
 import { checkMs, checkName, fromText, type Stored, toText, wellFormed } from './stored.ts'
+import { storeRefusal } from './stored-error.ts'
 import { Unawaited } from './unawaited.ts'
 
 /** A function is cut off after this many futile requests, which are answered at once and would otherwise block the event loop. */
@@ -51,6 +54,7 @@ export class SagaRun implements Saga {
   readonly #running = new Set<Promise<unknown>>()
   /** The events that this run of the function has got. */
   readonly #heard = new Set<string>()
+  #order: AnswerOrder
   #futile = 0
   #cutOff = new Signal()
   /** The function has returned or thrown. What it still awaits does not matter any more. */
@@ -66,11 +70,12 @@ export class SagaRun implements Saga {
     this.#history = history
     this.#code = code
     this.#saga = new OwnedSaga(parts, new Pacer(parts, row.id, slot), history, code.options)
+    this.#order = new AnswerOrder(clock, [])
     this.#steps = new StepRunner(parts, this.#saga)
     this.#followUps = new FollowUps(this.#saga)
     this.#divergence = new DivergenceCheck(clock, this.#saga, row, code)
     this.#unawaited = new Unawaited({ saga: row.name, id: row.id }, logger)
-    const isIdle = (): boolean => !this.#hasEnded && this.#running.size === 0
+    const isIdle = (): boolean => !this.#hasEnded && this.#running.size === 0 && !this.#order.isHolding
     this.waits = new SagaWaits(clock, this.#saga, row, { idleMs, deadlineMs: code.options.deadlineMs }, isIdle)
   }
 
@@ -204,6 +209,8 @@ export class SagaRun implements Saga {
         this.waits.restart()
         this.#unawaited.restart()
         this.#heard.clear()
+        await saga.append(undefined)
+        this.#order = new AnswerOrder(this.#parts.clock, saga.events.values())
         this.#futile = 0
         this.#cutOff = new Signal()
         this.#hasEnded = false
@@ -230,6 +237,7 @@ export class SagaRun implements Saga {
     } catch (thrown) {
       const reason = saga.reason ?? refusalOf(thrown)
       if (reason === undefined) throw thrown
+      if (saga.refusal === undefined) await saga.annotate(FUNCTION, { refusal: storeRefusal(reason, thrown) })
       saga.turn(reason)
       return undefined
     }
@@ -292,7 +300,7 @@ export class SagaRun implements Saga {
       warnIfNested(this.#parts.logger, saga, step)
       if (undo !== undefined) this.#followUps.declare(step, undo)
       if (confirmed !== undefined) this.#followUps.declare(confirmationOf(step), confirmed(step))
-      await this.#during(this.#complete(step, run))
+      await this.#during(this.#order.inTurn(step, this.#complete(step, run)))
       hasReceipt = true
       return resultOf(saga.receipts.find(step)!, saga.noteOf(step), this.#code.options)
     } catch (thrown) {
@@ -312,6 +320,7 @@ export class SagaRun implements Saga {
       const refusal = saga.refusal ?? (this.#unawaited.isOver ? 'the saga has ended already' : undefined)
       if (refusal !== undefined) throw new Refused(refusal)
       await saga.pacer.unlessClosing()
+      await saga.append(this.#order.takeUnstored())
       await run(step)
     }
     const row = saga.receipts.find(step)!
@@ -322,17 +331,34 @@ export class SagaRun implements Saga {
 
   async #hear(event: string, withinMs: number | undefined): Promise<EventRow> {
     if (this.#heard.has(event)) this.#futile += 1
-    const refused = (thrown: unknown): never => {
+    try {
+      // Names of events and of steps may be equal.
+      const row = await this.#order.inTurn(`?${event}`, this.#awaitEvent(event, withinMs))
+      this.#heard.add(event)
+      return row
+    } catch (refused) {
       this.#futile += 1
-      throw thrown
+      throw refused
+    } finally {
+      this.waits.touch()
     }
-    const row = this.#saga.events.get(event) ?? (await this.#during(this.#saga.listen(event, withinMs)).catch(refused))
-    if (row.state === 'awaited') {
+  }
+
+  /** Unless the event is over while the saga is busy here, this never resolves: the function runs again when it is. */
+  async #awaitEvent(event: string, withinMs: number | undefined): Promise<EventRow> {
+    const [saga, order] = [this.#saga, this.#order]
+    const listen = async (): Promise<EventRow> => {
+      await saga.append(order.takeUnstored())
+      return saga.listen(event, withinMs)
+    }
+    let row = saga.events.get(event) ?? (await this.#during(listen()))
+    for (let round = 0; row.state === 'awaited'; round++) {
       this.waits.add(row)
-      // The function runs again when the event is over.
-      return never()
+      await this.waits.whileBusy(row, round)
+      if (this.#hasEnded || order !== this.#order) return never()
+      this.waits.delete(event)
+      row = await this.#during(listen())
     }
-    this.#heard.add(event)
     return row
   }
 

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../base/index.ts'
+import { type Clock, sleep, type Timer } from '../base/index.ts'
 import type { EventRow, SagaRow } from './journal/saga-rows.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { UNCONFIRMED_WAIT_MS, type Wait } from './resting-sagas.ts'
@@ -6,6 +6,8 @@ import { Signal } from './signal.ts'
 
 /** How long a function must be idle before its saga is left as a row. */
 export const IDLE_MS = 100
+const POLL_MS_MIN = 500
+const POLL_MS_MAX = 30_000
 
 /** The events that one run of a function waits for. When it waits for nothing else, its saga is left as a row. */
 export class SagaWaits {
@@ -45,6 +47,25 @@ export class SagaWaits {
   add({ event, dueMs }: EventRow): void {
     this.#awaited.set(event, dueMs)
     this.touch()
+  }
+
+  delete(event: string): void {
+    this.#awaited.delete(event)
+  }
+
+  /**
+   * A saga is not left while one of its steps runs or is retried. So this resolves from time to time while one does, and when the event is
+   * late. Never resolves once the saga is left.
+   *
+   * @param round how often it has resolved for this event
+   */
+  async whileBusy({ dueMs = Number.POSITIVE_INFINITY }: EventRow, round: number): Promise<void> {
+    const { pacer } = this.#saga
+    do {
+      const leftMs = dueMs - this.#offsetMs - this.#clock.monotonicMs()
+      await sleep(this.#clock, Math.max(IDLE_MS, Math.min(leftMs, POLL_MS_MAX, POLL_MS_MIN * 1.5 ** round)))
+      await pacer.unlessClosing()
+    } while (!pacer.isBusy)
   }
 
   /** The function begins anew. */

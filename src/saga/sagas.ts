@@ -219,7 +219,7 @@ export class Sagas {
       journal: this.#journal,
       runner: this.#runner,
       clock: this.clock,
-      version: () => this.#codes.get(name)?.options.version,
+      options: () => this.#codes.get(name)!.options,
     })
   }
 

@@ -10,7 +10,7 @@ import { refusalOf } from './refusal.ts'
 import type { CallContext, CompensationContext, StepLimits } from './saga.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
 import { toReason, toText } from './stored.ts'
-import { storeError } from './stored-error.ts'
+import { shortened, storeRefusal } from './stored-error.ts'
 
 const ATTEMPT_MS = 30_000
 
@@ -152,8 +152,8 @@ export class StepRunner {
     attempts: Attempts,
   ): Promise<void> {
     const saga = this.#saga
-    const refuse = (message: string, isCertain: boolean, thrown?: { readonly cause: unknown }): Promise<void> =>
-      attempts.refuse(toReason(message), { refusal: { message, cause: thrown && storeError(thrown.cause) } }, isCertain)
+    const refuse = (message: string, isCertain: boolean, thrown?: unknown): Promise<void> =>
+      attempts.refuse(toReason(shortened(message)), { refusal: storeRefusal(message, thrown) }, isCertain)
     if (attempts.started >= limit)
       return refuse(`${step} failed ${attempts.started} times: its process stopped during the last attempt`, false)
     for (let attempt = attempts.started + 1; ; ) {
@@ -172,9 +172,9 @@ export class StepRunner {
           continue
         }
         const reason = refusalOf(thrown)
-        if (reason !== undefined) return refuse(reason, attempt === 1, { cause: thrown })
+        if (reason !== undefined) return refuse(reason, attempt === 1, thrown)
         if (attempt >= limit)
-          return refuse(`${step} failed ${attempt} times: ${toError(thrown).message}`, false, { cause: thrown })
+          return refuse(`${step} failed ${attempt} times: ${toError(thrown).message}`, false, thrown)
         if (saga.reason === undefined) await saga.pacer.pauseAfter(`step ${step}`, thrown, attempt - attempts.started)
         attempt += 1
       }

@@ -1,6 +1,7 @@
-import { nameClasses, Refused } from './errors.ts'
+import { classesNamed, nameClasses, Refused } from './errors.ts'
 import type { StepNote, StoredError } from './journal/notes.ts'
 import type { ErrorClass } from './saga.ts'
+import { wellFormed } from './stored.ts'
 
 // The function gets a refusal that is rebuilt from its stored form, also in the run in which it happened. So every run sees the same error.
 
@@ -13,10 +14,20 @@ const FIELDS_MAX = 32
 const OMITTED = new Set(['cause', 'message', 'name', 'stack', 'config', 'request', 'options', 'headers'])
 const BUILT_IN: readonly ErrorClass[] = [Refused, TypeError, RangeError, SyntaxError]
 
+/** @param thrown what caused the refusal, if anything did */
+export function storeRefusal(message: string, thrown: unknown): NonNullable<StepNote['refusal']> {
+  return { message: shortened(message), cause: thrown === undefined ? undefined : storeError(thrown) }
+}
+
+/** A message may quote a whole response, and the database would refuse it. */
+export function shortened(message: string): string {
+  return message.length <= MESSAGE_MAX ? message : wellFormed(`${message.slice(0, MESSAGE_MAX)}…`)
+}
+
 /** Keeps the class names, the message, the plain data among the fields, and the same of each cause. */
-export function storeError(thrown: unknown, causes = CAUSES_MAX): StoredError {
+function storeError(thrown: unknown, causes = CAUSES_MAX): StoredError {
   if (typeof thrown !== 'object' || thrown === null)
-    return { classes: [], name: 'Error', message: String(thrown).slice(0, MESSAGE_MAX), fields: {} }
+    return { classes: [], name: 'Error', message: shortened(String(thrown)), fields: {} }
   const { name = 'Error', message = '', cause, driverError, code } = thrown as Readonly<Record<string, unknown>>
   const next = cause ?? driverError
   // `code` may be a getter of the class.
@@ -24,9 +35,9 @@ export function storeError(thrown: unknown, causes = CAUSES_MAX): StoredError {
     ([, value]) => JSON.stringify(value).length <= FIELD_BYTES_MAX,
   )
   return {
-    classes: classesOf(thrown),
+    classes: classesNamed(thrown) ?? classesOf(thrown),
     name: String(name),
-    message: String(message).slice(0, MESSAGE_MAX),
+    message: shortened(String(message)),
     fields: Object.fromEntries(fields.slice(0, FIELDS_MAX)),
     cause: next === undefined || next === null || causes === 0 ? undefined : storeError(next, causes - 1),
   }

@@ -12,6 +12,9 @@ export const KEYS_NOTE = '##keys'
 /** Followed by the txid of a transaction that wrote to the saga and had other branches, which may commit later. `due_ms` is its time. */
 const COMMIT_NOTE = '##commit:'
 
+/** Followed by a position. Holds the names of steps and events, in the order in which the function got their answers. */
+const ORDER_NOTE = '##order:'
+
 export interface Note {
   readonly note: string
   readonly data?: string
@@ -27,6 +30,9 @@ export interface StoredError {
   readonly fields: Readonly<Record<string, unknown>>
   readonly cause?: StoredError | undefined
 }
+
+/** In place of a step's name, for the refusal that the function threw. */
+export const FUNCTION = ''
 
 /** Facts about a step that its receipt has no column for. */
 export interface StepNote {
@@ -50,12 +56,28 @@ export function isNote(event: string): boolean {
 }
 
 /** A hash, because a step's name may fill the column. */
-export function stepNoteName(step: string): string {
+function stepNoteName(step: string): string {
   return `##step:${createHash('sha256').update(step).digest('base64url')}`
+}
+
+/** The note of a step among the rows of its saga. */
+export function stepNoteIn(rows: ReadonlyMap<string, EventRow>, step: string): StepNote {
+  const row = rows.size === 0 ? undefined : rows.get(stepNoteName(step))
+  return row === undefined ? { step } : (JSON.parse(row.data) as StepNote)
 }
 
 export function stepNote(note: StepNote): Note {
   return { note: stepNoteName(note.step), data: JSON.stringify(note) }
+}
+
+export function orderNote(position: number, names: readonly string[]): Note {
+  return { note: ORDER_NOTE + position, data: JSON.stringify(names), number: position }
+}
+
+/** The order that the notes among these rows record. */
+export function orderOf(rows: Iterable<EventRow>): string[] {
+  const parts = [...rows].filter(({ event }) => event.startsWith(ORDER_NOTE)).sort((a, b) => a.dueMs! - b.dueMs!)
+  return parts.flatMap(({ data }) => JSON.parse(data) as string[])
 }
 
 export function commitNote(txid: string): Note {

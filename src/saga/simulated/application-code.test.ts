@@ -182,6 +182,47 @@ test('S13: a saga that met other code goes on by itself when the right code is b
   expect({ calls, hasStopped }).toEqual({ calls: 1, hasStopped: true })
 })
 
+test('parallel branches that use one name get their own results in every run', async () => {
+  const results = new Set<string>()
+  await play(async (saga, { process }) => {
+    const branch = async (name: string, delays: readonly number[]): Promise<string> => {
+      for (const ms of delays) await saga.call(`${name} ${ms}`, () => sleep(process.clock, ms))
+      return saga.call('greet', () => name)
+    }
+    results.add((await Promise.all([branch('slow', [2_000]), branch('quick', [1, 2, 3])])).join())
+    await saga.sleep(1_000)
+  })
+  expect([...results]).toEqual(['slow,quick'])
+})
+
+test.each<[string, (saga: Saga, wait: (ms: number) => Promise<void>) => Promise<unknown>]>([
+  [
+    'two sleeps',
+    (saga) => Promise.race([saga.sleep(3_000, 'long').then(() => 'slow'), saga.sleep(500).then(() => 'quick')]),
+  ],
+  [
+    'a call and a sleep',
+    (saga, wait) =>
+      Promise.race([saga.call('a', () => wait(3_000).then(() => 'slow')), saga.sleep(500).then(() => 'quick')]),
+  ],
+  [
+    'two refusals',
+    (saga, wait) => {
+      const refuse = (name: string, ms: number) =>
+        saga.call(name, () => wait(ms).then(() => Promise.reject(new Refused(name))))
+      return Promise.all([refuse('slow', 2_000), refuse('quick', 1)]).catch(({ message }) => message)
+    },
+  ],
+])('a race of %s has the same winner in every run', async (_, race) => {
+  const winners: unknown[] = []
+  await play(async (saga, { process }) => {
+    winners.push(await race(saga, (ms) => sleep(process.clock, ms)))
+    await saga.sleep(5_000, 'later')
+  })
+  expect(winners.length).toBeGreaterThan(1)
+  expect(new Set(winners)).toEqual(new Set(['quick']))
+})
+
 test('S20: the first step runs when the transaction that began the saga has committed in every database', async () => {
   const seen: string[] = []
   const define: CodeWorldOptions['define'] = ({ sagas, concordat, add }) => {
@@ -225,11 +266,13 @@ test.each([
 test('S5: runners whose steps block their heartbeats stop taking the saga from each other', async () => {
   let runs = 0
   const { states } = await play((saga, { process }, { world }) =>
-    saga.step('render', () => {
+    saga.call('render', async () => {
       runs += 1
+      // Between two heartbeats, so that the process holds no lock.
+      await sleep(process.clock, 120)
       process.pause()
-      world.after(8_000, () => process.resume())
-      return sleep(process.clock, 1)
+      world.after(runs === 1 ? 7_000 : 12_000, () => process.resume())
+      await sleep(process.clock, 1)
     }),
   )
   expect(states).toEqual(['done'])
