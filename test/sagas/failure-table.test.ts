@@ -4,12 +4,12 @@ import { expect, test } from 'vitest'
 import { root } from '../support/program.support.ts'
 
 test.each([
-  { proof: 'a test on real servers', folders: ['test/sagas', 'test/cli'] },
+  { proof: 'a test on real servers', folders: ['test/sagas', 'test/cli', 'src/saga'] },
   { proof: 'a scene in the simulator', folders: ['src/saga/simulated', 'src/messages/simulated'] },
 ])('each failure that docs/internals/sagas.md lists has $proof', ({ folders }) => {
   const page = readFileSync(join(root, 'docs/internals/sagas.md'), 'utf8')
   const rows = [...page.matchAll(/^\| (S\d+) \|/gm)].map(([, row]) => row)
-  expect(rows).toHaveLength(19)
+  expect(rows).toHaveLength(23)
   const code = folders
     .flatMap((folder) => readdirSync(join(root, folder)).map((file) => join(root, folder, file)))
     .filter((file) => file.endsWith('.test.ts') && !file.endsWith('failure-table.test.ts'))

@@ -223,6 +223,18 @@ test.each<[string, (saga: Saga, wait: (ms: number) => Promise<void>) => Promise<
   expect(new Set(winners)).toEqual(new Set(['quick']))
 })
 
+test('S23: old code does not take over the saga of a newer version, however long its process is gone', async () => {
+  const versions: number[] = []
+  const define: CodeWorldOptions['define'] = ({ sagas, process, number }, world) => {
+    const version = number === 1 ? 1 : 2
+    const pay = (): unknown => versions.push(version) === 1 && world.kill(process, 15_000)
+    const order = sagas.define('order', (saga) => saga.call('pay', pay), { version })
+    return () => order.begin('1', {})
+  }
+  expect(await new CodeWorld({ define }).play()).toEqual([])
+  expect(versions).toEqual([2, 2])
+})
+
 test('S20: the first step runs when the transaction that began the saga has committed in every database', async () => {
   const seen: string[] = []
   const define: CodeWorldOptions['define'] = ({ sagas, concordat, add }) => {

@@ -1,0 +1,121 @@
+import { fileURLToPath } from 'node:url'
+import pg from 'pg'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { sleep, systemClock } from '../../src/base/index.ts'
+import { isLongRun } from '../../src/base/testing/extent.ts'
+import { Concordat } from '../../src/client/index.ts'
+import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
+import { postgres } from '../../src/resources/index.ts'
+import { quiet } from '../../src/saga/application.support.ts'
+import { Refused, Sagas } from '../../src/saga/index.ts'
+import { Signal } from '../../src/saga/signal.ts'
+import { testFolder, testPool } from '../support/fixtures.support.ts'
+import { program } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
+
+const servers = new LocalServers()
+let server: LocalServer
+beforeAll(async () => {
+  server = await servers.startPostgres()
+})
+afterAll(() => servers.close())
+
+async function createDatabase(name: string): Promise<string> {
+  await testPool({ connectionString: server.url() }).query(`create database ${name}`)
+  return server.url(name)
+}
+
+/** An application whose journal is in the first of these databases. */
+async function application(...resources: ReturnType<typeof postgres<pg.Pool>>[]) {
+  const concordat = await Concordat.embedded({ dataDir: testFolder(), resources, logger: quiet })
+  const trips = new Sagas(concordat, { journal: resources[0]!, create: true, logger: quiet })
+  onTestFinished(() => trips.close().then(() => concordat.close()))
+  return trips
+}
+
+test.runIf(isLongRun)('S20: a compensation waits for the prepared branch of its step', async () => {
+  const released = new Signal()
+  class SlowClient extends pg.Client {
+    override query(...given: never[]): never {
+      const send = () => (super.query as (...given: never[]) => unknown)(...given)
+      const isHeld = JSON.stringify(given[0]).includes('COMMIT PREPARED')
+      return (isHeld ? released.fired.then(send) : send()) as never
+    }
+  }
+  const flights = postgres(testPool({ connectionString: await createDatabase('s20a') }), { name: 'flights' })
+  const hotels = postgres(testPool({ connectionString: await createDatabase('s20b'), Client: SlowClient }), {
+    name: 'hotels',
+  })
+  await hotels.query('create table nights (guest text)')
+  const trips = await application(flights, hotels)
+  const trip = trips.define('trip', async (saga, _: object) => {
+    await saga.step('night', () => hotels.query("insert into nights values ('Ann')").then(() => {}), {
+      compensate: () => hotels.query('delete from nights'),
+    })
+    throw new Refused('declined')
+  })
+  await trips.start()
+  const ended = trip.run('1', {}, { waitMs: Number.POSITIVE_INFINITY }).catch(({ code }) => code)
+  // Longer than a transaction waits for phase two.
+  await sleep(systemClock, 7_000)
+  released.fire()
+  expect(await ended).toBe('SAGA_COMPENSATED')
+  expect((await hotels.query('select * from nights')).rows).toEqual([])
+})
+
+test.runIf(isLongRun)('S21: a step with two attempts kills two processes', async () => {
+  program()
+  const env = { FLIGHTS: await createDatabase('s21'), DATA: testFolder() }
+  const start = () => TestProcess.node([fileURLToPath(new URL('deadly-application.mjs', import.meta.url))], { env })
+  expect([await start().ended, await start().ended]).toEqual(['SIGKILL', 'SIGKILL'])
+  const third = start()
+  await third.ended
+  expect(third.stdout).toBe('SAGA_COMPENSATED\n')
+})
+
+test('S22: a function that renders a letter beside its event goes on to mail it', async () => {
+  const trips = await application(
+    postgres(testPool({ connectionString: await createDatabase('s22') }), { name: 'flights' }),
+  )
+  const mailed = new Signal()
+  const claim = trips.define('claim', async (saga, _: object) => {
+    const approval = saga.event('approved')
+    await sleep(systemClock, 400)
+    await saga.call('mail', () => mailed.fire())
+    return await approval
+  })
+  await trips.start()
+  await claim.begin('1', {})
+  await mailed.fired
+  await claim.tell('1', 'approved', 'Ann')
+  expect(await claim.run('1', {})).toBe('Ann')
+})
+
+test('the heartbeat goes on while steps want every connection of the pool', async () => {
+  const connectionString = await createDatabase('small')
+  const flights = postgres(testPool({ connectionString, max: 2 }), { name: 'flights' })
+  const trips = await application(flights)
+  const [started, released] = [new Signal(), new Signal()]
+  const report = trips.define('report', (saga, _: object) =>
+    saga.step(
+      'sum',
+      () =>
+        flights
+          .query('select 1')
+          .then(() => started.fire())
+          .then(() => released.fired),
+      { timeoutMs: 600_000 },
+    ),
+  )
+  await trips.start()
+  const ran = Promise.all(['1', '2'].map((id) => report.run(id, {}, { waitMs: Number.POSITIVE_INFINITY })))
+  await started.fired
+  const direct = testPool({ connectionString })
+  const beats = new Set<string>()
+  const countBeats = async (): Promise<number> =>
+    beats.add((await direct.query("select seen_ms from concordat_saga_runner where id not like '%#%'")).rows[0].seen_ms)
+      .size
+  await expect.poll(countBeats).toBeGreaterThan(3)
+  released.fire()
+  await ran
+})
