@@ -165,3 +165,16 @@ test('a transaction costs the same however many others wait for a session', asyn
   }
   expect(await readsForEach(2_000)).toBeLessThan(1.5 * (await readsForEach(100)))
 })
+
+test('a reserved session goes to no new transaction, but to one that holds another session of the pool', async () => {
+  const shares = new SessionShares()
+  const [pool] = pools(shares, [2]) as [SharedPool]
+  const endReservation = shares.reserve(pool)
+  await take(shares, txidOf(1), pool, 'any', undefined)
+  const second = shares.take(txidOf(2), pool, 'any', undefined)
+  expect(second).toBeDefined()
+  const giveBackNested = await take(shares, txidOf(1), pool, 'any', undefined)
+  giveBackNested()
+  endReservation()
+  await second
+})

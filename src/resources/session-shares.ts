@@ -43,6 +43,11 @@ class Pool {
     return this.max() - this.held
   }
 
+  /** A transaction that holds a session and waits for a second one gets the reserved one too, because it could wait for ever otherwise. */
+  freeFor({ sessions }: SessionOwner): number {
+    return (sessions.has(this) ? this.#size() : this.max()) - this.held
+  }
+
   /** Sessions that one transaction may want. */
   get wanted(): number {
     const max = this.max()
@@ -130,7 +135,7 @@ export class SessionShares {
     if (signal?.aborted) return Promise.reject(signal.reason)
     const pool = this.#pools.get(key)!
     const owner = this.#note(txid, pool)
-    const isGiven = this.#waiterCount === 0 && pool.free > 0 && this.#isSafe(owner, pool)
+    const isGiven = this.#waiterCount === 0 && pool.freeFor(owner) > 0 && this.#isSafe(owner, pool)
     if (!isGiven) return this.#wait(owner, pool, resource, signal)
     this.#give(owner, pool)
     return undefined
@@ -214,7 +219,7 @@ export class SessionShares {
     let isOnePassedOver = false
     for (const waiter of candidates) {
       const { owner, pool } = waiter
-      if (pool.free <= 0) continue
+      if (pool.freeFor(owner) <= 0) continue
       if (isOnePassedOver && owner.sessions.size === 0 && pool.free <= pool.wanted) continue
       if (this.#isSafe(owner, pool)) return waiter
       isOnePassedOver = true
@@ -225,7 +230,9 @@ export class SessionShares {
   /** Rule 3: lets transactions go on that would otherwise wait for each other for ever. */
   #endStandstill(candidates: readonly Waiter[]): void {
     if (!this.#holders.some(isWaiting)) return
-    const next = this.#holders.every(isWaiting) ? candidates.find(({ pool }) => pool.free > 0) : undefined
+    const next = this.#holders.every(isWaiting)
+      ? candidates.find(({ pool, owner }) => pool.freeFor(owner) > 0)
+      : undefined
     if (next !== undefined) return this.#grant(next)
     const deadlocked = this.#deadlocked()
     const youngest = candidates.findLast(({ owner }) => deadlocked.has(owner))
@@ -241,7 +248,7 @@ export class SessionShares {
     for (let before = -1; before !== left.size; ) {
       before = left.size
       for (const holder of left) {
-        if (holder.waiters.some(({ pool }) => free.get(pool)! <= 0)) continue
+        if (holder.waiters.some(({ pool }) => free.get(pool)! + pool.freeFor(holder) - pool.free <= 0)) continue
         for (const [pool, held] of holder.sessions) free.set(pool, free.get(pool)! + held)
         left.delete(holder)
       }

@@ -34,7 +34,7 @@ export class CommitBarrier {
   /** Waits for a transaction with several branches that this runner has committed. */
   async passOwn(tx: Transaction): Promise<void> {
     if (hasCommittedEverywhere(tx)) this.passed.add(commitNote(tx.txid).note)
-    else await this.#await(tx.txid)
+    else await this.#pacer.afterWork(() => this.#await(tx.txid))
   }
 
   async #await(txid: string): Promise<void> {

@@ -1,15 +1,27 @@
 import { type Clock, sleep } from '../base/index.ts'
-import type { SagaRow } from './journal/saga-rows.ts'
+import type { AnswerOrder } from './answer-order.ts'
+import type { SagaHistory } from './journal/saga-rows.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { rehearse } from './rehearsal.ts'
+import { nameInCode } from './replay.ts'
 import type { SagaCode } from './saga.ts'
 
 /** Steps in parallel branches may be reached this much later, because the function awaits something else before them. */
 const PARALLEL_MS = 1_000
 /** The same, before a saga is stopped. */
-const LAST_CHANCE_MS = 2_000
+export const LAST_CHANCE_MS = 2_000
 const POLL_MS = 20
 const NAMED_MAX = 5
+
+/** Whether `isMet` holds within `limitMs`. */
+export async function holdsWithin(clock: Clock, limitMs: number, isMet: () => boolean): Promise<boolean> {
+  const untilMs = clock.monotonicMs() + limitMs
+  for (let pollMs = 0; !isMet(); pollMs = POLL_MS) {
+    if (clock.monotonicMs() >= untilMs) return false
+    await sleep(clock, pollMs)
+  }
+  return true
+}
 
 /**
  * S13: stops a saga whose function does not reach the steps that an earlier run has finished. Its code was changed or is not
@@ -18,56 +30,79 @@ const NAMED_MAX = 5
 export class DivergenceCheck {
   readonly #clock: Clock
   readonly #saga: OwnedSaga
-  readonly #row: SagaRow
+  readonly #history: SagaHistory
   readonly #code: SagaCode
-  #rehearsed: Promise<boolean> | undefined
+  readonly #order: AnswerOrder
+  /** Shared by steps that start together. A later step needs a new one, because the real result of this one may lead elsewhere. */
+  #rehearsal: Promise<boolean> | undefined
 
-  constructor(clock: Clock, saga: OwnedSaga, row: SagaRow, code: SagaCode) {
+  constructor(clock: Clock, saga: OwnedSaga, history: SagaHistory, code: SagaCode, order: AnswerOrder) {
     this.#clock = clock
     this.#saga = saga
-    this.#row = row
+    this.#history = history
     this.#code = code
+    this.#order = order
   }
 
-  /** Resolves if a step without a receipt may run: all finished steps are reached, or will be reached after it. */
-  async beforeStep(step: string): Promise<void> {
-    if (this.#saga.receipts.isAdded(step) || (await this.#isSettledWithin(PARALLEL_MS))) return
-    this.#rehearsed ??= this.#rehearse()
-    if (await this.#rehearsed) return
-    await this.#stopUnlessSettled(`asks for the new step ${step}`)
+  /** Resolves if a step or an event without a row may start: all finished steps are reached, or will be reached after it. */
+  async beforeNew(kind: 'step' | 'event', name: string): Promise<void> {
+    if (this.#saga.receipts.isAdded(name) || (await this.#isReached(PARALLEL_MS, this.#steps))) return
+    this.#rehearsal ??= this.#rehearse().finally(() => {
+      this.#rehearsal = undefined
+    })
+    if (!(await this.#rehearsal)) await this.#stopUnlessReached(`asks for the new ${kind} ${name}`, this.#steps)
   }
 
-  /** Resolves if the saga may end as done. */
-  beforeReturn(): Promise<void> {
-    return this.#stopUnlessSettled('returns')
+  /** Resolves if the saga may wait for an event or a sleep. A new one in place of an earlier one would make it wait again, or for ever. */
+  async beforeWait(event: string, asked: ReadonlyMap<string, unknown>): Promise<void> {
+    const { events } = this.#history
+    const { renamed = {}, removed = [], added = [] } = this.#code.options
+    if (events.some((row) => row.event === event) || added.includes(nameInCode(event))) return
+    const isSleep = event.startsWith('#')
+    const isDeclared = (name: string): boolean => Object.hasOwn(renamed, name) || removed.includes(name)
+    const earlier = events.filter(
+      (row) => (row.state === 'awaited' || row.state === 'late') && row.event.startsWith('#') === isSleep,
+    )
+    const unasked = (): string[] =>
+      earlier
+        .filter((row) => !asked.has(row.event))
+        .map((row) => nameInCode(row.event))
+        .filter((name) => !isDeclared(name))
+    await this.#stopUnlessReached(`asks for the new ${isSleep ? 'sleep' : 'event'} ${nameInCode(event)}`, unasked)
+    if (!isSleep) await this.beforeNew('event', event)
   }
+
+  /** Resolves if the saga may end as its function says. */
+  beforeEnd(how: string): Promise<void> {
+    return this.#stopUnlessReached(how, this.#steps)
+  }
+
+  readonly #steps = (): readonly string[] => [...this.#saga.receipts.unreached]
 
   async #rehearse(): Promise<boolean> {
     const { receipts, events } = this.#saga
     // Only the names count here. A compensation that the code no longer declares matters when the saga compensates.
     const steps = receipts.all.filter(({ state }) => state !== 'due').map((row) => ({ ...row, hasUndo: false }))
     return (
-      (await rehearse(this.#clock, { row: this.#row, steps, events: [...events.values()] }, this.#code)) === undefined
+      (await rehearse(this.#clock, { row: this.#history.row, steps, events: [...events.values()] }, this.#code)) ===
+      undefined
     )
   }
 
-  async #stopUnlessSettled(what: string): Promise<void> {
-    if (await this.#isSettledWithin(LAST_CHANCE_MS)) return
-    const unreached = [...this.#saga.receipts.unreached]
-    const names = unreached.slice(0, NAMED_MAX).join(', ') + (unreached.length > NAMED_MAX ? ' and more' : '')
-    await this.#saga.diverge(
-      `its code ${what}, but no longer reaches ${names}. Make the function deterministic, or declare the change in define() with renamed, removed or added`,
-    )
-  }
-
-  /** Whether every finished step is reached in time, or the saga starts no more steps anyway. */
-  async #isSettledWithin(limitMs: number): Promise<boolean> {
-    const saga = this.#saga
-    const untilMs = this.#clock.monotonicMs() + limitMs
-    for (let pollMs = 0; saga.receipts.unreached.size > 0 && saga.refusal === undefined; pollMs = POLL_MS) {
-      if (this.#clock.monotonicMs() >= untilMs) return false
-      await sleep(this.#clock, pollMs)
+  async #stopUnlessReached(what: string, missing: () => readonly string[]): Promise<void> {
+    while (!(await this.#isReached(LAST_CHANCE_MS, missing))) {
+      // The function may go on when it gets the answer that is held back.
+      if (this.#order.isHolding) continue
+      const unreached = missing()
+      const names = unreached.slice(0, NAMED_MAX).join(', ') + (unreached.length > NAMED_MAX ? ' and more' : '')
+      await this.#saga.diverge(
+        `its code ${what}, but no longer reaches ${names}. Make the function deterministic, or declare the change in define() with renamed, removed or added`,
+      )
     }
-    return true
+  }
+
+  /** Whether nothing is missing in time, or the saga starts no more steps anyway. */
+  #isReached(limitMs: number, missing: () => readonly string[]): Promise<boolean> {
+    return holdsWithin(this.#clock, limitMs, () => this.#saga.refusal !== undefined || missing().length === 0)
   }
 }

@@ -1,4 +1,5 @@
-import { toError } from '../base/index.ts'
+import { type Clock, toError } from '../base/index.ts'
+import { holdsWithin, LAST_CHANCE_MS } from './divergence.ts'
 import { NotWritten } from './errors.ts'
 import type { StepRow } from './journal/saga-rows.ts'
 import type { OwnedSaga } from './owned-saga.ts'
@@ -17,11 +18,13 @@ const FAILURES_MAX = 10
 /** The compensations and confirmations that a saga's function has declared. Runs them when the function has ended. */
 export class FollowUps {
   readonly #saga: OwnedSaga
+  readonly #clock: Clock
   readonly #declared = new Map<string, FollowUp>()
   /** Whether an earlier run may have stopped during one of them. */
   readonly #isResumed: boolean
 
-  constructor(saga: OwnedSaga) {
+  constructor(saga: OwnedSaga, clock: Clock) {
+    this.#clock = clock
     this.#saga = saga
     this.#isResumed = saga.refusal !== undefined
   }
@@ -47,6 +50,8 @@ export class FollowUps {
   async run(): Promise<void> {
     const saga = this.#saga
     await saga.refresh()
+    // A parallel branch may still be on its way to them.
+    await holdsWithin(this.#clock, LAST_CHANCE_MS, () => this.undeclared.length === 0)
     const [first, ...others] = this.undeclared
     if (first !== undefined) {
       const steps = [first, ...others].map(({ step }) => step).join(', ')
@@ -72,7 +77,9 @@ export class FollowUps {
    */
   async tryEarly(row: StepRow): Promise<void> {
     const followUp = this.#declared.get(row.step)
-    if (followUp !== undefined) await this.#saga.pacer.attempt(() => followUp(row)).catch(() => {})
+    const saga = this.#saga
+    if (followUp === undefined || !row.hasUndo || saga.noteOf(row.step).followUps !== undefined) return
+    await saga.pacer.attempt(() => saga.annotate(row.step, { followUps: 1 }).then(() => followUp(row))).catch(() => {})
   }
 
   /** @returns why the saga is stuck */
@@ -81,7 +88,7 @@ export class FollowUps {
     const { noun, end } = kindOf(row)
     const started = saga.noteOf(row.step).followUps ?? 0
     if (started >= FAILURES_MAX) return 'its process stopped during the last attempt'
-    for (let followUps = started + 1; ; followUps++) {
+    for (let followUps = started + 1; ; ) {
       try {
         await saga.pacer.attempt(async () => {
           // The first attempt of the first run is not counted, which saves a write in the common case.
@@ -94,8 +101,11 @@ export class FollowUps {
         else await saga.resolveUnknown(thrown)
         if (saga.receipts.find(row.step)?.state === end) return undefined
         const reason = refusalOf(thrown)
-        if (reason !== undefined || followUps >= FAILURES_MAX) return reason ?? toError(thrown).message
+        if (reason !== undefined) return reason
+        const counts = !(await saga.isOutage(thrown))
+        if (counts && followUps >= FAILURES_MAX) return toError(thrown).message
         await saga.pacer.pauseAfter(`the ${noun} of ${row.step}`, thrown, followUps - started)
+        if (counts) followUps += 1
       }
     }
   }

@@ -1,9 +1,12 @@
 import { type Timer, toError } from '../base/index.ts'
 import { BEAT_MS, MISSED_MS } from '../tables/index.ts'
+import type { SilentRunner } from './journal/saga-rows.ts'
 import type { RunnerBase } from './saga-run-parts.ts'
 
 /** A runner that is silent for so long counts as dead, although its session is open. If it lives, it can't commit anything more. */
 export const SILENT_MS = 3_000
+/** Ends the name of each runner that knows notes. */
+export const RUNNER_MARK = '.n'
 /** After this time the rows of a silent runner are deleted. */
 const FORGOTTEN_MS = 60_000
 /** The longest grace time, and how long one lasts after the last late heartbeat. */
@@ -15,13 +18,15 @@ const RECOVERY_MS = 1_000
 export class Heartbeat {
   /** Runners that missed their heartbeats, and whose sessions have ended. */
   dead: readonly string[] = []
+  /** Whether a runner without `RUNNER_MARK` was alive at the last heartbeat. */
+  hasOlderRunners = false
   readonly #parts: RunnerBase
   readonly #onGone: () => void
   #timer: Timer | undefined
   #beating: Promise<void> | undefined
   #isFailing = false
-  /** The runners that the last heartbeat found. */
-  #known: readonly string[] = []
+  /** The runners that the last heartbeat found: the time in each one's row, and since when it is there. */
+  #known = new Map<string, { readonly seenMs: number; readonly sinceMs: number }>()
   #beatMs = 0
   /** The last gap between two heartbeats that was long enough to pass for death. */
   #gap = { ms: 0, endMs: Number.NEGATIVE_INFINITY }
@@ -47,6 +52,11 @@ export class Heartbeat {
     if (gapMs > MISSED_MS) this.#graceMs = Math.min(GRACE_MS_MAX, Math.ceil(Math.max(this.#graceMs, 2 * gapMs)))
   }
 
+  /** The first heartbeat. @throws the journal's error */
+  async announce(): Promise<void> {
+    this.#noteOlder(await this.#exchange(), [])
+  }
+
   start(): void {
     this.#beatMs = this.#parts.clock.monotonicMs()
     this.#timer = this.#parts.clock.every(BEAT_MS, () => {
@@ -62,6 +72,17 @@ export class Heartbeat {
     await this.#beating
   }
 
+  #exchange(): Promise<readonly SilentRunner[]> {
+    const { journal, runner } = this.#parts
+    return journal.runPlain((send) => journal.beat(send, runner, this.#graceMs).then(() => journal.runners(send)))
+  }
+
+  #noteOlder(all: readonly SilentRunner[], dead: readonly string[]): void {
+    this.hasOlderRunners = all.some(
+      ({ id, forMs }) => !id.endsWith(RUNNER_MARK) && forMs <= SILENT_MS && !dead.includes(id),
+    )
+  }
+
   #noteBeat(): void {
     const nowMs = this.#parts.clock.monotonicMs()
     if (nowMs - this.#beatMs > MISSED_MS) this.#gap = { ms: nowMs - this.#beatMs, endMs: nowMs }
@@ -74,19 +95,24 @@ export class Heartbeat {
     const dead: string[] = []
     let hasOneLeft = false
     try {
-      const all = await journal.runPlain((send) =>
-        journal.beat(send, runner, this.#graceMs).then(() => journal.runners(send)),
-      )
+      const all = await this.#exchange()
       this.#noteBeat()
-      const ids = new Set(all.map(({ id }) => id))
-      hasOneLeft = this.#known.some((id) => !ids.has(id))
-      this.#known = [...ids]
-      const silent = all.filter(({ forMs }) => forMs > MISSED_MS)
-      for (const { id, session, forMs } of silent) {
-        if (forMs <= SILENT_MS && id !== runner && (await journal.hasEnded(session))) dead.push(id)
+      const before = this.#known
+      this.#known = new Map(
+        all.map(({ id, seenMs }) => [
+          id,
+          before.get(id)?.seenMs === seenMs ? before.get(id)! : { seenMs, sinceMs: this.#beatMs },
+        ]),
+      )
+      hasOneLeft = [...before.keys()].some((id) => !this.#known.has(id))
+      for (const { id, session, forMs } of all) {
+        // A heartbeat that is dated ahead does not show its age.
+        const isMissed = Math.max(forMs, this.#beatMs - this.#known.get(id)!.sinceMs) > MISSED_MS
+        if (isMissed && forMs <= SILENT_MS && id !== runner && (await journal.hasEnded(session))) dead.push(id)
       }
+      this.#noteOlder(all, dead)
       // One at a time, so that the next heartbeat is not late.
-      const old = silent.find(({ forMs }) => forMs > FORGOTTEN_MS)
+      const old = all.find(({ forMs }) => forMs > FORGOTTEN_MS)
       if (old !== undefined) await journal.runPlain((send) => journal.leave(send, old.id))
       this.#isFailing = false
     } catch (error) {

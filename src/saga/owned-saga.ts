@@ -1,4 +1,5 @@
-import { toError } from '../base/index.ts'
+import { toError, withCauses } from '../base/index.ts'
+import { CoordinatorUnavailableError, TransactionAbortedError } from '../client/index.ts'
 import { isOutcomeUnknown, type Send } from '../tables/index.ts'
 import { CommitBarrier } from './commit-barrier.ts'
 import { NotWritten, Refused } from './errors.ts'
@@ -83,7 +84,7 @@ export class OwnedSaga {
   turn(reason: string): void {
     if (this.hasReturned || this.#reason !== undefined) return
     this.#reason = shortened(reason)
-    this.pacer.wake()
+    this.pacer.endRetries()
   }
 
   noteOf(step: string): StepNote {
@@ -198,12 +199,13 @@ export class OwnedSaga {
    * @param untilMs a time at which it runs again in any case
    * @returns false when it can go on at once
    */
-  async rest(events: readonly string[], untilMs: number | undefined): Promise<boolean> {
+  async rest(events: readonly string[], untilMs: number | undefined, order: Note | undefined): Promise<boolean> {
     const { journal, logger } = this.#parts
     this.pacer.halt()
     try {
       return await journal.run(async (send) => {
         const isResting = await journal.rest(send, this.owned, events, untilMs)
+        if (isResting && order !== undefined) await journal.events.putNote(send, this.name, this.id, order)
         // So the next run needs no coordinator.
         if (isResting)
           for (const note of this.commits.passed) await journal.events.forget(send, this.name, this.id, note)
@@ -253,6 +255,15 @@ export class OwnedSaga {
     const { journal, runner } = this.#parts
     await this.#access(() => journal.run((send) => journal.take(send, this.owned, runner)))
     await this.refresh()
+  }
+
+  /** Whether a step has failed because the journal or the coordinators are down, and so through no fault of its own. */
+  async isOutage(thrown: unknown): Promise<boolean> {
+    const isOfCoordinators = (error: object): boolean =>
+      error instanceof CoordinatorUnavailableError ||
+      (error instanceof TransactionAbortedError && error.reason === 'unavailable')
+    if (isOutcomeUnknown(thrown) || [...withCauses(thrown)].some(isOfCoordinators)) return true
+    return !(await this.#parts.journal.isReachable(this.owned))
   }
 
   #remember(events: readonly EventRow[]): void {

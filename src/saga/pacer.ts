@@ -20,6 +20,8 @@ export class Pacer {
   readonly #halted = new Signal()
   /** Ends the pauses that are running now. */
   readonly #wakers = new Set<() => void>()
+  /** How many of the running attempts only wait. */
+  #pastWork = 0
   #failure: Error | undefined
 
   constructor(parts: SagaRunParts, id: string, slot: Slot) {
@@ -46,7 +48,7 @@ export class Pacer {
   /** Starts no more attempts. Running ones may still write their receipts. */
   close(): void {
     this.#closing.fire()
-    this.wake()
+    this.#wake()
   }
 
   /** This runner writes nothing more for the saga. */
@@ -114,8 +116,23 @@ export class Pacer {
     }
   }
 
-  /** Ends the running pauses early. */
-  wake(): void {
+  /** The saga compensates: its steps are not retried, and its compensations don't queue behind the retries of others. */
+  endRetries(): void {
+    if (!this.#halted.isFired) this.#parts.slots.setFailing(this.#slot, false)
+    this.#wake()
+  }
+
+  /** Runs a wait that follows the work of an attempt, and so needs no slot. */
+  async afterWork(wait: () => Promise<void>): Promise<void> {
+    this.#pastWork += 1
+    try {
+      await wait()
+    } finally {
+      this.#pastWork -= 1
+    }
+  }
+
+  #wake(): void {
     for (const wake of this.#wakers) wake()
   }
 
@@ -131,7 +148,7 @@ export class Pacer {
   }
 
   #yieldSlot(): void {
-    if (this.#underWay.size === 0) this.#parts.slots.release(this.#slot)
+    if (this.#underWay.size <= this.#pastWork) this.#parts.slots.release(this.#slot)
   }
 
   #warn(message: string, thrown: unknown, failures: number): void {

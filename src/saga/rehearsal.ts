@@ -1,12 +1,12 @@
 import { type Clock, sleep, toError } from '../base/index.ts'
 import { supervised } from '../resources/index.ts'
-import { AnswerOrder, STALL_MS } from './answer-order.ts'
+import { AnswerOrder } from './answer-order.ts'
 import { Refused } from './errors.ts'
 import { stepNoteIn } from './journal/notes.ts'
 import type { EventRow, SagaHistory, SagaRow } from './journal/saga-rows.ts'
 import { confirmationOf, isDueAfterReturn, mustBeUndone, Receipts } from './receipts.ts'
 import { refusalOf } from './refusal.ts'
-import { asEvent, dataOf, resultOf } from './replay.ts'
+import { answerName, asEvent, dataOf, resultOf, storedEvent } from './replay.ts'
 import type { CallOptions, Saga, SagaCode, StepOptions } from './saga.ts'
 import { never, Signal } from './signal.ts'
 import { fromText, type Stored, wellFormed } from './stored.ts'
@@ -14,7 +14,7 @@ import { fromText, type Stored, wellFormed } from './stored.ts'
 const ignored = (): (() => void) => () => {}
 
 /** A function that reads something between two steps may take this long for it. */
-const IDLE_MS = 2 * STALL_MS
+const IDLE_MS = 1_000
 /** How many requests without a stored answer a function gets answered. It may be in an endless loop. */
 const GUESSES_MAX = 1_000
 
@@ -74,7 +74,7 @@ class Rehearsal implements Saga {
     this.#placeholder = placeholder
     this.#receipts = new Receipts(steps, code.options)
     this.#events = new Map(events.map((event) => [event.event, event]))
-    this.#order = new AnswerOrder(clock, events)
+    this.#order = new AnswerOrder(clock, events, code.options)
     const ended = row.hasReturned || row.state === 'turning' ? 'it has ended' : undefined
     this.#refusal = row.hasDiverged ? undefined : (row.problem ?? ended)
     const open = this.#receipts.current.filter(
@@ -156,13 +156,14 @@ class Rehearsal implements Saga {
     }
   }
 
-  async #over(name: string): Promise<EventRow | undefined> {
+  async #over(asked: string): Promise<EventRow | undefined> {
+    const name = storedEvent(asked, this.#events, this.#code.options)
     this.#requests += 1
     const event = this.#events.get(name)
     // A loop may ask for one event for ever.
     const isLooping = this.#requests > this.#events.size + this.#steps + 100 * GUESSES_MAX
     if (event === undefined || event.state === 'awaited' || isLooping) return undefined
-    return this.#order.inTurn(`?${name}`, Promise.resolve(event))
+    return this.#order.inTurn(answerName(name), Promise.resolve(event))
   }
 
   /** Answers a request that has no stored answer. */
@@ -188,6 +189,6 @@ class Rehearsal implements Saga {
     do {
       requests = this.#requests
       await sleep(this.#clock, IDLE_MS)
-    } while (requests !== this.#requests)
+    } while (requests !== this.#requests || this.#order.isHolding)
   }
 }

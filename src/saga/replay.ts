@@ -3,7 +3,7 @@ import type { StepNote } from './journal/notes.ts'
 import type { EventRow, StepRow } from './journal/saga-rows.ts'
 import { WAKE } from './journal/tables.ts'
 import type { Receipts } from './receipts.ts'
-import type { SagaOptions } from './saga.ts'
+import type { CodeChanges, SagaOptions } from './saga.ts'
 import { fromText, isValue, wellFormed } from './stored.ts'
 import { restoreRefusal } from './stored-error.ts'
 
@@ -20,6 +20,23 @@ export function resultOf({ state, result }: StepRow, { refusal }: StepNote, { er
 export function dataOf({ state, data }: EventRow): unknown {
   if (state === 'late') throw new Refused(data)
   return fromText(data)
+}
+
+/** The name of a step, an event or a sleep as the code has it, without the marks of its row. */
+export function nameInCode(stored: string): string {
+  return stored.replace(/^#/, '').replace(/#.*$/, '')
+}
+
+/** The row of an event or a sleep: that of its former name, if it was renamed and is over. */
+export function storedEvent(event: string, rows: ReadonlyMap<string, EventRow>, { renamed = {} }: CodeChanges): string {
+  const name = nameInCode(event)
+  const former = Object.keys(renamed).flatMap((old) => (renamed[old] === name ? [event.replace(name, () => old)] : []))
+  return [event, ...former].find((each) => (rows.get(each)?.state ?? 'awaited') !== 'awaited') ?? event
+}
+
+/** An event's name in the order of answers, where a step may have the same one. No step's name begins with #. */
+export function answerName(event: string): string {
+  return `##${event}`
 }
 
 /** Runs `wait` with the event of a sleep. No caller can tell it, because # is not allowed in names, so it ends by being late. */

@@ -11,11 +11,10 @@ import {
   SagaPendingError,
   SagaStuckError,
   SagaTablesError,
-  SagaValueError,
 } from './errors.ts'
 import { MISSING } from './journal/missing-table.ts'
 import { FUNCTION, KEYS_NOTE, type Note, rowOf, stepNoteIn, VERSION_NOTE } from './journal/notes.ts'
-import type { SagaJournal } from './journal/saga-journal.ts'
+import { assertSameId, type SagaJournal } from './journal/saga-journal.ts'
 import type { SagaEnd, SagaHistory } from './journal/saga-rows.ts'
 import { override } from './override.ts'
 import type { Override, OverrideAuthor } from './override-plan.ts'
@@ -205,10 +204,7 @@ export class SagaDefinition<Input, Result> {
       return { row: begun, steps: [], events: notes.map(rowOf) }
     }
     const row = await journal.look(send, this.name, id)
-    if (row !== undefined && row.id !== id) {
-      const ids = `${JSON.stringify(id)} and ${JSON.stringify(row.id)}`
-      throw new SagaValueError(`the database can't tell the ids ${ids} apart, because it ignores trailing spaces`)
-    }
+    if (row !== undefined) assertSameId(row, id)
     if (row === undefined || row.input === text) return undefined
     // A column of the type jsonb, for example, gives fields back in another order.
     if (isDeepStrictEqual(fromText(row.input), fromText(text))) return undefined

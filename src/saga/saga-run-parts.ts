@@ -30,4 +30,6 @@ export interface SagaRunParts extends RunnerBase {
   readonly slots: Slots
   /** Called when another runner has taken a saga that this one was running. */
   readonly onReplaced: () => void
+  /** Whether a runner of a release that ignores notes is alive. */
+  readonly hasOlderRunners: () => boolean
 }

@@ -49,7 +49,12 @@ export class SagaRunner {
 
   constructor(parts: SagaRunnerParts) {
     this.#slots = new Slots(parts.concurrency, () => this.#hasBacklog && this.look())
-    this.#parts = { ...parts, slots: this.#slots, onReplaced: () => this.#heartbeat.wasReplaced() }
+    this.#parts = {
+      ...parts,
+      slots: this.#slots,
+      onReplaced: () => this.#heartbeat.wasReplaced(),
+      hasOlderRunners: () => this.#heartbeat.hasOlderRunners,
+    }
     this.#resting = new RestingSagas(parts)
     this.#heartbeat = new Heartbeat(parts, () => this.look())
   }
@@ -65,8 +70,8 @@ export class SagaRunner {
 
   async start(): Promise<void> {
     if (this.#timer !== undefined) return
-    const { journal, runner, clock } = this.#parts
-    await journal.runPlain((send) => journal.beat(send, runner))
+    const { clock } = this.#parts
+    await this.#heartbeat.announce()
     if (this.#timer !== undefined || this.#isClosed) return
     this.#heartbeat.start()
     this.#timer = clock.every(LOOK_MS, () => {

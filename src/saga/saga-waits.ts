@@ -1,4 +1,5 @@
 import { type Clock, sleep, type Timer } from '../base/index.ts'
+import type { AnswerOrder } from './answer-order.ts'
 import type { EventRow, SagaRow } from './journal/saga-rows.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { UNCONFIRMED_WAIT_MS, type Wait } from './resting-sagas.ts'
@@ -19,7 +20,7 @@ export class SagaWaits {
   unconfirmed: Wait | undefined
   readonly #clock: Clock
   readonly #saga: OwnedSaga
-  readonly #isIdle: () => boolean
+  readonly #function: () => IdleFunction | undefined
   readonly #deadlineMs: number | undefined
   /** The database's clock minus the monotonic one. */
   readonly #offsetMs: number
@@ -29,11 +30,17 @@ export class SagaWaits {
   #idleSinceMs = 0
   #timer: Timer | undefined
 
-  /** @param isIdle whether the function is running, and none of its steps is */
-  constructor(clock: Clock, saga: OwnedSaga, row: SagaRow, options: WaitOptions, isIdle: () => boolean) {
+  /** @param current the run of the function that is under way */
+  constructor(
+    clock: Clock,
+    saga: OwnedSaga,
+    row: SagaRow,
+    options: WaitOptions,
+    current: () => IdleFunction | undefined,
+  ) {
     this.#clock = clock
     this.#saga = saga
-    this.#isIdle = isIdle
+    this.#function = current
     this.#idleMs = options.idleMs
     this.#deadlineMs = options.deadlineMs === undefined ? undefined : row.begunMs + Math.ceil(options.deadlineMs)
     this.#offsetMs = row.begunMs + row.ageMs - clock.monotonicMs()
@@ -95,14 +102,20 @@ export class SagaWaits {
   }
 
   #rest(): void {
-    if (this.#awaited.size === 0 || !this.#isIdle()) return
+    const run = this.#function()
+    if (this.#awaited.size === 0 || run?.isIdle !== true) return
     const events = [...this.#awaited.keys()]
     const untilMs = this.#deadlineMs
     const wakeMs = Math.ceil(this.#offsetMs + this.#clock.monotonicMs() + UNCONFIRMED_WAIT_MS)
     const wakesAnyway = [untilMs, ...this.#awaited.values()].some((dueMs) => dueMs !== undefined && dueMs <= wakeMs)
     if (!wakesAnyway) this.unconfirmed = { owned: this.#saga.owned, events, untilMs }
-    this.resting = this.#saga.rest(events, wakesAnyway ? untilMs : wakeMs)
+    this.resting = this.#saga.rest(events, wakesAnyway ? untilMs : wakeMs, run.order.takeUnstored())
   }
+}
+
+interface IdleFunction {
+  readonly isIdle: boolean
+  readonly order: AnswerOrder
 }
 
 interface WaitOptions {

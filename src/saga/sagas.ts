@@ -6,6 +6,7 @@ import { checkSagaOptions } from './call-checks.ts'
 import { checkSagas, type SagaCheck } from './check.ts'
 import { assertNotChecking, checking } from './checking.ts'
 import { SagaDefinedError } from './errors.ts'
+import { RUNNER_MARK } from './heartbeat.ts'
 import type { SagaCount } from './journal/operations.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import type { SagaRow, SagaState } from './journal/saga-rows.ts'
@@ -239,5 +240,5 @@ function drawName(random: () => number): string {
     Math.floor(random() * 2 ** 32)
       .toString(16)
       .padStart(8, '0')
-  return `${word()}${word()}`
+  return `${word()}${word()}${RUNNER_MARK}`
 }

@@ -26,6 +26,8 @@ interface Attempts {
   readonly started: number
   /** Runs attempt number `attempt`, and writes the receipt. */
   run(attempt: number): Promise<void>
+  /** Whether a failed attempt does not count. */
+  isOutage?(thrown: unknown): Promise<boolean>
   /** Writes the receipt of a refusal. @param isCertain whether no attempt can have had an effect outside of transactions */
   refuse(reason: string, note: Partial<StepNote>, isCertain: boolean): Promise<void>
 }
@@ -65,6 +67,7 @@ export class StepRunner {
           return receipts
         })
       },
+      isOutage: (thrown) => saga.isOutage(thrown),
       refuse: (reason, note) => saga.add(row('refused', reason), note),
     })
   }
@@ -173,10 +176,11 @@ export class StepRunner {
         }
         const reason = refusalOf(thrown)
         if (reason !== undefined) return refuse(reason, attempt === 1, thrown)
-        if (attempt >= limit)
+        const counts = !(Number.isFinite(limit) && (await attempts.isOutage?.(thrown)))
+        if (counts && attempt >= limit)
           return refuse(`${step} failed ${attempt} times: ${toError(thrown).message}`, false, thrown)
         if (saga.reason === undefined) await saga.pacer.pauseAfter(`step ${step}`, thrown, attempt - attempts.started)
-        attempt += 1
+        if (counts) attempt += 1
       }
     }
   }
@@ -210,12 +214,15 @@ export class StepRunner {
     return saga.noteOf(step).key ?? plainKey(saga.name, saga.id, step)
   }
 
-  /** The note for a new call whose key must be encoded. A saga that an earlier release began with such an id keeps its plain keys. */
+  /**
+   * The note for a new call whose key must be encoded. Earlier releases know only plain keys, so those stay in the sagas that
+   * they began with such an id, and while one of their runners could retry the call.
+   */
   #keyNote(step: string): Partial<StepNote> | undefined {
     const { name, id, events } = this.#saga
     const key = plainKey(name, id, step)
     const isOlder = !isHeaderValue(plainKey(name, id, '')) && !events.has(KEYS_NOTE)
-    return isHeaderValue(key) || isOlder ? undefined : { key: encodeKey(key) }
+    return isHeaderValue(key) || isOlder || this.#parts.hasOlderRunners() ? undefined : { key: encodeKey(key) }
   }
 
   async #callOnce<T>(

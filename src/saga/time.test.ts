@@ -30,7 +30,7 @@ test('sagas take time and randomness from their parameters: an attempt of an hou
     saga.call('pay', () => new Promise(() => {}), { timeoutMs: 3_600_000, attempts: 1 }),
   )
   await trips.start()
-  expect(trips.runner.id).toBe('8000000080000000')
+  expect(trips.runner.id).toBe('8000000080000000.n')
   await expect(slow.run('1', {})).rejects.toMatchObject({
     code: 'SAGA_COMPENSATED',
     cause: { message: expect.stringContaining('took longer than 3600000 ms') },

@@ -87,13 +87,18 @@ export class EventTable {
 
   /** @returns false when the event is over */
   async tell(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
-    const { event: table, now, insertNew } = this.#tables
+    if (await this.add(send, name, id, event, data)) return true
+    const { event: table, now } = this.#tables
     const answer = `UPDATE ${table} SET state = 'told', data = ?
       WHERE name = ? AND id = ? AND event = ? AND state = 'awaited' AND (due_ms IS NULL OR due_ms > ${now})`
-    if ((await send(answer, data, name, id, event)).count === 1) return true
-    // The saga has not asked yet, and may not have begun. `due_ms` dates the answer, so that it can be deleted if none begins.
-    const add = insertNew(`${table} (name, id, event, state, due_ms, data)`, `VALUES (?, ?, ?, 'told', ${now}, ?)`)
-    return (await send(add, name, id, event, data)).count === 1
+    return (await send(answer, data, name, id, event)).count === 1
+  }
+
+  /** Stores an answer that no saga has asked for. `due_ms` dates it, so that it can be deleted if no saga begins. @returns false when the event has a row */
+  async add(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
+    const { event: table, now, insertNew } = this.#tables
+    const text = insertNew(`${table} (name, id, event, state, due_ms, data)`, `VALUES (?, ?, ?, 'told', ${now}, ?)`)
+    return (await send(text, name, id, event, data)).count === 1
   }
 
   /** Whether this is the answer that an event has. */

@@ -12,7 +12,7 @@ export const KEYS_NOTE = '##keys'
 /** Followed by the txid of a transaction that wrote to the saga and had other branches, which may commit later. `due_ms` is its time. */
 const COMMIT_NOTE = '##commit:'
 
-/** Followed by a position. Holds the names of steps and events, in the order in which the function got their answers. */
+/** Followed by a number. Holds the names of steps and events, in the order in which the function got their answers. */
 const ORDER_NOTE = '##order:'
 
 export interface Note {
@@ -70,14 +70,21 @@ export function stepNote(note: StepNote): Note {
   return { note: stepNoteName(note.step), data: JSON.stringify(note) }
 }
 
-export function orderNote(position: number, names: readonly string[]): Note {
-  return { note: ORDER_NOTE + position, data: JSON.stringify(names), number: position }
+/** @param from the position from which `names` replace those of earlier notes */
+export function orderNote(number: number, from: number, names: readonly string[]): Note {
+  return { note: ORDER_NOTE + number, data: JSON.stringify({ from, names }), number }
 }
 
-/** The order that the notes among these rows record. */
-export function orderOf(rows: Iterable<EventRow>): string[] {
-  const parts = [...rows].filter(({ event }) => event.startsWith(ORDER_NOTE)).sort((a, b) => a.dueMs! - b.dueMs!)
-  return parts.flatMap(({ data }) => JSON.parse(data) as string[])
+/** The order that the notes among these rows record, and the number of these notes. */
+export function orderOf(rows: Iterable<EventRow>): { readonly names: readonly string[]; readonly notes: number } {
+  const notes = [...rows].filter(({ event }) => event.startsWith(ORDER_NOTE)).sort((a, b) => a.dueMs! - b.dueMs!)
+  const order: string[] = []
+  for (const { data } of notes) {
+    const { from, names } = JSON.parse(data) as { readonly from: number; readonly names: readonly string[] }
+    order.splice(from)
+    for (const name of names) order.push(name)
+  }
+  return { names: order, notes: notes.length }
 }
 
 export function commitNote(txid: string): Note {

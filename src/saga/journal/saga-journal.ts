@@ -1,7 +1,7 @@
-import { beforePrepare, type Concordat, type Transaction } from '../../client/index.ts'
+import { beforePrepare, type Concordat, outside, type Transaction } from '../../client/index.ts'
 import type { Resource } from '../../resources/index.ts'
 import { ApplicationTables, type Send } from '../../tables/index.ts'
-import { NotWritten, SagaTablesError } from '../errors.ts'
+import { NotWritten, SagaTablesError, SagaValueError } from '../errors.ts'
 import { CleanUp } from './clean-up.ts'
 import { EventTable } from './event-table.ts'
 import { frequentStatements } from './frequent-statements.ts'
@@ -26,6 +26,7 @@ import { OPEN, type SagaTables, SESSION, sagaTables, TABLES_VERSION, WAKE } from
 
 /** A saga whose code did not match its history is tried again after this time: another process may have other code. */
 export const RECHECK_MS = 60_000
+const PROBE_MS = 5_000
 
 /**
  * The sagas' tables in the application's database.
@@ -39,6 +40,7 @@ export class SagaJournal extends ApplicationTables {
   readonly events: EventTable
   readonly operations: Operations
   readonly overrides: OverrideTable
+  readonly #concordat: Pick<Concordat, 'transaction'>
   readonly #resource: Resource<unknown>
   readonly #tables: SagaTables
   readonly #sql: ReturnType<typeof frequentStatements>
@@ -53,6 +55,7 @@ export class SagaJournal extends ApplicationTables {
       added: [tables.event, tables.override],
       error: (message, options) => new SagaTablesError(message, options),
     })
+    this.#concordat = concordat
     this.#resource = resource
     this.#tables = tables
     this.#sql = frequentStatements(resource.kind, tables)
@@ -85,6 +88,15 @@ export class SagaJournal extends ApplicationTables {
   async look(send: Send, name: string, id: string): Promise<SagaRow | undefined> {
     const { rows } = await send(this.#sql.look, name, id)
     return rows[0] && sagaOf(rows[0])
+  }
+
+  /** Whether the database answers a first attempt to read a saga. */
+  isReachable({ name, id }: Owned): Promise<boolean> {
+    const read = async (tx: Transaction): Promise<unknown> => this.look(await this.sendIn(tx), name, id)
+    return outside(() => this.#concordat.transaction({ attempts: 1, timeoutMs: PROBE_MS }, read)).then(
+      () => true,
+      () => false,
+    )
   }
 
   /** Reads the receipts before the notes, so it has the notes that were committed with each receipt. */
@@ -207,14 +219,12 @@ export class SagaJournal extends ApplicationTables {
    * @returns false when the saga has ended or compensates, or the event has ended otherwise
    */
   async tell(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
-    const isOpen = await this.wake(send, name, id)
-    const hasBegun = isOpen || (await this.look(send, name, id)) !== undefined
-    // The saga may have begun between the two statements.
-    const isTold =
-      (!hasBegun || isOpen || (await this.wake(send, name, id))) &&
-      (await this.events.tell(send, name, id, event, data))
-    // Or since then, and it may be waiting already.
-    if (isTold && !hasBegun) await this.wake(send, name, id)
+    // A plain read, because InnoDB would lock the gap of a missing row, and concurrent transactions would deadlock on their inserts.
+    const saga = await this.look(send, name, id)
+    if (saga !== undefined) assertSameId(saga, id)
+    // A saga that begins meanwhile finds this row when it asks. If it has asked first, the row is not added.
+    if (saga === undefined && (await this.events.add(send, name, id, event, data))) return true
+    const isTold = (await this.wake(send, name, id)) && (await this.events.tell(send, name, id, event, data))
     return isTold || this.events.has(send, name, id, event, data)
   }
 
@@ -293,15 +303,27 @@ export class SagaJournal extends ApplicationTables {
   /** All runners that have not left, and how long each has been silent. */
   async runners(send: Send): Promise<readonly SilentRunner[]> {
     const { runner, now } = this.#tables
-    const { rows } = await send(`SELECT r.id, s.seen_ms, ${now} - r.seen_ms FROM ${runner} r
+    const { rows } = await send(`SELECT r.id, s.seen_ms, r.seen_ms, ${now} - r.seen_ms FROM ${runner} r
       JOIN ${runner} s ON s.id = CONCAT(r.id, '${SESSION}')`)
-    return rows.map(([id, session, forMs]) => ({ id: String(id), session: Number(session), forMs: Number(forMs) }))
+    return rows.map(([id, session, seenMs, forMs]) => ({
+      id: String(id),
+      session: Number(session),
+      seenMs: Number(seenMs),
+      forMs: Number(forMs),
+    }))
   }
 
   /** Says that a runner is gone. Others may take its sagas at once. */
   async leave(send: Send, runner: string): Promise<void> {
     await send(`DELETE FROM ${this.#tables.runner} WHERE id IN (?, ?)`, runner, runner + SESSION)
   }
+}
+
+/** MySQL and MariaDB find a saga by an id that differs in trailing spaces. @throws SagaValueError */
+export function assertSameId(found: SagaRow, id: string): void {
+  if (found.id === id) return
+  const ids = `${JSON.stringify(id)} and ${JSON.stringify(found.id)}`
+  throw new SagaValueError(`the database can't tell the ids ${ids} apart, because it ignores trailing spaces`)
 }
 
 /** A reason may quote any error, and PostgreSQL refuses a text with a NUL. JSON has none. */

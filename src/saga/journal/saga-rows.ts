@@ -100,6 +100,8 @@ export interface SilentRunner {
   readonly id: string
   /** The session of its last heartbeat. */
   readonly session: number
+  /** The time in its row, and how long ago that is. */
+  readonly seenMs: number
   readonly forMs: number
 }
 

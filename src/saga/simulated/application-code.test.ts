@@ -1,22 +1,8 @@
 import { expect, test } from 'vitest'
 import { armFailpoints, sleep } from '../../base/index.ts'
-import { Refused, type Saga, type SagaOptions } from '../index.ts'
-import { type CodeApplication, CodeWorld, type CodeWorldOptions } from './code-world.support.ts'
-
-type Code = (saga: Saga, application: CodeApplication, world: CodeWorld) => unknown
-
-/** Runs one saga to its end. */
-async function play(code: Code, options: SagaOptions = {}, rest: Partial<CodeWorldOptions> = {}): Promise<CodeWorld> {
-  const define: CodeWorldOptions['define'] = (application, world) => {
-    const definition = application.sagas.define('test', (saga) => code(saga, application, world), options)
-    return () => definition.begin('1', {})
-  }
-  const world = new CodeWorld({ define, ...rest })
-  expect(await world.play()).toEqual([])
-  return world
-}
-
-const never = (): Promise<never> => new Promise(() => {})
+import { Refused, type Saga } from '../index.ts'
+import { never } from '../signal.ts'
+import { type Code, CodeWorld, type CodeWorldOptions, play } from './code-world.support.ts'
 
 test.each<[string, (saga: Saga) => Promise<unknown>]>([
   ['a call', (saga) => saga.call('card', () => {}, { attempts: 1 })],
@@ -33,6 +19,15 @@ test.each<[string, (saga: Saga) => Promise<unknown>]>([
   expect({ states, caught }).toEqual({ states: ['done'], caught: [] })
 })
 
+test('S7: an attempt that an outage of the journal ends does not count', async () => {
+  let attempts = 0
+  const { states } = await play((saga, _, world) =>
+    saga.step('card', () => attempts++ === 0 && world.kill(world.world.process('flights')!, 12_000), { attempts: 1 }),
+  )
+  expect(states).toEqual(['done'])
+  expect(attempts).toBeGreaterThan(1)
+})
+
 test.each(['step', 'call'] as const)('S21: the attempts of a %s that kills its process are counted', async (kind) => {
   let deaths = 0
   const { states, problem } = await play((saga, { process }, world) => {
@@ -47,18 +42,22 @@ test.each(['step', 'call'] as const)('S21: the attempts of a %s that kills its p
   expect(problem).toContain('resize failed 2 times')
 })
 
-test('S21: a compensation that kills its process leaves the saga stuck', async () => {
-  const { states, problem } = await play(async (saga, { process }, world) => {
-    const compensate = (): Promise<never> => {
-      world.kill(process, 500)
-      return never()
-    }
-    await saga.step('seat', () => {}, { compensate })
-    throw new Refused('declined')
-  })
-  expect(states).toEqual(['stuck'])
-  expect(problem).toContain('its process stopped')
-})
+test.each(['step', 'call'])(
+  'S21: the compensation of a %s that kills its process leaves the saga stuck',
+  async (kind) => {
+    const { states, problem } = await play(async (saga, { process }, world) => {
+      const compensate = (): Promise<never> => {
+        world.kill(process, 500)
+        return never()
+      }
+      if (kind === 'call') await saga.call('pay', () => Promise.reject(new Error('503')), { attempts: 1, compensate })
+      await saga.step('seat', () => {}, { compensate })
+      throw new Refused('declined')
+    })
+    expect(states).toEqual(['stuck'])
+    expect(problem).toContain('its process stopped')
+  },
+)
 
 test('S6: a call that is refused after its process died is compensated', async () => {
   const log: string[] = []
@@ -168,6 +167,36 @@ test.each<[string, readonly string[], string, readonly string[]]>([
   expect({ states, log }).toEqual({ states: [state], log: ['seat', 'pay', ...added] })
 })
 
+test('S13: a new step whose result leads away from a finished one stops the saga before the next step', async () => {
+  const charges: string[] = []
+  const { states } = await play(async (saga) => {
+    const name = charges.length > 0 && (await saga.call('flag', () => true)) ? 'new provider' : 'pay'
+    await saga.call(name, () => charges.push(name))
+    await saga.sleep(1_000)
+  })
+  expect({ states, charges }).toEqual({ states: ['diverged'], charges: ['pay'] })
+})
+
+test('S13: a sleep whose name changes in each run stops the saga', async () => {
+  const { states } = await play((saga, _, { world }) => saga.sleep(1_000, `at ${world.nowMs}`))
+  expect(states).toEqual(['diverged'])
+})
+
+test.each([
+  ['stops the saga', {}, 'diverged'],
+  ['keeps its answer if that is declared', { renamed: { approved: 'approval' } }, 'done'],
+])('S13: a renamed event %s', async (_, options, state) => {
+  let isPaid = false
+  const code: Code = async (saga) => {
+    await saga.event(isPaid ? 'approval' : 'approved')
+    await saga.call('pay', () => {})
+    isPaid = true
+    await saga.sleep(1_000)
+  }
+  const { states } = await play(code, options, { script: (saga) => saga.tell('1', 'approved') })
+  expect(states).toEqual([state])
+})
+
 test('S13: a saga that met other code goes on by itself when the right code is back', async () => {
   let [calls, hasStopped] = [0, false]
   const code: Code = async (saga) => {
@@ -180,47 +209,6 @@ test('S13: a saga that met other code goes on by itself when the right code is b
   }
   await play(code, {}, { until })
   expect({ calls, hasStopped }).toEqual({ calls: 1, hasStopped: true })
-})
-
-test('parallel branches that use one name get their own results in every run', async () => {
-  const results = new Set<string>()
-  await play(async (saga, { process }) => {
-    const branch = async (name: string, delays: readonly number[]): Promise<string> => {
-      for (const ms of delays) await saga.call(`${name} ${ms}`, () => sleep(process.clock, ms))
-      return saga.call('greet', () => name)
-    }
-    results.add((await Promise.all([branch('slow', [2_000]), branch('quick', [1, 2, 3])])).join())
-    await saga.sleep(1_000)
-  })
-  expect([...results]).toEqual(['slow,quick'])
-})
-
-test.each<[string, (saga: Saga, wait: (ms: number) => Promise<void>) => Promise<unknown>]>([
-  [
-    'two sleeps',
-    (saga) => Promise.race([saga.sleep(3_000, 'long').then(() => 'slow'), saga.sleep(500).then(() => 'quick')]),
-  ],
-  [
-    'a call and a sleep',
-    (saga, wait) =>
-      Promise.race([saga.call('a', () => wait(3_000).then(() => 'slow')), saga.sleep(500).then(() => 'quick')]),
-  ],
-  [
-    'two refusals',
-    (saga, wait) => {
-      const refuse = (name: string, ms: number) =>
-        saga.call(name, () => wait(ms).then(() => Promise.reject(new Refused(name))))
-      return Promise.all([refuse('slow', 2_000), refuse('quick', 1)]).catch(({ message }) => message)
-    },
-  ],
-])('a race of %s has the same winner in every run', async (_, race) => {
-  const winners: unknown[] = []
-  await play(async (saga, { process }) => {
-    winners.push(await race(saga, (ms) => sleep(process.clock, ms)))
-    await saga.sleep(5_000, 'later')
-  })
-  expect(winners.length).toBeGreaterThan(1)
-  expect(new Set(winners)).toEqual(new Set(['quick']))
 })
 
 test('S23: old code does not take over the saga of a newer version, however long its process is gone', async () => {
@@ -273,6 +261,27 @@ test.each([
   }
   expect(await new CodeWorld({ define, concurrency: 2, until: () => orderMs > 0 }).play()).toEqual([])
   expect(orderMs).toBeLessThan(12_000)
+})
+
+test('S20: a saga that waits for phase two holds no slot', async () => {
+  let isOrdered = false
+  const define: CodeWorldOptions['define'] = ({ sagas, process, add, number }) => {
+    if (number > 0) return never
+    const trip = sagas.define('trip', (saga) => saga.step('room', (tx) => add(tx, 'room').then(() => {})))
+    const order = sagas.define('order', () => {
+      isOrdered = true
+    })
+    return () =>
+      trip
+        .begin('1', {})
+        .then(() => sleep(process.clock, 10_000))
+        .then(() => order.begin('1', {}))
+  }
+  const played = new CodeWorld({ define, concurrency: 1, until: () => isOrdered })
+  const { disarm } = armFailpoints(({ name }) => {
+    if (name === 'client.decision.heard') played.kill(played.world.process('hotels')!, 600_000)
+  })
+  expect(await played.play().finally(disarm)).toEqual([])
 })
 
 test('S5: runners whose steps block their heartbeats stop taking the saga from each other', async () => {

@@ -1,8 +1,10 @@
+import { expect } from 'vitest'
+import { sleep } from '../../base/index.ts'
 import type { Transaction } from '../../client/index.ts'
 import type { SimSession } from '../../sim/databases/index.ts'
 import { ApplicationWorld, insist, type SimApplication } from '../../tables/simulated-world.support.ts'
 import { quiet } from '../application.support.ts'
-import { Sagas, type SagasOptions } from '../index.ts'
+import { type Saga, type SagaDefinition, type SagaOptions, Sagas, type SagasOptions } from '../index.ts'
 import { SimJournal } from './journal.support.ts'
 
 export interface CodeApplication extends SimApplication {
@@ -23,7 +25,7 @@ export interface CodeWorldOptions extends Pick<SagasOptions, 'concurrency'> {
 /** Two simulated applications that run the sagas of a test. */
 export class CodeWorld extends ApplicationWorld {
   readonly #options: CodeWorldOptions
-  #started = 0
+  readonly #processes: SimApplication['process'][] = []
 
   constructor(options: CodeWorldOptions) {
     super({ seed: 1 })
@@ -58,6 +60,9 @@ export class CodeWorld extends ApplicationWorld {
     const { process, concordat, resources, random } = application
     const { concurrency = 50, define } = this.#options
     const journal = new SimJournal(concordat, resources[0], () => this.world.nowMs)
+    // A process that stands still keeps its sessions.
+    journal.hasEnded = async () => !this.#processes.some((each) => each.alive && each.paused)
+    this.#processes.push(process)
     const sagas = new Sagas(
       concordat,
       { journal: resources[0], logger: quiet, concurrency },
@@ -65,9 +70,32 @@ export class CodeWorld extends ApplicationWorld {
     )
     const add: CodeApplication['add'] = async (tx, word) =>
       ((await tx.enlist(resources[1])) as SimSession).insert('words', { word })
-    const number = this.#started++
+    const number = this.#processes.length - 1
     const begin = define({ ...application, sagas, number, add }, this)
     await insist(process, () => sagas.start())
     if (number === 0) await insist(process, begin)
   }
+}
+
+export type Code = (saga: Saga, application: CodeApplication, world: CodeWorld) => unknown
+
+interface PlayOptions extends Pick<CodeWorldOptions, 'until'> {
+  /** What the application does after it has begun the saga. */
+  readonly script?: (saga: SagaDefinition<unknown, unknown>, wait: (ms: number) => Promise<void>) => Promise<unknown>
+}
+
+/** Runs one saga, with the id 1, to its end. */
+export async function play(
+  code: Code,
+  options: SagaOptions = {},
+  { script, ...rest }: PlayOptions = {},
+): Promise<CodeWorld> {
+  const define: CodeWorldOptions['define'] = (application, world) => {
+    const definition = application.sagas.define('test', (saga) => code(saga, application, world), options)
+    return () =>
+      definition.begin('1', {}).then(() => script?.(definition, (ms) => sleep(application.process.clock, ms)))
+  }
+  const world = new CodeWorld({ define, ...rest })
+  expect(await world.play()).toEqual([])
+  return world
 }

@@ -90,6 +90,10 @@ export class SimEvents extends EventTable {
     return true
   }
 
+  override async add(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
+    return (await this.#find(send, name, id, event)) === undefined && this.tell(send, name, id, event, data)
+  }
+
   override async has(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
     const row = await this.#find(send, name, id, event)
     return row?.state === 'told' && row.data === data

@@ -232,7 +232,12 @@ export class SimJournal extends SagaJournal {
 
   override async runners(send: Send) {
     const rows = await (send as Carrier).session.scan('runner')
-    return rows.map(({ key, seenMs }) => ({ id: String(key), session: 0, forMs: this.#nowMs() - Number(seenMs) }))
+    return rows.map(({ key, seenMs }) => ({
+      id: String(key),
+      session: 0,
+      seenMs: Number(seenMs),
+      forMs: this.#nowMs() - Number(seenMs),
+    }))
   }
 
   /** The hint at its worst: it calls living runners dead too. */

@@ -210,12 +210,19 @@ describe('a saga in the simulator is done whole or compensated whole', () => {
     }
   })
 
-  test('P1, P7: generated sagas, while processes die, stand still and lose their connections', async () => {
-    for (const seed of isLongRun ? Array.from({ length: 1_000 }, (_, index) => index + 1) : [1, 2, 3, 4, 48]) {
-      const plan = drawPlan(new Prng(seed))
-      const played = new SagaWorld({ seed, plan, events: eventsOf(plan) })
-      played.harass()
-      expect({ seed, problems: await played.play() }).toEqual({ seed, problems: [] })
-    }
-  })
+  // In batches, because all seeds together take longer than one test may.
+  const batches = Array.from({ length: 20 }, (_, batch) => ({
+    seeds: Array.from({ length: 50 }, (_, index) => 50 * batch + index + 1),
+  }))
+  test.each(isLongRun ? batches : [{ seeds: [1, 2, 3, 4, 48] }])(
+    'P1, P7: generated sagas, while processes die, stand still and lose their connections, batch %#',
+    async ({ seeds }) => {
+      for (const seed of seeds) {
+        const plan = drawPlan(new Prng(seed))
+        const played = new SagaWorld({ seed, plan, events: eventsOf(plan) })
+        played.harass()
+        expect({ seed, problems: await played.play() }).toEqual({ seed, problems: [] })
+      }
+    },
+  )
 })

@@ -56,7 +56,7 @@ export class SagaWorld extends ApplicationWorld {
 
   protected unfinished(): string | undefined {
     const { state } = this
-    if (state === 'stuck') this.onStuck()
+    if (state === 'stuck' || state === 'diverged') this.onStuck()
     return state === 'done' || state === 'compensated' ? undefined : `the saga is ${state}: ${this.problem}`
   }
 

@@ -1,0 +1,322 @@
+import { type Clock, type Logger, sleep } from '../base/index.ts'
+import type { Transaction } from '../client/index.ts'
+import { AnswerOrder } from './answer-order.ts'
+import { assertBetweenSteps, checkKeys, checkReservation, checkWork, warnIfNested } from './call-checks.ts'
+import { DivergenceCheck } from './divergence.ts'
+import { Refused } from './errors.ts'
+import type { FollowUp, FollowUps } from './follow-ups.ts'
+import { FUNCTION } from './journal/notes.ts'
+import type { EventRow, SagaHistory } from './journal/saga-rows.ts'
+import type { OwnedSaga } from './owned-saga.ts'
+import { confirmationOf } from './receipts.ts'
+import { refusalOf } from './refusal.ts'
+import { answerName, asEvent, dataOf, resultOf, storedEvent } from './replay.ts'
+import type {
+  CallContext,
+  CallOptions,
+  EventOptions,
+  Reservation,
+  Saga,
+  SagaCode,
+  StepLimits,
+  StepOptions,
+} from './saga.ts'
+import type { SagaWaits } from './saga-waits.ts'
+import { never, Signal } from './signal.ts'
+import type { StepRunner } from './step-runner.ts'
+import { checkMs, checkName, fromText, type Stored, wellFormed } from './stored.ts'
+import { storeRefusal } from './stored-error.ts'
+import type { Unawaited } from './unawaited.ts'
+
+/** A function is cut off after this many futile requests in a row, which are answered at once and would block the event loop. */
+const FUTILE_MAX = 10_000
+/** The same for a saga that starts no more steps, once its function has declared all compensations. */
+const REFUSED_MAX = 10
+
+export interface FunctionRunParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly saga: OwnedSaga
+  readonly history: SagaHistory
+  readonly code: SagaCode
+  readonly steps: StepRunner
+  readonly followUps: FollowUps
+  readonly unawaited: Unawaited
+  readonly waits: SagaWaits
+}
+
+/** One run of a saga's function from its beginning. It is the `saga` that the function gets. */
+export class FunctionRun implements Saga {
+  readonly id: string
+  readonly begunAt: Date
+  readonly order: AnswerOrder
+  readonly #parts: FunctionRunParts
+  readonly #saga: OwnedSaga
+  readonly #divergence: DivergenceCheck
+  readonly #running = new Set<Promise<unknown>>()
+  /** The answer to each event that the function has asked for. Parallel branches may wait for the same one. */
+  readonly #events = new Map<string, Promise<EventRow>>()
+  readonly #cutOff = new Signal()
+  #futile = 0
+  /** The function has returned or thrown. What it still awaits does not matter any more. */
+  #hasEnded = false
+
+  constructor(parts: FunctionRunParts) {
+    const { clock, saga, history, code } = parts
+    this.id = saga.id
+    this.begunAt = new Date(history.row.begunMs)
+    this.order = new AnswerOrder(clock, saga.events.values(), code.options)
+    this.#parts = parts
+    this.#saga = saga
+    this.#divergence = new DivergenceCheck(clock, saga, history, code, this.order)
+  }
+
+  /** Whether the function waits for nothing that this runner does. */
+  get isIdle(): boolean {
+    return !this.#hasEnded && this.#running.size === 0 && !this.order.isHolding
+  }
+
+  /** @returns the function's result; undefined when the saga compensates. @throws what is no refusal: then the function runs again */
+  async run(): Promise<unknown> {
+    const { code, history, unawaited } = this.#parts
+    const saga = this.#saga
+    try {
+      const running = (async () => code.run(this, fromText(history.row.input)))()
+      const result = await Promise.race([running, this.#cutOff.fired]).finally(() => this.#end())
+      await this.#untilStepsEnd()
+      if (this.#cutOff.isFired && saga.refusal === undefined)
+        await saga.diverge(
+          `its function loops without progress: ${FUTILE_MAX} requests in a row were invalid, or asked again for an event that is over`,
+        )
+      unawaited.check()
+      if (saga.receipts.unreached.size > 0)
+        await this.#divergence.beforeEnd('returns').then(() => this.#untilStepsEnd())
+      return result
+    } catch (thrown) {
+      const reason = saga.reason ?? refusalOfFunction(thrown)
+      // Before the other steps end: they may be retried for ever.
+      if (reason !== undefined) await this.#turn(reason, thrown)
+      await this.#untilStepsEnd()
+      if (reason === undefined && saga.reason === undefined) throw thrown
+      return undefined
+    }
+  }
+
+  /** The function will run again. Branches of this run that are still alive get no more answers, or they would repeat its steps. */
+  async supersede(): Promise<void> {
+    this.#cutOff.fire()
+    await this.#saga.append(undefined)
+  }
+
+  step<T>(name: string, work: (tx: Transaction) => Promise<T> | T, options: StepOptions<T> = {}): Promise<Stored<T>> {
+    return this.#request(() => {
+      checkWork(work, options)
+      const { compensate } = options
+      const undo: FollowUp | undefined =
+        compensate && ((row) => this.#parts.steps.undo(row, (tx) => compensate(fromText(row.result) as Stored<T>, tx)))
+      return this.#once(name, { undo }, (step) =>
+        this.#parts.steps.transact(step, { hasUndo: undo !== undefined }, work, options),
+      )
+    })
+  }
+
+  call<T>(
+    name: string,
+    work: (context: CallContext) => Promise<T> | T,
+    options: CallOptions<T> = {},
+  ): Promise<Stored<T>> {
+    return this.#request(() => {
+      checkWork(work, options)
+      const { compensate } = options
+      const undo: FollowUp | undefined =
+        compensate &&
+        ((row) => {
+          const result = row.state === 'done' ? (fromText(row.result) as Stored<T>) : undefined
+          return this.#parts.steps.undoCall(row, options, (context) => compensate(result, context))
+        })
+      return this.#once(name, { undo }, (step) => this.#parts.steps.call(step, undo !== undefined, work, options))
+    })
+  }
+
+  async tcc<T>(name: string, reservation: Reservation<T>, limits: StepLimits = {}): Promise<Stored<T>> {
+    return this.#request(() => {
+      assertBetweenSteps('tcc()')
+      checkReservation(name, reservation, limits)
+      const reserved = (step: string): Stored<T> => fromText(this.#saga.receipts.find(step)?.result ?? '') as Stored<T>
+      const undo: FollowUp = (row) => this.#parts.steps.undo(row, (tx) => reservation.cancel(reserved(row.step), tx))
+      const confirmed = (step: string): FollowUp => {
+        return (row) => this.#parts.steps.confirm(row, (tx) => reservation.confirm(reserved(step), tx))
+      }
+      return this.#once(name, { undo, confirmed }, (step) =>
+        this.#parts.steps.transact(step, { hasUndo: true, hasConfirmation: true }, (tx) => reservation.try(tx), limits),
+      )
+    })
+  }
+
+  async event<T>(name: string, options: EventOptions = {}): Promise<Stored<T>> {
+    const event = await this.#request<EventRow>(() => {
+      assertBetweenSteps('event()')
+      checkName('event', name)
+      checkKeys(options, ['withinMs'])
+      const { withinMs } = options
+      if (withinMs !== undefined) checkMs('withinMs', withinMs)
+      return this.#hear(wellFormed(name), withinMs)
+    })
+    try {
+      return dataOf(event) as Stored<T>
+    } catch (late) {
+      throw this.#parts.unawaited.failed(`event ${name}`, late)
+    }
+  }
+
+  async sleep(ms: number, name = 'sleep'): Promise<void> {
+    await this.#request(() => {
+      assertBetweenSteps('sleep()')
+      checkName('pause', name)
+      checkMs('ms', ms)
+      return asEvent(this.#saga.receipts, name, (event) => this.#hear(event, ms))
+    })
+  }
+
+  async #end(): Promise<void> {
+    if (this.#parts.waits.isTooLate()) await never()
+    this.#hasEnded = true
+  }
+
+  /** Waits for steps that the function did not await. */
+  async #untilStepsEnd(): Promise<void> {
+    const { clock, unawaited } = this.#parts
+    // Afterwards Node has reported rejections, and code that was not awaited has begun its next step.
+    if (unawaited.anyFailed) await sleep(clock, 0)
+    while (this.#running.size > 0) {
+      await Promise.allSettled(this.#running)
+      await sleep(clock, 0)
+    }
+  }
+
+  async #turn(reason: string, thrown: unknown): Promise<void> {
+    const saga = this.#saga
+    await this.#divergence.beforeEnd('throws a refusal')
+    if (saga.refusal !== undefined) return
+    saga.turn(reason)
+    await saga.annotate(FUNCTION, { refusal: storeRefusal(reason, thrown) })
+  }
+
+  /** Every request of the function passes through here. It gets no answer if the saga was left, or the function was cut off. */
+  #request<T>(answer: () => Promise<unknown>): Promise<T> {
+    const { followUps, waits } = this.#parts
+    const isDispensable = (): boolean => this.#saga.refusal !== undefined && followUps.undeclared.length === 0
+    if (this.#futile >= FUTILE_MAX || (this.#futile >= REFUSED_MAX && isDispensable())) this.#cutOff.fire()
+    if (this.#cutOff.isFired || waits.isTooLate()) return never()
+    try {
+      return answer() as Promise<T>
+    } catch (invalid) {
+      this.#futile += 1
+      throw invalid
+    }
+  }
+
+  /** Answers from the step's receipt, after running the step if it has no final one. */
+  async #once(
+    name: string,
+    { undo, confirmed }: { readonly undo: FollowUp | undefined; readonly confirmed?: (step: string) => FollowUp },
+    run: (step: string) => Promise<void>,
+  ): Promise<unknown> {
+    const { logger, followUps, code, unawaited } = this.#parts
+    const saga = this.#saga
+    let step: string | undefined
+    this.#futile += 1
+    try {
+      checkName('step', name)
+      step = saga.receipts.begin(name)
+      warnIfNested(logger, saga, step)
+      if (undo !== undefined) followUps.declare(step, undo)
+      if (confirmed !== undefined) followUps.declare(confirmationOf(step), confirmed(step))
+      // Many steps may start at once, and only one that fails without a receipt is futile.
+      this.#futile -= 1
+      await this.#during(this.order.inTurn(step, this.#complete(step, run))).catch((refused) =>
+        this.#failFutile(refused),
+      )
+      this.#futile = 0
+      return resultOf(saga.receipts.find(step)!, saga.noteOf(step), code.options)
+    } catch (thrown) {
+      throw unawaited.failed(`step ${name}`, thrown)
+    } finally {
+      if (step !== undefined) saga.receipts.ended(name)
+    }
+  }
+
+  /** Resolves when the step has a final receipt. @throws Refused when it has none, and the saga starts no more steps */
+  async #complete(step: string, run: (step: string) => Promise<void>): Promise<void> {
+    const saga = this.#saga
+    const known = saga.receipts.find(step)
+    if (known === undefined && saga.receipts.unreached.size > 0) await this.#divergence.beforeNew('step', step)
+    if (known === undefined || known.state === 'begun') {
+      const refusal = saga.refusal ?? (this.#parts.unawaited.isOver ? 'the saga has ended already' : undefined)
+      if (refusal !== undefined) throw new Refused(refusal)
+      await saga.pacer.unlessClosing()
+      await saga.append(this.order.takeUnstored())
+      await run(step)
+    }
+    const row = saga.receipts.find(step)!
+    if (row.state === 'gaveUp' && saga.refusal === undefined) await this.#parts.followUps.tryEarly(row)
+  }
+
+  #hear(name: string, withinMs: number | undefined): Promise<EventRow> {
+    const { code, waits } = this.#parts
+    const event = storedEvent(name, this.#saga.events, code.options)
+    const known = this.#events.get(event)
+    if (known !== undefined) {
+      this.#futile += 1
+      return known
+    }
+    const answer = this.order
+      .inTurn(answerName(event), this.#awaitEvent(event, withinMs))
+      .catch((refused) => this.#failFutile(refused))
+      .finally(() => waits.touch())
+    this.#events.set(event, answer)
+    return answer
+  }
+
+  /** Unless the event is over while the saga is busy here, this never resolves: the function runs again when it is. */
+  async #awaitEvent(event: string, withinMs: number | undefined): Promise<EventRow> {
+    const { waits } = this.#parts
+    const saga = this.#saga
+    const listen = async (): Promise<EventRow> => {
+      await saga.append(this.order.takeUnstored())
+      return saga.listen(event, withinMs)
+    }
+    const first = (): Promise<EventRow> => this.#divergence.beforeWait(event, this.#events).then(listen)
+    let row = saga.events.get(event) ?? (await this.#during(first()))
+    for (let round = 0; row.state === 'awaited'; round++) {
+      waits.add(row)
+      await waits.whileBusy(row, round)
+      if (this.#hasEnded) return never()
+      waits.delete(event)
+      row = await this.#during(listen())
+    }
+    return row
+  }
+
+  #failFutile(thrown: unknown): never {
+    this.#futile += 1
+    throw thrown
+  }
+
+  /** The saga is not left during this. */
+  async #during<T>(work: Promise<T>): Promise<T> {
+    this.#running.add(work)
+    try {
+      return await work
+    } finally {
+      this.#running.delete(work)
+      this.#parts.waits.touch()
+    }
+  }
+}
+
+/** `Promise.any` throws all its errors in one. */
+function refusalOfFunction(thrown: unknown): string | undefined {
+  const reasons = thrown instanceof AggregateError ? thrown.errors.map(refusalOf) : []
+  return reasons.length > 0 && !reasons.includes(undefined) ? reasons.join('; ') : refusalOf(thrown)
+}
