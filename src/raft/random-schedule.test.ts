@@ -2,7 +2,9 @@ import { expect, test } from 'vitest'
 import { isLongRun } from '../base/testing/extent.ts'
 import { RandomSchedule } from './testing/random-schedule.ts'
 
-const SCHEDULES = isLongRun ? 20_000 : 40
+/** In one test. The long run has five batches, because 20,000 schedules take longer than one test may on a busy machine. */
+const SCHEDULES = isLongRun ? 4_000 : 40
+const FIRST_SEEDS = Array.from({ length: isLongRun ? 5 : 1 }, (_, batch) => batch * SCHEDULES + 1)
 const STEPS = 600
 /** Seeds that failed once; they stay. */
 const REGRESSIONS: readonly number[] = [2_362, 8_779, 21_550, 23_844, 25_348, 25_621, 27_926]
@@ -27,49 +29,61 @@ test.each(REGRESSIONS)('schedule %i, which failed once, keeps every safety prope
   runSchedule(seed)
 })
 
-test('every safety property holds, and the group is live, while spare followers get their entries in batches', () => {
-  for (let seed = 1; seed <= SCHEDULES; seed++) runSchedule(seed, true)
-})
+test.each(FIRST_SEEDS)(
+  'from seed %i: every safety property holds, and the group is live, while spare followers get their entries in batches',
+  (first) => {
+    for (let seed = first; seed < first + SCHEDULES; seed++) runSchedule(seed, true)
+  },
+)
 
-test(`every safety property holds after each step of ${SCHEDULES} random schedules, and the group is live afterwards`, () => {
-  const marks = new Map<string, number>()
-  const seeds = new Set([...Array.from({ length: SCHEDULES }, (_, index) => index + 1), ...RARE])
-  for (const seed of seeds) {
-    for (const [name, count] of runSchedule(seed).model.checks.marks) marks.set(name, (marks.get(name) ?? 0) + count)
-  }
-  // A schedule proves nothing about what never happens in it.
-  for (const name of [
-    'leader',
-    'truncated',
-    'stripped',
-    'load',
-    'oldTermEntriesSent',
-    'readReady',
-    'leadershipLost',
-    'backPressure',
-    'commitIndexRecovered',
-    'readForwarded',
-    'transferring',
-    'transfer: timeout',
-    'compacted',
-    'crashedTaking: compact',
-    'crashedTaking: remove',
-    'sendSnapshot',
-    'snapshotInstalled',
-    'simple',
-    'joint',
-    'damaged',
-    'doubtCleared',
-    'forgottenVote',
-    'forgottenLeader',
-    'change: notCaughtUp',
-    'change: changePending',
-    'change: notServing',
-    'change: transferring',
-  ]) {
-    expect(marks.get(name) ?? 0, `how often "${name}" happened`).toBeGreaterThan(SCHEDULES / 100)
-  }
-  for (const name of ['crashedBeforeInstall', 'crashedAfterInstall', 'snapshotRejected', 'chunkGap', 'wordOfCommit']) {
-    expect(marks.get(name) ?? 0, `how often "${name}" happened`).toBeGreaterThan(SCHEDULES / 2_000)
-  }
-})
+test.each(FIRST_SEEDS)(
+  `from seed %i: every safety property holds after each step of ${SCHEDULES} random schedules, and the group is live afterwards`,
+  (first) => {
+    const marks = new Map<string, number>()
+    const seeds = new Set([...Array.from({ length: SCHEDULES }, (_, index) => first + index), ...RARE])
+    for (const seed of seeds) {
+      for (const [name, count] of runSchedule(seed).model.checks.marks) marks.set(name, (marks.get(name) ?? 0) + count)
+    }
+    // A schedule proves nothing about what never happens in it.
+    for (const name of [
+      'leader',
+      'truncated',
+      'stripped',
+      'load',
+      'oldTermEntriesSent',
+      'readReady',
+      'leadershipLost',
+      'backPressure',
+      'commitIndexRecovered',
+      'readForwarded',
+      'transferring',
+      'transfer: timeout',
+      'compacted',
+      'crashedTaking: compact',
+      'crashedTaking: remove',
+      'sendSnapshot',
+      'snapshotInstalled',
+      'simple',
+      'joint',
+      'damaged',
+      'doubtCleared',
+      'forgottenVote',
+      'forgottenLeader',
+      'change: notCaughtUp',
+      'change: changePending',
+      'change: notServing',
+      'change: transferring',
+    ]) {
+      expect(marks.get(name) ?? 0, `how often "${name}" happened`).toBeGreaterThan(SCHEDULES / 100)
+    }
+    for (const name of [
+      'crashedBeforeInstall',
+      'crashedAfterInstall',
+      'snapshotRejected',
+      'chunkGap',
+      'wordOfCommit',
+    ]) {
+      expect(marks.get(name) ?? 0, `how often "${name}" happened`).toBeGreaterThan(SCHEDULES / 2_000)
+    }
+  },
+)

@@ -1,9 +1,13 @@
 import { relative } from 'node:path'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { isLongRun } from '../../src/base/testing/extent.ts'
 import { root } from './program.support.ts'
 
 /** Files that take far longer than their size suggests. */
 const FIRST = [
+  ...(isLongRun
+    ? ['src/saga/every-crash.test.ts', 'src/raft/random-schedule.test.ts', 'src/saga/simulated/scenes.test.ts']
+    : []),
   'src/sim/crash-points/crash-points.test.ts',
   'test/demo/demo.test.ts',
   'test/crash-points/crash-points.test.ts',
