@@ -23,12 +23,18 @@ export function toError(thrown: unknown): Error {
 /** A longer chain of causes is probably a circle. */
 const CAUSES_MAX = 8
 
-/** `thrown` and its causes, the outermost first. ORMs wrap a driver's error as `cause`, or as `driverError`. */
+interface Wrapper {
+  readonly cause?: unknown
+  readonly driverError?: unknown
+  readonly meta?: { readonly driverAdapterError?: unknown } | null
+}
+
+/** `thrown` and its causes, the outermost first. ORMs wrap a driver's error as `cause`, as `driverError`, or in `meta` (Prisma). */
 export function* withCauses(thrown: unknown): Generator<object> {
   let error = thrown
   for (let depth = 0; depth < CAUSES_MAX && typeof error === 'object' && error !== null; depth++) {
     yield error
-    const { cause, driverError } = error as { readonly cause?: unknown; readonly driverError?: unknown }
-    error = cause ?? driverError
+    const { cause, driverError, meta } = error as Wrapper
+    error = cause ?? driverError ?? meta?.driverAdapterError
   }
 }

@@ -1,5 +1,5 @@
 import { withCauses } from '../base/index.ts'
-import { isRetryable, sayRetryable } from '../resources/index.ts'
+import { isFromDatabase, isRetryable, sayRetryable } from '../resources/index.ts'
 import type { Branch } from './branches/branch.ts'
 import { databasesIn } from './branches/database-branch.ts'
 
@@ -9,6 +9,8 @@ import { databasesIn } from './branches/database-branch.ts'
 export function markRetryable(thrown: unknown, branches: readonly Branch[]): void {
   const poisons = databasesIn(branches).flatMap(({ session }) => session?.poisonedBy ?? [])
   if (poisons.length > 0) sayRetryable(thrown, poisons.find(isRetryable))
+  // The rollback of an ORM's nested transaction has healed the branch.
+  else if (isFromDatabase(thrown)) sayRetryable(thrown)
 }
 
 /**

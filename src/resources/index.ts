@@ -81,7 +81,7 @@ export type {
   SetupProblem,
 } from './resource.ts'
 export { ISOLATION_LEVELS } from './resource.ts'
-export { isRetryable, sayRetryable } from './retryable.ts'
+export { databaseCodesOf, isFromDatabase, isRetryable, sayRetryable } from './retryable.ts'
 export { callSite, neededSite, usualSite } from './stacks.ts'
 export { decisive, stepOf } from './statement-points.ts'
 export { StatementQueue } from './statement-queue.ts'

@@ -41,12 +41,19 @@ const DISCONNECTED = new Set(
   ).split(' '),
 )
 
+/** Prisma's codes for: server unreachable, timed out (twice), connection closed, pool used up, write conflict, too many connections. */
+const PRISMA = new Set(['P1001', 'P1002', 'P1008', 'P1017', 'P2024', 'P2034', 'P2037'])
+
 /** The same from drivers that give no code. */
 const DISCONNECTED_MESSAGE =
   /connection (?:terminated|lost|ended)|(?:connection|client) (?:has encountered|was closed)|in closed state|timeout exceeded when trying to connect|query read timeout|timeout expired/i
 
 interface Described {
+  readonly name?: unknown
   readonly code?: unknown
+  /** Prisma drops the driver's error, and keeps its code here. */
+  readonly originalCode?: unknown
+  readonly severity?: unknown
   readonly sqlState?: unknown
   readonly errno?: unknown
   readonly message?: unknown
@@ -73,10 +80,29 @@ export function sayRetryable(thrown: unknown, first?: unknown): void {
   Reflect.set(thrown, 'retryable', isRetryable(thrown) || isRetryable(first))
 }
 
-function isPassing({ code, sqlState, errno, message }: Described): boolean {
+/** Whether a database server reported the error or one of its causes. */
+export function isFromDatabase(thrown: unknown): boolean {
+  return [...withCauses(thrown)].some(
+    ({ code, severity, sqlState, originalCode }: Described) =>
+      (typeof code === 'string' && typeof (severity ?? sqlState) === 'string') || originalCode !== undefined,
+  )
+}
+
+/** An error's code and MySQL's number for it, wherever the driver or the ORM has put them. */
+export function databaseCodesOf(error: object): { readonly code: unknown; readonly errno: unknown } {
+  const { code, originalCode, errno } = error as Described
+  // A SQLSTATE has five characters.
+  if (/^\d{4}$/.test(String(originalCode))) return { code, errno: Number(originalCode) }
+  return { code: originalCode ?? code, errno }
+}
+
+function isPassing(error: Described): boolean {
+  const { code, errno } = databaseCodesOf(error)
+  const { name, sqlState, message } = error
   if (typeof errno === 'number' && NUMBERS.has(errno)) return true
   if (isPassingState(code) || isPassingState(sqlState)) return true
-  if (typeof code === 'string') return DISCONNECTED.has(code)
+  if (name === 'KnexTimeoutError') return true
+  if (typeof code === 'string') return DISCONNECTED.has(code) || PRISMA.has(code)
   return typeof message === 'string' && DISCONNECTED_MESSAGE.test(message)
 }
 
