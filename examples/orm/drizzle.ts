@@ -33,6 +33,7 @@ function overPg(db: ReturnType<typeof drizzlePg> | ReturnType<typeof drizzleJs>)
         await trx.insert(seats).values({ id, who })
         if (fail !== undefined) throw fail
       }),
+    transaction: (work) => db.transaction(work),
     who: async (id) => (await db.select().from(seats).where(eq(seats.id, id)))[0]?.who,
     close: async () => {},
   }
@@ -48,6 +49,7 @@ export function overMysql(pool: MysqlPool): Bookings {
         await trx.insert(nights).values({ id, who })
         if (fail !== undefined) throw fail
       }),
+    transaction: (work) => db.transaction(work),
     who: async (id) => (await db.select().from(nights).where(eq(nights.id, id)))[0]?.who,
     close: async () => {},
   }

@@ -30,6 +30,7 @@ function bookings(db: Knex): Bookings {
         await trx<Booking>('bookings').insert({ id, who })
         if (fail !== undefined) throw fail
       }),
+    transaction: (work) => db.transaction(work),
     who: async (id) => (await db<Booking>('bookings').where({ id }).first())?.who,
     close: () => db.destroy(),
   }

@@ -30,6 +30,7 @@ function bookings(dialect: Dialect): Bookings {
         await add(trx, id, who)
         if (fail !== undefined) throw fail
       }),
+    transaction: (work) => db.transaction().execute(work),
     who: async (id) => (await db.selectFrom('bookings').select('who').where('id', '=', id).executeTakeFirst())?.who,
     // db.destroy() would end the pool.
     close: async () => {},

@@ -65,6 +65,7 @@ function bookings(em: SqlEntityManager, close: () => Promise<void>): Bookings {
         await fork.flush()
         if (fail !== undefined) throw fail
       }),
+    transaction: (work) => em.fork().transactional(work),
     who: async (id) => (await em.fork().findOne(Booking, { id }))?.who,
     close,
   }

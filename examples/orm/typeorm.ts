@@ -51,6 +51,7 @@ async function bookings(source: DataSource): Promise<Bookings> {
         await manager.insert(Booking, { id, who })
         if (fail !== undefined) throw fail
       }),
+    transaction: (work) => source.transaction(work),
     who: async (id) => (await repository.findOneBy({ id }))?.who,
     close: () => source.destroy(),
   }

@@ -6,8 +6,9 @@ export class InvalidOptionsError extends ConcordatError {
   /** The option's name, for example `timeoutMs`. */
   readonly key: string
 
-  constructor(key: string, expected: string, got: unknown) {
-    super(`option ${key} must be ${expected}, but it is ${show(got)}`)
+  /** @param described says what `got` is, where its value would not */
+  constructor(key: string, expected: string, got: unknown, described: string = show(got)) {
+    super(`option ${key} must be ${expected}, but it is ${described}`)
     this.key = key
   }
 }

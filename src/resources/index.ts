@@ -2,17 +2,25 @@
 export { type Access, beginIn, callIn, type ErrorReading, type PooledSession } from './access.ts'
 export {
   type AmbientTransaction,
+  ambience,
   ambientTransaction,
   atPlace,
   calledWithin,
   detached,
   type Enlistable,
   inBranch,
+  LENDABLE,
+  type Lendable,
   type NestedTransaction,
   openNested,
   outside,
+  PoolWatch,
   type RawUse,
+  type RunStatement,
   supervised,
+  type TransactionTracker,
+  track,
+  trackerOf,
   within,
 } from './ambient/index.ts'
 export { BranchLife, type BranchSteps, type Verb } from './branch-life.ts'
@@ -54,6 +62,14 @@ export {
   mysqlFromUrl,
   mysqlInDoubtFromUrl,
 } from './mysql/index.ts'
+export { ownValue as mysqlValue } from './mysql/reading.ts'
+export {
+  NO_LIMIT,
+  overridesFor,
+  type SessionOverrides,
+  SHOW_SETTINGS,
+  WITHOUT_SAFE_UPDATES,
+} from './mysql/session-overrides.ts'
 export {
   type PostgresDatabase,
   type PostgresOptions,
@@ -63,6 +79,7 @@ export {
   postgresFromUrl,
   postgresInDoubtFromUrl,
 } from './postgres/index.ts'
+export { OWN_TYPES, postgresValue } from './postgres/reading.ts'
 export type {
   BranchIdentity,
   Evidence,

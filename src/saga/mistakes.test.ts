@@ -54,7 +54,7 @@ test('options that are unknown, and decisions without an author, are refused at 
 })
 
 test('a forgotten await, start() or function is named', async () => {
-  const options = { journal: application.ledger.resource, create: true, table: 'unstarted' }
+  const options = { journal: application.ledger.resource, table: 'unstarted' }
   expect(() => sagas(Promise.resolve(application.concordat) as never, options)).toThrow('await Concordat.embedded')
   const trips = sagas(application.concordat, options)
   expect(() => trips.define('empty', undefined as never)).toThrow('option code must be a function')

@@ -1,30 +1,12 @@
-import { type Clock, type ConcordatError, systemClock, toError, withinTime } from '../base/index.ts'
-import {
-  type Concordat,
-  commitLast,
-  InvalidOptionsError,
-  isJoined,
-  outside,
-  type Transaction,
-} from '../client/index.ts'
-import { ambientTransaction, openNested, type Resource } from '../resources/index.ts'
-import { findSession, insertNew } from './dialect.ts'
-import { handleOf, type JoinedCall } from './join.ts'
-import { type Send, sendIn } from './send.ts'
-
-export interface TablesPlan {
-  /** What the tables are for, such as `sagas`. */
-  readonly what: string
-  /** Statements that create them. They can be repeated. */
-  readonly schema: readonly string[]
-  /** The table with the row that names the version. */
-  readonly meta: string
-  /** A release refuses any other one. */
-  readonly version: number
-  /** Tables that later releases added without a new version. They must be there too. */
-  readonly added?: readonly string[]
-  readonly error: (message: string, options?: ErrorOptions) => ConcordatError
-}
+import { type Clock, systemClock, toError, withinTime } from '../base/index.ts'
+import { type Concordat, commitLast, InvalidOptionsError, outside, type Transaction } from '../client/index.ts'
+import type { IsolationLevel, Resource } from '../resources/index.ts'
+import { findSession } from './dialect.ts'
+import type { JoinedCall } from './join.ts'
+import { Joiner } from './joiner.ts'
+import type { Send } from './statement.ts'
+import { TableSessions } from './table-sessions.ts'
+import { TableSetup, type TablesPlan } from './table-setup.ts'
 
 /** How often a process notes that it lives, and in which session. */
 export const BEAT_MS = 250
@@ -39,24 +21,41 @@ const ANSWER_MS_MAX = 30_000
 export class ApplicationTables {
   readonly #concordat: Pick<Concordat, 'transaction'>
   readonly #resource: Resource<unknown>
-  readonly #plan: TablesPlan
-  #opened: Promise<void> | undefined
-  #mayCreate = false
+  readonly #sessions: TableSessions
+  readonly #setup: TableSetup
+  readonly #joiner: Joiner
+  /** Transactions in which no code of the application runs. Needed only until the tables are located. */
+  readonly #own = new WeakSet<Transaction>()
 
   constructor(concordat: Pick<Concordat, 'transaction'>, resource: Resource<unknown>, plan: TablesPlan) {
+    const sessions = new TableSessions(resource, plan.meta)
     this.#concordat = concordat
     this.#resource = resource
-    this.#plan = plan
+    this.#sessions = sessions
+    this.#setup = new TableSetup({
+      kind: resource.kind,
+      plan,
+      sessions,
+      run: (work) =>
+        untilKnown(() => this.#transact(undefined, async (tx) => work(sessions.over(await tx.enlist(resource))))),
+    })
+    this.#joiner = new Joiner({
+      resource,
+      sessions,
+      table: plan.meta,
+      open: (caller) => this.open(this.#setup.mayCreate, caller),
+      sendIn: (tx) => this.sendIn(tx),
+    })
   }
 
   /** Statements that create the tables, for a migration. */
   get schema(): string {
-    return this.#statements.map((statement) => `${statement};\n`).join('')
+    return this.#setup.schema
   }
 
   /** Lets the first use create missing tables. Call it right after the constructor, with the option `create`. */
   allowCreate(create: boolean): void {
-    this.#mayCreate = create
+    this.#setup.mayCreate = create
   }
 
   /**
@@ -71,47 +70,24 @@ export class ApplicationTables {
    * @throws TransactionEndedError in code that outlives its transaction; InvalidOptionsError for a handle that is not that of an open
    * transaction; what `open` throws
    */
-  async join<T>(call: JoinedCall<T>): Promise<T> {
-    const handle = handleOf(call.options)
-    const ambient = ambientTransaction()
-    const tx = ambient?.transaction as Transaction | undefined
-    const done = ambient?.started(this.#resource.name)
-    // A service that joined may answer within the application's code, which would count as not awaited.
-    if (call.runsApplicationCode && tx !== undefined && isJoined(tx)) done?.()
-    const nested = ambient && openNested(ambient, this.#resource.name)
-    try {
-      await this.open(this.#mayCreate)
-      if (handle !== undefined) return await call.joined(sendIn(this.#resource.kind, handle), nested && tx)
-      if (tx === undefined) return await call.alone()
-      return await call.joined(nested || !('pool' in this.#resource) ? await this.sendIn(tx) : this.plainly, tx)
-    } finally {
-      done?.()
-    }
+  join<T>(call: JoinedCall<T>): Promise<T> {
+    return this.#joiner.join(call)
   }
 
-  /** Checks the tables once, and creates those that are missing if that is wanted. @throws what `plan.error` makes */
-  open(create: boolean): Promise<void> {
-    this.#opened ??= this.#open(create).catch((error: unknown) => {
-      // The tables may be made meanwhile.
-      this.#opened = undefined
-      throw error
-    })
-    return this.#opened
-  }
-
-  async #open(create: boolean): Promise<void> {
-    try {
-      await this.#check()
-    } catch (error) {
-      if (!create) throw error
-      await this.#create()
-      await this.#check()
-    }
+  /**
+   * Checks the tables once, and creates those that are missing if that is wanted.
+   *
+   * @param caller a transaction in whose session the check runs, so that it needs no second one
+   * @throws what `plan.error` makes
+   */
+  open(create: boolean, caller?: Send): Promise<void> {
+    return caller === undefined || this.#setup.isOpen ? this.#setup.open(create) : this.#setup.openIn(caller, create)
   }
 
   /** Sends in the database's branch of `tx`. */
   async sendIn(tx: Transaction): Promise<Send> {
-    return sendIn(this.#resource.kind, await tx.enlist(this.#resource))
+    const send = this.#sessions.over(await tx.enlist(this.#resource))
+    return this.#sessions.qualified(send, () => this.#own.has(tx))
   }
 
   /** The same, for work that others pick up: the branch commits after those in other databases, and then `onCommitted` is called. */
@@ -123,7 +99,7 @@ export class ApplicationTables {
 
   /** Sends like a plain call of the application: in the transaction around it, or else at once. */
   get plainly(): Send {
-    return sendIn(this.#resource.kind, (this.#resource as unknown as { readonly pool: unknown }).pool)
+    return this.#sessions.plainly
   }
 
   /**
@@ -144,14 +120,8 @@ export class ApplicationTables {
   }
 
   /** Runs `work` in a transaction of its own, and again after a passing error or a lost answer: so it may take effect twice. */
-  async run<T>(work: (send: Send) => Promise<T>): Promise<T> {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await this.runOnce(work)
-      } catch (thrown) {
-        if (!isOutcomeUnknown(thrown) || attempt >= ATTEMPTS) throw thrown
-      }
-    }
+  run<T>(work: (send: Send) => Promise<T>): Promise<T> {
+    return untilKnown(() => this.runOnce(work))
   }
 
   /**
@@ -179,13 +149,13 @@ export class ApplicationTables {
 
   /** The same for work that must not take effect twice. @throws OutcomeUnknownError when the answer to its commit was lost */
   runOnce<T>(work: (send: Send) => Promise<T>): Promise<T> {
-    return outside(() => this.#concordat.transaction({ attempts: ATTEMPTS }, async (tx) => work(await this.sendIn(tx))))
+    return this.#transact(this.#sessions.ownIsolation, async (tx) => work(await this.sendIn(tx)))
   }
 
   /** Like `run`, for deleting old rows: at READ COMMITTED, where InnoDB locks no gaps and PostgreSQL reports no conflicts. */
   runCleanUp<T>(work: (send: Send) => Promise<T>): Promise<T> {
-    const options = { attempts: ATTEMPTS, isolation: 'read committed' } as const
-    return outside(() => this.#concordat.transaction(options, async (tx) => work(await this.sendIn(tx))))
+    const isolation = this.#sessions.facts?.logsStatements ? undefined : 'read committed'
+    return this.#transact(isolation, async (tx) => work(await this.sendIn(tx)))
   }
 
   /**
@@ -200,37 +170,24 @@ export class ApplicationTables {
     )
   }
 
-  get #statements(): readonly string[] {
-    const { schema, meta, version } = this.#plan
-    return [...schema, insertNew(this.#resource.kind, `${meta} (one, version)`, `VALUES (1, ${version})`)]
+  #transact<T>(isolation: IsolationLevel | undefined, work: (tx: Transaction) => Promise<T>): Promise<T> {
+    return outside(() =>
+      this.#concordat.transaction({ attempts: ATTEMPTS, isolation }, (tx) => {
+        if (!this.#sessions.isLocated) this.#own.add(tx)
+        return work(tx)
+      }),
+    )
   }
+}
 
-  async #create(): Promise<void> {
-    if (this.#resource.kind === 'postgres') {
-      await this.run(async (send) => {
-        // IF NOT EXISTS alone fails if two processes run it at the same time.
-        await send(`SELECT pg_advisory_xact_lock(hashtext('concordat ${this.#plan.what}'))`)
-        for (const statement of this.#statements) await send(statement)
-      })
-      return
+/** Repeats a transaction whose outcome is unknown. */
+async function untilKnown<T>(transaction: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await transaction()
+    } catch (thrown) {
+      if (!isOutcomeUnknown(thrown) || attempt >= ATTEMPTS) throw thrown
     }
-    // MySQL has no such statements in transactions.
-    for (const statement of this.#statements) await outside(() => this.plainly(statement))
-  }
-
-  async #check(): Promise<void> {
-    const { what, meta, version, added = [], error } = this.#plan
-    const found = await this.run(async (send) => {
-      for (const table of added) await send(`SELECT 1 FROM ${table} WHERE 1 = 0`)
-      const { rows } = await send(`SELECT version FROM ${meta} WHERE one = 1`)
-      return Number(rows[0]?.[0])
-    }).catch((cause: unknown) => {
-      const why = (cause as Error).message
-      const message = `the tables of the ${what} can't be used: ${why}. Create them with these statements, or set the option create to true:\n${this.schema}`
-      throw error(message, { cause })
-    })
-    if (found === version) return
-    throw error(`the tables of the ${what} have version ${found}, and this release needs ${version}`)
   }
 }
 

@@ -1,5 +1,6 @@
+import { WITHOUT_SAFE_UPDATES } from '../resources/index.ts'
 import type { SqlKind } from './dialect.ts'
-import type { Send, Value } from './send.ts'
+import type { Send, Value } from './statement.ts'
 
 /** The keys in one statement. */
 const KEYS_MAX = 500
@@ -39,13 +40,14 @@ function postgresDelete({ table, columns, keys, where = 'TRUE' }: KeyedRows): st
 }
 
 function mysqlDelete({ table, columns, keys, where = 'TRUE' }: KeyedRows): string {
-  const list = keys.map((key) => `SELECT ${key.map((_, index) => `? AS key_${index}`).join(', ')}`).join(' UNION ALL ')
+  // UNION needs one collation for all strings.
+  const columnOf = (value: Value, index: number): string =>
+    `${typeof value === 'string' ? 'CONVERT(? USING utf8mb4)' : '?'} AS key_${index}`
+  const list = keys.map((key) => `SELECT ${key.map(columnOf).join(', ')}`).join(' UNION ALL ')
   // The index is used only for a value in the column's own collation.
   const matches = columns.map((column, index) =>
-    typeof keys[0]?.[index] === 'string'
-      ? `${column} = CONVERT(key_${index} USING utf8mb4) COLLATE utf8mb4_bin`
-      : `${column} = key_${index}`,
+    typeof keys[0]?.[index] === 'string' ? `${column} = key_${index} COLLATE utf8mb4_bin` : `${column} = key_${index}`,
   )
   const join = `(${list}) AS wanted STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON ${matches.join(' AND ')}`
-  return `DELETE ${table} FROM ${join} WHERE ${where}`
+  return `${WITHOUT_SAFE_UPDATES} DELETE ${table} FROM ${join} WHERE ${where}`
 }

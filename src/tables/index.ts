@@ -5,11 +5,13 @@ export {
   checkConcordat,
   isOutcomeUnknown,
   MISSED_MS,
-  type TablesPlan,
 } from './application-tables.ts'
+export { readFacts } from './catalog.ts'
 export { deleteByKey, type KeyedRows } from './delete-by-key.ts'
 export { type Columns, columnsOf, insertNew, nowOf, quoted, type SqlKind, sessionOf } from './dialect.ts'
 export type { JoinedCall, JoinOptions } from './join.ts'
 export { databaseOption, tableOptions } from './options.ts'
 export { Retention, type RetentionParts, retentionOption } from './retention.ts'
-export { type Frequent, frequent, type Send } from './send.ts'
+export { type Frequent, frequent, type Send } from './statement.ts'
+export { TableLocation } from './table-location.ts'
+export type { TablesPlan } from './table-setup.ts'

@@ -2,7 +2,8 @@ import { type Clock, type Logger, option, type Timer, toError } from '../base/in
 import { outside } from '../resources/index.ts'
 
 const INTERVAL_MS_MIN = 1_000
-const INTERVAL_MS_MAX = 60_000
+const INTERVAL_MS_MAX = 3_600_000
+const RETRY_MS_MAX = 60_000
 /** Between two batches, so that the application gets its share of the pool and of the database. */
 const BATCH_PAUSE_MS = 20
 
@@ -73,6 +74,8 @@ export class Retention {
       if (!this.#isFailing) logger.warn({ err: toError(error) }, `could not delete ${what}; will try again`)
       this.#isFailing = true
     }
-    this.#schedule(hasMore ? BATCH_PAUSE_MS : Math.min(INTERVAL_MS_MAX, Math.max(INTERVAL_MS_MIN, retentionMs / 10)))
+    // A pass may read the whole table, so a long retention gets rare ones.
+    const intervalMs = Math.max(INTERVAL_MS_MIN, retentionMs / 10)
+    this.#schedule(hasMore ? BATCH_PAUSE_MS : Math.min(intervalMs, this.#isFailing ? RETRY_MS_MAX : INTERVAL_MS_MAX))
   }
 }

@@ -1,5 +1,5 @@
 import { PrismaPg } from '@prisma/adapter-pg'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import type { Bookings } from '../../examples/orm/bookings.ts'
 import * as drizzle from '../../examples/orm/drizzle.ts'
 import * as knex from '../../examples/orm/knex.ts'
@@ -8,12 +8,17 @@ import * as mikroOrm from '../../examples/orm/mikro-orm.ts'
 import { PrismaClient } from '../../examples/orm/prisma/generated/client.ts'
 import * as prisma from '../../examples/orm/prisma/prisma.ts'
 import * as typeorm from '../../examples/orm/typeorm.ts'
+import { isLongRun } from '../../src/base/testing/extent.ts'
+import type { Resource } from '../../src/resources/index.ts'
 import { AmbientWorld, noMariadb } from './ambient.support.ts'
+import { DRIVER_TRANSACTIONS, testHandles } from './handles.contract.ts'
+import { createFailingTriggers, testOrmErrors } from './orm-errors.contract.ts'
 
 let world: AmbientWorld
 beforeAll(async () => {
   world = await AmbientWorld.start()
   await world.createTable('bookings (id int PRIMARY KEY, who varchar(40) NOT NULL)')
+  await createFailingTriggers(world)
 })
 afterAll(() => world?.close())
 
@@ -38,8 +43,16 @@ const CASES: readonly Case[] = [
   { name: 'TypeORM over mysql2', mariadb: true, open: () => typeorm.overMysql(world.callbacks().pool) },
   { name: 'MikroORM over pg', mariadb: false, open: () => mikroOrm.overPostgres(world.pg().pool) },
   { name: 'MikroORM over mysql2', mariadb: true, open: () => mikroOrm.overMysql(world.callbacks().pool) },
-  { name: 'Prisma over pg', mariadb: false, takenCode: 'P2002', open: () => prisma.overPostgres(world.pg().pool) },
+  {
+    name: 'Prisma over pg',
+    mariadb: false,
+    takenCode: 'P2002',
+    open: () => prisma.overPostgres(world.pg().pool),
+  },
 ]
+
+/** The cases whose handles and errors `npm test` tries. The long run tries all, and the drivers' own handles. */
+const QUICK: ReadonlySet<string> = new Set(['Drizzle over pg', 'Kysely over mysql2', 'Prisma over pg'])
 
 const BREAK = new Error('the application changed its mind')
 let last = 0
@@ -48,6 +61,15 @@ let last = 0
 function freshId(): number {
   last += 10
   return last
+}
+
+/** The examples keep their database to themselves. */
+function databaseOf(orm: Bookings): Promise<Resource<unknown>> {
+  return world.concordat.transaction(async (tx) => {
+    const enlist = vi.spyOn(tx, 'enlist')
+    await orm.who(0)
+    return enlist.mock.calls[0]?.[0] as unknown as Resource<unknown>
+  })
 }
 
 /** The codes of an error and of all its causes: ORMs wrap what a driver throws. */
@@ -59,13 +81,18 @@ function codes(thrown: unknown): readonly unknown[] {
 for (const { name, mariadb, takenCode = mariadb ? 'ER_DUP_ENTRY' : '23505', open } of CASES) {
   describe.skipIf(mariadb && noMariadb)(name, () => {
     let orm: Bookings
+    let database: Resource<unknown>
     let other: ReturnType<AmbientWorld['pg']>
     beforeAll(async () => {
       orm = await open()
+      database = await databaseOf(orm)
       other = world.second()
     })
     afterAll(() => orm?.close())
     afterEach(() => world.clear())
+
+    if (isLongRun || QUICK.has(name))
+      testHandles(() => ({ concordat: world.concordat, database, transaction: orm.transaction }))
 
     const otherAdds = (key: number) => other.database.query('INSERT INTO notes VALUES ($1)', [`orm ${key}`])
     const found = (...ids: number[]) => Promise.all(ids.map((one) => orm.who(one)))
@@ -133,6 +160,20 @@ for (const { name, mariadb, takenCode = mariadb ? 'ER_DUP_ENTRY' : '23505', open
       expect(codes(await writing?.catch((error: unknown) => error))).toContain('TXN_ENDED')
       expect(await orm.who(late)).toBeUndefined()
     })
+
+    // Last: postgres.js 3 reports the end of a session to its next user too.
+    if (isLongRun || QUICK.has(name)) testOrmErrors(() => ({ concordat: world.concordat, orm, freshId }))
+  })
+}
+
+/** The drivers' own transactions, without an ORM. */
+for (const { name, mariadb, open } of DRIVER_TRANSACTIONS) {
+  describe.skipIf(!isLongRun || (mariadb && noMariadb))(name, () => {
+    let opened: ReturnType<typeof open>
+    beforeAll(() => {
+      opened = open(world)
+    })
+    testHandles(() => ({ concordat: world.concordat, ...opened }))
   })
 }
 

@@ -15,6 +15,7 @@ export function overPostgres(pool: PgPool): Bookings {
         await trx.booking.create({ data: { id, who } })
         if (fail !== undefined) throw fail
       }),
+    transaction: (work) => prisma.$transaction(work),
     // Not findUnique(): Prisma gathers those of one moment into one query, which is then that of one transaction for all.
     who: async (id) => (await prisma.booking.findFirst({ where: { id } }))?.who,
     close: () => prisma.$disconnect(),

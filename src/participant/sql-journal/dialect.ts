@@ -42,8 +42,7 @@ function insertInto({ table, meta }: TableNames, row: NewRow, now: string): stri
     FROM ${meta} WHERE one = 1 AND forgotten_ms < ${row.txidMs}`
 }
 
-export function postgresDialect(table: string): Dialect {
-  const names = tableNames('postgres', table)
+export function postgresDialect(table: string, names: TableNames = tableNames('postgres', table)): Dialect {
   const schema = postgresSchema(names)
   // IF NOT EXISTS alone fails if two instances run it at the same time.
   const lock = `SELECT pg_advisory_xact_lock(hashtext('concordat journal'))`
@@ -64,8 +63,7 @@ export function postgresDialect(table: string): Dialect {
   }
 }
 
-export function mysqlDialect(table: string): Dialect {
-  const names = tableNames('mysql', table)
+export function mysqlDialect(table: string, names: TableNames = tableNames('mysql', table)): Dialect {
   const now = nowOf('mysql')
   const [schema, plain] = table.includes('.') ? table.split('.') : [undefined, table]
   const database = schema === undefined ? 'DATABASE()' : `'${schema}'`

@@ -7,11 +7,11 @@ import {
   postgresLocalDriver,
   type Rows,
 } from '../../resources/local/index.ts'
-import { tableOptions } from '../../tables/index.ts'
+import { readFacts, type SqlKind, TableLocation, tableOptions } from '../../tables/index.ts'
 import type { Journal } from '../service/journal.ts'
 import { type Dialect, mysqlDialect, postgresDialect } from './dialect.ts'
 import { JournalUnusableError } from './errors.ts'
-import { DEFAULT_TABLE, SCHEMA_VERSION } from './schema.ts'
+import { DEFAULT_TABLE, SCHEMA_VERSION, type TableNames } from './schema.ts'
 import type { JournalOwner, ServiceJournal } from './service-journal.ts'
 import { SqlJournal } from './sql-journal.ts'
 
@@ -56,7 +56,7 @@ export function postgresJournal<Pool extends PostgresPool>(
   options: SqlJournalOptions = {},
 ): ServiceJournal<PostgresSession<Pool>> {
   const checked = checkOptions(options)
-  return serviceJournal(postgresDialect(checked.table), postgresLocalDriver(pool), checked)
+  return serviceJournal(postgresDialect, postgresLocalDriver(pool), checked)
 }
 
 /**
@@ -73,7 +73,7 @@ export function mysqlJournal<Pool extends MysqlPool>(
   options: SqlJournalOptions = {},
 ): ServiceJournal<MysqlSession<Pool>> {
   const checked = checkOptions(options)
-  return serviceJournal(mysqlDialect(checked.table), mysqlLocalDriver(pool), checked)
+  return serviceJournal(mysqlDialect, mysqlLocalDriver(pool), checked)
 }
 
 const checkOptions = option.object({
@@ -83,10 +83,11 @@ const checkOptions = option.object({
 } satisfies option.ChecksOf<SqlJournalOptions>)
 
 function serviceJournal<Sql>(
-  dialect: Dialect,
+  dialectOf: (table: string, names?: TableNames) => Dialect,
   driver: LocalDriver<Sql>,
-  { create, localMs, rememberMs }: Required<SqlJournalOptions>,
+  { table, create, localMs, rememberMs }: Required<SqlJournalOptions>,
 ): ServiceJournal<Sql> {
+  const dialect = dialectOf(table)
   const open = async (owner: JournalOwner): Promise<Journal<Sql>> => {
     const database = new LocalDatabase(`the journal of ${owner.name}`, driver, owner.clock)
     const run = (...statements: string[]): Promise<Rows> => database.run(statements, localMs)
@@ -94,9 +95,22 @@ function serviceJournal<Sql>(
     // new ones.
     if (create && !(await areThere(dialect, run))) await run(...dialect.create)
     await check(dialect, owner, run)
-    return SqlJournal.open({ database, dialect, owner, localMs, rememberMs })
+    const names = await qualifiedNames(driver.kind, dialect.names, run)
+    return SqlJournal.open({ database, dialect: dialectOf(table, names), owner, localMs, rememberMs })
   }
   return { kind: driver.kind, schema: textOf(dialect), open }
+}
+
+/** With their schema, because the service's handlers may change the search path or the default database of their session. */
+async function qualifiedNames(
+  kind: SqlKind,
+  names: TableNames,
+  run: (sql: string) => Promise<Rows>,
+): Promise<TableNames> {
+  const ask = async (sql: string): Promise<unknown> => (await run(sql))[0]?.value
+  const location = await TableLocation.find(kind, names.meta, await readFacts(kind, ask), ask)
+  if (location === undefined) return names
+  return { ...names, table: location.qualifyText(names.table), meta: location.qualifyText(names.meta) }
 }
 
 async function check(dialect: Dialect, owner: JournalOwner, run: (sql: string) => Promise<Rows>): Promise<void> {

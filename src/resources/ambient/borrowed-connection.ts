@@ -147,7 +147,7 @@ export class BorrowedConnection<Client> {
     try {
       const name = this.#queue.nextSavepoint()
       const answer = await this.#sendText(`SAVEPOINT ${name}`, true)
-      const nested = beginNested(this.#tx, this.#lender.resource.name)
+      const nested = beginNested(this.#tx, this.#lender.resource.name, this.session)
       this.#savepoint = { name, done, errorsBefore: this.#queue.work.errors, nested }
       return answer
     } catch (error) {

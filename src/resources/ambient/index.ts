@@ -1,4 +1,6 @@
 /** Plain calls of a resource that run in the transaction around them. */
+
+export { LENDABLE, type Lendable } from './borrowed-connection.ts'
 export {
   ambience,
   ambientTransaction,
@@ -10,5 +12,7 @@ export {
 } from './context.ts'
 export { type NestedTransaction, openNested } from './nested.ts'
 export { atPlace } from './place.ts'
+export { PoolWatch, type RunStatement } from './pool-watch.ts'
 export type { RawUse } from './raw-use.ts'
 export { type AmbientTransaction, type Enlistable, inBranch } from './transaction.ts'
+export { type TransactionTracker, track, trackerOf } from './transaction-tracker.ts'

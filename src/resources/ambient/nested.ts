@@ -2,6 +2,8 @@ import type { AmbientTransaction } from './transaction.ts'
 
 /** An ORM's or a driver's own transaction inside a branch, where it is a savepoint. */
 export interface NestedTransaction {
+  /** The session of its branch. Its statements run inside the savepoint, while those of the pool wait for its end. */
+  readonly session: object
   /** Changes when its end is requested, not when the database has answered. */
   state: 'open' | 'committed' | 'rolledBack'
 }
@@ -10,8 +12,8 @@ export interface NestedTransaction {
 const latest = new WeakMap<AmbientTransaction, Map<string, NestedTransaction>>()
 
 /** Records that a savepoint was created for a nested transaction. */
-export function beginNested(tx: AmbientTransaction, resource: string): NestedTransaction {
-  const nested: NestedTransaction = { state: 'open' }
+export function beginNested(tx: AmbientTransaction, resource: string, session: object): NestedTransaction {
+  const nested: NestedTransaction = { session, state: 'open' }
   latest.set(tx, (latest.get(tx) ?? new Map()).set(resource, nested))
   return nested
 }

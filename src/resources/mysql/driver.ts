@@ -1,9 +1,12 @@
+import { systemClock, withinTime } from '../../base/index.ts'
 import type { PooledSession } from '../access.ts'
 import { DriverMissingError } from '../errors.ts'
 import type { StatementQueue } from '../statement-queue.ts'
+import { CALL_MS_MAX } from '../waiting.ts'
 import { errnoOf, isDenied, isReadOnly } from './errors.ts'
 import { ownValue } from './reading.ts'
 import { guardCallbacks, guardPromises } from './session.ts'
+import { overridesFor, type SessionOverrides, SHOW_SETTINGS } from './session-overrides.ts'
 import type { CoreConnectionShape, CorePoolShape, PromiseConnectionShape, PromisePoolShape } from './shapes.ts'
 
 export type Row = Readonly<Record<string, unknown>>
@@ -28,14 +31,36 @@ export interface MysqlDriver<Client> {
 /** Adapts a mysql2 pool, with promises or with callbacks. @throws DriverMissingError when it is neither */
 export function mysqlDriver<Client>(pool: unknown): MysqlDriver<Client> {
   if (isPromisePool(pool)) {
-    return { acquire: async () => new Mysql2Session<Client>(await pool.getConnection()) }
+    return driverOver(() => pool.getConnection())
   }
   if (typeof (pool as CorePoolShape | undefined)?.getConnection === 'function') {
-    return { acquire: async () => new Mysql2Session<Client>(await takeCore(pool as CorePoolShape)) }
+    return driverOver(() => takeCore(pool as CorePoolShape))
   }
   throw new DriverMissingError(
     'this is not a mysql2 pool: it has no getConnection(). Make one with mysql2.createPool().',
   )
+}
+
+/** The pool's first session shows whether its sessions need overrides. */
+function driverOver<Client>(take: () => Promise<PromiseConnectionShape | CoreConnectionShape>): MysqlDriver<Client> {
+  let overrides: SessionOverrides | undefined
+  const override = async (session: Mysql2Session<Client>): Promise<void> => {
+    overrides ??= overridesFor((await session.run(SHOW_SETTINGS)).map(Object.values))
+    await session.override(overrides)
+  }
+  return {
+    acquire: async () => {
+      const session = new Mysql2Session<Client>(await take())
+      if (overrides?.apply.length === 0) return session
+      try {
+        await withinTime(systemClock, CALL_MS_MAX, override(session), () => new Error('the session did not answer'))
+        return session
+      } catch (error) {
+        session.discard()
+        throw error
+      }
+    },
+  }
 }
 
 export function isPromisePool(pool: unknown): pool is PromisePoolShape {
@@ -57,6 +82,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   #queue: StatementQueue | undefined
   /** Whether a right was missing. */
   #isPoor = false
+  #restore: readonly string[] = []
 
   constructor(given: PromiseConnectionShape | CoreConnectionShape) {
     this.#given = given
@@ -101,8 +127,23 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     }
   }
 
+  /** Until `release`. */
+  async override({ apply, restore }: SessionOverrides): Promise<void> {
+    this.#restore = restore
+    for (const statement of apply) await this.run(statement)
+  }
+
   release(): void {
     if (this.#isPoor) return this.discard()
+    if (this.#restore.length > 0) {
+      const restoring = this.#restore.map((statement) => this.run(statement))
+      this.#restore = []
+      Promise.all(restoring).then(
+        () => this.release(),
+        () => this.discard(),
+      )
+      return
+    }
     this.#core.removeListener('error', this.#onError)
     this.#core.release()
   }

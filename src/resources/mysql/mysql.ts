@@ -1,5 +1,6 @@
 import { type Clock, makeGid, systemClock } from '../../base/index.ts'
 import { type Access, assertUsable, beginIn, callIn, checkIn, examineIn, tellsSession } from '../access.ts'
+import { PoolWatch } from '../ambient/pool-watch.ts'
 import { watchRawPool } from '../ambient/raw-pool.ts'
 import { LazyBeginOptions } from '../cancellation.ts'
 import type { DatabaseInspector } from '../inspection.ts'
@@ -20,6 +21,7 @@ import { examineWitness } from './examine-witness.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
 import { inspectMysql } from './inspect.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './lock-waits.ts'
+import { observeMysqlPool } from './observe.ts'
 import { xaRecover } from './settle.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { Witness } from './witness.ts'
@@ -87,14 +89,20 @@ export type MysqlDatabase<Pool> = Resource<MysqlSession<Pool>> & {
  * await concordat.transaction(() => hotels.query('delete from nights')) // in the transaction; elsewhere ordinary
  */
 export function mysql<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): MysqlDatabase<Pool> {
+  const driver = mysqlDriver<MysqlSession<Pool>>(pool)
   const resource = new MysqlResource<MysqlSession<Pool>>(
     options,
-    mysqlDriver(pool),
+    driver,
     async () => {},
     sharedPool(pool, options.name),
   )
   const core = isPromisePool(pool) ? (pool.pool as object) : pool
   watchRawPool<CoreConnectionShape>(core, options.name, 'getConnection', ({ threadId }) => threadId?.toString())
+  const access = { resource: options.name, driver, errors: MYSQL_ERRORS, clock: systemClock }
+  PoolWatch.ofPool(core, {
+    inSession: (work) => callIn(access, CALL_MS_MAX, ({ run }) => work(run)),
+    observe: (watch) => observeMysqlPool(core, watch),
+  }).attach(resource)
   const ambient = ambientMysqlPool(pool, resource)
   const { query, execute } = ambient as { query?: unknown; execute?: unknown }
   return Object.assign(resource, { pool: ambient, query, execute }) as unknown as MysqlDatabase<Pool>

@@ -3,6 +3,7 @@ import { ResourceMisconfiguredError } from '../errors.ts'
 import type { BranchIdentity } from '../prepared-branches.ts'
 import type { Run } from './driver.ts'
 import { Errno, errnoOf, isDenied, isOutOfReach } from './errors.ts'
+import { NO_LIMIT, WITHOUT_SAFE_UPDATES } from './session-overrides.ts'
 
 /** The table that is used unless another one is named. */
 export const DEFAULT_TABLE = 'concordat_witness'
@@ -85,7 +86,9 @@ export class WitnessTable {
   /** Undefined: there is no row, and it may have been forgotten. */
   async saw(run: Run, gid: Gid, { cluster, txid }: BranchIdentity): Promise<boolean | undefined> {
     // In one statement, so that a row can't be forgotten between two.
-    const rows = await run(`SELECT gid, made_ms FROM ${this.#quoted} WHERE gid IN ('${gid}', '${horizonOf(cluster)}')`)
+    const rows = await run(
+      `SELECT gid, made_ms FROM ${this.#quoted} WHERE gid IN ('${gid}', '${horizonOf(cluster)}') LIMIT 2`,
+    )
     if (rows.some((row) => row.gid === gid)) return true
     return txidTimeMs(txid) < Number(rows[0]?.made_ms ?? 0) ? undefined : false
   }
@@ -113,7 +116,9 @@ export class WitnessTable {
   /** Those of `gids` that have a row. */
   async present(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
     const names = gids.map((gid) => `'${gid}'`).join(', ')
-    return (await run(`SELECT gid FROM ${this.#quoted} WHERE gid IN (${names})`)).map(({ gid }) => String(gid) as Gid)
+    return (await run(`SELECT gid FROM ${this.#quoted} WHERE gid IN (${names}) ${NO_LIMIT}`)).map(
+      ({ gid }) => String(gid) as Gid,
+    )
   }
 
   /** Whether the branch that has written its row was committed. Waits for the branch's end: until then the row is locked. */
@@ -147,7 +152,9 @@ export class WitnessTable {
     const old = rows.map(({ gid }) => `SELECT '${String(gid)}' AS old_gid`).join(' UNION ALL ')
     // The key is used only for a value in its own collation.
     const key = `CONVERT(old_gid USING ${String(rows[0]?.gid_charset)}) COLLATE '${String(rows[0]?.gid_collation)}'`
-    await run(`DELETE ${table} FROM (${old}) AS old_rows STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON gid = ${key}`)
+    await run(
+      `${WITHOUT_SAFE_UPDATES} DELETE ${table} FROM (${old}) AS old_rows STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON gid = ${key}`,
+    )
   }
 
   async #raiseHorizon(run: Run, cluster: ClusterId, beforeMs: number): Promise<void> {

@@ -4,6 +4,7 @@ import type { SetupProblem } from '../resource.ts'
 import type { Run } from './driver.ts'
 import { isOutOfReach, isReadOnly, isRefusal } from './errors.ts'
 import { serverRun } from './server-run.ts'
+import { NO_LIMIT } from './session-overrides.ts'
 import { DEFAULT_TABLE, WitnessTable } from './witness-table.ts'
 
 /** The evidence of earlier releases, which does not tell the table. */
@@ -54,7 +55,8 @@ export class Witness {
       await this.table.ensure(run)
       if (!this.isAskedFor) await this.table.tryInsert(run)
       const name = await this.#fullName(run)
-      this.#row = { table: this.table, token: withWitnessMark(`witness:${name}`, name.replace(USUAL, '')) }
+      // With its database, because the application may send USE in the branch.
+      this.#row = { table: new WitnessTable(name), token: withWitnessMark(`witness:${name}`, name.replace(USUAL, '')) }
     } catch (refusal) {
       if (this.isAskedFor || !isRefusal(refusal) || isReadOnly(refusal)) throw refusal
       this.#offUntilMs = this.#clock.monotonicMs() + RETRY_MS
@@ -112,7 +114,7 @@ export class Witness {
       return
     }
     const rows = await run(
-      `SELECT table_schema AS place FROM information_schema.tables WHERE table_name = '${DEFAULT_TABLE}'`,
+      `SELECT table_schema AS place FROM information_schema.tables WHERE table_name = '${DEFAULT_TABLE}' ${NO_LIMIT}`,
     )
     for (const { place } of rows) {
       await new WitnessTable(`${String(place)}.${DEFAULT_TABLE}`).forget(run, cluster, beforeMs).catch((refusal) => {

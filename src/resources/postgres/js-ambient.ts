@@ -3,6 +3,7 @@ import { ambience, ambientTransaction, detached } from '../ambient/context.ts'
 import type { Method, Own } from '../ambient/facade.ts'
 import { LEVEL_OPTION, levelStatement } from '../ambient/levels.ts'
 import type { AmbientTransaction } from '../ambient/transaction.ts'
+import { inTrackedScope } from '../ambient/transaction-tracker.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
 import { LEADING } from '../statement-head.ts'
@@ -204,7 +205,7 @@ async function nested(
   await lease.begin()
   let result: unknown
   try {
-    result = await resultOf(work(scope))
+    result = await inTrackedScope(scope, () => work(scope))
   } catch (error) {
     await lease.rollback()
     throw error

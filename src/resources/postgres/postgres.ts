@@ -1,5 +1,6 @@
 import { type Clock, makeGid, systemClock } from '../../base/index.ts'
 import { type Access, assertUsable, beginIn, callIn, checkIn, examineIn } from '../access.ts'
+import { PoolWatch } from '../ambient/pool-watch.ts'
 import { watchRawPool } from '../ambient/raw-pool.ts'
 import { LazyBeginOptions } from '../cancellation.ts'
 import type { DatabaseInspector } from '../inspection.ts'
@@ -23,6 +24,7 @@ import { ambientSql } from './js-ambient.ts'
 import { assertReservable, postgresJsDriver } from './js-driver.ts'
 import { watchRawSql } from './js-raw.ts'
 import { cancelPostgresWait, postgresLockWaits } from './lock-waits.ts'
+import { observePgPool, observeSql } from './observe.ts'
 import { ambientPgPool } from './pg-ambient.ts'
 import { pgDriver } from './pg-driver.ts'
 import type { PgClientShape, PgPoolShape } from './pg-shapes.ts'
@@ -100,12 +102,20 @@ export type PostgresDatabase<Pool> = Resource<PostgresSession<Pool>> & {
  * await concordat.transaction(() => flights.query('delete from seats')) // in the transaction
  */
 export function postgres<Pool extends PostgresPool>(pool: Pool, options: PostgresOptions): PostgresDatabase<Pool> {
+  const driver = postgresDriver<PostgresSession<Pool>>(pool)
+  const access = { resource: options.name, driver, errors: POSTGRES_ERRORS, clock: systemClock }
+  const watch = PoolWatch.ofPool(pool, {
+    inSession: (work) => callIn(access, CALL_MS_MAX, ({ run }) => work(async (sql) => (await run(sql)).rows)),
+    observe: (each) => (isPg(pool) ? observePgPool(pool, each) : observeSql(pool, each)),
+  })
   const resource = new PostgresResource<PostgresSession<Pool>>(
     options,
-    postgresDriver(pool),
+    // The postgres.js driver does not go through the methods that the watch observes.
+    isPg(pool) ? driver : { acquire: () => watch.beforeUse()?.then(driver.acquire) ?? driver.acquire() },
     async () => {},
     sharedPool(pool, options.name),
   )
+  watch.attach(resource)
   if (isPg(pool)) {
     watchRawPool<PgClientShape>(pool, options.name, 'connect', ({ processID }) => processID?.toString())
     const ambient = ambientPgPool(pool, resource)

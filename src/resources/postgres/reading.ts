@@ -44,12 +44,13 @@ export function namedRows(
   const names = columns.map(({ name }) => name)
   // flatMap skips holes: when a server ends a session amid an answer, the driver leaves some in the next session's first result.
   return result.flatMap((row) => {
-    const values = columns.map(({ type }, index) => read(type, row[index]))
+    const values = columns.map(({ type }, index) => postgresValue(type, row[index]))
     if (rename === undefined) return [Object.fromEntries(names.map((name, index) => [name, values[index]]))]
     return [new Proxy({}, { get: (_row, name) => values[names.indexOf(rename(String(name)))] })]
   })
 }
 
-function read(type: number, value: unknown): unknown {
+/** A value of a postgres.js row, which may be bytes. */
+export function postgresValue(type: number, value: unknown): unknown {
   return value instanceof Uint8Array ? valueFrom(type, Buffer.from(value).toString()) : value
 }

@@ -1,0 +1,130 @@
+import { createHash } from 'node:crypto'
+import type { Concordat } from '../client/index.ts'
+import type { Resource } from '../resources/index.ts'
+import {
+  ApplicationTables,
+  columnsOf,
+  deleteByKey,
+  type Frequent,
+  frequent,
+  insertNew,
+  nowOf,
+  quoted,
+  type Send,
+  type SqlKind,
+} from '../tables/index.ts'
+import { MessageTablesError } from './errors.ts'
+
+const VERSION = 1
+/** UTF-8 has no lone surrogates: the drivers send U+FFFD in their place. */
+const REPLACED = /[\p{Cs}\uFFFD]/gu
+
+/**
+ * The ids of the messages that consumers have processed.
+ *
+ * Each id is inserted as it is, so that processes of earlier releases see it. But different ids can share that row: MySQL ignores trailing
+ * spaces, and all lone surrogates are stored alike. Such an id is decided by a second row, with its digest.
+ */
+export class InboxTable extends ApplicationTables {
+  readonly #kind: SqlKind
+  readonly #table: string
+  readonly #insert: Frequent
+
+  constructor(concordat: Concordat, resource: Resource<unknown>, name: string) {
+    const { kind } = resource
+    const [table, meta] = [quoted(kind, name), quoted(kind, `${name}_meta`)]
+    const { short, id, end } = columnsOf(kind)
+    super(concordat, resource, {
+      what: 'inbox',
+      meta,
+      version: VERSION,
+      error: (message, options) => new MessageTablesError(message, options),
+      schema: [
+        `CREATE TABLE IF NOT EXISTS ${table} (
+  consumer ${short} NOT NULL,
+  id ${id} NOT NULL,
+  done_ms bigint NOT NULL,
+  PRIMARY KEY (consumer, id)
+${end}`,
+        `CREATE TABLE IF NOT EXISTS ${meta} (
+  one smallint NOT NULL PRIMARY KEY,
+  version integer NOT NULL
+${end}`,
+      ],
+    })
+    this.#kind = kind
+    this.#table = table
+    this.#insert = frequent(insertNew(kind, `${table} (consumer, id, done_ms)`, `VALUES (?, ?, ${nowOf(kind)})`))
+  }
+
+  /** Waits for a transaction that is adding the same id. @returns false when it is there */
+  async add(send: Send, consumer: string, id: string): Promise<boolean> {
+    const isInserted = await this.#insertRow(send, consumer, id)
+    if (id.search(REPLACED) >= 0) return this.#addReplaced(send, consumer, id, isInserted)
+    if (isInserted || this.#kind === 'postgres') return isInserted
+    const text = `SELECT LENGTH(id) FROM ${this.#table} WHERE consumer = ? AND id = ? LOCK IN SHARE MODE`
+    if (Number((await send(text, consumer, id)).rows[0]?.[0]) === Buffer.byteLength(id)) return false
+    if (!(await this.#insertRow(send, consumer, digestOf('id', id)))) return false
+    // The shared row must not expire first: the id would then be inserted without a look at its digest.
+    await send(`UPDATE ${this.#table} SET done_ms = ${nowOf(this.#kind)} WHERE consumer = ? AND id = ?`, consumer, id)
+    return true
+  }
+
+  /** The database's clock, in ms since 1970. */
+  async nowMs(send: Send): Promise<number> {
+    return Number((await send(`SELECT ${nowOf(this.#kind)}`)).rows[0]?.[0])
+  }
+
+  /**
+   * Reads the next `rows` ids after `after`.
+   *
+   * @returns those from before `beforeMs`, and the last one unless fewer were left
+   */
+  async window(
+    send: Send,
+    consumer: string,
+    after: string | undefined,
+    rows: number,
+    beforeMs: number,
+  ): Promise<{ readonly expired: readonly string[]; readonly last: string | undefined }> {
+    // Left alone, MySQL may start at the consumer's first row each time.
+    const table = this.#kind === 'mysql' ? `${this.#table} FORCE INDEX (PRIMARY)` : this.#table
+    const from = `FROM ${table} WHERE consumer = ?${after === undefined ? '' : ' AND id > ?'}`
+    const values = after === undefined ? [consumer] : [consumer, after]
+    const end = await send(`SELECT id ${from} ORDER BY id LIMIT 1 OFFSET ${rows - 1}`, ...values)
+    const [last] = end.rows.map(([id]) => String(id))
+    const [until, bound] = last === undefined ? ['', []] : [' AND id <= ?', [last]]
+    const old = await send(`SELECT id ${from}${until} AND done_ms < ${beforeMs} ORDER BY id`, ...values, ...bound)
+    return { expired: old.rows.map(([id]) => String(id)), last }
+  }
+
+  /** Spares an id that was recorded again since it was read. @returns the number of deleted ids */
+  remove(send: Send, consumer: string, ids: readonly string[], beforeMs: number): Promise<number> {
+    const keys = ids.map((id) => [consumer, id])
+    const where = `done_ms < ${beforeMs}`
+    return deleteByKey(send, this.#kind, { table: this.#table, columns: ['consumer', 'id'], keys, where })
+  }
+
+  /**
+   * The shared row does not tell which id it stands for. A marker says that the digests do. Without one, an earlier release wrote the row,
+   * and the id counts as a repeat, as it does there.
+   */
+  async #addReplaced(send: Send, consumer: string, id: string, isInserted: boolean): Promise<boolean> {
+    const stored = id.replace(REPLACED, '\uFFFD')
+    const marker = digestOf('marker', this.#kind === 'mysql' ? stored.replace(/ +$/, '') : stored)
+    const lock = this.#kind === 'mysql' ? ' LOCK IN SHARE MODE' : ''
+    const find = `SELECT 1 FROM ${this.#table} WHERE consumer = ? AND id = ?${lock}`
+    if (isInserted) await this.#insertRow(send, consumer, marker)
+    else if ((await send(find, consumer, marker)).count === 0) return false
+    return this.#insertRow(send, consumer, digestOf('id', id))
+  }
+
+  async #insertRow(send: Send, consumer: string, id: string): Promise<boolean> {
+    return (await send(this.#insert, consumer, id)).count === 1
+  }
+}
+
+/** No message has such an id, because it begins with a control character. */
+function digestOf(purpose: 'id' | 'marker', id: string): string {
+  return `\x7f${purpose}:${createHash('sha256').update(id, 'utf16le').digest('hex')}`
+}

@@ -1,0 +1,14 @@
+import type { EventEmitter } from 'node:events'
+import { announceUse, type PoolWatch } from '../ambient/pool-watch.ts'
+import { track, trackerOf } from '../ambient/transaction-tracker.ts'
+
+/** Reports the transactions in the sessions of mysql2's callback pool. */
+export function observeMysqlPool(pool: object, watch: PoolWatch): void {
+  announceUse(pool, 'getConnection', watch)
+  ;(pool as Partial<EventEmitter>).on?.('acquire', (connection: { readonly stream?: EventEmitter }) => {
+    if (trackerOf(connection)?.pool !== undefined) return
+    const tracker = track(connection)
+    tracker.pool = watch.open
+    connection.stream?.once('close', () => tracker.end())
+  })
+}

@@ -1,0 +1,38 @@
+/** Returns the rows that `overridesFor` takes. */
+export const SHOW_SETTINGS =
+  "SHOW SESSION VARIABLES WHERE Variable_name IN ('autocommit', 'transaction_isolation', 'tx_isolation')"
+
+/** Statements for the start and the end of Concordat's use of a session. Both are empty for the usual settings. */
+export interface SessionOverrides {
+  readonly apply: readonly string[]
+  readonly restore: readonly string[]
+}
+
+/**
+ * Two defaults of a pool are unsafe for Concordat's own statements:
+ *
+ * - With `autocommit = 0` a statement outside of a transaction never commits, and XA START fails after any read.
+ * - At READ UNCOMMITTED a message or a witness row is visible before its transaction has committed.
+ *
+ * @param settings names and values
+ */
+export function overridesFor(settings: readonly (readonly unknown[])[]): SessionOverrides {
+  const has = (name: RegExp, value: string): boolean =>
+    settings.some(([found, set]) => name.test(String(found)) && String(set).toUpperCase() === value)
+  const [apply, restore]: [string[], string[]] = [[], []]
+  if (has(/^autocommit$/, 'OFF')) {
+    apply.push('SET SESSION autocommit = 1')
+    restore.push('SET SESSION autocommit = 0')
+  }
+  if (has(/_isolation$/, 'READ-UNCOMMITTED')) {
+    apply.push('SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED')
+    restore.push('SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED')
+  }
+  return { apply, restore }
+}
+
+/** Ends a SELECT that must return all its rows, whatever `sql_select_limit` is. */
+export const NO_LIMIT = 'LIMIT 18446744073709551615'
+
+/** Precedes a DELETE that joins a list of keys. With `sql_safe_updates`, MariaDB refuses it because the list has no index. */
+export const WITHOUT_SAFE_UPDATES = '/*M! SET STATEMENT sql_safe_updates = 0 FOR */'

@@ -1,0 +1,91 @@
+import { withCauses } from '../base/index.ts'
+import type { Resource } from '../resources/index.ts'
+import { askThrough } from './catalog.ts'
+import { connectionOf, ENDED, type HandleConnection, OTHER_DATABASE, refusedHandle } from './handles.ts'
+import type { Send } from './statement.ts'
+import type { TableSessions } from './table-sessions.ts'
+
+/** How PostgreSQL, MySQL, postgres.js, Prisma and a branch say that there is no transaction. */
+const NO_TRANSACTION = new Set<unknown>([
+  '25P01',
+  'ER_SP_DOES_NOT_EXIST',
+  'UNSAFE_TRANSACTION',
+  'P2028',
+  'CONNECTION_RELEASED',
+])
+/** How they answer the other one's SQL. */
+const OTHER_DIALECT = new Set<unknown>(['42601', '42703', '42883', 'ER_PARSE_ERROR'])
+
+/** For single-use handles: how many transactions had ended on the connection when the handle was first seen. */
+const firstSeen = new WeakMap<object, number>()
+/** For each resource, the connections that are known to lead to its database. */
+const verified = new WeakMap<object, WeakSet<object>>()
+
+/** An ORM's or a driver's own transaction, for the duration of one call. */
+export class HandleTransaction {
+  readonly connection: HandleConnection
+  readonly #resource: Resource<unknown>
+  readonly #endedBefore: number | undefined
+
+  private constructor(connection: HandleConnection, resource: Resource<unknown>, endedBefore: number | undefined) {
+    this.connection = connection
+    this.#resource = resource
+    this.#endedBefore = endedBefore
+  }
+
+  /** @throws InvalidOptionsError unless the handle's connection leads to the resource's database */
+  static async of(handle: unknown, resource: Resource<unknown>, sessions: TableSessions): Promise<HandleTransaction> {
+    const connection = await connectionOf(handle, resource.kind, (client) => sessions.over(client, true))
+    const { tracker, isSingleUse } = connection
+    if (tracker !== undefined && isSingleUse) {
+      if (tracker.isOpen === false) throw refusedHandle(ENDED)
+      if (!firstSeen.has(handle as object)) firstSeen.set(handle as object, tracker.ended)
+    }
+    const transaction = new HandleTransaction(connection, resource, firstSeen.get(handle as object) ?? tracker?.ended)
+    if (!(await transaction.#leadsToDatabase(sessions))) throw refusedHandle(OTHER_DATABASE)
+    return transaction
+  }
+
+  /**
+   * Leaves the names of tables as they are. It refuses a statement once the transaction's end was sent, for example because a sibling in
+   * `Promise.all` failed: the statement would commit by itself, or in the connection's next transaction.
+   */
+  readonly send: Send = async (text, ...values) => {
+    if (this.connection.tracker?.ended !== this.#endedBefore) throw refusedHandle(ENDED)
+    try {
+      return await this.connection.send(text, ...values)
+    } catch (error) {
+      throw hasCode(error, NO_TRANSACTION) ? refusedHandle(ENDED) : error
+    }
+  }
+
+  /**
+   * Asks the database, because a server also ends transactions by itself: InnoDB does after a deadlock.
+   *
+   * @param send with qualified names
+   * @param table any of ours
+   */
+  async assertOpen(send: Send, table: string): Promise<void> {
+    if (this.#resource.kind === 'postgres') await send(`LOCK TABLE ${table} IN ACCESS SHARE MODE`)
+    // Queued at once, so that no savepoint of the application comes between them.
+    else await Promise.all([send('SAVEPOINT concordat_probe'), send('RELEASE SAVEPOINT concordat_probe')])
+  }
+
+  async #leadsToDatabase(sessions: TableSessions): Promise<boolean> {
+    const { identity, tracker, branchOf } = this.connection
+    if (branchOf !== undefined) return branchOf === this.#resource.name
+    if (tracker?.pool !== undefined && tracker.pool === sessions.watch?.open) return true
+    const known = verified.get(this.#resource) ?? new WeakSet()
+    verified.set(this.#resource, known)
+    if (known.has(identity)) return true
+    const isSame = await sessions
+      .isSameDatabase(askThrough(this.send))
+      .catch((error: unknown) => (hasCode(error, OTHER_DIALECT) ? false : Promise.reject(error)))
+    if (isSame) known.add(identity)
+    return isSame
+  }
+}
+
+function hasCode(thrown: unknown, codes: ReadonlySet<unknown>): boolean {
+  return [...withCauses(thrown)].some((error) => codes.has((error as { readonly code?: unknown }).code))
+}
