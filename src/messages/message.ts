@@ -34,12 +34,10 @@ export function toWaiting(id: string, message: Message): WaitingMessage {
   for (const field of Object.keys(message)) {
     if (!FIELDS.has(field)) throw new MessageValueError(`a message has no field ${field}: put it into value or headers`)
   }
-  const { topic, key, value, headers = {} } = message
+  const { topic, key, value } = message
   checkText('the topic of a message', topic, 100)
   if (key !== undefined) checkText('the key of a message', key, 200)
-  for (const [name, header] of Object.entries(headers)) {
-    if (typeof header !== 'string') throw new MessageValueError(`the header ${name} of a message is not a string`)
-  }
+  const headers = copyOfHeaders(message.headers)
   const body = toJson(value)
   const bytes = Buffer.byteLength(body) + Buffer.byteLength(JSON.stringify(headers))
   if (bytes > BYTES_MAX) {
@@ -56,6 +54,22 @@ export function checkText(what: string, text: unknown, max: number): asserts tex
   if (typeof text === 'string' && text !== '' && [...text].length <= max && !/\p{Cc}/u.test(text)) return
   const shown = typeof text === 'string' ? JSON.stringify(text.slice(0, 50)) : String(text)
   throw new MessageValueError(`${what} is a text of 1 to ${max} characters, but it is ${shown}`)
+}
+
+/** A copy, because the caller may reuse its object before the message is stored. */
+function copyOfHeaders(headers: unknown = {}): Record<string, string> {
+  if (typeof headers !== 'object' || headers === null)
+    throw new MessageValueError(`the headers of a message are an object of strings, but they are ${String(headers)}`)
+  const entries = isCollection(headers) ? [...headers] : Object.entries(headers)
+  for (const [name, header] of entries) {
+    if (typeof header !== 'string') throw new MessageValueError(`the header ${name} of a message is not a string`)
+  }
+  return Object.fromEntries(entries) as Record<string, string>
+}
+
+/** A `Map` or `Headers`, which as JSON would be empty. */
+function isCollection(headers: object): headers is Iterable<[string, unknown]> {
+  return Symbol.iterator in headers && !Array.isArray(headers)
 }
 
 function toJson(value: unknown): string {

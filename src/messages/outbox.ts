@@ -167,7 +167,7 @@ export class Outbox {
 
   /** Deletes a message for good, whether it waits or is set aside. @returns false when there is none with this id */
   delete(id: string): Promise<boolean> {
-    return this.#change(id, async (send, number) => (await this.#table.remove(send, [number])) === 1)
+    return this.#change(id, async (send, number) => (await this.#table.remove(send, [{ number, id }])) === 1)
   }
 
   async #change(id: string, change: (send: Send, number: number) => Promise<boolean>): Promise<boolean> {

@@ -19,6 +19,8 @@ export interface BacklogParts {
 /** Chooses the messages that may leave. A message is held by the gate or until its retry, and it holds back later ones with its key. */
 export class Backlog {
   readonly #parts: BacklogParts
+  /** Published, but not deleted yet. */
+  #confirmed: readonly WaitingRow[] = []
 
   constructor(parts: BacklogParts) {
     this.#parts = parts
@@ -53,30 +55,37 @@ export class Backlog {
   }
 
   /** Empty if the message no longer waits. */
-  reread({ number }: RowHead): Promise<readonly WaitingRow[]> {
+  async reread({ number, id }: RowHead): Promise<readonly WaitingRow[]> {
     const { table, send } = this.#parts
-    return table.waiting(send, { limit: 1, numbers: [number] })
+    return (await table.waiting(send, { limit: 1, numbers: [number] })).filter((row) => row.id === id)
   }
 
-  /** Deletes messages that the broker has confirmed. */
-  async remove(rows: readonly WaitingRow[]): Promise<void> {
+  /** Deletes messages that the broker has confirmed. If it throws, call `finishRemoval` before the next read. */
+  remove(rows: readonly WaitingRow[]): Promise<void> {
+    this.#confirmed = rows
+    return this.finishRemoval()
+  }
+
+  /** While the database refuses to delete, the same batch would otherwise be published again and again. */
+  async finishRemoval(): Promise<void> {
     const { table, send } = this.#parts
-    const numbers = rows.map(({ number }) => number)
-    await table.remove(send, numbers)
-    this.forget(numbers)
-    await table.marks.removeTxids(
-      send,
-      rows.flatMap(({ message: { id }, txid }) => (txid === undefined ? [] : { id, txid })),
-    )
+    const rows = this.#confirmed
+    if (rows.length === 0) return
+    await table.remove(send, rows)
+    this.#confirmed = []
+    this.forget(rows.map(({ number }) => number))
+    const marked = rows.flatMap(({ id, txid }) => (txid === undefined ? [] : { id, txid }))
+    await table.marks.removeTxids(send, marked)
   }
 
   /** Releases the keys of held messages that were deleted, set aside, or published by another process. */
   async forgetMissing(): Promise<void> {
     const { table, send, gate, retries } = this.#parts
-    const numbers = [...gate.numbers, ...retries.rows.map(({ number }) => number)]
-    if (numbers.length === 0) return
-    const present = new Set((await table.heads(send, { limit: numbers.length, numbers })).map(({ number }) => number))
-    this.forget(numbers.filter((number) => !present.has(number)))
+    const known = [...gate.rows, ...retries.rows]
+    if (known.length === 0) return
+    const numbers = known.map(({ number }) => number)
+    const present = new Set((await table.heads(send, { limit: numbers.length, numbers })).map(({ id }) => id))
+    this.forget(known.flatMap(({ number, id }) => (present.has(id) ? [] : number)))
   }
 
   forget(numbers: readonly number[]): void {

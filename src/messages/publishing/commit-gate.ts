@@ -1,6 +1,6 @@
 import { type Clock, type Deferred, deferred, sleep, toError, waitAtMost } from '../../base/index.ts'
 import type { Logger } from '../../client/index.ts'
-import type { RowHead, WaitingRow } from '../storage/rows.ts'
+import { headOf, type RowHead, type WaitingRow } from '../storage/rows.ts'
 import type { OtherBranches, Uncommitted } from './other-branches.ts'
 
 export interface CommitGateParts {
@@ -33,7 +33,7 @@ interface Wait {
 /** Keeps each message back until every branch of its transaction has committed. It asks in the background, so other messages can leave. */
 export class CommitGate {
   readonly #parts: CommitGateParts
-  readonly #byNumber = new Map<number, Wait>()
+  readonly #byNumber = new Map<number, { readonly row: RowHead; readonly wait: Wait }>()
   readonly #byTxid = new Map<string, Wait>()
   readonly #held = new Map<number, RowHead>()
   readonly #complete = new Set<string>()
@@ -50,9 +50,9 @@ export class CommitGate {
     return [...this.#held.values()]
   }
 
-  /** The numbers of all rows that the gate remembers. */
-  get numbers(): readonly number[] {
-    return [...this.#byNumber.keys()]
+  /** All rows that the gate remembers. */
+  get rows(): readonly RowHead[] {
+    return Array.from(this.#byNumber.values(), ({ row }) => row)
   }
 
   /** Begins to ask about rows that were just read, and waits briefly for the answers. */
@@ -65,12 +65,12 @@ export class CommitGate {
 
   /** Whether an admitted row may leave. */
   isOpen(number: number): boolean {
-    return this.#byNumber.get(number)?.isOver ?? true
+    return this.#byNumber.get(number)?.wait.isOver ?? true
   }
 
   /** Adds an admitted row to `held`, unless it may leave. */
-  hold({ number, topic, key }: RowHead): void {
-    if (!this.isOpen(number)) this.#held.set(number, { number, topic, key })
+  hold(row: RowHead): void {
+    if (!this.isOpen(row.number)) this.#held.set(row.number, headOf(row))
   }
 
   /** Notes that every branch of a transaction has committed. */
@@ -84,7 +84,7 @@ export class CommitGate {
   /** For rows that no longer wait in the table. */
   forget(numbers: readonly number[]): void {
     for (const number of numbers) {
-      const wait = this.#byNumber.get(number)
+      const wait = this.#byNumber.get(number)?.wait
       this.#byNumber.delete(number)
       this.#held.delete(number)
       wait?.numbers.delete(number)
@@ -101,22 +101,23 @@ export class CommitGate {
     const ask = legacy.length > 0 ? this.#parts.branches.ofLegacy() : undefined
     if (ask === undefined) return []
     const wait = this.#begin(undefined, ask)
-    for (const { number } of legacy) this.#add(wait, number)
+    for (const row of legacy) this.#add(wait, row)
     return [wait]
   }
 
-  #beginTxid({ number, txid }: WaitingRow): readonly Wait[] {
+  #beginTxid(row: WaitingRow): readonly Wait[] {
+    const { txid } = row
     if (txid === undefined || this.#complete.has(txid)) return []
     const known = this.#byTxid.get(txid)
     const wait = known ?? this.#begin(txid, this.#parts.branches.of(txid))
     this.#byTxid.set(txid, wait)
-    this.#add(wait, number)
+    this.#add(wait, row)
     return known === undefined ? [wait] : []
   }
 
-  #add(wait: Wait, number: number): void {
-    wait.numbers.add(number)
-    this.#byNumber.set(number, wait)
+  #add(wait: Wait, row: RowHead): void {
+    wait.numbers.add(row.number)
+    this.#byNumber.set(row.number, { row: headOf(row), wait })
   }
 
   #begin(txid: string | undefined, ask: Uncommitted): Wait {

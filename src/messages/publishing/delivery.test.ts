@@ -97,3 +97,14 @@ test.each(upTo(isLongRun ? 200 : 10))(
     expect(committed.size).toBe(20)
   },
 )
+
+test('while the database refuses to delete a published message, it is not published again', async () => {
+  const outbox = new Publishing()
+  outbox.isReadOnly = true
+  outbox.store({})
+  await outbox.run(5_000)
+  outbox.isReadOnly = false
+  outbox.store({})
+  await outbox.run(500)
+  expect({ accepted: outbox.accepted, rows: outbox.rows }).toEqual({ accepted: [1, 2], rows: [] })
+})

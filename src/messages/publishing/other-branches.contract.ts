@@ -1,6 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../base/index.ts'
-import { clusterOf } from '../../client/index.ts'
+import { deferred, parseBranchId, parseClusterId, silentLogger } from '../../base/index.ts'
+import { VirtualClock } from '../../base/testing/virtual-clock.ts'
+import { TXIDS } from '../../base/txids.support.ts'
+import { clusterOf, JoinedTransaction, JoinedWork } from '../../client/index.ts'
 import type { Resource } from '../../resources/index.ts'
 import { outbox } from '../index.ts'
 import { Broker, type MessagesWorld } from '../messages.support.ts'
@@ -53,6 +55,29 @@ export function otherBranchesContract(driver: string, world: () => MessagesWorld
     const table = new OutboxTable(concordat, words.resource, 'marked')
     const rows = await table.waiting(table.plainly, { limit: 10 })
     expect(rows.map((row) => row.txid)).toEqual([undefined, txid, txid, txid])
+  })
+
+  test('a service that joined a transaction records the txid, because it does not know the other branches', async () => {
+    const { concordat, words } = world()
+    const events = outbox(concordat, { database: words.resource, table: 'joined', create: true })
+    onTestFinished(() => events.close())
+    const table = new OutboxTable(concordat, words.resource, 'joined')
+    await table.open(true)
+    const txid = TXIDS[1]!
+    const work = new JoinedWork(new VirtualClock(), () => 0, silentLogger)
+    const settler = work.settler({ ack: () => {}, abort: async () => {} } as never)
+    const joined = new JoinedTransaction({
+      ticket: { cluster: parseClusterId('shop'), txid, call: 1, numbers: [parseBranchId(63)], timeoutMs: 30_000 },
+      work,
+      slackMs: 0,
+      resource: () => ({ participant: 'shop', settler, ack: () => {} }) as never,
+    })
+    onTestFinished(() => joined.expire())
+    const rows = await joined.call(async () => {
+      for (const value of [1, 2]) await events.send({ topic: 'joined', value })
+      return table.waiting(table.plainly, { limit: 10 })
+    })
+    expect(rows.map((row) => row.txid)).toEqual([txid, txid])
   })
 
   test('S17: with waitFor, a message of version 0.3.0 waits for prepared branches, but not for those of another cluster', async () => {

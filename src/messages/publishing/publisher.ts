@@ -126,6 +126,7 @@ export class Publisher {
 
   async #publishAll(): Promise<void> {
     try {
+      await this.#backlog.finishRemoval()
       await this.#checkHolds()
       if (this.#isPaused) return
       // A process that has the lease looks at once. Others look first, because asking for the lease is a write.
@@ -135,7 +136,7 @@ export class Publisher {
         await this.#checkHolds()
       }
     } catch (error) {
-      this.#warn(error, 'could not read its tables; this is tried again')
+      this.#warn(error, 'could not use its tables; this is tried again')
     }
   }
 

@@ -2,7 +2,7 @@ import { onTestFinished, vi } from 'vitest'
 import { silentLogger } from '../../base/index.ts'
 import { VirtualClock } from '../../base/testing/virtual-clock.ts'
 import type { WaitingMessage } from '../message.ts'
-import type { Selection, WaitingRow } from '../storage/rows.ts'
+import type { RowHead, Selection, WaitingRow } from '../storage/rows.ts'
 import { Publisher } from './publisher.ts'
 
 interface Stored {
@@ -22,6 +22,7 @@ export class Publishing {
   readonly meta = { lease: vi.fn(async () => true), leave: vi.fn(async () => {}) }
   readonly publisher: Publisher
   rows: WaitingRow[] = []
+  isReadOnly = false
   /** Throws to reject a batch. */
   broker: (messages: readonly WaitingMessage[]) => unknown = () => {}
   uncommitted: (txid: string) => Promise<readonly string[]> = async () => []
@@ -35,7 +36,10 @@ export class Publishing {
       sendInTime: () => {},
       heads: select,
       waiting: select,
-      remove: async (_: unknown, numbers: readonly number[]) => this.remove(...numbers),
+      remove: async (_: unknown, rows: readonly RowHead[]) => {
+        if (this.isReadOnly) throw new Error('the database is read-only')
+        this.remove(...rows.map(({ number }) => number))
+      },
       removeKeys: async () => false,
       removeOrphanedMarks: async () => {},
     }
@@ -54,7 +58,7 @@ export class Publishing {
     for (const { topic = 'orders', key, body = '1', txid } of messages) {
       const number = ++this.#lastNumber
       const message = { id: String(number), topic, key, body, headers: {} }
-      this.rows.push({ number, topic, key, message, txid, isLegacy: false })
+      this.rows.push({ number, id: message.id, topic, key, message, txid, isLegacy: false })
     }
   }
 

@@ -1,4 +1,4 @@
-import type { RowHead } from '../storage/rows.ts'
+import { headOf, type RowHead } from '../storage/rows.ts'
 
 const PAUSE_MS_MAX = 30_000
 /** When more messages than this fail one after the other, the broker is probably down, and the whole outbox pauses. */
@@ -41,10 +41,10 @@ export class Retries {
   }
 
   /** @returns how often this message has failed */
-  failed({ number, topic, key }: RowHead, nowMs: number): number {
-    const retry = this.#all.get(number) ?? { row: { number, topic, key }, failures: 0, dueMs: 0 }
+  failed(row: RowHead, nowMs: number): number {
+    const retry = this.#all.get(row.number) ?? { row: headOf(row), failures: 0, dueMs: 0 }
     if (retry.failures === 0) {
-      this.#all.set(number, retry)
+      this.#all.set(row.number, retry)
       this.#streak.push(retry.row)
       this.#pausedUntilMs = nowMs + pauseMs(this.#streak.length - STREAK_MAX)
     }

@@ -36,6 +36,15 @@ describe('in the simulator each sale has one message, in its order, and one bill
     }
   })
 
+  test('a rejected message holds back its key until it is set aside, while processes die', async () => {
+    for (let seed = 1; seed <= (isLongRun ? 100 : 1); seed++) {
+      const played = new ShopWorld(seed)
+      played.hasRejectedMessage = true
+      played.harass()
+      expect({ seed, problems: await played.play() }).toEqual({ seed, problems: [] })
+    }
+  })
+
   test('P1, P7: while processes die, stand still and lose their connections', async () => {
     for (let seed = 1; seed <= (isLongRun ? 300 : 2); seed++) {
       const played = new ShopWorld(seed)

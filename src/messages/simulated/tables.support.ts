@@ -69,7 +69,7 @@ export function simTables({ concordat, resources }: SimApplication, nowMs: () =>
         .map((row) => {
           const message = JSON.parse(String(row.message)) as WaitingMessage
           const { id, topic, key } = message
-          return { number: Number(row.key), topic, key, message, txid: marks.get(`txid ${id}`), isLegacy: false }
+          return { number: Number(row.key), id, topic, key, message, txid: marks.get(`txid ${id}`), isLegacy: false }
         })
         .filter(({ number, key = number }) => (numbers?.includes(number) ?? true) && !hidden.has(key))
         .filter(({ message }) => marks.has(`aside ${message.id}`) === isSetAside)
@@ -113,10 +113,10 @@ export function simTables({ concordat, resources }: SimApplication, nowMs: () =>
       return stored.find(({ message }) => JSON.parse(String(message)).id === id)?.key as number | undefined
     }
 
-    override remove(_: Send, numbers: readonly number[]) {
+    override remove(_: Send, rows: readonly { readonly number: number }[]) {
       return plainly(async (session) => {
-        for (const number of numbers) await session.put('outbox', number, undefined)
-        return numbers.length
+        for (const { number } of rows) await session.put('outbox', number, undefined)
+        return rows.length
       })
     }
   }

@@ -16,6 +16,8 @@ export class ShopWorld extends ApplicationWorld {
   onPoint: (point: ShopPoint, process: Process) => Promise<void> | void = () => {}
   /** How many deliveries the inbox dropped. */
   dropped = 0
+  /** Whether a message that the broker always rejects precedes the sales, with their key. An operator sets it aside after some time. */
+  hasRejectedMessage = false
   /** All that the broker took. It delivers a message again each second until a consumer acknowledges it. */
   readonly #queue: (WaitingMessage & { dueMs: number })[] = []
   #lastNumber = 0
@@ -36,8 +38,9 @@ export class ShopWorld extends ApplicationWorld {
     )
     const publish = async (messages: readonly WaitingMessage[]): Promise<void> => {
       const sales = this.databases[1]!.store.committedRows('sales').map(({ order }) => order)
-      if (messages.some(({ body }) => !sales.includes(body)))
+      if (messages.some(({ topic, body }) => topic === 'sales' && !sales.includes(body)))
         this.world.fail('atomicity', 'a message left before its sale')
+      if (messages.some(({ topic }) => topic === 'missing')) throw new Error('there is no such queue')
       await sleep(process.clock, process.random.below(50))
       this.#queue.push(...messages.map((message) => ({ ...message, dueMs: 0 })))
       await this.onPoint('published', process)
@@ -51,11 +54,23 @@ export class ShopWorld extends ApplicationWorld {
     void this.#consume(process, ({ id, body }) =>
       inbox.once(id, () => note('bills', body).then(() => this.onPoint('billing', process))),
     )
+    if (this.hasRejectedMessage) {
+      await insist(process, () => inbox.once('rejected', () => events.send({ topic: 'missing', key: 'ann', value: 0 })))
+      void sleep(process.clock, 5_000).then(() => insist(process, () => this.#setRejectedAside(events)))
+    }
     for (const order of ORDERS) {
       const sell = () =>
         events.send({ topic: 'sales', key: 'ann', value: Number(order) }).then(() => note('sales', order))
       await insist(process, () => inbox.once(order, sell))
     }
+  }
+
+  async #setRejectedAside(events: Outbox): Promise<void> {
+    const hasLeft = this.#queue.length > 0
+    const rejected = (await events.list()).find(({ topic }) => topic === 'missing')
+    if (rejected === undefined) return
+    if (hasLeft) this.world.fail('atomicity', 'a message overtook a rejected one with its key')
+    await events.setAside(rejected.id)
   }
 
   async #consume(process: Process, bill: (message: WaitingMessage) => Promise<boolean>): Promise<void> {

@@ -13,6 +13,12 @@ const TXID = '\x01txid:'
 /** The rows of one statement. */
 const ROWS_MAX = 500
 
+/** A part of a statement. */
+interface Expression {
+  readonly text: string
+  readonly values: readonly string[]
+}
+
 /** What the outbox records about a message after inserting it. */
 export class MessageMarks {
   readonly #kind: SqlKind
@@ -25,18 +31,24 @@ export class MessageMarks {
   }
 
   /**
-   * An expression for a statement on the messages: 1 if the row is set aside, otherwise 0. A scalar subquery is one index lookup for each
-   * row. `NOT IN` may become a join, after which the whole table is sorted.
+   * A condition on a row of the messages. It costs one index lookup for each row, and none while no message is set aside. `NOT IN` may become
+   * a join, after which the whole table is sorted.
    */
-  get asideCount(): { readonly text: string; readonly value: string } {
+  get isSetAside(): Expression {
+    const any = this.#first(ASIDE)
     const mark = this.#kind === 'postgres' ? '? || id' : 'CONCAT(?, id)'
-    return { text: `(SELECT COUNT(*) FROM ${this.#table} WHERE message_key = ${mark})`, value: ASIDE }
+    const count = `(SELECT COUNT(*) FROM ${this.#table} WHERE message_key = ${mark})`
+    return { text: `(CASE WHEN ${any.text} IS NULL THEN 0 ELSE ${count} END = 1)`, values: [...any.values, ASIDE] }
   }
 
-  /** An expression that is NULL if no message has a txid, which saves the call of `txids`. */
-  get anyTxid(): { readonly text: string; readonly values: readonly string[] } {
+  /** NULL if no message has a txid, which saves the call of `txids`. */
+  get anyTxid(): Expression {
+    return this.#first(TXID)
+  }
+
+  #first(prefix: string): Expression {
     const text = `(SELECT MIN(message_key) FROM ${this.#table} WHERE message_key > ? AND message_key < ?)`
-    return { text, values: rangeOf(TXID) }
+    return { text, values: rangeOf(prefix) }
   }
 
   async addTxid(send: Send, ids: readonly string[], txid: string): Promise<void> {
@@ -48,10 +60,21 @@ export class MessageMarks {
 
   /** The txids of those messages that have one, by message id. */
   async txids(send: Send, ids: readonly string[]): Promise<ReadonlyMap<string, string>> {
-    const ranges = placeholders(ids, '(message_key > ? AND message_key < ?)', ' OR ')
     const bounds = ids.flatMap((id) => rangeOf(txidMark(id, '')))
-    const { rows } = await send(`SELECT message_key FROM ${this.#table} WHERE ${ranges}`, ...bounds)
-    return new Map(rows.map(([mark]) => String(mark).split(':').slice(1) as [string, string]))
+    const { rows } = await send(this.#selectRanges(ids), ...bounds)
+    return new Map(
+      rows.flatMap(([mark]) => (mark === null ? [] : [String(mark).split(':').slice(1) as [string, string]])),
+    )
+  }
+
+  /** One index lookup for each range. Given `OR`, PostgreSQL tests every row against every range while its statistics are out of date. */
+  #selectRanges(ranges: readonly unknown[]): string {
+    if (this.#kind === 'mysql') {
+      const where = placeholders(ranges, '(message_key > ? AND message_key < ?)', ' OR ')
+      return `SELECT message_key FROM ${this.#table} FORCE INDEX (PRIMARY) WHERE ${where}`
+    }
+    const first = `SELECT MIN(message_key) FROM ${this.#table} WHERE message_key > low AND message_key < high`
+    return `SELECT (${first}) FROM (VALUES ${placeholders(ranges, '(?, ?)')}) AS ranges (low, high)`
   }
 
   async removeTxids(send: Send, marked: readonly { readonly id: string; readonly txid: string }[]): Promise<void> {

@@ -82,7 +82,7 @@ export class OutboxTable extends ApplicationTables {
 
   async heads(send: Send, selection: Selection): Promise<readonly RowHead[]> {
     const { text, values } = this.#from(selection)
-    return (await send(`SELECT number, topic, message_key ${text}`, ...values)).rows.map(headOf)
+    return (await send(`SELECT number, topic, message_key, id ${text}`, ...values)).rows.map(toHead)
   }
 
   async waiting(send: Send, selection: Selection): Promise<readonly WaitingRow[]> {
@@ -92,10 +92,10 @@ export class OutboxTable extends ApplicationTables {
     const ids = rows.map((row) => String(row[3]))
     const txids = rows.length > 0 && rows[0]![6] !== null ? await this.marks.txids(send, ids) : undefined
     return rows.map((row) => {
-      const head = headOf(row)
-      const [id, body, headers] = row.slice(3, 6).map(String) as [string, string, string]
-      const message = { id, topic: head.topic, key: head.key, body, headers: JSON.parse(headers) }
-      return { ...head, message, txid: txids?.get(id), isLegacy: !headers.startsWith(RECORDS_TXID) }
+      const { number, id, topic, key } = toHead(row)
+      const headers = String(row[5])
+      const message = { id, topic, key, body: String(row[4]), headers: JSON.parse(headers) }
+      return { number, id, topic, key, message, txid: txids?.get(id), isLegacy: !headers.startsWith(RECORDS_TXID) }
     })
   }
 
@@ -106,9 +106,14 @@ export class OutboxTable extends ApplicationTables {
   }
 
   /** @returns how many of them were still there */
-  remove(send: Send, numbers: readonly number[]): Promise<number> {
-    const keys = numbers.map((number) => [number])
-    return deleteByKey(send, this.#kind, { table: this.#table, columns: ['number'], keys })
+  async remove(send: Send, rows: readonly Pick<RowHead, 'number' | 'id'>[]): Promise<number> {
+    const keys = rows.map(({ number, id }) => [number, id] as const)
+    if (this.#kind === 'mysql')
+      return deleteByKey(send, 'mysql', { table: this.#table, columns: ['number', 'id'], keys })
+    const [numbers, ids] = [rows.map(({ number }) => number), rows.map(({ id }) => id)]
+    // PostgreSQL locks only the rows that it deletes, and plans this much faster than a join.
+    const where = `number IN (${numbers.join(', ')}) AND id IN (${placeholders(ids)})`
+    return (await send(`DELETE FROM ${this.#table} WHERE ${where}`, ...ids)).count
   }
 
   /** Deletes the rows of keys that no transaction sends with now. @returns whether more may be left */
@@ -140,20 +145,20 @@ export class OutboxTable extends ApplicationTables {
   #from({ limit, numbers, except = [], isSetAside = false }: Selection): { text: string; values: readonly string[] } {
     const keys = [...new Set(except.flatMap(({ key }) => key ?? []))]
     const keyless = except.flatMap(({ number, key }) => (key === undefined ? number : []))
-    const { asideCount } = this.marks
+    const aside = this.marks.isSetAside
     const conditions = [
       numbers !== undefined && `number IN (${numbers.join(', ')})`,
       keyless.length > 0 && `number NOT IN (${keyless.join(', ')})`,
       keys.length > 0 && `(message_key IS NULL OR message_key NOT IN (${placeholders(keys)}))`,
-      `${asideCount.text} ${isSetAside ? '=' : '<>'} 1`,
+      isSetAside ? aside.text : `NOT ${aside.text}`,
     ]
     const text = `FROM ${this.#table} WHERE ${conditions.filter(Boolean).join(' AND ')} ORDER BY number LIMIT ${limit}`
-    return { text, values: [...keys, asideCount.value] }
+    return { text, values: [...keys, ...aside.values] }
   }
 }
 
-function headOf([number, topic, key]: readonly unknown[]): RowHead {
-  return { number: Number(number), topic: String(topic), key: key === null ? undefined : String(key) }
+function toHead([number, topic, key, id]: readonly unknown[]): RowHead {
+  return { number: Number(number), id: String(id), topic: String(topic), key: key === null ? undefined : String(key) }
 }
 
 function schemaOf(kind: SqlKind, table: string, keys: string, meta: string): readonly string[] {

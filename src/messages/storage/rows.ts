@@ -2,7 +2,9 @@ import type { WaitingMessage } from '../message.ts'
 
 /** A message's place in the table, without its content. */
 export interface RowHead {
+  /** After a failover that lost commits, the database may give it to another message. So a row is identified by its number and its id. */
   readonly number: number
+  readonly id: string
   readonly topic: string
   readonly key: string | undefined
 }
@@ -24,4 +26,9 @@ export interface Selection {
   readonly except?: readonly RowHead[]
   /** Selects the messages that are set aside instead of the others. */
   readonly isSetAside?: boolean
+}
+
+/** A copy that does not keep the message in memory. */
+export function headOf({ number, id, topic, key }: RowHead): RowHead {
+  return { number, id, topic, key }
 }

@@ -43,6 +43,16 @@ export function storageContract(driver: string, world: () => MessagesWorld): voi
     expect(await table.waiting(plainly, { limit: 10, isSetAside: true })).toMatchObject([{ txid: 'txid' }])
   })
 
+  test('a message that got the number of a published one, as after a failover, is not deleted in its place', async () => {
+    const { concordat, words, started } = world()
+    const broker = new Broker()
+    const { plainly } = new OutboxTable(concordat, words.resource, 'reused')
+    broker.onBatch = () => plainly("UPDATE reused SET id = 'other', body = '2' WHERE body = '1'")
+    const events = await started(broker, { table: 'reused' })
+    await events.send({ topic: 'reused', value: 1 })
+    expect(await broker.has('reused', 2)).toEqual([1, 2])
+  })
+
   test('an open sender stops neither the publisher, nor its clean-up, nor other senders', async () => {
     const { concordat, words, other, started } = world()
     const broker = new Broker()
