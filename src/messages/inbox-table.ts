@@ -62,7 +62,7 @@ ${end}`,
     const isInserted = await this.#insertRow(send, consumer, id)
     if (id.search(REPLACED) >= 0) return this.#addReplaced(send, consumer, id, isInserted)
     if (isInserted || this.#kind === 'postgres') return isInserted
-    const text = `SELECT LENGTH(id) FROM ${this.#table} WHERE consumer = ? AND id = ? LOCK IN SHARE MODE`
+    const text = `SELECT OCTET_LENGTH(id) FROM ${this.#table} WHERE consumer = ? AND id = ? LOCK IN SHARE MODE`
     if (Number((await send(text, consumer, id)).rows[0]?.[0]) === Buffer.byteLength(id)) return false
     if (!(await this.#insertRow(send, consumer, digestOf('id', id)))) return false
     // The shared row must not expire first: the id would then be inserted without a look at its digest.

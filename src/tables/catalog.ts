@@ -31,9 +31,11 @@ const FACTS: Readonly<Record<SqlKind, string>> = {
     'hasInitialPath', (SELECT setting = reset_val FROM pg_settings WHERE name = 'search_path'),
     'encoding', current_setting('client_encoding'), 'isolation', current_setting('default_transaction_isolation'),
     'server', extract(epoch FROM pg_postmaster_start_time())::text, 'database', current_database())`),
-  mysql: `SELECT HEX(CONVERT(JSON_OBJECT('schemas', JSON_ARRAY(DATABASE()),
-    'logsStatements', @@log_bin = 1 AND @@SESSION.binlog_format = 'STATEMENT',
-    'server', HEX(CONCAT_WS(' ', @@hostname, @@port, @@datadir))) USING utf8mb4)) AS value LIMIT 1`,
+  // MySQL refuses binary strings in JSON, and a session's character set may be `binary`.
+  mysql: `SELECT HEX(CONVERT(JSON_OBJECT(_utf8mb4'schemas', JSON_ARRAY(CONVERT(DATABASE() USING utf8mb4)),
+    _utf8mb4'logsStatements', @@log_bin = 1 AND @@SESSION.binlog_format = 'STATEMENT',
+    _utf8mb4'server', CONVERT(HEX(CONCAT_WS(' ', @@hostname, @@port, @@datadir)) USING utf8mb4)
+  ) USING utf8mb4)) AS value LIMIT 1`,
 }
 
 /** Reads no table, so a transaction that is open in MySQL takes no snapshot for it. */

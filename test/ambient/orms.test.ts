@@ -9,6 +9,7 @@ import { PrismaClient } from '../../examples/orm/prisma/generated/client.ts'
 import * as prisma from '../../examples/orm/prisma/prisma.ts'
 import * as typeorm from '../../examples/orm/typeorm.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
+import { outbox } from '../../src/messages/index.ts'
 import type { Resource } from '../../src/resources/index.ts'
 import { AmbientWorld, noMariadb } from './ambient.support.ts'
 import { DRIVER_TRANSACTIONS, testHandles } from './handles.contract.ts'
@@ -176,6 +177,18 @@ for (const { name, mariadb, open } of DRIVER_TRANSACTIONS) {
     testHandles(() => ({ concordat: world.concordat, ...opened }))
   })
 }
+
+test('an ORM itself, and a transaction in another database that has an outbox too, are refused as handles', async () => {
+  const [{ database }, second] = [world.pg(), world.second().database]
+  const events = outbox(world.concordat, { database, create: true, table: 'refusing' })
+  const others = outbox(world.concordat, { database: second, create: true, table: 'refusing' })
+  await using client = disposing(new PrismaClient({ adapter: new PrismaPg(second.pool) }))
+  const send = (transaction: object): Promise<unknown> => events.send({ topic: 'trips', value: 1 }, { transaction })
+  await expect(send(client.prisma)).rejects.toThrow('a pool or an ORM itself')
+  await expect(client.prisma.$transaction(send)).rejects.toThrow('one of another database')
+  await expect(drizzle.overPostgres(world.second().pool).transaction(send)).rejects.toThrow('one of another database')
+  expect([await events.list(), await others.list()]).toEqual([[], []])
+})
 
 /** Pins what docs/transactions.md warns of: should Prisma mend it, the page is to be mended too. */
 test('Prisma gathers findUnique() calls of several transactions into one query; in $transaction it does not', async () => {

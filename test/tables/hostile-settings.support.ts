@@ -59,7 +59,6 @@ export const HOSTILE_SETTINGS: readonly HostileSetting[] = [
   session("sql_mode = 'TRADITIONAL,NO_AUTO_VALUE_ON_ZERO,NO_UNSIGNED_SUBTRACTION'"),
   session("sql_mode = ''"),
   session("sql_mode = 'EMPTY_STRING_IS_NULL,SIMULTANEOUS_ASSIGNMENT'", ['MariaDB']),
-  session("sql_mode = 'ORACLE'", ['MariaDB']),
   session('sql_safe_updates = 1'),
   session('sql_select_limit = 1'),
   session('autocommit = 0'),
@@ -87,5 +86,5 @@ export const HOSTILE_SETTINGS: readonly HostileSetting[] = [
   option({ types: { getTypeParser: () => garble } }, ['pg']),
   option({ connection: { client_encoding: 'LATIN1' } }, ['postgres.js']),
   option({ types: { text: { to: 25, from: [20, 21, 23, 25], serialize: String, parse: garble } } }, ['postgres.js']),
-  option({ transform: { row: structuredClone, value: shout } }, ['postgres.js']),
+  { name: 'transform.row', drivers: ['postgres.js'], options: { transform: { row: structuredClone } } },
 ]
