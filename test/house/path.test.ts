@@ -36,7 +36,8 @@ async function traced(server: CoordinatorServer, transfer: () => Promise<void>):
   let isDecided = false
   const note = (files: ReadonlySet<string>, from: string, through: readonly string[]): void => {
     if (isDecided || !files.has(from) || !through.some((file) => files.has(file))) return
-    for (const file of files) found.add(file)
+    // One claim serves many transactions, but a traced transfer is slow enough to need its own.
+    for (const file of files) if (file !== 'coordinator/claim-recorder.ts') found.add(file)
   }
   const hook = createHook({
     init(id, type) {

@@ -45,11 +45,14 @@ describe('in the simulator each sale has one message, in its order, and one bill
     }
   })
 
-  test('P1, P7: while processes die, stand still and lose their connections', async () => {
-    for (let seed = 1; seed <= (isLongRun ? 300 : 2); seed++) {
-      const played = new ShopWorld(seed)
-      played.harass()
-      expect({ seed, problems: await played.play() }).toEqual({ seed, problems: [] })
-    }
-  })
+  test.each(isLongRun ? [1, 101, 201] : [1])(
+    'P1, P7: while processes die, stand still and lose their connections, from seed %i',
+    async (first) => {
+      for (let seed = first; seed < first + (isLongRun ? 100 : 2); seed++) {
+        const played = new ShopWorld(seed)
+        played.harass()
+        expect({ seed, problems: await played.play() }).toEqual({ seed, problems: [] })
+      }
+    },
+  )
 })
