@@ -60,7 +60,7 @@ export class CodeWorld extends ApplicationWorld {
     const { process, concordat, resources, random } = application
     const { concurrency = 50, define } = this.#options
     const journal = new SimJournal(concordat, resources[0], () => this.world.nowMs)
-    // A process that stands still keeps its sessions.
+    // A paused process keeps its sessions.
     journal.hasEnded = async () => !this.#processes.some((each) => each.alive && each.paused)
     this.#processes.push(process)
     const sagas = new Sagas(
