@@ -19,10 +19,12 @@ const pay = expenses.define('expense', async (saga) => {
 })
 
 await expenses.start()
+// tell() also keeps an answer for a saga that has not begun, and run() would then begin it.
+const isAsked = (await expenses.list({ limit: 1000 })).some(({ id }) => id === expense)
 if (what === 'ask') {
   await pay.begin(expense, {})
   console.log(`${expense} waits for an approval`)
-} else if (await pay.tell(expense, 'approved', { by: person })) {
+} else if (isAsked && (await pay.tell(expense, 'approved', { by: person }))) {
   console.log(await pay.run(expense, {}))
 } else {
   console.log(`${expense} does not wait for an answer, or has one`)
