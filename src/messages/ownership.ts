@@ -11,7 +11,7 @@ const REMEDY =
 const started = new WeakMap<object, Set<OutboxSettings>>()
 
 /**
- * A publisher gives every message in its table to its own broker, whoever sent it. So a table must belong to one application. A name
+ * A publisher gives every message in its table to its own broker, from any sender. So a table must belong to one application. A name
  * enforces that. Without one, a publisher warns if it seems to be another application than the one that started before.
  */
 export class Ownership {

@@ -79,7 +79,7 @@ export class TableSessions {
   /**
    * Through a driver's connection. Leaves the names of tables as they are.
    *
-   * @param isForeign whether the connection may belong to another pool, whose encoding nobody watches
+   * @param isForeign whether the connection may belong to another pool, whose encoding is not tracked
    */
   over(client: unknown, isForeign = false): Send {
     return sendIn(this.#resource.kind, client, isForeign ? { ...this.#quirks, mayRecode: () => true } : this.#quirks)

@@ -6,7 +6,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     'answer-before-commit-is-logged',
     mutant(
       'told-at-append',
-      'the caller hears "committed" when the leader has appended the decision, not when it is committed and applied',
+      'the caller gets "committed" when the leader has appended the decision, not when it is committed and applied',
       'src/coordinator/leading-coordinator.ts',
       '    this.#queue.add({ command: this.#firstRecord(proposer, boundedMs, branches), proposer, reserve: false })\n',
       "    const first = this.#firstRecord(proposer, boundedMs, branches)\n    this.#queue.add({ command: first, proposer, reserve: false })\n    if (first.kind === 'commit') this.#answerAll(proposer, { kind: 'outcome', outcome: { kind: 'committed' } })\n",
