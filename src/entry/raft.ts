@@ -3,6 +3,7 @@ export { ConcordatError, InvalidOptionsError, type Logger } from '../base/index.
 export {
   type CallOptions,
   type InspectedLog,
+  LogDivergedError,
   type LogMember,
   LogMembersError,
   type LogOptions,
@@ -16,4 +17,5 @@ export {
   ReplicatedLog,
   type StateMachine,
   StateMachineError,
+  type Verification,
 } from '../log/index.ts'

@@ -32,6 +32,24 @@ export class StateMachineError extends ConcordatError {
   readonly code = 'STATE_MACHINE'
 }
 
+/** The nodes have applied the same commands, but their states differ. */
+export class LogDivergedError extends ConcordatError {
+  readonly code = 'LOG_DIVERGED'
+  /** The entry of the log at which the states were compared. */
+  readonly index: number
+  /** The nodes that agree with each other, the largest group first. */
+  readonly groups: readonly (readonly number[])[]
+
+  constructor(index: number, groups: readonly (readonly number[])[]) {
+    const states = groups.map((nodes) => `one on node ${nodes.join(' and ')}`).join(', ')
+    super(
+      `the nodes have different states at entry ${index}: ${states}. Check that apply is deterministic, that nothing else changes the state, that snapshot and restore cover all of it, and that all nodes run the same code; then replace the wrong nodes`,
+    )
+    this.index = index
+    this.groups = groups
+  }
+}
+
 /** The leader refused a change of the members, or a transfer of the leadership. `reason` is the code of its refusal. */
 export class LogMembersError extends ConcordatError {
   readonly code = 'LOG_MEMBERS'

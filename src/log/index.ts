@@ -1,4 +1,5 @@
 export {
+  LogDivergedError,
   LogMembersError,
   LogOutcomeUnknownError,
   LogStoppedError,
@@ -11,3 +12,4 @@ export type { LogOptions } from './options.ts'
 export type { InspectedLog, RecoveredLog, RecoverOptions } from './recover.ts'
 export { type CallOptions, ReplicatedLog } from './replicated-log.ts'
 export type { StateMachine } from './state-machine.ts'
+export type { Verification } from './verifier.ts'

@@ -4,13 +4,16 @@ import { deferred, type NodeId, sleep, systemClock } from '../base/index.ts'
 import { NodeNotMemberError, NodeRemovedError, Replica } from '../replica/index.ts'
 import { type Network, tcpNetwork } from '../transport/index.ts'
 import { nodeDisk } from '../wal/index.ts'
+import type { CheckedMachine } from './checked-machine.ts'
 import { LogMembersError, LogStoppedError, StateMachineError } from './errors.ts'
+import { prepareMachine } from './initial-state.ts'
 import { LeaderLink } from './leader-link.ts'
 import { LogMembers } from './log-members.ts'
 import { LogPort } from './log-port.ts'
 import type { CheckedLogOptions } from './options.ts'
 import type { LogEntry } from './proposals/index.ts'
 import { Proposer } from './proposer.ts'
+import { StateChecks } from './state-checks.ts'
 import { StateMachineHost } from './state-machine-host.ts'
 
 /** How long to wait for another leader before this one closes. */
@@ -27,7 +30,9 @@ type Stop = () => LogStoppedError
 /** The parts of one node, connected: Raft, the state machine, the port, and the way to the leader. */
 export class LogNode {
   readonly replica: Replica
+  readonly machine: CheckedMachine
   readonly host: StateMachineHost
+  readonly stateChecks: StateChecks
   readonly proposer: Proposer
   readonly members: LogMembers
   /** Resolves with the error that ended this node. */
@@ -46,7 +51,7 @@ export class LogNode {
   #isAnnouncing = false
 
   /** Opens the directory and the port. */
-  static async open(options: CheckedLogOptions): Promise<LogNode> {
+  static async open(options: CheckedLogOptions, machine: CheckedMachine): Promise<LogNode> {
     const { promise: failed, resolve: fail } = deferred<Error>()
     const network = tcpNetwork(options.tls)
     const { nodeId, clusterId, members, join, data, tls, electionTimeoutMs, snapshotEntries, logger } = options
@@ -71,11 +76,13 @@ export class LogNode {
       logger,
       onFatal: (error) => fail(ownError(error)),
     })
-    const node = new LogNode(options, replica, network, failed, fail)
+    const node = new LogNode(options, machine, replica, network, failed, fail)
     try {
       const { strangers } = replica
       if (replica.isAloneAmongStrangers) throw wouldSplit(options.nodeId, replica)
       if (strangers.length > 0) logger.warn({ strangers }, strangersText(strangers))
+      const hasSnapshot = replica.status().snapshot !== undefined
+      await prepareMachine({ disk: nodeDisk, directory: resolve(data), machine, hasSnapshot, logger })
       await node.#start()
       return node
     } catch (error) {
@@ -86,16 +93,18 @@ export class LogNode {
 
   private constructor(
     options: CheckedLogOptions,
+    machine: CheckedMachine,
     replica: Replica,
     network: Network,
     failed: Promise<Error>,
     fail: (error: Error) => void,
   ) {
-    const { nodeId, clusterId, tls, machine } = options
+    const { nodeId, clusterId, tls } = options
     this.#options = options
     this.#network = network
     this.#fail = fail
     this.replica = replica
+    this.machine = machine
     this.failed = failed
     this.proposer = new Proposer({
       clock: systemClock,
@@ -118,10 +127,21 @@ export class LogNode {
         this.proposer.refused(number)
       },
     })
+    this.stateChecks = new StateChecks({
+      ...options,
+      machine,
+      replica,
+      proposer: this.proposer,
+      clock: systemClock,
+      isLeading: () => this.isLeading,
+    })
     this.host = new StateMachineHost({
       machine,
-      onApplied: (entry, result) => this.#applied(entry, result),
-      onReplaced: () => this.proposer.replaced(),
+      onApplied: (entry, index, result) => this.#applied(entry, index, result),
+      onReplaced: () => {
+        this.proposer.replaced()
+        this.stateChecks.restored()
+      },
       onLeading: () => this.#lead(),
       onFollowing: (leader) => this.#follow(leader),
     })
@@ -189,8 +209,9 @@ export class LogNode {
     await this.replica.start(this.host)
   }
 
-  #applied(entry: LogEntry, result: unknown): void {
-    if (entry.run === this.#run) this.proposer.applied(entry, result)
+  #applied(entry: LogEntry, index: number, result: unknown): void {
+    this.stateChecks.applied(entry, index)
+    if (entry.run === this.#run) this.proposer.applied(entry, entry.kind === 'marker' ? index : result)
     else if (this.isLeading) this.#announceCommit()
   }
 
@@ -249,6 +270,7 @@ export class LogNode {
     systemClock.cancel(this.#look)
     this.#link.close()
     this.proposer.close(reason)
+    this.stateChecks.close()
     // So the other nodes notice at once.
     void this.#port?.close()
   }

@@ -1,4 +1,5 @@
 import type { MemberRole } from '../replica/index.ts'
+import type { LogDivergedError, StateMachineError } from './errors.ts'
 import type { LogNode } from './log-node.ts'
 
 /** The log, as one node sees it. */
@@ -13,6 +14,8 @@ export interface LogStatus {
   /** Bytes of the log and the snapshot on this node's disk. */
   readonly bytesOnDisk: number
   readonly members: readonly LogMember[]
+  /** What the comparisons of the states have found: the nodes differ, or the state cannot be stored. */
+  readonly stateError: LogDivergedError | StateMachineError | undefined
 }
 
 export interface LogMember {
@@ -29,7 +32,7 @@ export interface LogMember {
   readonly lag: number | undefined
 }
 
-export function statusOf({ replica, leader }: LogNode): LogStatus {
+export function statusOf({ replica, leader, stateChecks }: LogNode): LogStatus {
   const { raft, bytesOnDisk } = replica.status()
   return {
     node: raft.nodeId,
@@ -37,6 +40,7 @@ export function statusOf({ replica, leader }: LogNode): LogStatus {
     term: raft.currentTerm,
     appliedIndex: replica.appliedIndex,
     bytesOnDisk,
+    stateError: stateChecks.problem,
     members: replica.members().members.map(({ nodeId, address, role, connected, failure, lag }) => ({
       node: nodeId,
       address,

@@ -43,6 +43,8 @@ export interface LogOptions<Command, Result, State> {
   readonly electionTimeoutMs?: number
   /** After how many commands to take a snapshot and delete the log before it. Default 100,000. */
   readonly snapshotEntries?: number
+  /** Compare the nodes' states in the background, as `verify` does, and log an error if they differ. Default true. */
+  readonly autoVerify?: boolean
   /** Called with the node that leads, or undefined while none is known. */
   readonly onLeader?: (leader: number | undefined) => void
   /** Gets what no call can report. Default: warnings and errors go to the console. */
@@ -79,6 +81,7 @@ const logOptions = option.object({
   // Below this, a full garbage collection of the application is an election.
   electionTimeoutMs: option.withDefault(option.whole(100, 60_000), 1_000),
   snapshotEntries: option.withDefault(option.whole(1, 1e9), 100_000),
+  autoVerify: option.withDefault(option.flag, true),
   onLeader: option.withDefault(option.callback<(leader: number | undefined) => void>(), () => {}),
   logger: option.withDefault(option.passedOn<Logger>(), consoleLog),
 } satisfies option.ChecksOf<AnyLogOptions>)

@@ -43,16 +43,16 @@ export class Proposer {
     this.#proposals = new Proposals(options.run)
   }
 
-  /** Calls wait for their results. */
+  /** Commands wait for their results. */
   get isBusy(): boolean {
-    return this.#calls.size > 0
+    return [...this.#calls].some(({ kind }) => kind === 'command')
   }
 
   /** @throws LogUnavailableError, LogOutcomeUnknownError */
-  propose(command: Uint8Array, timeoutMs: number): Promise<unknown> {
+  propose(command: Uint8Array, timeoutMs: number, kind: LogEntry['kind'] = 'command'): Promise<unknown> {
     const { clock } = this.#options
     return new Promise((resolve, reject) => {
-      const call: Call = { command, deadlineMs: clock.monotonicMs() + timeoutMs, resolve, reject }
+      const call: Call = { command, kind, deadlineMs: clock.monotonicMs() + timeoutMs, resolve, reject }
       this.#calls.add(call)
       this.#proposals.add(call)
       this.#timer ??= clock.every(TICK_MS, () => this.#tick())

@@ -327,7 +327,7 @@ test('mistakes get an error at once that says what to do', async () => {
     [{ members: { 1: '10.0.0.1:7600' } }, 'tls must be an object with key, cert and ca'],
     [{ data: undefined }, 'data must be the path of a directory'],
     [{ machine: { apply() {} } }, 'machine must be an object with the functions apply, snapshot and restore'],
-    [{ machine: { ...free, snapshot: () => new Map() } }, 'is a Map, and the log stores JSON values'],
+    [{ machine: { ...free, snapshot: () => new WeakMap() } }, 'is a WeakMap, and a snapshot stores plain objects'],
     [{ machine }, 'this machine belongs to another open log'],
     [{ dataDir: folder }, 'dataDir must be left out: it is unknown'],
     [{ data: join(folder, '1') }, 'is in use by process'],

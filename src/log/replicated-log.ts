@@ -1,5 +1,6 @@
 import { awake, ConcordatError, type NodeId, sleep, systemClock, toError, withinTime } from '../base/index.ts'
 import { NotLeaderError } from '../replica/index.ts'
+import { CheckedMachine } from './checked-machine.ts'
 import { LogStoppedError, LogUnavailableError, LogValueError, StateMachineError } from './errors.ts'
 import { LogNode } from './log-node.ts'
 import { type LogStatus, statusOf } from './log-status.ts'
@@ -12,8 +13,8 @@ import {
   memberOf,
 } from './options.ts'
 import { type InspectedLog, inspectLog, type RecoveredLog, type RecoverOptions, recoverLog } from './recover.ts'
-import { snapshotOf } from './state-machine-host.ts'
 import { encodeValue, UnstorableValueError } from './value.ts'
+import type { Verification } from './verifier.ts'
 
 /** Larger data belong elsewhere, and their key into the log. */
 const COMMAND_BYTES_MAX = 1024 * 1024
@@ -67,11 +68,10 @@ export class ReplicatedLog<Command, Result> {
       throw new StateMachineError(
         'this machine belongs to another open log, and would apply every command twice: make one for each node',
       )
-    // Otherwise a useless snapshot would be noticed only after many commands.
-    snapshotOf(machine)
+    const checkedMachine = new CheckedMachine(machine, systemClock, checked.logger)
     machinesInUse.add(machine)
     try {
-      return new ReplicatedLog(checked, await awake(systemClock, () => LogNode.open(checked)))
+      return new ReplicatedLog(checked, await awake(systemClock, () => LogNode.open(checked, checkedMachine)))
     } catch (error) {
       machinesInUse.delete(machine)
       throw error
@@ -120,7 +120,7 @@ export class ReplicatedLog<Command, Result> {
   async propose(command: Command, options: CallOptions = {}): Promise<Result> {
     const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)
     this.#check()
-    if (this.#node.host.isApplying)
+    if (this.#node.machine.isApplying)
       throw new StateMachineError('apply must not propose: every node runs it, so each would propose the same')
     const bytes = encodeCommand(command)
     return (await this.#call(() => this.#node.proposer.propose(bytes, timeoutMs), this.propose)) as Result
@@ -138,6 +138,18 @@ export class ReplicatedLog<Command, Result> {
     await this.#call(async () => {
       while (!(await this.#hasCaughtUp(deadlineMs))) await sleep(systemClock, RETRY_MS)
     }, this.readBarrier)
+  }
+
+  /**
+   * Compares the states of all members at one entry of the log. Waits up to `timeoutMs` for a leader, and as long again for
+   * the members' answers.
+   *
+   * @throws LogDivergedError: they differ. StateMachineError: the state cannot be stored. LogUnavailableError, LogStoppedError
+   */
+  async verify(options: CallOptions = {}): Promise<Verification> {
+    const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)
+    this.#check()
+    return this.#call(() => this.#node.stateChecks.verify(timeoutMs), this.verify)
   }
 
   /**

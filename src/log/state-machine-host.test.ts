@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
-import { CodecError } from '../base/index.ts'
+import { CodecError, silentLogger, systemClock } from '../base/index.ts'
+import { CheckedMachine } from './checked-machine.ts'
 import { encodeEntry, type LogEntry } from './proposals/index.ts'
 import type { StateMachine } from './state-machine.ts'
 import { StateMachineHost } from './state-machine-host.ts'
@@ -12,8 +13,12 @@ function hostOf(machine: Partial<StateMachine<never, unknown, unknown>>) {
   const applied: [LogEntry, unknown][] = []
   let replaced = 0
   const host = new StateMachineHost({
-    machine: { apply: () => 0, snapshot: () => 0, restore: () => {}, ...machine } as never,
-    onApplied: (each, result) => applied.push([each, result]),
+    machine: new CheckedMachine(
+      { apply: () => 0, snapshot: () => 0, restore: () => {}, ...machine } as never,
+      systemClock,
+      silentLogger,
+    ),
+    onApplied: (each, _, result) => applied.push([each, result]),
     onReplaced: () => replaced++,
     onLeading: () => {},
     onFollowing: () => {},

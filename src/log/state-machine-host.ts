@@ -1,17 +1,16 @@
 import { type NodeId, toError } from '../base/index.ts'
-import type { DecisionLogHandler, FrozenState, StateRestore } from '../replica/index.ts'
-import { StateMachineError } from './errors.ts'
+import { type DecisionLogHandler, FreezeFailedError, type FrozenState, type StateRestore } from '../replica/index.ts'
+import type { CheckedMachine } from './checked-machine.ts'
 import { decodeEntry, type LogEntry } from './proposals/index.ts'
-import type { StateMachine } from './state-machine.ts'
-import { decodeValue, encodeValue } from './value.ts'
+import { decodeValue } from './value.ts'
 
 /** The size of a snapshot's pieces. */
 const PIECE_BYTES = 64 * 1024
 
 export interface StateMachineHostOptions {
-  readonly machine: StateMachine<unknown, unknown, unknown>
+  readonly machine: CheckedMachine
   /** An entry was applied, and counts. @param result undefined for a marker */
-  readonly onApplied: (entry: LogEntry, result: unknown) => void
+  readonly onApplied: (entry: LogEntry, index: number, result: unknown) => void
   /** A snapshot replaced the state, so entries may have taken effect that were not applied here. */
   readonly onReplaced: () => void
   readonly onLeading: (term: number) => void
@@ -21,16 +20,10 @@ export interface StateMachineHostOptions {
 /** Runs the application's state machine for the log. */
 export class StateMachineHost implements DecisionLogHandler {
   readonly #options: StateMachineHostOptions
-  #isApplying = false
   #term: number | undefined
 
   constructor(options: StateMachineHostOptions) {
     this.#options = options
-  }
-
-  /** The application's `apply` is running. */
-  get isApplying(): boolean {
-    return this.#isApplying
   }
 
   /** The term that this node leads, once it has applied everything of earlier terms. */
@@ -39,10 +32,11 @@ export class StateMachineHost implements DecisionLogHandler {
   }
 
   apply(payload: Uint8Array, index: number, term?: number): void {
+    const { machine, onApplied } = this.#options
     const entry = decodeEntry(payload)
     // Its leader got it late, in a later term than its proposer meant. All nodes skip it: see proposals/proposals.ts.
     if (entry.term !== term) return
-    this.#options.onApplied(entry, entry.kind === 'command' ? this.#run(decodeValue(entry.command), index) : undefined)
+    onApplied(entry, index, entry.kind === 'command' ? machine.apply(decodeValue(entry.command), index) : undefined)
   }
 
   leading(term: number): void {
@@ -56,7 +50,7 @@ export class StateMachineHost implements DecisionLogHandler {
   }
 
   freeze(): FrozenState {
-    const bytes = snapshotOf(this.#options.machine)
+    const bytes = this.#snapshot()
     let at = 0
     return {
       next: () => {
@@ -69,52 +63,23 @@ export class StateMachineHost implements DecisionLogHandler {
   }
 
   restore(): StateRestore {
+    const { machine, onReplaced } = this.#options
     const pieces: Buffer[] = []
     return {
       add: (bytes) => pieces.push(Buffer.from(bytes)),
       finish: () => {
-        this.#restore(decodeValue(Buffer.concat(pieces)))
-        this.#options.onReplaced()
+        const restoring = machine.restore(Buffer.concat(pieces))
+        return restoring === undefined ? onReplaced() : restoring.then(onReplaced)
       },
     }
   }
 
-  #run(command: unknown, index: number): unknown {
-    this.#isApplying = true
+  /** All nodes have the same state, so stopping for it would stop them all, and again after each restart. */
+  #snapshot(): Buffer {
     try {
-      const result = this.#options.machine.apply(command)
-      if (typeof (result as PromiseLike<unknown> | undefined)?.then === 'function') throw new Error(ASYNC)
-      return result
+      return this.#options.machine.snapshot()
     } catch (cause) {
-      const what = `apply failed at entry ${index}: ${toError(cause).message}`
-      throw new StateMachineError(`${what}. ${STOPS}`, { cause })
-    } finally {
-      this.#isApplying = false
-    }
-  }
-
-  #restore(state: unknown): void {
-    try {
-      this.#options.machine.restore(state)
-    } catch (cause) {
-      throw new StateMachineError(`restore failed: ${toError(cause).message}. Correct it, and start this node again`, {
-        cause,
-      })
+      throw new FreezeFailedError(toError(cause).message, { cause })
     }
   }
 }
-
-/** @throws StateMachineError when the log cannot store it */
-export function snapshotOf(machine: StateMachine<unknown, unknown, unknown>): Buffer {
-  try {
-    return encodeValue(machine.snapshot(), 'the state that snapshot() returned')
-  } catch (cause) {
-    throw new StateMachineError(`the state machine has no usable snapshot: ${toError(cause).message}`, { cause })
-  }
-}
-
-const ASYNC =
-  'it returned a promise, but must be done before the next command. Do I/O before propose, and put what it found into the command'
-
-const STOPS =
-  'This node stops, because the others may have gone on. Correct apply and start the node again: it applies the entry anew. To refuse a command, return the refusal instead of throwing it'

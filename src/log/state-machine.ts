@@ -2,7 +2,8 @@
  * What the nodes compute together: each node applies the same commands in the same order to its own copy of the state.
  *
  * So `apply` must compute the same on every node: no clock, no random numbers, no I/O. Put the time, or a random id,
- * into the command. Commands and states are JSON values or a `Uint8Array`.
+ * into the command. Commands are JSON values or a `Uint8Array`. A state is a `Uint8Array`, or is made of plain objects,
+ * arrays, `Map`, `Set`, `Date` and primitives.
  *
  * @example
  * let count = 0
@@ -20,8 +21,11 @@ export interface StateMachine<Command, Result, State> {
    * whose `apply` throws stops, because it cannot know whether the other nodes went on.
    */
   apply(command: Command): Result
-  /** Returns the whole state. The log before it is deleted. */
+  /** Returns the whole state, and changes nothing. Called for snapshots, and to compare the nodes. */
   snapshot(): State
-  /** Replaces the state by one that `snapshot` returned, here or on another node. */
+  /**
+   * Replaces the whole state by one that `snapshot` returned, here or on another node. If it returns a promise, the
+   * node waits for it, for up to a minute.
+   */
   restore(state: State): void
 }

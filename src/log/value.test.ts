@@ -36,6 +36,11 @@ test.each([
   [{ f: () => 1 }, 'the command.f is a function'],
   [{ a: Buffer.alloc(1) }, 'the command.a is a Buffer'],
   [[undefined], 'the command[0] is undefined'],
+  [{ a: new Array(2) }, 'the command.a has a hole'],
+  [Object.assign([1], { count: 1 }), 'the command has the property count besides its elements'],
+  [{ [Symbol('a')]: 1 }, 'the command has a symbol as a key'],
+  [Object.defineProperty({}, 'toJSON', { value: () => 1 }), 'the command has a method toJSON'],
+  [Object.create(Object.assign(Object.create(null), { inherited: 1 })), 'the command is an object'],
 ])('a value that JSON would change is refused: %o', (value, message) => {
   expect(() => encodeValue(value, 'the command')).toThrow(message)
 })
@@ -44,6 +49,10 @@ test('a value that contains itself is refused', () => {
   const self: { self?: unknown } = {}
   self.self = self
   expect(() => encodeValue(self, 'it')).toThrow('it.self contains itself')
+})
+
+test('a value that is too deep for JSON is refused', () => {
+  expect(() => encodeValue(JSON.parse('['.repeat(100_000) + ']'.repeat(100_000)), 'it')).toThrow('levels deep')
 })
 
 test('a property without a value is left out, as in JSON', () => {

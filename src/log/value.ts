@@ -1,14 +1,17 @@
 import { CodecError } from '../base/index.ts'
 
-// A command or a state, as bytes:
+// A command, as bytes. Every node applies what it decodes from them, including the node that proposed it.
 //
 //   u8   0 JSON, 1 bytes
 //   …    UTF-8, or the bytes themselves
 
-const JSON_KIND = 0
+export const JSON_KIND = 0
 const BYTES_KIND = 1
 
-/** A value that does not survive as JSON. */
+/** `JSON.stringify` is recursive. */
+const DEPTH_MAX = 2_000
+
+/** A value that would not be the same after it was stored. */
 export class UnstorableValueError extends Error {}
 
 /**
@@ -34,7 +37,7 @@ export function decodeValue(bytes: Buffer): unknown {
   }
 }
 
-function withKind(kind: number, content: Uint8Array): Buffer {
+export function withKind(kind: number, content: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(1 + content.length)
   bytes[0] = kind
   bytes.set(content, 1)
@@ -54,8 +57,12 @@ function faultIn(value: unknown, path: Path, around: unknown[]): string | undefi
   if (around.includes(value)) return `${textOf(path)} contains itself, ${RULE}`
   if (!Array.isArray(value) && !isPlain(value))
     return `${textOf(path)} is ${nameOf(value)}, ${RULE}${ADVICE.get(value.constructor?.name) ?? ''}`
+  if (around.length >= DEPTH_MAX) return `${textOf(rootOf(path))} is nested more than ${DEPTH_MAX} levels deep`
+  const keys = Object.keys(value)
+  const dropped = droppedBy(value, keys)
+  if (dropped !== undefined) return `${textOf(path)} has ${dropped}, ${RULE}`
   around.push(value)
-  for (const key of Object.keys(value)) {
+  for (const key of keys) {
     const part = (value as Record<string, unknown>)[key]
     // As in JSON, a property without a value is left out.
     if (part === undefined && !Array.isArray(value)) continue
@@ -66,17 +73,46 @@ function faultIn(value: unknown, path: Path, around: unknown[]): string | undefi
   return undefined
 }
 
-/** Where a part is. Written out only for a message, because a state may have millions of parts. */
+/** What JSON would lose of an object or array, apart from its values. */
+function droppedBy(value: object, keys: readonly string[]): string | undefined {
+  if (Object.getOwnPropertySymbols(value).some((key) => Object.prototype.propertyIsEnumerable.call(value, key)))
+    return 'a symbol as a key'
+  if (typeof (value as { toJSON?: unknown }).toJSON === 'function') return 'a method toJSON'
+  if (!Array.isArray(value)) return undefined
+  const last = keys.at(-1)
+  if (last !== undefined && !/^\d+$/.test(last)) return `the property ${last} besides its elements`
+  return keys.length < value.length ? 'a hole' : undefined
+}
+
+/** Where a part is. Written out only for a message. */
 type Path = string | { readonly path: Path; readonly key: string }
 
 function textOf(path: Path): string {
-  if (typeof path === 'string') return path
-  return textOf(path.path) + (/^\d+$/.test(path.key) ? `[${path.key}]` : `.${path.key}`)
+  return typeof path === 'string' ? path : textOf(path.path) + stepTo(path.key)
 }
 
+function rootOf(path: Path): string {
+  return typeof path === 'string' ? path : rootOf(path.path)
+}
+
+/** A key as a part of a path. Keys may come from users, so unusual ones are quoted. */
+export function stepTo(key: string): string {
+  if (/^\d+$/.test(key)) return `[${key}]`
+  return /^[\w$]+$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`
+}
+
+/** Whether this is `Object.prototype`, also that of another realm, such as a test runner's. */
+export function isObjectPrototype(prototype: object | null): boolean {
+  if (prototype === Object.prototype) return true
+  if (prototype === null || Object.getPrototypeOf(prototype) !== null) return false
+  return typeof prototype.constructor === 'function' && prototype.constructor.name === 'Object'
+}
+
+/** An object that inherits no data. The parsers of query strings give theirs an empty prototype. */
 function isPlain(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value)
-  return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null
+  const prototype: object | null = Object.getPrototypeOf(value)
+  if (prototype === null || isObjectPrototype(prototype)) return true
+  return Object.getPrototypeOf(prototype) === null && Object.keys(prototype).length === 0
 }
 
 const RULE = 'and the log stores JSON values or a Uint8Array'
@@ -90,8 +126,8 @@ const ADVICE = new Map([
   ['Buffer', ' as a whole: use bytes.toString("base64") inside of JSON'],
 ])
 
-function nameOf(value: unknown): string {
+export function nameOf(value: unknown): string {
   if (typeof value !== 'object') return value === undefined ? 'undefined' : `a ${typeof value}`
   const name = value?.constructor?.name ?? 'object'
-  return `${/^[AEIO]/.test(name) ? 'an' : 'a'} ${name}`
+  return `${/^[AEIO]/i.test(name) ? 'an' : 'a'} ${name}`
 }

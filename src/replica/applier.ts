@@ -9,7 +9,7 @@ import {
   type SnapshotPosition,
   type Term,
 } from '../raft/index.ts'
-import type { DecisionLogHandler, FrozenState } from './decision-log.ts'
+import type { DecisionLogHandler, FrozenState, StateRestore } from './decision-log.ts'
 import { ApplyFailedError } from './errors.ts'
 import type { MemberList } from './member-list.ts'
 import { APPLY_POINTS } from './raft-points.ts'
@@ -66,6 +66,7 @@ export class Applier {
   #appliedBytes = 0
   #scheduled = false
   #stopped = false
+  #isReplacing = false
   /** Waiting reads and loads. There are few, because the reads of a turn share one. */
   #waiting: { readonly isDue: () => boolean; readonly task: () => void }[] = []
 
@@ -137,6 +138,11 @@ export class Applier {
     return this.#members.confirmed
   }
 
+  /** True while the state machine restores a snapshot asynchronously, and so is at no entry. */
+  get isReplacing(): boolean {
+    return this.#isReplacing
+  }
+
   /** Freezes the state machine at the last applied entry. Must not be called from within `apply`. */
   freeze(): FrozenAt {
     assert(this.#handler !== undefined, 'only a started state machine is frozen')
@@ -147,11 +153,21 @@ export class Applier {
 
   /**
    * Replaces the state machine by that of a snapshot, which `finish` does. Waiting entries that the snapshot covers are
-   * dropped, so each entry takes effect exactly once.
+   * dropped, so each entry takes effect exactly once. If `finish` returns a promise, entries and reads wait for it.
    */
-  replace(position: SnapshotPosition, members: MemberList, finish: () => void): void {
+  replace(position: SnapshotPosition, members: MemberList, finish: StateRestore['finish']): void | Promise<void> {
     assert(position.index >= this.#appliedIndex, 'applied entries are not taken back')
-    finish()
+    const finishing = finish()
+    if (!(finishing instanceof Promise)) return this.#continueAt(position, members)
+    this.#isReplacing = true
+    return finishing.then(() => {
+      this.#isReplacing = false
+      this.#continueAt(position, members)
+      this.#schedule()
+    })
+  }
+
+  #continueAt(position: SnapshotPosition, members: MemberList): void {
     this.#items = this.#items.flatMap((item) =>
       item.kind === 'leading' ? [item] : behind(item.entries, position.index),
     )
@@ -182,7 +198,7 @@ export class Applier {
   }
 
   #when(isDue: () => boolean, task: () => void): void {
-    if (isDue()) task()
+    if (!this.#isReplacing && isDue()) task()
     else this.#waiting.push({ isDue, task })
   }
 
@@ -195,7 +211,7 @@ export class Applier {
 
   #run(): void {
     this.#scheduled = false
-    if (this.#stopped) return
+    if (this.#stopped || this.#isReplacing) return
     const deadline = this.#options.clock.monotonicMs() + SLICE_MS
     let left = SLICE_ENTRIES
     while (this.#items.length > 0) {

@@ -56,7 +56,11 @@ export interface DecisionLogHandler {
   leading(term: number): void
   /** This node does not lead, or no longer, or the known leader changed. */
   following(leader: NodeId | undefined): void
-  /** Returns a copy of the state at the last applied entry, in less than a tick. Entries are applied meanwhile. */
+  /**
+   * Returns a copy of the state at the last applied entry, in less than a tick. Entries are applied meanwhile.
+   *
+   * @throws FreezeFailedError: Raft's own log continues without this snapshot
+   */
   freeze(): FrozenState
   /** Begins to replace the state by one that `freeze` returned, here or on another node. */
   restore(): StateRestore
@@ -74,8 +78,13 @@ export interface FrozenState {
 export interface StateRestore {
   /** Adds the next bytes, in pieces of any size. @throws CodecError for bytes that `freeze` did not produce */
   add(bytes: Uint8Array): void
-  /** Replaces the current state by the restored one in one step. @throws CodecError when something is missing */
-  finish(): void
+  /**
+   * Replaces the current state by the restored one. Raft's own log waits if this returns a promise, and meanwhile
+   * applies and freezes nothing.
+   *
+   * @throws CodecError when something is missing
+   */
+  finish(): void | Promise<void>
 }
 
 export type ProposeResult =

@@ -133,3 +133,6 @@ export class SnapshotVersionError extends ConcordatError {
     )
   }
 }
+
+/** The state machine cannot make a snapshot of its present state, but can still apply entries. */
+export class FreezeFailedError extends Error {}

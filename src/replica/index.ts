@@ -10,6 +10,7 @@ export type {
 } from './decision-log.ts'
 export {
   ApplyFailedError,
+  FreezeFailedError,
   NodeNotMemberError,
   NodeStoreChangedError,
   NodeStoreOldError,

@@ -2,13 +2,14 @@ import { hit, type Timer, toError } from '../base/index.ts'
 import type { LogIndex } from '../raft/index.ts'
 import { isOutOfSpace } from '../wal/index.ts'
 import type { Applier, FrozenAt } from './applier.ts'
+import { FreezeFailedError } from './errors.ts'
 import type { NodeContext } from './node-context.ts'
 import type { ReplicaTuning } from './options.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import type { SnapshotHeader } from './snapshot-format.ts'
 import type { StoredSnapshot } from './snapshot-store.ts'
 
-/** The pause before another attempt when the disk was full. */
+/** The pause before another attempt when the disk was full, or the state could not be frozen. */
 const RETRY_MS = 10_000
 /** A new snapshot is worthwhile when the log since the last one has at least this fraction of the last one's size. */
 const WORTH_PART = 0.5
@@ -78,7 +79,7 @@ export class SnapshotTaker {
   #isDue(): boolean {
     const { applier, tuning, storage } = this.#options
     // A node that starts from a snapshot treats the snapshot's members as confirmed (raft/configuration-in-force.ts).
-    if (!applier.isConfirmed) return false
+    if (!applier.isConfirmed || applier.isReplacing) return false
     if (this.#wanted) return true
     const entries = applier.appliedIndex - this.#indexBefore
     const bytes = applier.appliedBytes - this.#bytesBefore
@@ -129,8 +130,11 @@ export class SnapshotTaker {
   #failed(error: unknown): void {
     if (this.#stopped) return
     const { clock, logger, onFatal } = this.#options
-    if (!isOutOfSpace(error)) return onFatal(toError(error))
-    logger.warn({ err: error }, 'no room for a snapshot, so the log cannot be compacted; free some space on the disk')
+    if (error instanceof FreezeFailedError)
+      logger.error({ err: error.cause }, `the log cannot be compacted, and grows on disk: ${error.message}`)
+    else if (isOutOfSpace(error))
+      logger.warn({ err: error }, 'no room for a snapshot, so the log cannot be compacted; free some space on the disk')
+    else return onFatal(toError(error))
     this.#retry = clock.after(RETRY_MS, () => {
       this.#retry = undefined
       this.check()

@@ -95,7 +95,7 @@ export class Snapshots {
     } catch (error) {
       if (!this.#stopped) throw error
     }
-    if (!this.#stopped) restoring.finish()
+    if (!this.#stopped) return restoring.finish()
   }
 
   /** Passes a snapshot's content on. Throws when the node stops, so that it need not wait for a large one. */
@@ -185,7 +185,8 @@ export class Snapshots {
       await storage.beginAfter(position)
       hit('raft.install.log-begun')
       if (this.#stopped) return
-      applier.replace(position, members, () => restoring.finish())
+      const replacing = applier.replace(position, members, () => restoring.finish())
+      if (replacing !== undefined) await replacing
       hit('raft.install.replaced')
       storage.snapshots.adopt(snapshot)
       this.#taker.noteInstalled()

@@ -1,10 +1,12 @@
 import { assert } from '../../base/index.ts'
-import { encodeEntry } from './entry.ts'
+import { type EntryHeader, encodeEntry } from './entry.ts'
 
 /** A command on its way into the log. */
 export interface Proposal {
   /** The encoded command. */
   readonly command: Uint8Array
+  /** Default `command`. The value of a marker does not reach the state machine. */
+  readonly kind?: EntryHeader['kind']
 }
 
 /** An entry that should be given to the leader now. */
@@ -92,7 +94,7 @@ export class Proposals<P extends Proposal> {
     const proposal = this.#nextDue()
     if (proposal === undefined) return undefined
     this.#due.delete(proposal)
-    const entry = this.#entry('command', proposal.command, route)
+    const entry = this.#entry(proposal.kind ?? 'command', proposal.command, route)
     this.#sent.set(entry.number, { proposal, route })
     return entry
   }

@@ -1,0 +1,2 @@
+export { digestOf } from './digest.ts'
+export { decodeState, encodeState } from './state-codec.ts'
