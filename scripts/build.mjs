@@ -33,12 +33,12 @@ const programs = [
 ]
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const entries = readdirSync(join(root, 'src/entry')).map((file) => `entry/${file.replace(/\.ts$/, '')}`)
-// prom-client needs this optional peer also where the application has none, so it gets a copy of its own.
+// prom-client and the OTLP exporter need this optional peer also where the application has none, so they get a copy of their own.
 const ownTelemetry = {
   name: 'own-telemetry',
   setup: ({ onResolve }) =>
     onResolve({ filter: /^@opentelemetry\/api$/ }, ({ path, importer }) =>
-      importer.includes('prom-client') ? { path: createRequire(importer).resolve(path) } : undefined,
+      /prom-client|@opentelemetry/.test(importer) ? { path: createRequire(importer).resolve(path) } : undefined,
     ),
 }
 const { metafile } = await build({

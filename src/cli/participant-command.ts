@@ -50,7 +50,8 @@ async function run({ config: file, logLevel }: RunFlags): Promise<void> {
   armFromEnvironment(process.env, (message) => logger.warn(message))
   // Listen for signals before the start: a request to stop that arrives during it must not be lost.
   const stopped = stopRequest()
-  const spans = config.traces && (await import('../metrics/index.ts')).exportSteps(config.traces.url, config, logger)
+  const spans =
+    config.traces && (await (await import('../metrics/index.ts')).exportSteps(config.traces, config, logger))
   const participant = await keyValueParticipant({ ...optionsOf(config, checkTlsFile), logger })
   const why = await untilStopped(stopped, participant.failed, 'participant', logger)
   logger.info({ why }, 'stopping: new branches are refused')

@@ -32,7 +32,7 @@ async function serve(config: ServerConfig): Promise<void> {
   const metrics = MetricsServer && new MetricsServer(config)
   await metrics?.listen(logger)
   const { startGateway } = config.http === undefined ? {} : await import('../gateway/index.ts')
-  const spans = config.traces && (await openSpans(config.traces.url, config, logger))
+  const spans = config.traces && (await openSpans(config.traces, config, logger))
   const observers = [metrics?.observer, spans?.observer].filter((each) => each !== undefined)
   const seams = {
     observers,
@@ -62,9 +62,9 @@ async function serve(config: ServerConfig): Promise<void> {
   logger.info('stopped')
 }
 
-async function openSpans(url: string, config: ServerConfig, logger: Logger) {
-  const { DecisionSpans, SpanExporter } = await import('../metrics/index.ts')
-  const exporter = new SpanExporter(url, config, logger)
+async function openSpans(collector: NonNullable<ServerConfig['traces']>, config: ServerConfig, logger: Logger) {
+  const { DecisionSpans, openSpanExporter } = await import('../metrics/index.ts')
+  const exporter = await openSpanExporter(collector, config, logger)
   return { exporter, observer: new DecisionSpans(config.node, exporter.write) }
 }
 

@@ -62,7 +62,9 @@ test('a transaction is a span, with the callback’s work and each step inside',
     .getFinishedSpans()
     .find(({ name }) => name === 'concordat.decide')!
     .spanContext()
-  expect(coordinators.commits[0]?.trace, 'the coordinators’ spans go inside').toBe(`00-${traceId}-${spanId}-01`)
+  expect(coordinators.commits[0]?.trace, 'the coordinators’ spans go inside').toEqual({
+    traceparent: `00-${traceId}-${spanId}-01`,
+  })
 })
 
 test('a refused PREPARE says where the transaction failed and why', async () => {

@@ -9,7 +9,12 @@ export interface TracedSpan {
   recordException(error: Error | string): unknown
   end(): void
   /** Without it, the coordinators' work is not part of the trace. */
-  spanContext?(): { readonly traceId: string; readonly spanId: string; readonly traceFlags: number }
+  spanContext?(): {
+    readonly traceId: string
+    readonly spanId: string
+    readonly traceFlags: number
+    readonly traceState?: { serialize(): string } | undefined
+  }
 }
 
 /** An OpenTelemetry tracer, as `trace.getTracer('shop')` of `@opentelemetry/api` returns it. */
@@ -33,7 +38,8 @@ export interface Step {
   /** Those that tell how it ended are added before `asyncStart`. */
   readonly attributes: Record<string, string>
   /** In a participant: the span of the coordinator that asks. */
-  readonly traceparent?: TraceContext
+  readonly traceparent?: string
+  readonly tracestate?: string
   /** Runs the step inside a span. A subscriber may set it at `start`, because an event can't make a span active. */
   tracer?: Tracer | undefined
 }
@@ -125,5 +131,5 @@ export function contextOf(span: TracedSpan | undefined): TraceContext | undefine
   const context = span?.spanContext?.()
   if (context === undefined) return undefined
   const flags = context.traceFlags.toString(16).padStart(2, '0')
-  return parseTraceContext(`00-${context.traceId}-${context.spanId}-${flags}`)
+  return parseTraceContext(`00-${context.traceId}-${context.spanId}-${flags}`, context.traceState?.serialize())
 }

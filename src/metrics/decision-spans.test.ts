@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { type BranchId, parseTraceContext } from '../base/index.ts'
 import { DecisionSpans } from './decision-spans.ts'
-import type { Span } from './span-exporter.ts'
+import type { Span } from './span.ts'
 
 const TRACE = parseTraceContext('00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01')
 const remote = (branch: number, participant: string) =>

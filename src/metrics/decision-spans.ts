@@ -9,7 +9,7 @@ import {
 } from '../base/index.ts'
 import type { CoordinatorObserver, ParticipantMessage } from '../coordinator/index.ts'
 import type { BranchRecord, Decision, Outcome, Vote } from '../txn/index.ts'
-import { newSpanId, type Span } from './span-exporter.ts'
+import { newSpanId, type Span } from './span.ts'
 
 /** Sampled transactions without a decision yet. A leader that loses its office forgets them. */
 const OPEN_MAX = 10_000
@@ -18,6 +18,7 @@ interface Traced {
   readonly traceId: string
   /** The span of the caller. */
   readonly parentId: string
+  readonly tracestate: string | undefined
   readonly fromMs: number
   /** The branches that the leader asks. */
   readonly votes: ReadonlyMap<BranchId, AskedVote>
@@ -62,10 +63,11 @@ export class DecisionSpans implements CoordinatorObserver {
 
   requested(txid: Txid, branches: readonly BranchRecord[], trace: TraceContext | undefined): void {
     if (trace === undefined || this.#open.has(txid)) return
-    const { traceId, spanId: parentId } = idsOf(trace)
+    const { traceId, spanId: parentId } = idsOf(trace.traceparent)
+    const { tracestate } = trace
     const missing = branches.filter(({ vote }) => vote === undefined)
     const votes = new Map(missing.map(({ branch, participant }) => [branch, { participant, spanId: newSpanId() }]))
-    this.#open.set(txid, { traceId, parentId, fromMs: this.#nowMs(), votes, spanId: newSpanId() })
+    this.#open.set(txid, { traceId, parentId, tracestate, fromMs: this.#nowMs(), votes, spanId: newSpanId() })
   }
 
   /** PREPARE names the span of its vote. A decision names the decision's span, the first time that it is sent. */
@@ -73,7 +75,7 @@ export class DecisionSpans implements CoordinatorObserver {
     const traced = this.#open.get(message.txid)
     if (traced === undefined) return message
     const { spanId } = (message.kind === 'prepare' && traced.votes.get(message.branch)) || traced
-    return { ...message, trace: parseTraceContext(`00-${traced.traceId}-${spanId}-01`) }
+    return { ...message, trace: parseTraceContext(`00-${traced.traceId}-${spanId}-01`, traced.tracestate) }
   }
 
   voted(txid: Txid, branch: BranchId, vote: Vote): void {
@@ -85,17 +87,18 @@ export class DecisionSpans implements CoordinatorObserver {
     const traced = this.#open.get(txid)
     if (traced === undefined) return
     this.#open.delete(txid)
-    const { traceId, parentId, spanId, votes, fromMs } = traced
+    const { traceId, parentId, tracestate, spanId, votes, fromMs } = traced
+    const inside = { traceId, tracestate, parentId: spanId }
     const toMs = this.#nowMs()
     let votedMs = fromMs
     for (const [branch, { participant, spanId: id, answer }] of votes) {
       const { vote = 'none', atMs = toMs } = answer ?? {}
       const name = resourceOfJoined(participant) ?? participant
       const attributes = { 'concordat.branch': branch, 'concordat.participant': name, 'concordat.vote': vote }
-      this.#write({ name: 'concordat.vote', traceId, parentId: spanId, spanId: id, fromMs, toMs: atMs, attributes })
+      this.#write({ name: 'concordat.vote', ...inside, spanId: id, fromMs, toMs: atMs, attributes })
       votedMs = Math.max(votedMs, atMs)
     }
-    const replicate = { name: 'concordat.replicate', traceId, parentId: spanId, spanId: newSpanId() }
+    const replicate = { name: 'concordat.replicate', ...inside, spanId: newSpanId() }
     this.#write({ ...replicate, fromMs: votedMs, toMs, attributes: {} })
     const attributes = {
       'concordat.txid': txid,
@@ -104,7 +107,7 @@ export class DecisionSpans implements CoordinatorObserver {
       'concordat.node': this.#node,
       'concordat.term': this.#term,
     }
-    this.#write({ name: 'concordat.decision', traceId, parentId, spanId, fromMs, toMs, attributes })
+    this.#write({ name: 'concordat.decision', traceId, tracestate, parentId, spanId, fromMs, toMs, attributes })
   }
 
   recovered(txid: Txid, branch: BranchId, place: string, decision: Decision): void {

@@ -1,16 +1,13 @@
-import { randomBytes } from 'node:crypto'
-import { type Logger, systemClock, type Timer, toError } from '../base/index.ts'
+import { unescape as percentDecode } from 'node:querystring'
+import { type ExportResult, ExportResultCode, millisToHrTime, TraceState } from '@opentelemetry/core'
+import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
+import { type Resource, resourceFromAttributes } from '@opentelemetry/resources'
+import { type Logger, systemClock, type Timer, toError, waitAtMost } from '../base/index.ts'
+import type { ServerConfig } from '../server/index.ts'
+import type { Span } from './span.ts'
 
-/** A finished span. Ids are hexadecimal, times ms since 1970. */
-export interface Span {
-  readonly name: string
-  readonly traceId: string
-  readonly spanId: string
-  readonly parentId: string | undefined
-  readonly fromMs: number
-  readonly toMs: number
-  readonly attributes: Readonly<Record<string, string | number>>
-}
+type Collector = NonNullable<ServerConfig['traces']>
+type ReadableSpan = Parameters<OTLPTraceExporter['export']>[0][number]
 
 /** A coordinator has a number, a key-value store a name. */
 interface SpanSource {
@@ -20,106 +17,126 @@ interface SpanSource {
 }
 
 const SEND_MS = 1_000
-const ANSWER_MS_MAX = 5_000
-/** Without a collector that takes them, the newest are dropped. */
+/** How long a process that stops waits for the collector. */
+const CLOSE_MS_MAX = 5_000
+/** Spans in one request. Collectors limit its size, and encoding it blocks the event loop. */
+const BATCH_MAX = 512
+/** Further spans are dropped. */
 const WAITING_MAX = 10_000
-/** `SpanKind.INTERNAL` */
-const INTERNAL = 1
+const SCOPE = { name: 'concordat' }
 
-/** Sends spans to an OpenTelemetry collector: OTLP over HTTP, as JSON. A collector that is away costs spans and nothing else. */
+/**
+ * Sends spans to a collector with OpenTelemetry's OTLP exporter, which also retries. The queue is ours, because the SDK's
+ * drops spans without telling. A collector that is down costs spans and nothing else.
+ */
 export class SpanExporter {
-  readonly #url: string
+  readonly #exporter: OTLPTraceExporter
+  /** For the logger: any other part of the URL may contain a secret. */
+  readonly #origin: string
   readonly #logger: Logger
-  readonly #resource: object
+  readonly #resource: Resource
   readonly #timer: Timer
-  #waiting: Span[] = []
+  readonly #waiting: Span[] = []
   #sending: Promise<void> | undefined
   #isFailing = false
 
-  constructor(url: string, { name = 'concordat', cluster, node }: SpanSource, logger: Logger) {
-    this.#url = url
+  constructor(collector: Collector, { name = 'concordat', cluster, node }: SpanSource, logger: Logger) {
+    this.#exporter = new OTLPTraceExporter(withBasicAuthorization(collector))
+    this.#origin = new URL(collector.url).origin
     this.#logger = logger
-    const attributes = {
+    this.#resource = resourceFromAttributes({
       'service.name': name,
       'service.namespace': cluster,
       'service.instance.id': String(node ?? name),
-    }
-    this.#resource = { attributes: attributesOf(attributes) }
+    })
     this.#timer = systemClock.every(SEND_MS, () => void this.#flush())
   }
 
   readonly write = (span: Span): void => {
     if (this.#waiting.length < WAITING_MAX) this.#waiting.push(span)
+    else this.#noteLoss(`${WAITING_MAX} spans are waiting for it`)
   }
 
-  /** Sends what is left. */
+  /** Sends the remaining spans. */
   async close(): Promise<void> {
     systemClock.cancel(this.#timer)
-    await this.#sending
-    await this.#flush()
+    await waitAtMost(systemClock, CLOSE_MS_MAX, this.#flush())
+    this.#waiting.length = 0
+  }
+
+  #flush(): Promise<void> {
+    this.#sending ??= this.#sendAll().finally(() => {
+      this.#sending = undefined
+    })
+    return this.#sending
   }
 
   /** One request at a time. */
-  async #flush(): Promise<void> {
-    if (this.#sending !== undefined || this.#waiting.length === 0) return
-    this.#sending = this.#send()
-    await this.#sending
-    this.#sending = undefined
+  async #sendAll(): Promise<void> {
+    while (this.#waiting.length > 0) {
+      const batch = this.#waiting.splice(0, BATCH_MAX).map((span) => readable(span, this.#resource))
+      const { code, error } = await new Promise<ExportResult>((resolve) => this.#exporter.export(batch, resolve))
+      if (code !== ExportResultCode.SUCCESS) return this.#noteLoss(reasonOf(error))
+      if (this.#waiting.length < BATCH_MAX) this.#noteRecovery()
+    }
   }
 
-  async #send(): Promise<void> {
-    const spans = this.#waiting
-    this.#waiting = []
-    const scopeSpans = [{ scope: { name: 'concordat' }, spans: spans.map(asOtlp) }]
-    const body = JSON.stringify({ resourceSpans: [{ resource: this.#resource, scopeSpans }] })
-    const headers = { 'content-type': 'application/json' }
-    const signal = AbortSignal.timeout(ANSWER_MS_MAX)
-    await fetch(this.#url, { method: 'POST', headers, body, signal }).then(
-      async (answer) => {
-        await answer.body?.cancel()
-        this.#note(answer.ok ? undefined : `it answered ${answer.status}`)
-      },
-      (error: unknown) => this.#note(toError(error).message),
+  #noteLoss(reason: string): void {
+    if (this.#isFailing) return
+    this.#isFailing = true
+    this.#logger.warn(
+      { url: this.#origin },
+      `spans are lost, because the trace collector does not accept them: ${reason}`,
     )
   }
 
-  /** Says once that spans are lost, and once that they are not any more. */
-  #note(trouble: string | undefined): void {
-    if ((trouble !== undefined) === this.#isFailing) return
-    this.#isFailing = trouble !== undefined
-    if (trouble === undefined) this.#logger.info({}, 'the collector of traces takes spans again')
-    else
-      this.#logger.warn(
-        { url: this.#url },
-        `spans are lost, because the collector of traces does not take them: ${trouble}`,
-      )
+  #noteRecovery(): void {
+    if (this.#isFailing) this.#logger.info({}, 'the trace collector accepts spans again')
+    this.#isFailing = false
   }
 }
 
-export function newSpanId(): string {
-  return randomBytes(8).toString('hex')
+/** Moves the URL's user and password into a header, so that no error of the HTTP client can contain them. */
+function withBasicAuthorization({ url, headers = {} }: Collector): { url: string; headers: Record<string, string> } {
+  const bare = new URL(url)
+  const credentials = percentDecode(`${bare.username}:${bare.password}`)
+  if (credentials === ':') return { url, headers }
+  bare.username = ''
+  bare.password = ''
+  const authorization = `Basic ${Buffer.from(credentials).toString('base64')}`
+  return { url: bare.href, headers: { ...headers, authorization } }
 }
 
-function asOtlp({ name, traceId, spanId, parentId, fromMs, toMs, attributes }: Span): object {
-  return {
+function reasonOf(error: Error | undefined): string {
+  const { code, message } = toError(error) as Error & { readonly code?: number | string }
+  return typeof code === 'number' ? `it answered ${code}` : message || `${code}`
+}
+
+function readable(span: Span, resource: Resource): ReadableSpan {
+  const { name, traceId, spanId, parentId, tracestate, fromMs, toMs, attributes } = span
+  const sampled = {
     traceId,
-    spanId,
-    ...(parentId !== undefined && { parentSpanId: parentId }),
-    name,
-    kind: INTERNAL,
-    startTimeUnixNano: nanoseconds(fromMs),
-    endTimeUnixNano: nanoseconds(toMs),
-    attributes: attributesOf(attributes),
+    traceFlags: 1,
+    ...(tracestate !== undefined && { traceState: new TraceState(tracestate) }),
   }
-}
-
-/** Text, because a number has no room for nanoseconds since 1970. */
-function nanoseconds(ms: number): string {
-  return `${BigInt(Math.round(ms * 1_000)) * 1_000n}`
-}
-
-function attributesOf(attributes: Readonly<Record<string, string | number>>): readonly object[] {
-  return Object.entries(attributes).map(([key, value]) => {
-    return { key, value: typeof value === 'number' ? { intValue: String(value) } : { stringValue: value } }
-  })
+  return {
+    name,
+    // SpanKind.INTERNAL and SpanStatusCode.UNSET. Their package is an optional peer.
+    kind: 0,
+    status: { code: 0 },
+    spanContext: () => ({ ...sampled, spanId }),
+    ...(parentId !== undefined && { parentSpanContext: { ...sampled, spanId: parentId } }),
+    startTime: millisToHrTime(fromMs),
+    endTime: millisToHrTime(toMs),
+    duration: millisToHrTime(toMs - fromMs),
+    ended: true,
+    attributes,
+    links: [],
+    events: [],
+    resource,
+    instrumentationScope: SCOPE,
+    droppedAttributesCount: 0,
+    droppedEventsCount: 0,
+    droppedLinksCount: 0,
+  }
 }

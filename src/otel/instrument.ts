@@ -1,5 +1,6 @@
 import {
   context,
+  createTraceState,
   type MeterProvider,
   metrics,
   ROOT_CONTEXT,
@@ -7,7 +8,7 @@ import {
   type TracerProvider,
   trace,
 } from '@opentelemetry/api'
-import { idsOf, type TraceContext } from '../base/index.ts'
+import { idsOf } from '../base/index.ts'
 import { observeSteps, type Step } from '../client/index.ts'
 
 /** The SDK's own buckets are meant for milliseconds. */
@@ -31,13 +32,19 @@ export interface InstrumentOptions {
 export function instrument({ tracerProvider = trace, meterProvider = metrics }: InstrumentOptions = {}): () => void {
   const tracer = tracerProvider.getTracer('concordat')
   return observeSteps(recorder(meterProvider), (step) => {
-    const parent = step.traceparent === undefined ? context.active() : remoteContext(step.traceparent)
+    const parent = step.traceparent === undefined ? context.active() : remoteContext(step.traceparent, step.tracestate)
     step.tracer ??= { startActiveSpan: (name, options, run) => tracer.startActiveSpan(name, options, parent, run) }
   })
 }
 
-function remoteContext(traceparent: TraceContext) {
-  return trace.setSpanContext(ROOT_CONTEXT, { ...idsOf(traceparent), traceFlags: TraceFlags.SAMPLED, isRemote: true })
+function remoteContext(traceparent: string, tracestate: string | undefined) {
+  const state = tracestate === undefined ? undefined : { traceState: createTraceState(tracestate) }
+  return trace.setSpanContext(ROOT_CONTEXT, {
+    ...idsOf(traceparent),
+    ...state,
+    traceFlags: TraceFlags.SAMPLED,
+    isRemote: true,
+  })
 }
 
 function recorder(provider: MeterProvider): (step: Step, durationMs: number) => void {

@@ -1,5 +1,6 @@
 import { hostname } from 'node:os'
 import * as z from 'zod'
+import { tracesSchema } from '../api/index.ts'
 import { isParticipantName, PARTICIPANT_NAME_RULE, parseClusterId, parseNodeId } from '../base/index.ts'
 import { accessSchema, checkAccess } from './access-config.ts'
 import { acrossKeys, address, checkedBy, type Mistake, oneOrMore } from './config-parts.ts'
@@ -162,12 +163,7 @@ export const configSchema = z
       .prefault({}),
     /** Metrics and health probes over plain HTTP; see docs/reference/metrics.md. */
     metrics: z.strictObject({ listen: address }).optional(),
-    /** An OpenTelemetry collector that takes OTLP over HTTP, as JSON. */
-    traces: z
-      .strictObject({
-        url: z.url({ protocol: /^https?$/, error: 'expected a URL such as http://127.0.0.1:4318/v1/traces' }),
-      })
-      .optional(),
+    traces: tracesSchema.optional(),
     /** Transactions and the console over HTTP; see docs/reference/http.md. */
     http: gatewaySchema.optional(),
     /** How long a coordinator that is told to stop waits until the others are a majority without it; 0: not at all. */

@@ -18,16 +18,22 @@ test('a side before 1.3 gets evidence without its place and its mark', () => {
   expect(convertFor(2, commitWith('730+row'))).toEqual(commitWith('730'))
   expect(convertFor(2, commitWith(undefined))).toEqual(commitWith(undefined))
   expect(convertFor(3, commitWith('730@7 00000001 0/10 5'))).toEqual(commitWith('730@7 00000001 0/10 5'))
-  const traced = { ...commitWith('730@7 00000001 0/10 5'), trace: '00-0a-0b-01' } as unknown as Message
+  const traced = { ...commitWith('730@7 00000001 0/10 5'), trace: { traceparent: '00-0a-0b-01' } } as unknown as Message
   expect(convertFor(3, traced)).toEqual(commitWith('730@7 00000001 0/10 5'))
   expect(convertFor(0, traced)).toEqual(commitWith('730'))
   expect(convertFor(4, traced)).toBe(traced)
 })
 
 test.each(['prepare', 'decision'])('an older participant gets %s without the leader’s span', (kind) => {
-  const traced = { kind, trace: '00-0a-0b-01' } as unknown as Message
+  const traced = { kind, trace: { traceparent: '00-0a-0b-01' } } as unknown as Message
   expect(convertFor(2, traced)).toEqual({ kind })
   expect(convertFor(4, traced)).toBe(traced)
+})
+
+test.each(['commit', 'prepare', 'decision'])('before 1.5, %s names a span without its tracestate', (kind) => {
+  const traced = { kind, trace: { traceparent: '00-0a-0b-01', tracestate: 'a=1' } } as unknown as Message
+  expect(convertFor(4, traced)).toEqual({ kind, trace: { traceparent: '00-0a-0b-01' } })
+  expect(convertFor(5, traced)).toBe(traced)
 })
 
 test('a coordinator before 1.5 is not sent the branches without a vote', () => {

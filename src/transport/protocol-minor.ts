@@ -14,7 +14,7 @@ import { CLAIMS_MINOR, type Message } from './messages.ts'
  * 1.4: a request to commit, PREPARE and a decision name the sender's span. It is left out for an older side.
  * A leader without work rests.
  * 1.5: applications claim their txids; a participant also lists its overdue branches without a vote; an outcome names
- * the participants that have not committed yet.
+ * the participants that have not committed yet; a span comes with its `tracestate`.
  */
 export function minorOf(message: Message): number {
   switch (message.kind) {
@@ -58,6 +58,8 @@ export function minorOf(message: Message): number {
 export function convertFor(minor: number, message: Message): Message {
   if (message.kind === 'inDoubt' && minor < CLAIMS_MINOR) return { ...message, unvoted: undefined }
   if (message.kind === 'outcome' && minor < CLAIMS_MINOR) return { ...message, uncommitted: undefined }
+  if ('trace' in message && message.trace?.tracestate !== undefined && minor < 5)
+    return convertFor(minor, { ...message, trace: { traceparent: message.trace.traceparent } })
   if (minor >= 4) return message
   if ('trace' in message && message.trace !== undefined) return convertFor(minor, { ...message, trace: undefined })
   if (minor >= 3) return message

@@ -125,7 +125,7 @@ const examples: readonly (readonly [unknown, string])[] = [
       txid,
       timeoutMs: 1000,
       branches,
-      trace: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
+      trace: { traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' },
     },
     `0000004e 20 0000000000000001 0001 63 ${TXID} 00000000000003e8 ${RECORDS}
      0af7651916cd43dd8448eb211c80319c b7ad6b7169203331 01`,

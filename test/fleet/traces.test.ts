@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
-import { context } from '@opentelemetry/api'
+import { context, createTraceState } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import {
   AggregationTemporality,
@@ -8,7 +8,13 @@ import {
   MeterProvider,
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics'
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import {
+  BasicTracerProvider,
+  InMemorySpanExporter,
+  ParentBasedSampler,
+  SamplingDecision,
+  SimpleSpanProcessor,
+} from '@opentelemetry/sdk-trace-base'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
@@ -25,10 +31,13 @@ import { testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 
+const TRACESTATE = 'ot=th:8,shop=7'
+
 interface OtlpSpan {
   readonly traceId: string
   readonly spanId: string
   readonly parentSpanId?: string | undefined
+  readonly traceState?: string | undefined
   readonly name: string
   readonly startTimeUnixNano?: string
   readonly endTimeUnixNano?: string
@@ -52,7 +61,9 @@ function sdk() {
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
   onTestFinished(() => context.disable())
   const exporter = new InMemorySpanExporter()
-  const tracerProvider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+  const sampling = { decision: SamplingDecision.RECORD_AND_SAMPLED, traceState: createTraceState(TRACESTATE) }
+  const sampler = new ParentBasedSampler({ root: { shouldSample: () => sampling } })
+  const tracerProvider = new BasicTracerProvider({ sampler, spanProcessors: [new SimpleSpanProcessor(exporter)] })
   const reader = new PeriodicExportingMetricReader({
     exporter: new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE),
   })
@@ -60,7 +71,12 @@ function sdk() {
   const spans = (): OtlpSpan[] =>
     exporter
       .getFinishedSpans()
-      .map((span) => ({ ...span.spanContext(), name: span.name, parentSpanId: span.parentSpanContext?.spanId }))
+      .map((span) => ({
+        ...span.spanContext(),
+        traceState: span.spanContext().traceState?.serialize(),
+        name: span.name,
+        parentSpanId: span.parentSpanContext?.spanId,
+      }))
   return { tracerProvider, meterProvider: new MeterProvider({ readers: [reader] }), reader, spans }
 }
 
@@ -146,6 +162,9 @@ test('one trace leads from the application through the leader to services and st
   await expect
     .poll(() => paths([...own.spans(), ...spans]).filter((path) => path.startsWith('transaction')))
     .toEqual(tree.sort())
+  const { traceId } = own.spans().find(({ name }) => name === 'concordat.transaction')!
+  const traced = [...own.spans(), ...spans].filter((span) => span.traceId === traceId)
+  expect(traced.filter(({ traceState }) => traceState !== TRACESTATE)).toEqual([])
   const [decision, ...others] = spans.filter(({ name }) => name === 'concordat.decision')
   expect(others, 'a transaction that is not sampled has no spans').toEqual([])
   expect(BigInt(decision!.endTimeUnixNano!)).toBeGreaterThan(BigInt(decision!.startTimeUnixNano!))

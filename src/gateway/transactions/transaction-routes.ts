@@ -84,7 +84,7 @@ export class TransactionRoutes {
   async #commit({ parameters, body, headers }: GatewayRequest): Promise<Answer> {
     const txid = read(txidSchema, parameters.txid)
     const branches = this.#branchesIn(body)
-    const trace = parseTraceContext(headers.traceparent)
+    const trace = parseTraceContext(headers.traceparent, headers.tracestate)
     const limits = { timeoutMs: VOTES_MS_MAX, answerMs: ANSWER_MS_MAX }
     const request = { clusterId: this.#clusterId, txid, branches, trace, ...limits }
     return answerToCommit(txid, this.#noted(txid, await this.#parts.coordinators.commit(request)))

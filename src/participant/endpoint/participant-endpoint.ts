@@ -96,14 +96,9 @@ export class ParticipantEndpoint {
   }
 }
 
-function traced<T>(
-  step: TracedStep,
-  { txid }: BranchKey,
-  traceparent: TraceContext | undefined,
-  work: () => Promise<T>,
-) {
-  if (traceparent === undefined) return work
-  return () => traceStep({ name: `concordat.${step}`, attributes: { 'concordat.txid': txid }, traceparent }, work)
+function traced<T>(step: TracedStep, { txid }: BranchKey, trace: TraceContext | undefined, work: () => Promise<T>) {
+  if (trace === undefined) return work
+  return () => traceStep({ name: `concordat.${step}`, attributes: { 'concordat.txid': txid }, ...trace }, work)
 }
 
 function send([before, sent]: Holder['points']['vote'], { txid }: BranchKey, reply: () => void): void {

@@ -101,7 +101,7 @@ export class ServiceRequestHandler {
     target: string,
     { body, header }: ServiceRequest,
   ): Promise<ServiceResponse> {
-    const trace = parseTraceContext(header('traceparent'))
+    const trace = parseTraceContext(header('traceparent'), header('tracestate'))
     switch (operation) {
       case 'inDoubt':
         return this.#list(new URL(target, 'http://service').searchParams.get('cluster') ?? '')

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import * as z from 'zod'
+import { tracesSchema } from '../../api/index.ts'
 import {
   isLoopback,
   isParticipantName,
@@ -23,7 +24,6 @@ const cluster = z.string().superRefine((text, context) => {
   }
 })
 
-const collector = z.url({ protocol: /^https?$/, error: 'expected a URL such as http://127.0.0.1:4318/v1/traces' })
 const milliseconds = z.int('expected whole milliseconds').min(1)
 const count = z.int('expected a whole number').min(1)
 
@@ -54,7 +54,7 @@ export const kvConfigSchema = z
       })
       .prefault({}),
     keepMs: milliseconds.default(KV_DEFAULTS.keepMs),
-    traces: z.strictObject({ url: collector }).optional(),
+    traces: tracesSchema.optional(),
     log: z.strictObject({ level: z.enum(['debug', 'info', 'warn', 'error', 'silent']).default('info') }).prefault({}),
   })
   .superRefine(({ listen, tls }, context) => {

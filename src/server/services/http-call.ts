@@ -1,5 +1,5 @@
 import { credentialHeaders, type ServiceCredentials } from '../../api/index.ts'
-import type { Clock } from '../../base/index.ts'
+import type { Clock, TraceContext } from '../../base/index.ts'
 import {
   type HttpExchange,
   type HttpPlace,
@@ -25,7 +25,7 @@ export interface HttpQuestion {
   readonly body: string
   /** Longer answers are rejected. */
   readonly bytesMax: number
-  readonly traceparent?: string | undefined
+  readonly trace?: TraceContext | undefined
 }
 
 /** A valid answer: 200, or 409 with a reason. Any other status throws. */
@@ -76,14 +76,14 @@ export class HttpCaller {
     this.#exchange.close()
   }
 
-  #headersOf({ method, target, body, traceparent }: HttpQuestion): HttpRequest['headers'] {
+  #headersOf({ method, target, body, trace }: HttpQuestion): HttpRequest['headers'] {
     const { credentials, clock } = this.#options
     const seconds = Math.floor(clock.wallMs() / 1_000)
     return {
       accept: 'application/json',
       'accept-encoding': 'identity',
       ...(method === 'POST' && { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) }),
-      ...(traceparent !== undefined && { traceparent }),
+      ...trace,
       ...credentialHeaders(credentials, seconds, { method, target, body }),
     }
   }

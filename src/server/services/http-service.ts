@@ -13,7 +13,15 @@ import {
   type ServiceCredentials,
   voteAnswer,
 } from '../../api/index.ts'
-import { type BranchId, type ClusterId, type Gid, makeGid, parseGid, type Txid } from '../../base/index.ts'
+import {
+  type BranchId,
+  type ClusterId,
+  type Gid,
+  makeGid,
+  parseGid,
+  type TraceContext,
+  type Txid,
+} from '../../base/index.ts'
 import type { PreparedBranch } from '../../resources/index.ts'
 import type { Decision, Vote } from '../../txn/index.ts'
 import { type HttpAnswer, HttpCaller, type HttpCallerOptions, problemOf } from './http-call.ts'
@@ -55,9 +63,9 @@ export class HttpService {
   }
 
   /** Sends PREPARE. @throws Error if the answer is not a vote */
-  async prepare(txid: Txid, branch: BranchId, timeoutMs: number, traceparent?: string): Promise<Vote> {
+  async prepare(txid: Txid, branch: BranchId, timeoutMs: number, trace?: TraceContext): Promise<Vote> {
     const question = { ...this.#question(txid, branch), timeoutMs: Math.ceil(timeoutMs) } satisfies PrepareRequest
-    const answer = await this.#post(SERVICE_PATHS.prepare, question, traceparent)
+    const answer = await this.#post(SERVICE_PATHS.prepare, question, trace)
     const parsed = voteAnswer.safeParse(answer.body)
     if (answer.status !== 200 || !parsed.success) throw new Error(`it answered ${answer.status} without a vote`)
     expectSame(question, parsed.data)
@@ -65,9 +73,9 @@ export class HttpService {
   }
 
   /** Sends the decision. @throws Error if the service does not acknowledge it */
-  async decide(txid: Txid, branch: BranchId, decision: Decision, traceparent?: string): Promise<DecisionResult> {
+  async decide(txid: Txid, branch: BranchId, decision: Decision, trace?: TraceContext): Promise<DecisionResult> {
     const question = this.#question(txid, branch)
-    const answer = await this.#post(SERVICE_PATHS[decision], question, traceparent)
+    const answer = await this.#post(SERVICE_PATHS[decision], question, trace)
     if (answer.status === 409) return contradiction(question, answer, decision)
     const parsed = (decision === 'commit' ? committedAnswer : abortedAnswer).safeParse(answer.body)
     if (!parsed.success) throw new Error(`it answered 200 without saying that the branch is ${ENDS[decision]}`)
@@ -100,9 +108,9 @@ export class HttpService {
     return { cluster, participant: this.name, txid, branch, gid: makeGid(cluster, txid, branch) }
   }
 
-  #post(target: string, question: object, traceparent: string | undefined): Promise<HttpAnswer> {
+  #post(target: string, question: object, trace: TraceContext | undefined): Promise<HttpAnswer> {
     const body = JSON.stringify(question)
-    return this.#caller.ask({ method: 'POST', target, body, bytesMax: BODY_BYTES_MAX, traceparent })
+    return this.#caller.ask({ method: 'POST', target, body, bytesMax: BODY_BYTES_MAX, trace })
   }
 
   /** Checks a listed branch. @throws Error if it is inconsistent or belongs to another cluster */

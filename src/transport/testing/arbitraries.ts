@@ -48,7 +48,11 @@ const trace = fc.option(
     .uint8Array({ minLength: 24, maxLength: 24 })
     .filter((bytes) => bytes.subarray(0, 16).some(Boolean) && bytes.subarray(16).some(Boolean))
     .map((bytes) => Buffer.from(bytes).toString('hex'))
-    .map((hex) => parseTraceContext(`00-${hex.slice(0, 32)}-${hex.slice(32)}-01`)!),
+    .chain((hex) =>
+      fc
+        .constantFrom(undefined, 'ot=th:8,a=1')
+        .map((state) => parseTraceContext(`00-${hex.slice(0, 32)}-${hex.slice(32)}-01`, state)!),
+    ),
   { nil: undefined },
 )
 const leader = fc.option(fc.record({ nodeId, address: text }), { nil: undefined })
