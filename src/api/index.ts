@@ -7,6 +7,6 @@ export {
   type ServiceCredentials,
   voteProof,
 } from './credentials.ts'
-export { openApiAnswer, openApiBody, openApiSchemas, serviceOpenApi } from './openapi.ts'
+export { openApiAnswer, openApiBody, openApiParameter, openApiSchemas, serviceOpenApi } from './openapi.ts'
 export * from './service-protocol.ts'
 export { type TracesConfig, tracesSchema } from './traces-config.ts'

@@ -1,11 +1,14 @@
 import * as z from 'zod'
+import { assert, CLUSTER_ID_PATTERN } from '../base/index.ts'
 import { SIGNATURE_HEADER } from './credentials.ts'
 import {
   abortedAnswer,
+  BODY_BYTES_MAX,
   committedAnswer,
   contradictionAnswer,
   decisionRequest,
   inDoubtAnswer,
+  LIST_BYTES_MAX,
   listedBranch,
   prepareRequest,
   problemAnswer,
@@ -65,11 +68,14 @@ export function serviceOpenApi(): object {
               name: 'cluster',
               in: 'query',
               required: true,
-              schema: { type: 'string', pattern: '^[A-Za-z0-9-]{1,12}$' },
+              schema: { type: 'string', pattern: CLUSTER_ID_PATTERN.source },
               description: 'The cluster of the branches.',
             },
           ],
-          responses: { '200': openApiAnswer('InDoubt', 'What has not ended.'), ...problems('409') },
+          responses: {
+            '200': openApiAnswer('InDoubt', `What has not ended, in at most ${LIST_BYTES_MAX} bytes.`),
+            ...problems('409'),
+          },
         },
       },
     },
@@ -89,11 +95,26 @@ export function serviceOpenApi(): object {
   }
 }
 
+/** The document shows what a caller sends. JSON Schema cannot express a `refine`, so the document would lack that rule. */
+const CONVERSION: Pick<z.core.ToJSONSchemaParams, 'io' | 'override'> = {
+  io: 'input',
+  override: ({ zodSchema }) => {
+    const isRefined = zodSchema._zod.def.checks?.some((check) => check._zod.def.check === 'custom') === true
+    assert(!isRefined, 'a documented schema has no refinement; use a pattern or a limit')
+  },
+}
+
+/** A parameter of an operation, from the schema that checks it. */
+export function openApiParameter(name: string, place: 'path' | 'query', checkedBy: z.ZodType): object {
+  const { $schema: _, description, ...schema } = z.toJSONSchema(checkedBy, CONVERSION)
+  return { name, in: place, required: place === 'path', schema, ...(description !== undefined && { description }) }
+}
+
 /** `components.schemas` of an OpenAPI document. */
 export function openApiSchemas(named: Readonly<Record<string, z.ZodType>>): Record<string, unknown> {
   const registry = z.registry<{ id: string }>()
   for (const [id, schema] of Object.entries(named)) registry.add(schema, { id })
-  const { schemas: made } = z.toJSONSchema(registry, { uri: (id) => `#/components/schemas/${id}`, io: 'input' })
+  const { schemas: made } = z.toJSONSchema(registry, { uri: (id) => `#/components/schemas/${id}`, ...CONVERSION })
   return Object.fromEntries(Object.entries(made).map(([id, { $id: _, $schema: __, ...schema }]) => [id, schema]))
 }
 
@@ -129,7 +150,7 @@ function decision(operationId: string, word: string, name: string) {
 }
 
 const PROBLEMS: Readonly<Record<string, string>> = {
-  '400': 'The request can’t be read.',
+  '400': `The request is invalid, or its body has more than ${BODY_BYTES_MAX} bytes.`,
   '401': 'The credentials are missing or wrong.',
   '404':
     'This instance does not know the branch, and another one may. No vote, and at commit no success: it is asked again.',

@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { BRANCHES_MAX, isParticipantName, parseClusterId, parseGid, parseTxid } from '../base/index.ts'
+import { BRANCHES_MAX, CLUSTER_ID_PATTERN, GID_PREFIX, PARTICIPANT_NAME_PATTERN, TXID_PATTERN } from '../base/index.ts'
 
 /** What stands behind a service's URL. A change that an older side would misread gets another prefix. */
 export const SERVICE_PATHS = {
@@ -18,36 +18,30 @@ export const LIST_BYTES_MAX = 1024 * 1024
 /** Branches in one answer to `in-doubt`, at most: those that are due first. The rest comes when these are settled. */
 export const LISTED_MAX = 1_000
 
-const test = (check: (text: string) => unknown) => (text: string) => {
-  try {
-    return check(text) !== undefined
-  } catch {
-    return false
-  }
-}
+const unanchored = ({ source }: RegExp): string => source.slice(1, -1)
+/** The last part is a number below `BRANCHES_MAX`. */
+const GID_PATTERN = new RegExp(
+  `^${GID_PREFIX}${unanchored(CLUSTER_ID_PATTERN)}_${unanchored(TXID_PATTERN)}_([1-5]?[0-9]|6[0-3])$`,
+)
 
-const txid = z.string().refine(test(parseTxid), 'expected a txid').meta({
-  description: 'The transaction: a lower-case UUIDv7.',
-  pattern: '^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$',
-})
+const txid = z.string().regex(TXID_PATTERN, 'expected a txid').describe('The transaction: a lower-case UUIDv7.')
 const branch = z
   .int()
   .min(0)
   .max(BRANCHES_MAX - 1)
   .describe('Which branch of the transaction; from 0.')
-const gid = z.string().refine(test(parseGid), 'expected a gid').meta({
-  description:
-    'cdt_<cluster>_<txid>_<branch>: cluster, transaction and branch as one text of at most 56 plain characters.',
-  pattern: '^cdt_[A-Za-z0-9-]{1,12}_[0-9a-f-]{36}_[0-9]{1,2}$',
-})
-const cluster = z.string().refine(test(parseClusterId), 'expected a cluster id').meta({
-  description: 'The fleet of coordinators that asks.',
-  pattern: '^[A-Za-z0-9-]{1,12}$',
-})
-const participant = z.string().refine(isParticipantName, 'expected a name').meta({
-  description: 'The name under which the coordinators know the service.',
-  pattern: '^[A-Za-z0-9._-]{1,64}$',
-})
+const gid = z
+  .string()
+  .regex(GID_PATTERN, 'expected a gid')
+  .describe('cdt_<cluster>_<txid>_<branch>, made of the other properties: at most 56 characters.')
+const cluster = z
+  .string()
+  .regex(CLUSTER_ID_PATTERN, 'expected a cluster id')
+  .describe('The fleet of coordinators that asks.')
+const participant = z
+  .string()
+  .regex(PARTICIPANT_NAME_PATTERN, 'expected a name')
+  .describe('The name under which the coordinators know the service.')
 
 const identity = { txid, branch, gid }
 const question = { cluster, participant, ...identity }

@@ -28,8 +28,8 @@ export class MalformedIdError extends ConcordatError {
   readonly code = 'MALFORMED_ID'
 }
 
-const TXID = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/
-const CLUSTER_ID = /^[A-Za-z0-9-]{1,12}$/
+export const TXID_PATTERN = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/
+export const CLUSTER_ID_PATTERN = /^[A-Za-z0-9-]{1,12}$/
 const GID = /^cdt_([A-Za-z0-9-]{1,12})_([0-9a-f-]{36})_(\d{1,3})$/
 
 /** The prefix of every gid, by which the resolver finds our prepared branches. */
@@ -40,7 +40,7 @@ export const BRANCHES_MAX = 64
 
 /** @throws MalformedIdError unless `text` is a canonical UUIDv7 */
 export function parseTxid(text: string): Txid {
-  if (!TXID.test(text)) {
+  if (!TXID_PATTERN.test(text)) {
     throw new MalformedIdError(
       `${JSON.stringify(text)} is not a txid; a txid is a lower-case UUIDv7 such as 01890a5d-ac96-774b-bcce-b302099a8057`,
     )
@@ -50,7 +50,7 @@ export function parseTxid(text: string): Txid {
 
 /** @throws MalformedIdError unless `text` has 1 to 12 characters of `[A-Za-z0-9-]` */
 export function parseClusterId(text: string): ClusterId {
-  if (!CLUSTER_ID.test(text)) {
+  if (!CLUSTER_ID_PATTERN.test(text)) {
     throw new MalformedIdError(
       `${JSON.stringify(text)} is not a cluster id; use 1 to 12 letters, digits or hyphens, for example "trips"`,
     )
@@ -91,7 +91,7 @@ export function parseGid(
   const match = GID.exec(text)
   if (match === null) return undefined
   const [, cluster, txid, branch] = match as unknown as [string, string, string, string]
-  if (!TXID.test(txid) || Number(branch) >= BRANCHES_MAX) return undefined
+  if (!TXID_PATTERN.test(txid) || Number(branch) >= BRANCHES_MAX) return undefined
   return { cluster: cluster as ClusterId, txid: txid as Txid, branch: Number(branch) as BranchId }
 }
 

@@ -62,6 +62,7 @@ export {
   BRANCHES_MAX,
   type BranchId,
   type Brand,
+  CLUSTER_ID_PATTERN,
   type ClusterId,
   GID_PREFIX,
   type Gid,
@@ -74,6 +75,7 @@ export {
   parseGid,
   parseNodeId,
   parseTxid,
+  TXID_PATTERN,
   type Txid,
   txidFromBytes,
   txidTimeMs,
@@ -87,7 +89,7 @@ export { consoleLogger, type Logger, silentLogger, warn } from './logger.ts'
 export * as option from './option.ts'
 export { describeSiblings, type Sibling, untilOrphanMs, type WitnessEvidence } from './orphans.ts'
 export { packed } from './packed.ts'
-export { isParticipantName, PARTICIPANT_NAME_RULE } from './participant-name.ts'
+export { isParticipantName, PARTICIPANT_NAME_PATTERN, PARTICIPANT_NAME_RULE } from './participant-name.ts'
 export { Prng } from './prng.ts'
 export { readAtMost } from './read-at-most.ts'
 export { RecentMap } from './recent-map.ts'

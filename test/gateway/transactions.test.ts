@@ -7,6 +7,7 @@ import { noMariadb } from '../support/banks.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { get, listening, post } from './gateway.support.ts'
+import { OpenApiJudge, type OpenApiRequest } from './openapi.support.ts'
 
 interface Begun {
   readonly txid: string
@@ -155,6 +156,42 @@ test('a service gets a ticket, and ordinary mistakes get an answer that says wha
   expect(impatient).toMatchObject({ status: 400, body: { message: 'waitMs: expected a number from 0 to 30000' } })
   const large = await post(url('/v1/transactions'), { participants: ['x'.repeat(70_000)] })
   expect(large).toMatchObject({ status: 413, body: { message: 'a body has at most 65536 bytes' } })
+})
+
+test('the gateway refuses a request as invalid if and only if its OpenAPI document does, and answers as documented', async () => {
+  const judge = new OpenApiJudge((await get(url('/v1/openapi.json'))).body)
+  const { txid } = await begin()
+  const at = (path: string, body: object | undefined, parameters: OpenApiRequest['parameters'] = {}) => ({
+    path: `/v1/transactions${path}`,
+    parameters: path === '' ? {} : { txid, ...parameters },
+    body,
+  })
+  const txids = [txid, txid.toUpperCase(), `${txid.slice(0, 14)}4${txid.slice(15)}`, 'one']
+  const reasons = ['why', 'why\n', ' ', 'a\nb', '\u001b[2J', 'a\u009b', 'x'.repeat(500), 'x'.repeat(501), 'ü 😀']
+  const settle = '/{txid}/branches/{branch}/settle'
+  const requests: OpenApiRequest[] = [
+    ...['north', '', 'no rth', 'x'.repeat(65)].map((name) => at('', { participants: [name] })),
+    ...[0, 64, 65].map((count) => at('', { participants: Array(count).fill('north') })),
+    ...[0, 1, 1.5, 60_000, 60_001].map((timeoutMs) => at('', { participants: NAMES, timeoutMs })),
+    ...[-1, 63, 64].map((branch) => at('/{txid}/abort', { branches: [{ branch, participant: 'north' }] })),
+    at('/{txid}/commit', { branches: [{ branch: 63, participant: 'north' }] }),
+    ...txids.flatMap((each) =>
+      [undefined, {}].map((body) => at(`/{txid}${body ? '/outcome' : ''}`, body, { txid: each })),
+    ),
+    ...[-1, 0, 30_000, 30_001].map((waitMs) => at('/{txid}', undefined, { waitMs })),
+    ...[-1, 0, 0.5, 63, 64].map((branch) => at(settle, { action: 'abort', reason: 'why' }, { branch })),
+    ...reasons.map((reason) => at('/{txid}/acknowledge', { reason })),
+    at('/{txid}/acknowledge', { reason: 'why', more: 1 }),
+    at('', { participants: NAMES, padding: 'x'.repeat(70_000) }),
+    { path: '/v1/approvals/{code}', parameters: { code: 'ABCD' }, body: {} },
+  ]
+  for (const request of requests) {
+    const target = url(judge.targetOf(request))
+    const { status, body } = await (request.body === undefined ? get(target) : post(target, request.body))
+    const about = JSON.stringify([target, request.body, status, body]).slice(0, 900)
+    expect.soft(judge.allowsRequest(request), about).toBe(status !== 400)
+    expect.soft(judge.allowsAnswer(request, status, body), about).toBe(true)
+  }
 })
 
 test.skipIf(noMariadb)('MariaDB commits a branch once the connection that prepared it is closed', async () => {

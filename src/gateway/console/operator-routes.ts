@@ -1,5 +1,3 @@
-import * as z from 'zod'
-import { BRANCHES_MAX } from '../../base/index.ts'
 import {
   AdminRefusedError,
   type AskOptions,
@@ -10,18 +8,12 @@ import {
 } from '../../server/index.ts'
 import { type Answer, json, problem, read } from '../http/answer.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'
-import { acknowledgeRequest, settleRequest, txidSchema } from '../transactions/schemas.ts'
+import { acknowledgeRequest, branchNumberSchema, settleRequest, txidSchema } from '../transactions/schemas.ts'
 import { describeResult } from './model/words.ts'
 
 /** An order takes four steps, each of which waits for a database or the log. */
 const ORDER_MS_MAX = 20_000
 const STEP_MS_MAX = 4_000
-
-const branchNumber = z.coerce
-  .number()
-  .int()
-  .min(0)
-  .max(BRANCHES_MAX - 1)
 
 export interface OperatorRoutesParts {
   /** The coordinators that may lead. */
@@ -58,7 +50,7 @@ export function operatorRoutes(parts: OperatorRoutesParts): readonly Route[] {
         ({ parameters, body, caller }) => ({
           method: 'settle.force',
           txid: read(txidSchema, parameters.txid),
-          branch: read(branchNumber, parameters.branch),
+          branch: read(branchNumberSchema, parameters.branch),
           ...read(settleRequest, body),
           by: caller.name ?? 'the console',
           waitMs: STEP_MS_MAX,

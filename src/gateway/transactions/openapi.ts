@@ -1,18 +1,23 @@
 import type * as z from 'zod'
-import { openApiAnswer as answer, openApiBody, openApiSchemas } from '../../api/index.ts'
+import { openApiAnswer as answer, openApiBody, openApiParameter, openApiSchemas } from '../../api/index.ts'
+import { RUNNING_MAX } from '../../transport/index.ts'
+import { BODY_BYTES_MAX } from '../http/http-server.ts'
+import { CALLER_OPEN_MAX } from './open-transactions.ts'
 import {
   abortedAnswer,
   acknowledgeRequest,
   beginRequest,
   begunAnswer,
   branchesRequest,
+  branchNumberSchema,
   committedAnswer,
   doneAnswer,
   problemAnswer,
   settleRequest,
   stateAnswer,
+  txidSchema,
   unknownAnswer,
-  WAIT_MS_MAX,
+  waitMsSchema,
 } from './schemas.ts'
 
 const SCHEMAS: Readonly<Record<string, z.ZodType>> = {
@@ -29,7 +34,10 @@ const SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   Done: doneAnswer,
 }
 
-const txid = { name: 'txid', in: 'path', required: true, schema: { type: 'string', format: 'uuid' } }
+const txid = openApiParameter('txid', 'path', txidSchema)
+const traceHeaders = ['traceparent', 'tracestate'].map((name) => {
+  return { name, in: 'header', schema: { type: 'string' }, description: 'W3C Trace Context. Ignored if it is invalid.' }
+})
 
 /** The gateway's transactions as an OpenAPI document. It is committed beside the docs; a test compares both. */
 export function gatewayOpenApi(): object {
@@ -47,7 +55,10 @@ export function gatewayOpenApi(): object {
       '/v1/transactions': {
         post: operation('begin', 'Begins a transaction', 'Begin', {
           '201': answer('Begun', 'How to begin and prepare each branch.'),
-          '429': answer('Problem', 'Too many transactions are open.'),
+          '429': answer(
+            'Problem',
+            `Too many transactions are open at this coordinator: ${CALLER_OPEN_MAX} of one caller, or ${RUNNING_MAX} in all.`,
+          ),
           '503': answer('Problem', 'No leading coordinator answered: repeat the request.'),
         }),
       },
@@ -55,25 +66,20 @@ export function gatewayOpenApi(): object {
         get: {
           ...operation('state', 'What is known of a transaction', undefined, {
             '200': answer('State', 'What the coordinators know.'),
-            '503': answer('Unknown', 'No coordinator could tell.'),
+            ...UNKNOWN,
           }),
-          parameters: [
-            txid,
-            {
-              name: 'waitMs',
-              in: 'query',
-              schema: { type: 'integer', minimum: 0, maximum: WAIT_MS_MAX, default: 0 },
-              description: 'Wait for a decision for so long.',
-            },
-          ],
+          parameters: [txid, openApiParameter('waitMs', 'query', waitMsSchema)],
         },
       },
       '/v1/transactions/{txid}/commit': {
-        post: inTransaction('commit', 'Commits: 2xx means committed, and nothing else does', 'Branches', {
-          '200': answer('Committed', 'Committed.'),
-          '409': answer('Aborted', 'Rolled back.'),
-          ...UNKNOWN,
-        }),
+        post: {
+          ...operation('commit', 'Commits: 2xx means committed, and nothing else does', 'Branches', {
+            '200': answer('Committed', 'Committed.'),
+            '409': answer('Aborted', 'Rolled back.'),
+            ...UNKNOWN,
+          }),
+          parameters: [txid, ...traceHeaders],
+        },
       },
       '/v1/transactions/{txid}/abort': {
         post: inTransaction('abort', 'Rolls back', 'Branches', {
@@ -85,13 +91,13 @@ export function gatewayOpenApi(): object {
       '/v1/transactions/{txid}/outcome': {
         post: inTransaction('outcome', 'Asks for the outcome, and aborts what no coordinator has heard of', undefined, {
           '200': answer('State', 'The outcome.'),
-          '503': answer('Unknown', 'No coordinator could tell.'),
+          ...UNKNOWN,
         }),
       },
       '/v1/transactions/{txid}/branches/{branch}/settle': {
         post: {
           ...operation('settle', 'Ends a branch by hand. For operators', 'Settle', ORDERED),
-          parameters: [txid, { name: 'branch', in: 'path', required: true, schema: { type: 'integer' } }],
+          parameters: [txid, openApiParameter('branch', 'path', branchNumberSchema)],
         },
       },
       '/v1/transactions/{txid}/acknowledge': {
@@ -131,9 +137,18 @@ const ORDERED = {
 function operation(operationId: string, summary: string, body: string | undefined, responses: object): object {
   const requestBody = body === undefined ? {} : { requestBody: openApiBody(body) }
   const refusals = {
-    '400': answer('Problem', 'The request can’t be read.'),
+    '400': answer(
+      'Problem',
+      'The request does not match this document, or names a participant that is not configured.',
+    ),
     '401': answer('Problem', 'The token or certificate is missing.'),
-    '403': answer('Problem', 'The token or certificate does not allow it.'),
+    '403': answer('Problem', 'The token or certificate does not allow it, or a page of another site sent it.'),
+    ...(operationId !== 'state' && {
+      '413': answer('Problem', `The body has more than ${BODY_BYTES_MAX} bytes.`),
+      '415': answer('Problem', 'The body is not application/json.'),
+    }),
+    '421': answer('Problem', 'The header Host is not a name of this gateway: see http.names.'),
+    '500': answer('Problem', 'The gateway failed. The request may still take effect.'),
   }
   return { operationId, summary, ...requestBody, responses: { ...responses, ...refusals } }
 }

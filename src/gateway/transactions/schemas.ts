@@ -1,31 +1,34 @@
 import * as z from 'zod'
-import { BRANCHES_MAX, isParticipantName, parseTxid } from '../../base/index.ts'
+import { BRANCHES_MAX, PARTICIPANT_NAME_PATTERN, parseTxid, TXID_PATTERN } from '../../base/index.ts'
 
 /** The coordinators may forget a transaction a minute after it began, so none may take longer. */
 const TIMEOUT_MS_MAX = 60_000
 const TIMEOUT_MS = 30_000
 /** How long GET waits at most. Proxies cut idle requests after a minute. */
-export const WAIT_MS_MAX = 30_000
-
-const isTxid = (text: string): boolean => {
-  try {
-    return parseTxid(text) === text
-  } catch {
-    return false
-  }
-}
+const WAIT_MS_MAX = 30_000
 
 const WAIT_RULE = `waitMs: expected a number from 0 to ${WAIT_MS_MAX}`
-export const waitMsSchema = z.coerce.number(WAIT_RULE).min(0, WAIT_RULE).max(WAIT_MS_MAX, WAIT_RULE)
+export const waitMsSchema = z.coerce
+  .number(WAIT_RULE)
+  .min(0, WAIT_RULE)
+  .max(WAIT_MS_MAX, WAIT_RULE)
+  .meta({ description: 'How long to wait for a decision, in milliseconds.', type: 'integer', default: 0 })
+
+export const branchNumberSchema = z.coerce
+  .number()
+  .int()
+  .min(0)
+  .max(BRANCHES_MAX - 1)
 
 export const txidSchema = z
   .string()
-  .refine(isTxid, 'expected a txid, as POST /v1/transactions returns it')
+  .regex(TXID_PATTERN, 'expected a txid, as POST /v1/transactions returns it')
+  .meta({ format: 'uuid' })
   .transform(parseTxid)
 
 const participant = z
   .string()
-  .refine(isParticipantName, 'expected a name')
+  .regex(PARTICIPANT_NAME_PATTERN, 'expected a name')
   .describe('A database of `resources`, or a service of `participants`, as the coordinators’ configuration names it.')
 
 export const beginRequest = z
@@ -55,10 +58,16 @@ const branch = z.object({
 })
 
 export const branchesRequest = z
-  .object({ branches: z.array(branch).min(1).max(BRANCHES_MAX).describe('As the begin returned them.') })
+  .object({
+    branches: z
+      .array(branch)
+      .min(1)
+      .max(BRANCHES_MAX)
+      .describe('As the begin returned them. Each number may occur only once.'),
+  })
   .meta({ description: 'The transaction’s branches. Other keys in them are ignored.' })
 
-const txidText = z.string().describe('The transaction’s id. It makes every request repeatable.')
+const txidText = z.string().regex(TXID_PATTERN).describe('The transaction’s id. It makes every request repeatable.')
 
 const begunBranch = z.object({
   ...branch.shape,
@@ -118,7 +127,17 @@ export const stateAnswer = z
   })
   .meta({ description: 'What the coordinators know of a transaction.' })
 
-const why = z.string().trim().min(1, 'say why').max(500).describe('Kept in the coordinators’ log, with your name.')
+/** Control characters would reach other operators' terminals. Without `\p`, which the patterns of some languages lack. */
+const CONTROL = String.raw`\x00-\x1f\x7f-\x9f`
+const ONE_LINE = new RegExp(String.raw`^\s*[^\s${CONTROL}]([^${CONTROL}]*[^\s${CONTROL}])?\s*$`)
+
+const why = z
+  .string()
+  .trim()
+  .min(1, 'say why')
+  .max(500)
+  .regex(ONE_LINE, 'control characters are not allowed')
+  .describe('Kept in the coordinators’ log, with your name.')
 
 export const settleRequest = z
   .strictObject({
