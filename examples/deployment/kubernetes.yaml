@@ -1,9 +1,13 @@
 # Three coordinators on Kubernetes 1.31 or newer. First make the certificates and the two secrets:
-#   concordat certificates ./tls \
-#     concordat-1=concordat-1.concordat,localhost concordat-2=concordat-2.concordat concordat-3=concordat-3.concordat shop admin
+#   ns=default   # the coordinators' namespace
+#   hosts() { echo "$1,$1.$ns,$1.$ns.svc,$1.$ns.svc.cluster.local"; }
+#   pod() { echo "$1=$(hosts "$1.concordat"),$(hosts concordat),localhost"; }
+#   concordat certificates ./tls "$(pod concordat-1)" "$(pod concordat-2)" "$(pod concordat-3)" shop admin
 #   mv ./tls/fleet-ca.key ./tls/admin.* ./tls/shop.* /somewhere/safe
 #   kubectl create secret generic concordat-tls --from-file=./tls
 #   kubectl create secret generic concordat-databases --from-literal=FLIGHTS_URL=… --from-literal=HOTELS_URL=…
+# Applications in another namespace list all three coordinators, `concordat-1.concordat.<namespace>.svc:7400` and so on, because they
+# cannot resolve the names in `members`. The HTTP gateway is at https://concordat.<namespace>.svc:7480.
 # A link to the console: `kubectl port-forward concordat-1 7480`, then `concordat console https://localhost:7480` with admin's files.
 # Coordinators read their configuration at the start. After a change: `kubectl rollout restart statefulset concordat`.
 apiVersion: v1
@@ -26,7 +30,17 @@ data:
     tls: { key: "/tls/${HOSTNAME}.key", cert: "/tls/${HOSTNAME}.crt", ca: /tls/fleet-ca.crt }
     access: { coordinator: ["concordat-*"], operator: [admin] }
     metrics: { listen: 0.0.0.0:7481 }
-    http: { listen: 0.0.0.0:7480 }
+    http:
+      listen: 0.0.0.0:7480
+      # The names of the service and of this pod, also as callers in other namespaces write them. The certificates need them too.
+      names:
+        - concordat
+        - concordat.${NAMESPACE:-default}
+        - concordat.${NAMESPACE:-default}.svc
+        - concordat.${NAMESPACE:-default}.svc.cluster.local
+        - ${HOSTNAME}.concordat.${NAMESPACE:-default}
+        - ${HOSTNAME}.concordat.${NAMESPACE:-default}.svc
+        - ${HOSTNAME}.concordat.${NAMESPACE:-default}.svc.cluster.local
 ---
 apiVersion: v1
 kind: Service
@@ -72,16 +86,19 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+          # Otherwise a tainted node, such as the control plane, counts as empty, and can keep a pod from being scheduled.
+          nodeTaintsPolicy: Honor
           labelSelector: { matchLabels: { app: concordat } }
       containers:
         - name: concordat
           image: concordat
+          env: [{ name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }]
           envFrom: [{ secretRef: { name: concordat-databases } }]
           ports:
             - { name: concordat, containerPort: 7400 }
             - { name: console, containerPort: 7480 }
             - { name: metrics, containerPort: 7481 }
-          # A restart mends neither a lost majority nor a full disk, so /livez does not look at them.
+          # A restart fixes neither a lost majority nor a full disk, so /livez does not look at them.
           livenessProbe:
             { httpGet: { path: /livez, port: metrics }, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
           # A rolling update goes on when the coordinator has caught up.

@@ -1,4 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
+import { X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
@@ -6,7 +7,7 @@ import { expect, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { loadConfig } from '../../src/server/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
-import { root } from '../support/program.support.ts'
+import { program, root } from '../support/program.support.ts'
 
 const read = (name: string): string => readFileSync(join(root, 'examples/deployment', name), 'utf8')
 const DATABASES = { FLIGHTS_URL: 'postgres://u:p@flights/f', HOTELS_URL: 'postgres://u:p@hotels/h' }
@@ -39,6 +40,33 @@ test('the manifests for Kubernetes have a valid configuration, with a member for
     expect(members.find(({ id }) => id === node)?.address).toBe(`${pod}.${serviceName}:7400`)
   }
 })
+
+test.skipIf(process.platform === 'win32')(
+  'certificates and gateways on Kubernetes have the names that callers in another namespace use',
+  () => {
+    const folder = testFolder()
+    const commands = /^# {3}ns=default[\s\S]*?^# {3}concordat certificates .*$/m.exec(read('kubernetes.yaml'))![0]
+    const script = `concordat() { "$NODE" "$PROGRAM" "$@"; }\n${commands.replace(/^# +/gm, '').replace('=default', '=bank')}`
+    execFileSync('sh', ['-ec', script], { cwd: folder, env: { NODE: process.execPath, PROGRAM: program() } })
+    const manifests = parseAllDocuments(read('kubernetes.yaml')).map((each) => each.toJS())
+    const text: string = manifests.find(({ kind }) => kind === 'ConfigMap').data['concordat.yaml']
+    const file = join(folder, 'concordat.yaml')
+    for (const pod of ['concordat-1', 'concordat-2', 'concordat-3']) {
+      writeFileSync(file, text.replaceAll(`${pod}: `, `${hostname()}: `))
+      const { http, members } = loadConfig(file, [], { ...DATABASES, HOSTNAME: pod, NAMESPACE: 'bank' })
+      const known = [...http!.names, ...members.map(({ address }) => address.split(':')[0])]
+      const certificate = new X509Certificate(readFileSync(join(folder, 'tls', `${pod}.crt`)))
+      for (const host of ['concordat', `${pod}.concordat`]) {
+        for (const name of ['', '.bank', '.bank.svc', '.bank.svc.cluster.local'].map((domain) => host + domain))
+          expect([certificate.checkHost(name), known.includes(name)]).toEqual([name, true])
+      }
+    }
+    const { containers, topologySpreadConstraints } = manifests.find(({ kind }) => kind === 'StatefulSet').spec.template
+      .spec
+    expect(containers[0].env).toMatchObject([{ name: 'NAMESPACE' }])
+    expect(topologySpreadConstraints).toMatchObject([{ nodeTaintsPolicy: 'Honor' }])
+  },
+)
 
 const hasHelm = spawnSync('helm', ['version']).status === 0
 if (!hasHelm) console.warn('the test of the chart is skipped; to run it, put helm on PATH')

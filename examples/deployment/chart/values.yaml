@@ -16,6 +16,8 @@ databases:
 databaseSecret: concordat-databases
 # The certificates: fleet-ca.crt, and a pair for each pod.
 tlsSecret: concordat-tls
+# The DNS domain of the Kubernetes cluster, for the HTTP gateway's names.
+clusterDomain: cluster.local
 # Whose certificates may change the fleet.
 operators: [admin]
 storage: 5Gi

@@ -22,7 +22,17 @@ data:
     tls: { key: "/tls/${HOSTNAME}.key", cert: "/tls/${HOSTNAME}.crt", ca: /tls/fleet-ca.crt }
     access: { coordinator: ["{{ .Release.Name }}-*"], operator: [{{ join ", " .Values.operators }}] }
     metrics: { listen: 0.0.0.0:7481 }
-    http: { listen: 0.0.0.0:7480 }
+    http:
+      listen: 0.0.0.0:7480
+      # The names of the service and of this pod, also as callers in other namespaces write them. The certificates need them too.
+      names:
+        - {{ .Release.Name }}
+        - {{ .Release.Name }}.${NAMESPACE:-default}
+        - {{ .Release.Name }}.${NAMESPACE:-default}.svc
+        - {{ .Release.Name }}.${NAMESPACE:-default}.svc.{{ .Values.clusterDomain }}
+        - ${HOSTNAME}.{{ .Release.Name }}.${NAMESPACE:-default}
+        - ${HOSTNAME}.{{ .Release.Name }}.${NAMESPACE:-default}.svc
+        - ${HOSTNAME}.{{ .Release.Name }}.${NAMESPACE:-default}.svc.{{ .Values.clusterDomain }}
 ---
 apiVersion: v1
 kind: Service
@@ -68,16 +78,19 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+          # Otherwise a tainted node, such as the control plane, counts as empty, and can keep a pod from being scheduled.
+          nodeTaintsPolicy: Honor
           labelSelector: { matchLabels: { app: {{ .Release.Name }} } }
       containers:
         - name: concordat
           image: {{ .Values.image }}
+          env: [{ name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }]
           envFrom: [{ secretRef: { name: {{ .Values.databaseSecret }} } }]
           ports:
             - { name: concordat, containerPort: 7400 }
             - { name: console, containerPort: 7480 }
             - { name: metrics, containerPort: 7481 }
-          # A restart mends neither a lost majority nor a full disk, so /livez does not look at them.
+          # A restart fixes neither a lost majority nor a full disk, so /livez does not look at them.
           livenessProbe:
             { httpGet: { path: /livez, port: metrics }, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
           # A rolling update goes on when the coordinator has caught up.
