@@ -50,7 +50,8 @@ export default defineConfig({
     setupFiles: ['test/support/strip-types.support.ts', 'test/support/each-file.support.ts'],
     include: ['src/**/*.test.ts', 'test/**/*.test.ts'],
     // Limits for what hangs, not for what is slow: the machine may have other work. So no test sets a shorter one.
-    testTimeout: 900_000,
+    // In the long run, one test may simulate hundreds of seeds.
+    testTimeout: process.env.CONCORDAT_TESTS === 'long' ? 3_600_000 : 900_000,
     hookTimeout: 900_000,
     expect: { poll: { timeout: 120_000 } },
     pool: 'forks',
