@@ -26,15 +26,16 @@ const CAUSES_MAX = 8
 interface Wrapper {
   readonly cause?: unknown
   readonly driverError?: unknown
+  readonly original?: unknown
   readonly meta?: { readonly driverAdapterError?: unknown } | null
 }
 
-/** `thrown` and its causes, the outermost first. ORMs wrap a driver's error as `cause`, as `driverError`, or in `meta` (Prisma). */
+/** `thrown` and its causes, the outermost first. ORMs wrap a driver's error as `cause`, as `driverError`, as `original`, or in `meta` (Prisma). */
 export function* withCauses(thrown: unknown): Generator<object> {
   let error = thrown
   for (let depth = 0; depth < CAUSES_MAX && typeof error === 'object' && error !== null; depth++) {
     yield error
-    const { cause, driverError, meta } = error as Wrapper
-    error = cause ?? driverError ?? meta?.driverAdapterError
+    const { cause, driverError, original, meta } = error as Wrapper
+    error = cause ?? driverError ?? original ?? meta?.driverAdapterError
   }
 }

@@ -12,8 +12,7 @@ function branchOf(clock: VirtualClock, held: PooledSession, next: Promise<Pooled
   const gid = 'x' as Gid
   const errors = { isRefusal: () => false, provesNoCommit: () => false, explainAccess: () => new Error('no session') }
   const queue = new StatementQueue({ gid, resource: 'flights', rules: { refused: /^(?!)/ }, clock })
-  queue.started()
-  queue.succeeded()
+  queue.streaming()()
   return new BranchLife({
     gid,
     client: {},

@@ -370,6 +370,7 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
   async #rollBack(): Promise<void> {
     const held = this.#held
     if (held === undefined) return
+    this.#queue.work.rollbacks += 1
     try {
       await this.#inTime(this.#steps.rollBack(held))
       this.#release()

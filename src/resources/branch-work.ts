@@ -40,13 +40,13 @@ export const START = `(?:^|;)${BLANK}`
  */
 const CHANGES = new RegExp(
   [
-    String.raw`${START}set\s+(?!(?:local|transaction|constraints|global|persist|statement)\b)`,
-    `${START}(?:reset|listen|use|prepare|load)\\s`,
+    String.raw`(?:${START}|\b(?:begin|then|else|loop)\s+)set\b(?!${BLANK}(?:local|transaction|constraints|global|persist|statement)\b)`,
+    String.raw`${START}(?:reset|listen|use|prepare|load|update\s+(?:pg_catalog\.)?pg_settings)\b`,
     String.raw`\bset_config\s*\((?![^()]*,\s*true\s*\))`,
     String.raw`\b(?:pg_(?:try_)?advisory_lock(?:_shared)?|get_lock)\s*\(`,
     String.raw`\b(?:create(?:\s+or\s+replace)?|into)\s+(?:(?:local|global)\s+)?temp(?:orary)?\s(?![\s\S]*\bon\s+commit\s+drop\b)`,
     String.raw`\bwith\s+hold\b`,
-    String.raw`@\w+\s*:=|\binto\s+@`,
+    String.raw`@\S{1,80}\s*:=|\binto\s*@`,
   ].join('|'),
   'i',
 )
@@ -69,6 +69,8 @@ export class BranchWork {
   #changesSession = false
   /** How many errors the branch has met, healed ones included. */
   errors = 0
+  /** How often its work was undone, in part or as a whole. */
+  rollbacks = 0
 
   constructor(rules: StatementRules) {
     this.#rules = rules
@@ -101,13 +103,14 @@ export class BranchWork {
    * Judges a statement before it is sent.
    *
    * @param text the SQL; undefined when it is unknown, so it may be anything
+   * @param isSetUp whether its changes of the session are meant to stay
    * @returns the word for which it must not be sent
    */
-  forbids(text: string | undefined): string | undefined {
+  forbids(text: string | undefined, isSetUp = false): string | undefined {
     const { refused, binding, changing } = this.#rules
     if (binding !== undefined) this.#bindsOthers ||= text === undefined || binding.test(text)
     if (text === undefined) return undefined
-    this.#changesSession ||= changesSession(text) || changing?.test(text) === true
+    if (!isSetUp) this.#changesSession ||= changesSession(text) || changing?.test(text) === true
     const match = refused.exec(text)
     return match === null ? undefined : (match[1]?.toUpperCase() ?? 'this statement')
   }
@@ -118,6 +121,7 @@ export class BranchWork {
    */
   succeeded(commands: readonly string[], text: string | undefined): void {
     if (commands.length === 0 || !commands.every((tag) => READING_COMMANDS.has(tag))) this.#mayHaveWritten = true
+    if (commands.includes('ROLLBACK')) this.rollbacks += 1
     if (text !== undefined && commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) this.#passedSavepoint(text)
   }
 

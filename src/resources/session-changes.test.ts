@@ -24,6 +24,13 @@ test.each([
   'SET @seats = 1',
   'select id into @id from t',
   'use other',
+  'SET@seats=1',
+  'SET/**/NAMES latin1',
+  'USE`other`',
+  'select 1 into @`my seats`',
+  'select @my.seats := 1',
+  'DO $$ BEGIN SET search_path = other; END $$',
+  "update pg_settings set setting = 'other' where name = 'search_path'",
 ])('%j changes the session', (text) => {
   expect(changesSession(text)).toBe(true)
 })
@@ -32,6 +39,7 @@ test.each([
   'update t set x = 1 where y = 2',
   'insert into t values (1) on conflict (id) do update set x = 2',
   "SET LOCAL app.tenant = '7'",
+  "SET  /* who */ LOCAL app.tenant = '7'",
   'set transaction isolation level serializable',
   'SET CONSTRAINTS ALL DEFERRED',
   "select set_config('app.tenant', $1, true)",
@@ -125,11 +133,22 @@ describe.each(noMariadb ? ['pg', 'postgres.js'] : ['pg', 'postgres.js', 'mysql2'
   })
 })
 
-test.skipIf(noMariadb)('in MySQL, SET LOCAL is SET SESSION: the next user has nothing of it', async () => {
+test
+  .skipIf(noMariadb)
+  .each([
+    'SET LOCAL sort_buffer_size = 65536',
+    '/*!40014 SET sort_buffer_size = 65536 */',
+    '/*M!100100 SET sort_buffer_size = 65536 */',
+    '/*!SET*/ sort_buffer_size = 65536',
+    '/*M!999999\\- enable the sandbox mode */ /*!40101 SET sort_buffer_size = 65536 */',
+    'SET GLOBAL net_retry_count = 10, SESSION sort_buffer_size = 65536',
+    'SET STATEMENT max_statement_time = 60 FOR SET sort_buffer_size = 65536',
+    "EXECUTE IMMEDIATE 'SET sort_buffer_size = 65536'",
+  ])('in MariaDB, the next user has nothing of %s', async (text) => {
   const world = WORLDS.mysql2!()
   onTestFinished(async () => void (await world.close()))
   const branch = await world.begin()
-  await world.send(branch.session, 'SET LOCAL sort_buffer_size = 65536')
+  await world.send(branch.session, text)
   await branch.abort()
   expect(await world.look('SELECT @@sort_buffer_size')).not.toBe(65536)
 })

@@ -12,6 +12,8 @@ const WAITING_MAX = 1_000
 /** Driver methods that return nothing. */
 const SYNCHRONOUS = new Set(['release', 'destroy', 'close'])
 
+const ROLLBACK = /^(?:\w+\.)?(?:rollback|abort)\b/i
+
 /** A statement of the application. */
 export interface Statement<T> {
   /** Its SQL, where that is known. */
@@ -19,7 +21,13 @@ export interface Statement<T> {
   readonly send: () => T | PromiseLike<T>
   /** The command tags of its result; see `BranchWork.succeeded`. */
   readonly commandsOf: (result: T) => readonly string[]
+  readonly nesting?: Nesting
+  /** Whether what it does to the session is meant to stay for the session's next users. */
+  readonly isSetUp?: boolean
 }
+
+/** What a statement does to its sender's nested transaction. The sender owns the branch in between. */
+export type Nesting = 'begins' | 'ends'
 
 /**
  * Who sends a statement. A borrowed connection is a sender of its own. All statements of the branch's own session have
@@ -29,7 +37,6 @@ type Sender = object | undefined
 
 interface Waiting {
   readonly sender: Sender
-  readonly nests: boolean
   readonly go: () => void
   readonly refuse: (error: Error) => void
 }
@@ -45,7 +52,8 @@ interface QueueParts {
 /**
  * Everything that the application sends in a branch passes through here, whatever the driver.
  *
- * 1. One statement is sent at a time, in the order of the calls. Streams and callbacks can't wait, so they are only counted and judged.
+ * 1. One statement is sent at a time, in the order of the calls. A stream's turn ends when its driver has it: the driver keeps
+ *    later statements behind it.
  * 2. While a sender has an open nested transaction (a savepoint), it owns the branch, and other senders wait. Otherwise a rollback of
  *    that transaction would silently undo their statements, too.
  * 3. After `end` no statement is accepted.
@@ -63,6 +71,8 @@ export class StatementQueue {
   #pending = 0
   #statements = 0
   #savepoints = 0
+  /** How many nested transactions have begun. */
+  #nestings = 0
   #ended = false
   #lost: Error | undefined
   #whenIdle: (() => void)[] = []
@@ -92,14 +102,16 @@ export class StatementQueue {
   /**
    * Sends a statement when its turn comes, so that its driver only has to send it.
    *
-   * @param nests whether the statement begins a nested transaction: its sender then owns the branch until `leave`
    * @throws what `send` throws, with a stack that leads to the call; BranchEndedError, BranchStatementRefusedError or
    * NestedTransactionOpenError with nothing sent
    */
-  async run<T>({ text, send, commandsOf }: Statement<T>, sender?: Sender, nests = false): Promise<T> {
-    const refusal = this.admit(text)
-    if (refusal !== undefined) throw refusal
-    this.started()
+  async run<T>({ text, send, commandsOf, nesting, isSetUp }: Statement<T>, sender?: Sender): Promise<T> {
+    if (this.#ended) throw new BranchEndedError(this.gid)
+    const forbidden = this.work.forbids(text, isSetUp)
+    if (forbidden !== undefined) throw this.refuse(forbidden)
+    this.#started()
+    const nests = nesting === 'begins'
+    let leaves = nesting === 'ends'
     if (this.#isSending || !this.#mayPass(sender)) await this.#wait(sender, nests)
     else this.#take(sender, nests)
     try {
@@ -110,24 +122,14 @@ export class StatementQueue {
     } catch (error) {
       this.work.poison(error)
       leadToCall(error)
+      leaves ||= nests
       throw error
     } finally {
+      if (leaves && this.#owner === sender) this.#owner = undefined
       this.#finished()
       this.#isSending = false
       this.#callNext()
     }
-  }
-
-  /** The nested transaction of `sender` has ended. */
-  leave(sender: Sender): void {
-    if (this.#owner !== sender) return
-    this.#owner = undefined
-    if (!this.#isSending) this.#callNext()
-  }
-
-  /** Whether another sender's nested transaction is open, or about to begin. */
-  isNestedBeside(sender: Sender): boolean {
-    return !this.#mayPass(sender) || this.#waiting.some((each) => each.nests && each.sender !== sender)
   }
 
   /** An unused savepoint name in this branch. */
@@ -136,39 +138,22 @@ export class StatementQueue {
     return `concordat_${this.#savepoints}`
   }
 
+  /** Counts a stream as running after its turn, until the returned function is called. */
+  streaming(): () => void {
+    this.#started()
+    return () => this.#finished()
+  }
+
   /**
-   * For statements that can't wait: call this before sending one, and do not send it if an error is returned. Then call
-   * `started`, and in the end `succeeded` or `failed`.
-   *
-   * @param text the SQL, if it is known
+   * Refuses `what` and poisons the branch, because the application tried to end it by hand. A rollback after an error usually stands in
+   * a catch block, where a new error would hide that one. So it fails with the same.
    */
-  admit(text: string | undefined): Error | undefined {
-    if (this.#ended) return new BranchEndedError(this.gid)
-    const what = this.work.forbids(text)
-    return what === undefined ? undefined : this.refuse(what)
-  }
-
-  started(): void {
-    this.#statements += 1
-    this.#pending += 1
-  }
-
-  succeeded(commands: readonly string[] = [], text?: string): void {
-    this.work.succeeded(commands, text)
-    this.#finished()
-  }
-
-  failed(thrown: unknown): void {
-    this.work.poison(thrown)
-    this.#finished()
-  }
-
-  /** Refuses `what` and poisons the branch, because the application tried to end it by hand. */
   refuse(what: string): Error {
-    if (this.#ended) return new BranchEndedError(this.gid)
+    const first = ROLLBACK.test(what) ? this.work.poisonedBy : undefined
+    if (this.#ended) return first ?? new BranchEndedError(this.gid)
     const error = new BranchStatementRefusedError(what)
     this.work.poison(error)
-    return error
+    return first ?? error
   }
 
   /**
@@ -209,7 +194,9 @@ export class StatementQueue {
 
   #take(sender: Sender, nests: boolean): void {
     this.#isSending = true
-    if (nests) this.#owner = sender
+    if (!nests) return
+    this.#owner = sender
+    this.#nestings += 1
   }
 
   #callNext(): void {
@@ -234,13 +221,19 @@ export class StatementQueue {
         reject(error)
       }
       const look = (mayRefuse: boolean, waitedMs: number): void => {
-        // A long statement, or many of them, are no reason to refuse the next one.
+        const nestings = this.#nestings
+        // A long statement, many statements or many short nested transactions are no reason to refuse the next one.
         if (mayRefuse && !this.#mayPass(sender)) refuse(new NestedTransactionOpenError(this.resource, waitedMs))
-        else timer = this.#clock.after(NESTED_WAIT_MS, () => look(true, NESTED_WAIT_MS))
+        else timer = this.#clock.after(NESTED_WAIT_MS, () => look(this.#nestings === nestings, NESTED_WAIT_MS))
       }
-      const waiting: Waiting = { sender, nests, go, refuse }
+      const waiting: Waiting = { sender, go, refuse }
       look(this.#waiting.push(waiting) > WAITING_MAX, 0)
     })
+  }
+
+  #started(): void {
+    this.#statements += 1
+    this.#pending += 1
   }
 
   #finished(): void {

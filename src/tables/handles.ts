@@ -43,6 +43,9 @@ interface Handle {
   readonly $connect?: unknown
   $queryRawUnsafe?(text: string, ...values: unknown[]): Promise<object[]>
   $executeRawUnsafe?(text: string, ...values: unknown[]): Promise<number>
+  // Sequelize
+  readonly afterCommit?: unknown
+  readonly finished?: string
   // The drivers
   readonly unsafe?: unknown
   readonly savepoint?: unknown
@@ -94,6 +97,10 @@ export async function connectionOf(
   if (handle.isTransaction === true && handle.isCompleted !== undefined) {
     if (handle.isCompleted()) throw refusedHandle(ENDED)
     return inner(await handle.client?.acquireConnection())
+  }
+  if (handle.afterCommit !== undefined) {
+    if (handle.finished !== undefined) throw refusedHandle(ENDED)
+    return inner(handle.connection)
   }
   if (handle.session?.client !== undefined && handle.rollback !== undefined) return inner(handle.session.client)
   return ofDriver(handle, kind, over)

@@ -264,7 +264,7 @@ describe('what a library makes of a pool within a transaction', () => {
     expect(await world.notes('refused')).toEqual([])
   })
 
-  test('cursors, query objects and streams work on a lent connection, and do not wait for other statements', async () => {
+  test('a Query object waits for the nested transaction of another connection, whose rollback leaves its work alone', async () => {
     const { database: flights } = world.pg()
     const sendItself = (client: pg.PoolClient) =>
       new Promise((resolve, reject) => {
@@ -273,10 +273,8 @@ describe('what a library makes of a pool within a transaction', () => {
       })
     await world.concordat.transaction(async () => {
       const [client, other] = [await flights.pool.connect(), await flights.pool.connect()]
-      await sendItself(client)
       await client.query('BEGIN')
-      await expect(sendItself(other)).rejects.toMatchObject({ code: 'BRANCH_STATEMENT_REFUSED' })
-      await client.query('COMMIT')
+      await Promise.all([sendItself(other), client.query('ROLLBACK')])
     })
     expect(await world.notes('itself')).toEqual(['itself'])
   })
@@ -371,11 +369,10 @@ describe.skipIf(noMariadb)('MariaDB', () => {
     expect(await world.notes('methods')).toEqual(['methods callback', 'methods kept'])
   })
 
-  test('a stream needs a connection, and reads in the branch', async () => {
+  test("a connection's stream reads in the branch", async () => {
     const { database: cars } = world.callbacks()
     await world.concordat.transaction(async () => {
       await cars.pool.promise().query("INSERT INTO notes VALUES ('stream')")
-      expect(() => cars.query('SELECT 1')).toThrow('refused')
       const given = await new Promise<PoolConnection>((resolve, reject) => {
         cars.pool.getConnection((error, connection) => (error ? reject(error) : resolve(connection)))
       })

@@ -7,6 +7,7 @@ import * as kysely from '../../examples/orm/kysely.ts'
 import * as mikroOrm from '../../examples/orm/mikro-orm.ts'
 import { PrismaClient } from '../../examples/orm/prisma/generated/client.ts'
 import * as prisma from '../../examples/orm/prisma/prisma.ts'
+import * as sequelize from '../../examples/orm/sequelize.ts'
 import * as typeorm from '../../examples/orm/typeorm.ts'
 import { isLongRun } from '../../src/base/testing/extent.ts'
 import { outbox } from '../../src/messages/index.ts'
@@ -44,6 +45,12 @@ const CASES: readonly Case[] = [
   { name: 'TypeORM over mysql2', mariadb: true, open: () => typeorm.overMysql(world.callbacks().pool) },
   { name: 'MikroORM over pg', mariadb: false, open: () => mikroOrm.overPostgres(world.pg().pool) },
   { name: 'MikroORM over mysql2', mariadb: true, open: () => mikroOrm.overMysql(world.callbacks().pool) },
+  { name: 'Sequelize over pg', mariadb: false, open: () => sequelize.overPostgres(world.firstUrl) },
+  {
+    name: 'Sequelize over mysql2',
+    mariadb: true,
+    open: () => sequelize.overMysql(world.eastUrl!.replace(/^\w+/, 'mysql')),
+  },
   {
     name: 'Prisma over pg',
     mariadb: false,
@@ -75,8 +82,8 @@ function databaseOf(orm: Bookings): Promise<Resource<unknown>> {
 
 /** The codes of an error and of all its causes: ORMs wrap what a driver throws. */
 function codes(thrown: unknown): readonly unknown[] {
-  const { code, cause, driverError } = (thrown ?? {}) as { code?: unknown; cause?: unknown; driverError?: unknown }
-  return thrown === undefined || thrown === null ? [] : [code, ...codes(cause ?? driverError)]
+  const { code, cause, driverError, original } = (thrown ?? {}) as Record<string, unknown>
+  return thrown === undefined || thrown === null ? [] : [code, ...codes(cause ?? driverError ?? original)]
 }
 
 for (const { name, mariadb, takenCode = mariadb ? 'ER_DUP_ENTRY' : '23505', open } of CASES) {

@@ -186,6 +186,55 @@ describe.each([
     await locking.abort()
   })
 
+  test('P1: a large object is written in the branch, beside other statements', async () => {
+    const { sql } = open(driver)
+    const count = async () => (await sql`SELECT FROM pg_largeobject_metadata`).length
+    const before = await count()
+    const notes = await notesOf(async () => {
+      const object = await sql.largeObject()
+      await object.write(Buffer.from('ticket'))
+      await sql`INSERT INTO notes VALUES ('large')`
+      await object.close()
+    })
+    expect([notes, await count()]).toEqual([['large'], before + 1])
+  })
+
+  test('P1: begin and reserve of a reserved session stay in the branch', async () => {
+    const { sql } = open(driver, { max: 2 })
+    const notes = await notesOf(async () => {
+      const reserved = (await sql.reserve()) as unknown as typeof sql
+      await reserved.begin((sql) => sql`INSERT INTO notes VALUES ('begun')`)
+      await (await reserved.reserve())`INSERT INTO notes VALUES ('reserved')`
+    })
+    expect(notes).toEqual(['begun', 'reserved'])
+  })
+
+  test('as with the driver alone, an error that is caught inside begin or savepoint rolls that back and is thrown again', async () => {
+    const { sql } = open(driver)
+    const notes = await notesOf(async () => {
+      const ignoring = (sql: postgresJs4.TransactionSql) => sql`SELECT 1 / 0`.catch(() => {})
+      await expect(sql.begin(ignoring)).rejects.toMatchObject({ code: '22012' })
+      await sql.begin(async (sql) => {
+        expect('savepoint' in sql).toBe(true)
+        await expect(sql.savepoint(ignoring)).rejects.toMatchObject({ code: '22012' })
+        await (sql.savepoint as unknown as typeof sql)`INSERT INTO notes VALUES (${'tagged'})`
+      })
+    })
+    expect(notes).toEqual(['tagged'])
+  })
+
+  test('a query that is cancelled while it waits for its turn holds up no other', async () => {
+    const { sql } = open(driver)
+    const notes = await notesOf(async () => {
+      const running = sql`INSERT INTO notes VALUES ('running')`.execute()
+      const waiting = sql`INSERT INTO notes VALUES ('cancelled')`.execute()
+      void waiting.cancel()
+      await Promise.all([running, expect(waiting).rejects.toMatchObject({ code: '57014' })])
+      await sql`INSERT INTO notes VALUES ('after')`
+    })
+    expect(notes).toEqual(['after', 'running'])
+  })
+
   test("the pool's own types are at hand", async () => {
     const { sql } = open(driver, { types: { half: { to: 701, from: [], serialize: (n: number) => `${n / 2}` } } })
     const { half } = sql.typed as unknown as { half: (n: number) => number }

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { usualSite } from '../../src/resources/stacks.ts'
 import { AmbientWorld, noMariadb } from './ambient.support.ts'
 
 let world: AmbientWorld
@@ -59,6 +60,15 @@ async function bookSeat(session: { query(text: string): Promise<unknown> }): Pro
 function bookSeatBack(send: (done: (error: unknown) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => send((error) => (error ? reject(error) : resolve())))
 }
+
+test('the stack of an error of postgres.js has the line of its query, outside of a transaction and after many queries', async () => {
+  const { sql } = world.js().database
+  const stackOf = (error: unknown) => (error as Error).stack
+  const bookSeat = () => sql`select nonsense`
+  expect(await bookSeat().catch(stackOf)).toMatch(/bookSeat/)
+  while (usualSite() !== undefined);
+  expect(await world.concordat.transaction(async () => bookSeat()).catch(stackOf)).toMatch(/bookSeat/)
+})
 
 test.each(Object.entries({ ...WAYS, ...(noMariadb ? {} : MYSQL_WAYS) }))(
   'the stack of an SQL error leads to the application’s call (%s)',

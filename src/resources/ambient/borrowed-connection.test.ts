@@ -2,7 +2,8 @@ import { expect, test } from 'vitest'
 import { VirtualClock } from '../../base/testing/virtual-clock.ts'
 import type { Resource } from '../resource.ts'
 import { NESTED_WAIT_MS, StatementQueue } from '../statement-queue.ts'
-import { BorrowedConnection, LENDABLE } from './borrowed-connection.ts'
+import { BorrowedConnection } from './borrowed-connection.ts'
+import { LENDABLE } from './gate.ts'
 import type { AmbientTransaction } from './transaction.ts'
 
 /** A branch whose session notes what it is sent. */
@@ -34,7 +35,7 @@ class Bench {
     const resource = { name: 'flights' } as Resource<unknown>
     const send = (client: Bench, sql: string) => client.send(sql)
     const session = { [LENDABLE]: { client: this, queue: this.queue } }
-    return new BorrowedConnection(tx, { resource, send, commandsOf: () => [], nothing: 'nothing' }, session)
+    return new BorrowedConnection(tx, { resource, send, commandsOf: () => [], answer: (command) => command }, session)
   }
 
   async send(sql: string): Promise<string> {
@@ -45,7 +46,7 @@ class Bench {
   }
 
   run(lease: BorrowedConnection<Bench>, sql: string): Promise<unknown> {
-    return lease.run(sql, () => this.send(sql))
+    return lease.run({ text: sql, send: () => this.send(sql) })
   }
 }
 
@@ -123,6 +124,17 @@ test('a caller that waits too long is refused, with nothing sent, and holds up n
   expect(bench.underWay).toBe(0)
 })
 
+test('many short nested transactions in a row refuse none of those that wait', async () => {
+  const bench = new Bench()
+  const nested = async (lease: BorrowedConnection<Bench>): Promise<void> => {
+    await bench.run(lease, 'BEGIN')
+    bench.clock.advance(NESTED_WAIT_MS / 4)
+    await bench.run(lease, 'COMMIT')
+  }
+  await Promise.all(Array.from({ length: 12 }, () => nested(bench.lease())))
+  expect(bench.sent).toHaveLength(24)
+})
+
 test('a savepoint that can not be made leaves the branch to the others; one that a deadlock took is no error of its own', async () => {
   const bench = new Bench()
   const lease = bench.lease()
@@ -132,9 +144,9 @@ test('a savepoint that can not be made leaves the branch to the others; one that
   bench.failing = undefined
   await bench.run(lease, 'BEGIN')
   bench.failing = 'ROLLBACK'
-  const deadlock = lease.run('update', () => Promise.reject(new Error('deadlock')))
+  const deadlock = lease.run({ text: 'update', send: () => Promise.reject(new Error('deadlock')) })
   await expect(deadlock).rejects.toThrow('deadlock')
-  expect(await bench.run(lease, 'ROLLBACK')).toBe('nothing')
+  expect(await bench.run(lease, 'ROLLBACK')).toBe('ROLLBACK')
   await bench.run(lease, 'BEGIN')
   await expect(bench.run(lease, 'ROLLBACK')).rejects.toThrow('failed')
   expect(bench.underWay).toBe(0)

@@ -1,9 +1,11 @@
-import { BranchStatementRefusedError, ConnectionReleasedError } from '../errors.ts'
+import { BranchEndedError, BranchStatementRefusedError, ConnectionReleasedError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
 import { LEADING } from '../statement-head.ts'
-import type { StatementQueue } from '../statement-queue.ts'
+import type { Nesting } from '../statement-queue.ts'
+import { type Call, type CommandsOf, type Gate, LENDABLE, type Lendable, type LocalSettings } from './gate.ts'
 import { LEVEL_OPTION, levelStatement } from './levels.ts'
 import { beginNested, type NestedTransaction } from './nested.ts'
+import { isConnectionSetUp } from './set-up.ts'
 import { type AmbientTransaction, inBranch } from './transaction.ts'
 
 /** A database whose branches' sessions can be borrowed, and how its driver sends. */
@@ -11,32 +13,20 @@ export interface Lender<Client> {
   readonly resource: Resource<unknown>
   /** Sends a text in the driver's client. */
   readonly send: (client: Client, sql: string) => Promise<unknown>
-  /** The command tags of a result. @param text its SQL, if that is known */
-  readonly commandsOf: (result: unknown, text: string | undefined) => readonly string[]
-  /** The driver's answer to a statement without rows. */
-  readonly nothing: unknown
+  readonly commandsOf: CommandsOf
+  /** Makes the driver's answer to a statement without rows. */
+  readonly answer: (command: string) => unknown
 }
-
-/** What is behind a branch's session. */
-export interface Lendable<Client = unknown> {
-  /** The driver's own client. */
-  readonly client: Client
-  readonly queue: StatementQueue
-}
-
-/** The key under which a branch's session has its `Lendable`. In a WeakMap each branch would survive the young generation. */
-export const LENDABLE = Symbol('lendable')
-
-/** Sends one statement in the driver's own client. */
-export type Send<Client> = (client: Client) => unknown
 
 /** An open nested transaction. */
 interface Savepoint {
   readonly name: string
   /** Tells the transaction that no work of it is under way. */
   readonly done: () => void
+  readonly settings: LocalSettings | undefined
   readonly errorsBefore: number
-  readonly nested: NestedTransaction
+  /** Defined as soon as the database has made the savepoint. */
+  nested?: NestedTransaction
 }
 
 type TransactionStatement = 'begin' | 'commit' | 'rollback'
@@ -57,157 +47,151 @@ const MAY_BE_VERB = /\b(?:begin|start|commit|end|rollback|abort)\b/i
  * ROLLBACK returns to it.
  *
  * 1. It owns the branch only while it has an open nested transaction.
- * 2. After `release` it sends nothing.
+ * 2. Each call takes one turn in the branch's queue, at once. So calls keep their order, whether they are awaited or not.
+ * 3. After `release` it sends nothing.
  */
-export class BorrowedConnection<Client> {
+export class BorrowedConnection<Client> implements Gate<Client> {
+  readonly tx: AmbientTransaction
+  readonly lendable: Lendable<Client>
+  /** Whether the borrower takes the connection for a new one: see `isConnectionSetUp`. */
+  maySetUp = false
   /** The client as the application sees it in the branch. */
-  readonly session: object
-  readonly #tx: AmbientTransaction
+  readonly #session: object
   readonly #lender: Lender<Client>
-  readonly #client: Client
-  readonly #queue: StatementQueue
   #savepoint: Savepoint | undefined
-  #released = false
+  /** Whether the last call ended a nested transaction or failed to begin one, so that a ROLLBACK has nothing to undo. */
+  #hasJustEnded = false
+  #isReleased = false
 
   /** @param session what `tx.enlist` returned for the lender's database */
   constructor(tx: AmbientTransaction, lender: Lender<Client>, session: unknown) {
-    const { client, queue } = (session as { readonly [LENDABLE]: Lendable<Client> })[LENDABLE]
-    this.session = session as object
-    this.#tx = tx
+    this.tx = tx
+    this.lendable = (session as { readonly [LENDABLE]: Lendable<Client> })[LENDABLE]
+    this.#session = session as object
     this.#lender = lender
-    this.#client = client
-    this.#queue = queue
   }
 
-  /**
-   * Runs a statement of the application, or its replacement.
-   *
-   * @param text the SQL, if it is known
-   * @throws TransactionEndedError, ConnectionReleasedError, NestedTransactionOpenError, BranchStatementRefusedError
-   */
-  async run(text: string | undefined, send: Send<Client>): Promise<unknown> {
+  get isReleased(): boolean {
+    return this.#isReleased
+  }
+
+  /** @throws TransactionEndedError, ConnectionReleasedError, NestedTransactionOpenError, BranchStatementRefusedError */
+  async run(call: Call<Client>): Promise<unknown> {
     this.#assertHeld()
-    const done = this.#tx.started(this.#lender.resource.name)
+    // Also after the transaction's end, where a refusal would hide the error that the caller handles.
+    if (verbOf(call.text) === 'rollback' && (this.#savepoint !== undefined || this.#hasJustEnded))
+      return this.rollback()
+    const done = this.tx.started(this.#lender.resource.name)
     try {
-      return await this.runCounted(text, send)
+      return await this.runCounted(call)
     } finally {
       done()
     }
   }
 
   /** The same for a call that the transaction counts already. */
-  runCounted(text: string | undefined, send: Send<Client>): Promise<unknown> {
+  runCounted(call: Call<Client>): Promise<unknown> {
+    const { text } = call
     const verb = verbOf(text)
-    if (verb === 'begin' && this.#savepoint === undefined) return this.begin()
-    if (verb === 'commit' && this.#savepoint !== undefined) return this.commit()
-    if (verb === 'rollback' && this.#savepoint !== undefined) return this.rollback()
+    if (verb !== undefined) return this[verb]()
     const asked = text !== undefined && MAY_SET_LEVEL.test(text) ? levelStatement(text) : undefined
-    if (asked !== undefined && asked.level === this.#level) {
-      return asked.begins ? this.begin() : Promise.resolve(this.#lender.nothing)
+    if (asked !== undefined && asked.level === this.tx.isolationOf?.(this.#lender.resource.name)) {
+      return asked.begins ? this.begin() : Promise.resolve(this.#lender.answer('SET'))
     }
-    if (verb === undefined && text !== undefined && BEGIN_WITH_OPTIONS.test(text)) {
+    this.#hasJustEnded = text !== undefined && BEGIN_WITH_OPTIONS.test(text)
+    if (this.#hasJustEnded) {
       throw new BranchStatementRefusedError(`BEGIN with an isolation level or another option (${LEVEL_OPTION})`)
     }
     if (asked !== undefined && this.#savepoint !== undefined) {
       throw new BranchStatementRefusedError(`SET TRANSACTION in a nested transaction (${LEVEL_OPTION})`)
     }
-    return this.#send(text, send)
-  }
-
-  /** The isolation level that `transaction()` was given. */
-  get #level(): string | undefined {
-    return this.#tx.isolationOf?.(this.#lender.resource.name)
-  }
-
-  /** See `StatementQueue.refuse`. */
-  refuse(what: string): Error {
-    return this.#queue.refuse(what)
-  }
-
-  /** An unused savepoint name in this branch. */
-  nextName(): string {
-    return this.#queue.nextSavepoint()
-  }
-
-  /** @throws unless a statement may be sent now. For streams and cursors, which can't wait. */
-  assertFree(): void {
-    this.#tx.started(this.#lender.resource.name)()
-    this.#assertHeld()
-    if (this.#queue.isNestedBeside(this)) {
-      throw new BranchStatementRefusedError(
-        'a stream or cursor beside the open nested transaction of another connection',
-      )
-    }
+    return this.#send(call)
   }
 
   async begin(): Promise<unknown> {
     this.#assertHeld()
+    const { queue, localSettings } = this.lendable
+    if (this.#savepoint !== undefined) throw queue.refuse('BEGIN in a nested transaction')
+    const resource = this.#lender.resource.name
     // Counts as running until its end, because a nested transaction without an end is half of its work.
-    const done = this.#tx.started(this.#lender.resource.name)
+    const done = this.tx.started(resource)
+    const name = queue.nextSavepoint()
+    const savepoint: Savepoint = { name, done, settings: localSettings?.(), errorsBefore: queue.work.errors }
+    this.#savepoint = savepoint
     try {
-      const name = this.#queue.nextSavepoint()
-      const answer = await this.#sendText(`SAVEPOINT ${name}`, true)
-      const nested = beginNested(this.#tx, this.#lender.resource.name, this.session)
-      this.#savepoint = { name, done, errorsBefore: this.#queue.work.errors, nested }
-      return answer
+      await this.#control('begins', [`SAVEPOINT ${name}`])
+      if (this.#savepoint === savepoint) savepoint.nested = beginNested(this.tx, resource, this.#session)
+      return this.#lender.answer('BEGIN')
     } catch (error) {
-      this.#leave(done)
+      if (this.#savepoint === savepoint) this.#close('rolledBack').done()
       throw error
     }
   }
 
-  commit(): Promise<unknown> {
-    return this.#end('committed', ({ name }) => this.#sendText(`RELEASE SAVEPOINT ${name}`))
+  async commit(): Promise<unknown> {
+    this.#assertHeld()
+    if (this.#savepoint === undefined) throw this.lendable.queue.refuse('COMMIT without BEGIN')
+    const { name, settings, done } = this.#close('committed')
+    await this.#control('ends', [`RELEASE SAVEPOINT ${name}`], settings).finally(done)
+    return this.#lender.answer('COMMIT')
   }
 
-  rollback(): Promise<unknown> {
-    return this.#end('rolledBack', async ({ name, errorsBefore }) => {
-      const hasFailed = this.#queue.work.errors > errorsBefore
-      try {
-        await this.#sendText(`ROLLBACK TO SAVEPOINT ${name}`)
-        return await this.#sendText(`RELEASE SAVEPOINT ${name}`)
-      } catch (error) {
-        // A deadlock in MySQL removes the savepoints, too. The branch can only abort, and the first error says why.
-        if (hasFailed) return this.#lender.nothing
-        throw error
-      }
-    })
+  async rollback(): Promise<unknown> {
+    this.#assertHeld()
+    if (this.#savepoint !== undefined) await this.#goBack(this.#close('rolledBack'))
+    else if (!this.#hasJustEnded) throw this.lendable.queue.refuse('ROLLBACK without BEGIN')
+    return this.#lender.answer('ROLLBACK')
   }
 
   /** Returns the branch. A nested transaction that is still open is rolled back, as closing a connection would do. */
   release(): void {
-    this.#released = true
     if (this.#savepoint !== undefined) this.rollback().catch(() => {})
+    this.#isReleased = true
   }
 
-  async #end(state: NestedTransaction['state'], work: (savepoint: Savepoint) => Promise<unknown>): Promise<unknown> {
-    const savepoint = this.#savepoint
-    if (savepoint === undefined) throw new BranchStatementRefusedError('COMMIT or ROLLBACK without BEGIN')
-    this.#savepoint = undefined
-    savepoint.nested.state = state
+  async #goBack({ name, errorsBefore, done }: Savepoint): Promise<void> {
     try {
-      return await work(savepoint)
+      await this.#control('ends', [`ROLLBACK TO SAVEPOINT ${name}`, `RELEASE SAVEPOINT ${name}`])
+    } catch (error) {
+      // A deadlock in MySQL removes the savepoints, too. The branch can only abort, and the first error says why.
+      const hadFailed = this.lendable.queue.work.errors > errorsBefore + 1
+      if (!hadFailed && !(error instanceof BranchEndedError)) throw error
     } finally {
-      this.#leave(savepoint.done)
+      done()
     }
   }
 
-  #leave(done: () => void): void {
-    this.#queue.leave(this)
-    done()
+  #close(state: NestedTransaction['state']): Savepoint {
+    const savepoint = this.#savepoint!
+    this.#savepoint = undefined
+    this.#hasJustEnded = true
+    if (savepoint.nested !== undefined) savepoint.nested.state = state
+    return savepoint
   }
 
-  #sendText(sql: string, nests = false): Promise<unknown> {
-    return this.#send(sql, (client) => this.#lender.send(client, sql), nests)
+  /** Sends savepoint statements in one turn. */
+  #control(nesting: Nesting, texts: readonly string[], settings?: LocalSettings): Promise<unknown> {
+    const { client, queue } = this.lendable
+    const send = async (): Promise<void> => {
+      for (const text of texts) await this.#lender.send(client, text)
+      await settings?.restore()
+    }
+    const commandsOf = (): readonly string[] => texts.map((text) => text.slice(0, text.indexOf(' ')))
+    return queue.run({ text: texts.join('; '), send, commandsOf, nesting }, this)
   }
 
-  #send(text: string | undefined, send: Send<Client>, nests = false): Promise<unknown> {
-    const commandsOf = (result: unknown): readonly string[] => this.#lender.commandsOf(result, text)
-    return this.#queue.run({ text, send: () => send(this.#client), commandsOf }, this, nests)
+  #send(call: Call<Client>): Promise<unknown> {
+    const { client, queue } = this.lendable
+    const { text, isStream } = call
+    const settings = this.#savepoint?.settings
+    const send = (): unknown => settings?.before(call)?.then(() => call.send(client)) ?? call.send(client)
+    const commandsOf = (result: unknown): readonly string[] => (isStream ? [] : this.#lender.commandsOf(result, text))
+    this.maySetUp &&= isConnectionSetUp(text)
+    return queue.run({ text, send, commandsOf, isSetUp: this.maySetUp }, this)
   }
 
   #assertHeld(): void {
-    if (this.#released) throw new ConnectionReleasedError(this.#lender.resource.name)
+    if (this.#isReleased) throw new ConnectionReleasedError(this.#lender.resource.name)
   }
 }
 
@@ -220,10 +204,9 @@ export function borrow<Client>(tx: AmbientTransaction, lender: Lender<Client>): 
 export function runBorrowed<Client>(
   tx: AmbientTransaction,
   lender: Lender<Client>,
-  text: string | undefined,
-  send: Send<Client>,
+  call: Call<Client>,
 ): Promise<unknown> {
-  return inBranch(tx, lender.resource, (session) => new BorrowedConnection(tx, lender, session).runCounted(text, send))
+  return inBranch(tx, lender.resource, (session) => new BorrowedConnection(tx, lender, session).runCounted(call))
 }
 
 function verbOf(text: string | undefined): TransactionStatement | undefined {

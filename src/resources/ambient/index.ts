@@ -1,6 +1,5 @@
 /** Plain calls of a resource that run in the transaction around them. */
 
-export { LENDABLE, type Lendable } from './borrowed-connection.ts'
 export {
   ambience,
   ambientTransaction,
@@ -10,6 +9,7 @@ export {
   supervised,
   within,
 } from './context.ts'
+export { LENDABLE, type Lendable } from './gate.ts'
 export { type NestedTransaction, openNested } from './nested.ts'
 export { atPlace } from './place.ts'
 export { PoolWatch, type RunStatement } from './pool-watch.ts'

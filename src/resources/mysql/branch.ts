@@ -6,7 +6,7 @@ import { BranchAbortedError } from '../errors.ts'
 import type { BranchIdentity, SettleResult } from '../prepared-branches.ts'
 import type { BranchSession, PrepareResult } from '../resource.ts'
 import type { SlotGate } from '../slot-gate.ts'
-import { LEADING } from '../statement-head.ts'
+import { BLANK, LEADING } from '../statement-head.ts'
 import { type DecisiveStep, decisive } from '../statement-points.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import type { MysqlPooledSession } from './driver.ts'
@@ -20,8 +20,11 @@ export const MYSQL_STATEMENTS: StatementRules = {
   refused: new RegExp(`${LEADING}(commit|rollback(?!\\s+(?:work\\s+)?to\\b)|begin|start\\s+transaction|xa)\\b`, 'i'),
   // SELECTs that lock what they read.
   binding: /\bfor\s+(?:update|share)\b|\bin\s+share\s+mode\b/i,
-  // LOCAL is another word for SESSION here.
-  changing: new RegExp(`${START}set\\s+local\\b`, 'i'),
+  // LOCAL is another word for SESSION here. The other forms may contain any statement or assignment.
+  changing: new RegExp(
+    String.raw`${START}(?:set${BLANK}(?:local\b|(?:global|persist)\b[^;]*,|statement\b[^;]*\bfor\s+(?:set|use)\b)|execute\s+immediate\b|handler\b)`,
+    'i',
+  ),
   isHealed,
 }
 

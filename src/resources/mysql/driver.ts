@@ -1,11 +1,11 @@
 import { systemClock, withinTime } from '../../base/index.ts'
 import type { PooledSession } from '../access.ts'
-import { DriverMissingError } from '../errors.ts'
+import { assertPool } from '../pool-kinds.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import { CALL_MS_MAX } from '../waiting.ts'
 import { errnoOf, isDenied, isReadOnly } from './errors.ts'
 import { ownValue } from './reading.ts'
-import { guardCallbacks, guardPromises } from './session.ts'
+import { guardConnection } from './session.ts'
 import { overridesFor, type SessionOverrides, SHOW_SETTINGS } from './session-overrides.ts'
 import type { CoreConnectionShape, CorePoolShape, PromiseConnectionShape, PromisePoolShape } from './shapes.ts'
 
@@ -30,15 +30,8 @@ export interface MysqlDriver<Client> {
 
 /** Adapts a mysql2 pool, with promises or with callbacks. @throws DriverMissingError when it is neither */
 export function mysqlDriver<Client>(pool: unknown): MysqlDriver<Client> {
-  if (isPromisePool(pool)) {
-    return driverOver(() => pool.getConnection())
-  }
-  if (typeof (pool as CorePoolShape | undefined)?.getConnection === 'function') {
-    return driverOver(() => takeCore(pool as CorePoolShape))
-  }
-  throw new DriverMissingError(
-    'this is not a mysql2 pool: it has no getConnection(). Make one with mysql2.createPool().',
-  )
+  assertPool('mysql', pool)
+  return driverOver(() => (isPromisePool(pool) ? pool.getConnection() : takeCore(pool as CorePoolShape)))
 }
 
 /** The pool's first session shows whether its sessions need overrides. */
@@ -108,8 +101,8 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
 
   guarded(queue: StatementQueue): Client {
     this.#queue = queue
-    const client = this.#given === this.#core ? guardCallbacks(this.#core, queue) : guardPromises(this.#given, queue)
-    return client as Client
+    const client = guardConnection(this.#core, queue)
+    return (this.#given === this.#core ? client : client.promise()) as Client
   }
 
   readonly run: Run = async (sql) => {

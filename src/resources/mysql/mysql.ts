@@ -7,6 +7,7 @@ import type { DatabaseInspector } from '../inspection.ts'
 import { LOOK_MS_MAX, type LockWaitSource } from '../lock-waits.ts'
 import type { BranchIdentity, PreparedBranches } from '../prepared-branches.ts'
 import type { BeginOptions, BranchSession, Resource, SetupProblem } from '../resource.ts'
+import { isSequelize, overSequelize, type SequelizeShape } from '../sequelize.ts'
 import { type SharedPool, sessionShares, sharedPool } from '../session-shares.ts'
 import { checkPreparedMax, SlotGate, type Slots } from '../slot-gate.ts'
 import { StatementQueue } from '../statement-queue.ts'
@@ -79,6 +80,15 @@ export type MysqlDatabase<Pool> = Resource<MysqlSession<Pool>> & {
     : unknown)
 
 /**
+ * The MariaDB or MySQL database of a Sequelize 6 instance with the dialect `mysql` as a participant. From now on, the instance works in
+ * the surrounding transaction.
+ *
+ * @example
+ * const hotels = mysql(sequelize, { name: 'hotels' })
+ * await concordat.transaction(() => Night.create({ guest: 'Ann' }))
+ */
+export function mysql(sequelize: SequelizeShape, options: MysqlOptions): Resource<unknown>
+/**
  * A MariaDB (10.5.2 or newer) or MySQL (8.0.29 or newer) database as a participant. InnoDB tables only.
  *
  * With the pool's option `multipleStatements: true` a branch saves a round trip. The pool stays the application's.
@@ -88,7 +98,14 @@ export type MysqlDatabase<Pool> = Resource<MysqlSession<Pool>> & {
  * const hotels = mysql(mysql2.createPool({ uri }), { name: 'hotels' })
  * await concordat.transaction(() => hotels.query('delete from nights')) // in the transaction; elsewhere ordinary
  */
-export function mysql<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): MysqlDatabase<Pool> {
+export function mysql<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): MysqlDatabase<Pool>
+export function mysql(pool: MysqlPool | SequelizeShape, options: MysqlOptions): Resource<unknown> {
+  return isSequelize(pool)
+    ? overSequelize('mysql', pool, (own) => overPool<MysqlPool>(own, options))
+    : overPool(pool, options)
+}
+
+function overPool<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): MysqlDatabase<Pool> {
   const driver = mysqlDriver<MysqlSession<Pool>>(pool)
   const resource = new MysqlResource<MysqlSession<Pool>>(
     options,

@@ -21,6 +21,8 @@ export interface CoreConnectionShape {
     values: readonly unknown[],
     callback: (error: Error | null, result: unknown) => void,
   ): unknown
+  /** Every method that sends something calls this one. */
+  addCommand(command: unknown): unknown
   release(): void
   destroy(): void
   on(event: 'error', listener: (error: Error) => void): unknown

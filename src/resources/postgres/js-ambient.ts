@@ -7,70 +7,81 @@ import { inTrackedScope } from '../ambient/transaction-tracker.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
 import { LEADING } from '../statement-head.ts'
+import { sqlStateOf } from './errors.ts'
 import { isInCursor, onlyReads } from './js-cursor.ts'
-import { commandsOf, isQuery, leadRejectionToCall, redirect, relay, textOf } from './js-query.ts'
-import { leaveOut } from './js-raw.ts'
+import { commandsOf, relay, textOf } from './js-query.ts'
 import type { JsHandler, JsQueryShape, JsReservedShape } from './js-shapes.ts'
-
-/** How a session sends a query: its handler, which for `file` knows the path. */
-type HandlerOf = (session: JsReservedShape) => JsHandler
-
-/** Sends the queries of a tag function. `undefined` leaves a query to the function that created it. */
-type Sender = (handlerOf: HandlerOf, query: JsQueryShape) => JsHandler | undefined
+import { type HandlerOf, type Sender, tagged } from './js-tag.ts'
 
 type Lease = BorrowedConnection<JsReservedShape>
 
-type Made = (...args: unknown[]) => unknown
+/** The application's function, and the members with which its wrapper works in the surrounding transaction. */
+interface Wrapped {
+  readonly sql: object
+  readonly resource: string
+  readonly own: Own
+}
 
 /**
- * A postgres.js `sql` function whose queries, `begin` and `reserve` work in the transaction around the call. Outside of one
- * it is the function itself.
+ * A postgres.js `sql` function whose queries, `begin`, `reserve` and `largeObject` work in the transaction around the call. Outside of
+ * one it is the function itself.
  *
  * @param resource the same function's
  */
 export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unknown>): Sql {
   const lender: Lender<JsReservedShape> = {
     resource,
-    send: async (client, text) => client.unsafe(text, [], { onexecute: () => true }),
+    send: sendText,
     commandsOf,
-    nothing: [],
+    answer: (command) =>
+      Object.defineProperties([], { command: { value: command }, count: { value: null }, columns: { value: [] } }),
   }
   const sendIn =
     (tx: AmbientTransaction, handlerOf: HandlerOf): JsHandler =>
     (query) => {
       if (isInCursor(tx, resource.name)) return sendBesideCursor(query, handlerOf(sql as JsReservedShape))
-      relay(query, (send) => runBorrowed(tx, lender, textOf(query), (client) => send(handlerOf(client))))
+      relay(query, handlerOf, (call) => runBorrowed(tx, lender, call))
     }
-  const plain = sql as unknown as Record<'begin' | 'reserve' | 'notify', Method>
+  const plain = sql as unknown as Record<'begin' | 'reserve' | 'notify' | 'largeObject', Method>
   const lend = async (tx: AmbientTransaction, what: string): Promise<Lease> => {
     if (isInCursor(tx, resource.name)) throw refusedInCursor(what)
     return borrow(tx, lender)
   }
-  const begin = async (tx: AmbientTransaction, args: readonly unknown[]): Promise<unknown> => {
-    const [options] = args
-    const level = typeof options === 'string' ? levelStatement(`BEGIN ${options}`)?.level : undefined
-    if (args.length > 1 && (level === undefined || level !== tx.isolationOf?.(resource.name))) {
-      throw new BranchStatementRefusedError(`sql.begin() with options (${LEVEL_OPTION})`)
-    }
-    return nested(sql, tx, resource.name, await lend(tx, 'sql.begin()'), args.at(-1) as Made)
-  }
-  const reserve = async (tx: AmbientTransaction): Promise<Sql> => {
+  const reserve = async (tx: AmbientTransaction): Promise<object> => {
     const lease = await lend(tx, 'sql.reserve()')
     const release = (): void => lease.release()
+    const begin = (...args: unknown[]): unknown => nested(wrapped, lease, args)
     const ends = { release, [Symbol.dispose]: release, [Symbol.asyncDispose]: release }
-    return tagged(sql, resource.name, senderOver(tx, resource.name, lease), { ...ends, notify })
+    return tagged(sql, resource.name, senderOver(wrapped, lease), { ...own, ...ends, begin, notify })
   }
+  /**
+   * The driver opens a large object in `sql.begin`, which it calls at once and keeps open until `close`. A savepoint would hold up all
+   * other statements for that long, so the branch itself is that transaction.
+   */
+  const largeObject = (tx: AmbientTransaction, args: readonly unknown[]): unknown => {
+    const { begin } = plain
+    plain.begin = (work: Method) => work(tagged(sql, resource.name, (handlerOf) => sendIn(tx, handlerOf), own))
+    try {
+      return plain.largeObject(...args)
+    } finally {
+      plain.begin = begin
+    }
+  }
+  const ambient =
+    (method: keyof typeof plain, inside: (tx: AmbientTransaction, args: readonly unknown[]) => unknown) =>
+    (...args: unknown[]): unknown => {
+      const tx = ambientTransaction()
+      return tx === undefined ? plain[method](...args) : inside(tx, args)
+    }
   const own: Own = {
-    begin: (...args: unknown[]) => {
-      const tx = ambientTransaction()
-      return tx === undefined ? plain.begin(...args) : uncancellable(begin(tx, args))
-    },
-    reserve: () => {
-      const tx = ambientTransaction()
-      return tx === undefined ? plain.reserve() : uncancellable(reserve(tx))
-    },
-    notify: (...args: unknown[]) => (ambientTransaction() === undefined ? plain.notify(...args) : notify()),
+    begin: ambient('begin', (tx, args) =>
+      uncancellable(lend(tx, 'sql.begin()').then((lease) => nested(wrapped, lease, args))),
+    ),
+    reserve: ambient('reserve', (tx) => uncancellable(reserve(tx))),
+    largeObject: ambient('largeObject', largeObject),
+    notify: ambient('notify', notify),
   }
+  const wrapped: Wrapped = { sql, resource: resource.name, own }
   return tagged(
     sql,
     resource.name,
@@ -89,6 +100,10 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
       return true
     },
   )
+}
+
+async function sendText(client: JsReservedShape, text: string): Promise<unknown> {
+  return client.unsafe(text, [], { onexecute: () => true })
 }
 
 /** The cursor has the branch's session. A read can use another one of the pool, but a write there would commit by itself. */
@@ -113,61 +128,14 @@ function uncancellable<T>(work: Promise<T>): Promise<T> {
   return Object.assign(work, { cancel: async () => {}, signal: () => work })
 }
 
-/**
- * The tag function `sql` with another sender.
- *
- * @param later asked in the moment of sending when `sender` left the query alone and it was not made in `outside()`
- */
-function tagged<Sql extends object>(
-  sql: Sql,
-  resource: string,
-  sender: Sender,
-  own: Own,
-  later?: (handlerOf: HandlerOf, query: JsQueryShape) => boolean,
-): Sql {
-  const adopt = (made: unknown, handlerOf: HandlerOf): unknown => {
-    if (!isQuery(made)) return made
-    const original = made.handler
-    const chosen = sender(handlerOf, made)
-    if (chosen === undefined && (later === undefined || ambience() === 'outside')) {
-      leaveOut(made)
-      return made
-    }
-    if (chosen !== undefined) leadRejectionToCall(made)
-    redirect(made, resource, chosen ?? ((query) => later!(handlerOf, query) || original(query)))
-    return made
-  }
-  const usual: HandlerOf = (session) =>
-    (session.unsafe('', [], { onexecute: () => true }) as unknown as JsQueryShape).handler
-  return new Proxy(sql, {
-    apply: (target, self, args) => adopt(Reflect.apply(target as unknown as Made, self, args), usual),
-    get(target, key) {
-      if (Object.hasOwn(own, key)) return Reflect.get(own, key)
-      const value = Reflect.get(target, key, target) as unknown
-      if (typeof value !== 'function') return value
-      if (key === 'unsafe' || key === 'batch') return (...args: unknown[]) => adopt((value as Made)(...args), usual)
-      if (key === 'file') {
-        const handlerOf: (args: unknown[]) => HandlerOf = (args) => (session) =>
-          ((session as unknown as Record<'file', Made>).file(...args) as JsQueryShape).handler
-        return (...args: unknown[]) => adopt((value as Made)(...args), handlerOf(args))
-      }
-      // Unbound: the driver's functions need no `this`, and `typed` has the application's types as properties.
-      return value
-    },
-  })
-}
-
-/** Sends everything through one lease. */
-function senderOver(tx: AmbientTransaction, resource: string, lease: Lease): Sender {
+/** Sends everything through one lease. @param failed gets the error of each query that fails */
+function senderOver({ resource }: Wrapped, lease: Lease, failed?: (error: unknown) => void): Sender {
   return (handlerOf, made) =>
-    noted(tx, resource, made, (query) =>
-      relay(query, async (send) => {
-        const done = tx.started(resource)
-        try {
-          return await lease.runCounted(textOf(query), (client) => send(handlerOf(client)))
-        } finally {
-          done()
-        }
+    noted(lease.tx, resource, made, (query) =>
+      relay(query, handlerOf, (call) => {
+        const result = lease.run(call)
+        if (failed !== undefined) result.catch(failed)
+        return result
       }),
     )
 }
@@ -186,47 +154,52 @@ function noted(tx: AmbientTransaction, resource: string, made: JsQueryShape, han
 }
 
 /** `sql.begin` inside a transaction: a savepoint. */
-async function nested(
-  sql: object,
-  tx: AmbientTransaction,
-  resource: string,
-  lease: Lease,
-  work: Made,
-): Promise<unknown> {
-  const scope: object = tagged(sql, resource, senderOver(tx, resource, lease), {
-    savepoint: (...args: unknown[]) => savepoint(lease, scope, args.at(-1) as Made),
-    begin: () => Promise.reject(new BranchStatementRefusedError('sql.begin() inside sql.begin()')),
-    notify,
-    // Poisons the branch, so that the work can't commit if this error is caught.
-    rollback: () => {
-      throw lease.refuse('sql.rollback() (throw an error instead)')
-    },
-  })
-  await lease.begin()
-  let result: unknown
-  try {
-    result = await inTrackedScope(scope, () => work(scope))
-  } catch (error) {
-    await lease.rollback()
-    throw error
+async function nested(wrapped: Wrapped, lease: Lease, args: readonly unknown[]): Promise<unknown> {
+  const [options] = args
+  const level = typeof options === 'string' ? levelStatement(`BEGIN ${options}`)?.level : undefined
+  if (
+    args.length > 1 &&
+    options !== '' &&
+    (level === undefined || level !== lease.tx.isolationOf?.(wrapped.resource))
+  ) {
+    throw new BranchStatementRefusedError(`sql.begin() with options (${LEVEL_OPTION})`)
   }
+  await lease.begin()
+  const result = await inScope(wrapped, lease, args.at(-1) as Method, () => lease.rollback())
   await lease.commit()
   return result
 }
 
-async function savepoint(lease: Lease, scope: object, work: Made): Promise<unknown> {
-  const run = (text: string): Promise<unknown> =>
-    lease.run(text, async (client) => client.unsafe(text, [], { onexecute: () => true }))
-  const name = lease.nextName()
+async function savepoint(wrapped: Wrapped, lease: Lease, args: readonly unknown[]): Promise<unknown> {
+  const run = (text: string): Promise<unknown> => lease.run({ text, send: (client) => sendText(client, text) })
+  const isTagged = Array.isArray((args[0] as { readonly raw?: unknown }).raw)
+  const work = isTagged ? (sql: Method) => sql(...args) : (args.at(-1) as Method)
+  const name = lease.lendable.queue.nextSavepoint()
   await run(`SAVEPOINT ${name}`)
-  try {
-    return await resultOf(work(scope))
-  } catch (error) {
-    await run(`ROLLBACK TO SAVEPOINT ${name}`)
-    throw error
-  }
+  return inScope(wrapped, lease, work, () => run(`ROLLBACK TO SAVEPOINT ${name}`))
 }
 
-function resultOf(given: unknown): Promise<unknown> {
-  return Promise.resolve(Array.isArray(given) ? Promise.all(given) : given)
+/** Runs the callback of `begin` or `savepoint`. As in the driver, a query that fails undoes the scope even if its error is caught. */
+async function inScope(wrapped: Wrapped, lease: Lease, work: Method, undo: () => Promise<unknown>): Promise<unknown> {
+  const errors: unknown[] = []
+  const sender = senderOver(wrapped, lease, (error) => errors.push(error))
+  const scope = tagged(wrapped.sql, wrapped.resource, sender, {
+    ...wrapped.own,
+    savepoint: (...args: unknown[]) => savepoint(wrapped, lease, args),
+    begin: () => Promise.reject(new BranchStatementRefusedError('sql.begin() inside sql.begin()')),
+    notify,
+    // Poisons the branch, so that the work can't commit if this error is caught.
+    rollback: () => {
+      throw lease.lendable.queue.refuse('sql.rollback() (throw an error instead)')
+    },
+  })
+  try {
+    const result = await inTrackedScope(scope, () => work(scope))
+    if (errors.length > 0) throw errors[0]
+    return result
+  } catch (error) {
+    // If this fails, the branch can only abort, and the caller needs the first error.
+    await undo().catch((refusal: unknown) => lease.lendable.queue.work.poison(refusal))
+    throw sqlStateOf(error) === '25P02' ? (errors[0] ?? error) : error
+  }
 }

@@ -1,4 +1,5 @@
 import { DriverMissingError } from '../errors.ts'
+import { unsupportedPool } from '../pool-kinds.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import type { DriverSession, PostgresDriver, PostgresResult, Run } from './driver.ts'
 import { isReadOnly, sqlStateOf } from './errors.ts'
@@ -12,6 +13,7 @@ import {
   type JsSqlShape,
   type JsTransform,
 } from './js-shapes.ts'
+import { PostgresLocalSettings } from './local-settings.ts'
 import { type JsListResult, namedRows } from './reading.ts'
 
 /** DISCARD ALL without DEALLOCATE, because the driver keeps using its prepared statements. */
@@ -63,7 +65,7 @@ class JsSession<Client> implements DriverSession<Client> {
 
   guarded(queue: StatementQueue): Client {
     this.#queue = queue
-    return guardSql(this.#sql, queue) as Client
+    return guardSql({ client: this.#sql, queue, localSettings: () => new PostgresLocalSettings(this.run) }) as Client
   }
 
   readonly run: Run = (sql) => this.#send(sql)
@@ -152,9 +154,8 @@ function isList(result: unknown): result is JsResult[] {
 
 /** @throws DriverMissingError when the function can't be used */
 export function assertReservable(sql: unknown): asserts sql is JsSqlShape {
-  const { reserve, options } = sql as Partial<JsSqlShape>
-  if (typeof reserve !== 'function' || options === undefined)
-    throw new DriverMissingError('this postgres.js has no sql.reserve(); concordat needs postgres 3.4 or newer')
+  const { options } = sql as Partial<JsSqlShape>
+  if (options === undefined) throw unsupportedPool('postgres', 'something else')
   if (options.fetch_types === false && isVersion3(sql as object))
     throw new DriverMissingError(
       'this postgres.js pool was made with fetch_types: false, and then sql.reserve() can wait for ever (porsager/postgres issue 1219); leave that option out',

@@ -1,16 +1,17 @@
 import { Stream } from 'node:stream'
 import { inContext, type Method } from '../ambient/facade.ts'
-import { leadToCall, neededSite, usualSite } from '../stacks.ts'
+import type { Call } from '../ambient/gate.ts'
+import { callSite, leadToCall, neededSite, usualSite } from '../stacks.ts'
 import { POSTGRES_STATEMENTS } from './branch.ts'
 import { cursorCallback } from './js-cursor.ts'
-import type { JsHandler, JsQueryShape } from './js-shapes.ts'
+import type { JsHandler, JsQueryShape, JsReservedShape } from './js-shapes.ts'
+import { inlined, withParameters } from './local-settings.ts'
 
 /** The two methods through which the driver answers a query. */
 type Answer = Pick<JsQueryShape, 'resolve' | 'reject'>
 
-/** Gives a query to the driver, and results in the driver's answer. */
-export type SendQuery = (handler: JsHandler) => Promise<unknown>
-
+/** Where each tagged template was first used. Its strings are the same object each time. */
+const origins = new WeakMap<object, Error>()
 const cursorEnds = new WeakMap<JsQueryShape, Promise<void>>()
 /** The latest call of a cursor's callback. Version 3 ends the query without waiting for the call with the last rows. */
 const lastCalls = new WeakMap<JsQueryShape, Promise<unknown>>()
@@ -47,17 +48,22 @@ async function* untilClosed(query: JsQueryShape, rows: AsyncIterable<unknown>): 
   }
 }
 
-/** Settles a query with the result of `work`, which hears the driver's answer before the application does. */
-export function relay(query: JsQueryShape, work: (send: SendQuery) => Promise<unknown>): void {
+/** Settles a query with the result of `run`, which gets the driver's answer before the application does. */
+export function relay(
+  query: JsQueryShape,
+  handlerOf: (session: JsReservedShape) => JsHandler,
+  run: (call: Call<JsReservedShape>) => Promise<unknown>,
+): void {
   let application: Answer = query
   markParts(query)
-  const answered = work(
-    (handler) =>
-      new Promise((resolve, reject) => {
-        application = intercept(query, { resolve, reject })
-        handler(query)
-      }),
-  )
+  const send = (session: JsReservedShape): Promise<unknown> =>
+    new Promise((resolve, reject) => {
+      // Nothing was sent, so the branch is unharmed. Version 3 has rejected the query, and would never answer again.
+      if (query.cancelled === true) return resolve(void query.reject(cancelled()))
+      application = intercept(query, { resolve, reject })
+      handlerOf(session)(query)
+    })
+  const answered = run({ text: textOf(query), withValues: () => withValues(query), send })
   const isCursor = query.cursorFn !== undefined
   const end = (
     isCursor ? answered.then((result) => lastCalls.get(query)?.then(() => result) ?? result) : answered
@@ -70,6 +76,10 @@ export function relay(query: JsQueryShape, work: (send: SendQuery) => Promise<un
     (error) => application.reject(error),
   )
   if (isCursor) cursorEnds.set(query, end)
+}
+
+function cancelled(): Error {
+  return Object.assign(new Error('57014: canceling statement due to user request'), { code: '57014' })
 }
 
 /** Makes the driver answer to `ours`. @returns the way to answer the application */
@@ -95,6 +105,19 @@ export function textOf({ strings, args, parts }: JsQueryShape): string | undefin
     text += ` ${strings[index]}`
   }
   return text
+}
+
+/** See `Call.withValues`. */
+function withValues({ strings, args, parts }: JsQueryShape): string {
+  if (parts !== undefined) return parts.map(withValues).join(';\n')
+  if (strings.length === 1) return withParameters(strings[0] ?? '', args)
+  const valueAt = (index: number): string => {
+    const value = args[index] as { readonly value?: unknown } | null | undefined
+    const fragments = fragmentsIn(value)
+    if (fragments.length > 0) return fragments.map(withValues).join(' ')
+    return value?.constructor?.name === 'Identifier' ? String(value.value) : inlined(value)
+  }
+  return strings.map((part, index) => (index === 0 ? part : valueAt(index - 1) + part)).join('')
 }
 
 /** A branch judges a text by its beginning, so a statement that it must refuse is repeated there. */
@@ -127,6 +150,22 @@ export function commandsOf(result: unknown): string[] {
   return results.map((one) => String((one as { command?: unknown } | undefined)?.command))
 }
 
+const ORIGIN = {
+  get(this: JsQueryShape): string | undefined {
+    return origins.get(this.strings)?.stack
+  },
+}
+
+/**
+ * Version 3 appends to each error where its query was written, but looks only as deep into the stack as a direct call needs. Call this
+ * when the application has made the query.
+ */
+export function keepOrigin(query: JsQueryShape): void {
+  if (query.tagged !== true || !('origin' in query)) return
+  if (!origins.has(query.strings)) origins.set(query.strings, callSite())
+  Object.defineProperty(query, 'origin', ORIGIN)
+}
+
 /** Makes the stack of the query's error lead to where the query was made. When its driver settles it, that place is unknown. */
 export function leadRejectionToCall(query: JsQueryShape): void {
   // An empty text is never sent. It only serves to get its handler.
@@ -134,7 +173,8 @@ export function leadRejectionToCall(query: JsQueryShape): void {
   const site = usualSite()
   const { reject } = query
   query.reject = (error) => {
-    if (neededSite(site) !== undefined) leadToCall(error, site)
+    const known = neededSite(site) ?? origins.get(query.strings)
+    if (known !== undefined) leadToCall(error, known)
     reject.call(query, error)
   }
 }

@@ -1,6 +1,5 @@
-import { LENDABLE, type Lendable } from '../ambient/borrowed-connection.ts'
-import type { StatementQueue } from '../statement-queue.ts'
-import { commandsOf, isQuery, leadRejectionToCall, redirect, relay, textOf } from './js-query.ts'
+import { LENDABLE, type Lendable, sessionGate } from '../ambient/gate.ts'
+import { commandsOf, isQuery, keepOrigin, leadRejectionToCall, redirect, relay } from './js-query.ts'
 import type { JsReservedShape } from './js-shapes.ts'
 
 const OWNED = new Set<PropertyKey>(['release', 'end', 'close', 'begin', 'reserve', 'notify', 'listen', 'subscribe'])
@@ -8,22 +7,23 @@ const QUERYING = new Set<PropertyKey>(['unsafe', 'file', 'batch'])
 
 /**
  * The application's view of a reserved postgres.js function: the same tag function, but its queries pass through
- * `queue`.
+ * the branch's queue.
  */
-export function guardSql(sql: JsReservedShape, queue: StatementQueue): JsReservedShape {
+export function guardSql(lendable: Lendable<JsReservedShape>): JsReservedShape {
+  const { client: sql, queue } = lendable
+  const { run } = sessionGate(lendable, commandsOf)
   const guarded = (made: unknown): unknown => {
     if (!isQuery(made)) return made
     const { handler } = made
+    keepOrigin(made)
     leadRejectionToCall(made)
-    redirect(made, queue.resource, (query) =>
-      relay(query, (send) => queue.run({ text: textOf(query), send: () => send(handler), commandsOf })),
-    )
+    redirect(made, queue.resource, (query) => relay(query, () => handler, run))
     return made
   }
   return new Proxy(sql, {
     apply: (target, self, args) => guarded(Reflect.apply(target, self, args)),
     get(target, key) {
-      if (key === LENDABLE) return { client: sql, queue } satisfies Lendable
+      if (key === LENDABLE) return lendable
       // The session belongs to the branch, also after the end of a `using` block.
       if (key === Symbol.dispose || key === Symbol.asyncDispose) return () => {}
       if (OWNED.has(key)) return () => queue.refuseCall('sql', String(key))

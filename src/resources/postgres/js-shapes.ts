@@ -61,6 +61,9 @@ export interface JsQueryShape {
   readonly cursorFn?: unknown
   /** Whether it became a part of another query. */
   fragment?: boolean
+  readonly tagged?: boolean
+  /** True if it was cancelled before it was sent. */
+  readonly cancelled?: unknown
   cursor(...args: unknown[]): unknown
   forEach(...args: unknown[]): unknown
   resolve(result: unknown): void

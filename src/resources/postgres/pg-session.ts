@@ -1,89 +1,111 @@
-import { LENDABLE, type Lendable } from '../ambient/borrowed-connection.ts'
-import { callSite, leadToCall } from '../stacks.ts'
-import type { StatementQueue } from '../statement-queue.ts'
+import { callbackOf, calling, keepContext, type Method, type Own, snapshot, view } from '../ambient/facade.ts'
+import { type Call, type Gate, LENDABLE, type Lendable, refuseCall, sessionGate } from '../ambient/gate.ts'
+import { withParameters } from './local-settings.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './pg-shapes.ts'
 
 type PgResults = PgResultShape | PgResultShape[]
-type Callback = (error: unknown, result?: PgResults) => void
+type PgGate = Gate<PgClientShape>
 
-const OWNED = new Set<PropertyKey>(['release', 'end', 'connect'])
+/** The methods through which a client passes the server's messages to a submittable. */
+const HANDLERS = 'RowDescription DataRow PortalSuspended CommandComplete ReadyForQuery Error CopyInResponse CopyData'
+  .split(' ')
+  .map((message) => `handle${message}`)
+
+/** The first argument of `query`, unless that is a string. */
+interface Config {
+  readonly text?: unknown
+  readonly values?: unknown
+  callback?: unknown
+  /** pg-query-stream has its statement here. */
+  readonly cursor?: Config
+}
 
 /**
  * The application's view of a pg client in a branch that has begun: the client itself, except that its queries pass
- * through `queue`, and that the session can't be given away.
+ * through the branch's queue, and that the session can't be given away.
  */
-export function guardPgClient(client: PgClientShape, queue: StatementQueue): PgClientShape {
-  const query = (...args: unknown[]): unknown => {
-    const [config] = args
-    if (isSubmittable(config)) return submit(client, queue, config, args)
-    const callback = args.find((arg) => typeof arg === 'function') as Callback | undefined
-    const rest = callback === undefined ? args : args.filter((arg) => arg !== callback)
-    const result = queue.run({ text: textOf(config), send: () => answered(client, rest), commandsOf })
-    if (callback === undefined) return result
-    const site = callSite()
-    result.then(
-      (value) => callback(null, value),
-      (error) => {
-        leadToCall(error, site)
-        callback(error)
-      },
-    )
-    return undefined
-  }
-  return new Proxy(client, {
-    get(target, key) {
-      if (key === 'query') return query
-      if (key === LENDABLE) return { client, queue } satisfies Lendable
-      if (OWNED.has(key)) return () => queue.refuseCall('client', String(key))
-      const value = Reflect.get(target, key, target) as unknown
-      return typeof value === 'function' ? value.bind(target) : value
+export function guardPgClient(lendable: Lendable<PgClientShape>): PgClientShape {
+  const gate = sessionGate(lendable, commandsOf)
+  const release = (): unknown => lendable.queue.refuseCall('client', 'release')
+  return view(
+    lendable.client,
+    clientMembers(() => gate, release),
+  )
+}
+
+/** What a client has of its own in a branch. */
+export function clientMembers(gate: () => PgGate, release: Method): Own {
+  return {
+    query: (config: unknown, ...rest: unknown[]): unknown => {
+      if (isSubmittable(config)) return submit(gate(), config, callbackOf(rest))
+      const callback = callbackOf(rest) ?? callbackOf([(config as Config | undefined)?.callback])
+      return calling(callback, () => gate().run(pgCall(config, rest[0])))
     },
-  })
+    release,
+    end: (...args: unknown[]) => refuseCall(gate(), 'client', 'end', args),
+    connect: (...args: unknown[]) => refuseCall(gate(), 'client', 'connect', args),
+    get [LENDABLE]() {
+      return gate().lendable
+    },
+  }
 }
 
-/**
- * The answer to a query. With a callback, as pg's own pool does it: the driver leaves a callback in the configuration
- * object that it is given, and would answer to that one when the application uses the object again.
- */
-export function answered(client: PgClientShape, args: readonly unknown[]): Promise<PgResults> {
+/** A call of `query`. @param second its values, or its callback */
+export function pgCall(first: unknown, second: unknown): Call<PgClientShape> {
+  const config = snapshot(first)
+  const values = typeof second === 'function' ? undefined : snapshot(second)
+  const text = textOf(config)
+  return {
+    text,
+    withValues: () => withParameters(text ?? '', values ?? (config as Config).values),
+    send: (client) => answered(client, config, values),
+  }
+}
+
+/** The answer to a query. With a callback, as pg's own pool does it. */
+export function answered(client: PgClientShape, config: unknown, values?: unknown): Promise<PgResults> {
   return new Promise((resolve, reject) => {
-    const answer: Callback = (error, result) => (error ? reject(error) : resolve(result!))
-    client.query(...args, answer)
+    const answer = (error: unknown, result: PgResults): void => (error ? reject(error) : resolve(result))
+    const given = (config as Config | undefined)?.callback
+    client.query(...(values === undefined ? [config, answer] : [config, values, answer]))
+    // Older versions leave the callback in the configuration, where it would count as the application's at the next use.
+    if (!isSubmittable(config) && (config as Config).callback !== given) (config as Config).callback = given
   })
 }
 
-/** Cursors, streams and ready-made Query objects: they send themselves, so we listen to what they hear. */
-function submit(
-  client: PgClientShape,
-  queue: StatementQueue,
-  config: PgSubmittableShape,
-  args: readonly unknown[],
-): unknown {
-  const refusal = queue.admit(textOf(config))
-  if (refusal !== undefined) {
-    process.nextTick(() => config.handleError(refusal, client.connection))
-    return config
-  }
-  queue.started()
-  queue.succeeded()
+/** Cursors, streams and Query objects. They work before they are sent, because the driver also keeps them waiting. */
+function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method | undefined): unknown {
+  const { client, queue } = gate.lendable
+  if (given !== undefined) config.callback ??= given
+  keepContext(config, HANDLERS)
   const handleError = config.handleError.bind(config)
-  config.handleError = (error, connection) => {
-    queue.work.poison(error)
-    handleError(error, connection)
+  let isSent = false
+  const send = (): void => {
+    config.handleError = (error, connection) => {
+      queue.work.poison(error)
+      handleError(error, connection)
+    }
+    client.query(config)
+    isSent = true
   }
-  return client.query(...args)
+  gate.run({ ...pgCall(config.cursor ?? config, undefined), send, isStream: true }).then(
+    // If it was not sent, it was a BEGIN or the like.
+    () => isSent || config.handleReadyForQuery?.(client.connection),
+    (error) => handleError(error, client.connection),
+  )
+  return config
 }
 
-export function commandsOf(result: PgResults): readonly string[] {
-  return (Array.isArray(result) ? result : [result]).map(({ command }) => command)
+export function commandsOf(result: unknown): readonly string[] {
+  return ([result].flat() as PgResultShape[]).map(({ command }) => command)
 }
 
-export function isSubmittable(config: unknown): config is PgSubmittableShape {
+function isSubmittable(config: unknown): config is PgSubmittableShape {
   return typeof (config as { submit?: unknown } | null)?.submit === 'function'
 }
 
-export function textOf(config: unknown): string | undefined {
+function textOf(config: unknown): string | undefined {
   if (typeof config === 'string') return config
-  const text = (config as { text?: unknown } | null)?.text
+  const text = (config as Config | null)?.text
   return typeof text === 'string' ? text : undefined
 }

@@ -27,4 +27,5 @@ export interface PgResultShape {
 export interface PgSubmittableShape {
   submit(connection: unknown): unknown
   handleError(error: unknown, connection: unknown): void
+  handleReadyForQuery?(connection: unknown): void
 }

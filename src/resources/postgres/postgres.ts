@@ -5,8 +5,10 @@ import { watchRawPool } from '../ambient/raw-pool.ts'
 import { LazyBeginOptions } from '../cancellation.ts'
 import type { DatabaseInspector } from '../inspection.ts'
 import { LOOK_MS_MAX, type LockWaitSource } from '../lock-waits.ts'
+import { assertPool } from '../pool-kinds.ts'
 import type { BranchIdentity, PreparedBranches } from '../prepared-branches.ts'
 import type { BeginOptions, BranchSession, Resource, SetupProblem } from '../resource.ts'
+import { isSequelize, overSequelize, type SequelizeShape } from '../sequelize.ts'
 import { type SharedPool, sessionShares, sharedPool } from '../session-shares.ts'
 import { checkPreparedMax, limitOf, SlotGate, type Slots } from '../slot-gate.ts'
 import { StatementQueue } from '../statement-queue.ts'
@@ -93,15 +95,31 @@ export type PostgresDatabase<Pool> = Resource<PostgresSession<Pool>> & {
       : unknown)
 
 /**
+ * The PostgreSQL database of a Sequelize 6 instance as a participant. From now on, the instance works in the surrounding transaction.
+ *
+ * @example
+ * const flights = postgres(sequelize, { name: 'flights' })
+ * await concordat.transaction(() => Seat.create({ guest: 'Ann' }))
+ */
+export function postgres(sequelize: SequelizeShape, options: PostgresOptions): Resource<unknown>
+/**
  * A PostgreSQL database (13 or newer) as a participant. Transactions with other participants need `max_prepared_transactions` above 0.
  *
  * @param pool a `pg` Pool or a postgres.js `sql` function; the application stays its owner and closes it
+ * @throws DriverMissingError when `pool` is of another kind
  * @example
  * const flights = postgres(new pg.Pool({ connectionString }), { name: 'flights' })
  * await flights.query('select 1')                                     // ordinary
  * await concordat.transaction(() => flights.query('delete from seats')) // in the transaction
  */
-export function postgres<Pool extends PostgresPool>(pool: Pool, options: PostgresOptions): PostgresDatabase<Pool> {
+export function postgres<Pool extends PostgresPool>(pool: Pool, options: PostgresOptions): PostgresDatabase<Pool>
+export function postgres(pool: PostgresPool | SequelizeShape, options: PostgresOptions): Resource<unknown> {
+  return isSequelize(pool)
+    ? overSequelize('postgres', pool, (own) => overPool<PostgresPool>(own, options))
+    : overPool(pool, options)
+}
+
+function overPool<Pool extends PostgresPool>(pool: Pool, options: PostgresOptions): PostgresDatabase<Pool> {
   const driver = postgresDriver<PostgresSession<Pool>>(pool)
   const access = { resource: options.name, driver, errors: POSTGRES_ERRORS, clock: systemClock }
   const watch = PoolWatch.ofPool(pool, {
@@ -129,6 +147,7 @@ export function postgres<Pool extends PostgresPool>(pool: Pool, options: Postgre
 
 /** The driver behind `pool`. @throws DriverMissingError when it is of neither kind */
 export function postgresDriver<Client>(pool: PostgresPool): PostgresDriver<Client> {
+  assertPool('postgres', pool)
   if (isPg(pool)) return pgDriver(pool as PgPoolShape)
   assertReservable(pool)
   return postgresJsDriver(pool)

@@ -1,0 +1,66 @@
+import type { StatementQueue } from '../statement-queue.ts'
+import { callbackOf, calling } from './facade.ts'
+
+/** What is behind a branch's session. */
+export interface Lendable<Client = unknown> {
+  /** The driver's own client. */
+  readonly client: Client
+  readonly queue: StatementQueue
+  /** Called at the start of a nested transaction. Left out: the database has no settings that end with a transaction. */
+  readonly localSettings?: () => LocalSettings
+}
+
+/** The key under which a branch's session has its `Lendable`. In a WeakMap each branch would survive the young generation. */
+export const LENDABLE = Symbol('lendable')
+
+/** The settings that a nested transaction makes until its end. The release of its savepoint does not end them. */
+export interface LocalSettings {
+  /** Records the present values of those that `call` changes. @returns undefined if there is nothing to wait for */
+  before(call: Pick<Call<never>, 'text' | 'withValues'>): Promise<void> | undefined
+  restore(): Promise<void>
+}
+
+/** One statement of the application. */
+export interface Call<Client> {
+  /** Its SQL, if that is known. */
+  readonly text: string | undefined
+  /** Makes the SQL with the values that may name a setting in their places. */
+  readonly withValues?: () => string
+  /** Sends it in the driver's own client. */
+  readonly send: (client: Client) => unknown
+  /** Whether `send` only hands it over: the driver sends later statements behind it, and its result goes to listeners. */
+  readonly isStream?: boolean
+}
+
+/** The command tags of a result. @param text its SQL, if that is known */
+export type CommandsOf = (result: unknown, text: string | undefined) => readonly string[]
+
+/** The way from a view of a connection into its branch. */
+export interface Gate<Client> {
+  readonly lendable: Lendable<Client>
+  /** Sends the call in its turn, or something in its place. @throws what the driver throws, or a refusal with nothing sent */
+  run(call: Call<Client>): Promise<unknown>
+}
+
+/** The gate of the session that `tx.enlist` returns. */
+export function sessionGate<Client>(lendable: Lendable<Client>, commandsOf: CommandsOf): Gate<Client> {
+  const { client, queue } = lendable
+  return {
+    lendable,
+    run: ({ text, send, isStream }) =>
+      queue.run({ text, send: () => send(client), commandsOf: (result) => (isStream ? [] : commandsOf(result, text)) }),
+  }
+}
+
+/** Refuses a call of the connection's `method` as the driver would report an error: to the callback, if there is one. */
+export function refuseCall(
+  gate: Pick<Gate<unknown>, 'lendable'>,
+  owner: string,
+  method: string,
+  args: readonly unknown[],
+): unknown {
+  const { queue } = gate.lendable
+  const callback = callbackOf(args)
+  if (callback === undefined) return queue.refuseCall(owner, method)
+  return calling(callback, () => Promise.reject(queue.refuse(`${owner}.${method}()`)))
+}

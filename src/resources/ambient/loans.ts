@@ -1,0 +1,81 @@
+import type { BranchWork } from '../branch-work.ts'
+import type { BorrowedConnection } from './borrowed-connection.ts'
+import { ambientTransaction } from './context.ts'
+import type { AmbientTransaction } from './transaction.ts'
+
+/** Makes the object that the application gets as a connection. */
+type MakeView<Client, View> = (loan: Loan<Client, View>) => View
+
+/**
+ * One connection object of a wrapped pool, for one borrower after another. ORMs recognize a connection by its identity: they set it
+ * up once, and keep their marks and listeners on it.
+ */
+export class Loan<Client, View = unknown> {
+  readonly view: View
+  #lease: BorrowedConnection<Client>
+  /** The last lease of each earlier borrower. */
+  readonly #earlier = new WeakMap<AmbientTransaction, BorrowedConnection<Client>>()
+  /** The branch in which it was set up, and its number of rollbacks before that. */
+  #first: { readonly work: BranchWork; readonly rollbacks: number } | undefined
+  #isDestroyed = false
+
+  constructor(lease: BorrowedConnection<Client>, makeView: MakeView<Client, View>) {
+    const { work } = lease.lendable.queue
+    this.#lease = lease
+    this.#first = { work, rollbacks: work.rollbacks }
+    this.view = makeView(this)
+  }
+
+  /** Code that outlives its transaction gets its own released lease, so it can't reach the present borrower's branch. */
+  get lease(): BorrowedConnection<Client> {
+    const tx = ambientTransaction()
+    if (tx === undefined || tx === this.#lease.tx || tx.transaction !== undefined) return this.#lease
+    return this.#earlier.get(tx) ?? this.#lease
+  }
+
+  get isFree(): boolean {
+    return this.#lease.isReleased
+  }
+
+  /** Whether it must not be lent again: a borrower has given it up, still has it, or its set-up may have been rolled back. */
+  isSpent(next: BorrowedConnection<Client>): boolean {
+    if (this.#isDestroyed || (!this.isFree && this.#lease.tx !== next.tx)) return true
+    return this.#first !== undefined && this.#first.work.rollbacks !== this.#first.rollbacks
+  }
+
+  renew(lease: BorrowedConnection<Client>): View {
+    if (lease.tx !== this.#lease.tx) {
+      this.#earlier.set(this.#lease.tx, this.#lease)
+      this.#first = undefined
+    }
+    this.#lease = lease
+    return this.view
+  }
+
+  /** @param destroy an ORM closes a connection after an error. The session stays, because the branch knows the error itself */
+  release(destroy = false): void {
+    const { lease } = this
+    this.#isDestroyed ||= destroy && lease === this.#lease
+    lease.release()
+  }
+}
+
+/**
+ * @returns a function that gives the connection object for a lease. Each session has as many of them as it had borrowers at a time.
+ */
+export function lending<Client extends object, View>(
+  makeView: MakeView<Client, View>,
+): (lease: BorrowedConnection<Client>) => View {
+  const loansOf = new WeakMap<Client, Loan<Client, View>[]>()
+  return (lease) => {
+    const { client } = lease.lendable
+    const loans = loansOf.get(client)?.filter((loan) => !loan.isSpent(lease)) ?? []
+    loansOf.set(client, loans)
+    const free = loans.find(({ isFree }) => isFree)
+    if (free !== undefined) return free.renew(lease)
+    lease.maySetUp = true
+    const loan = new Loan(lease, makeView)
+    loans.push(loan)
+    return loan.view
+  }
+}

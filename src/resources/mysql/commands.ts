@@ -1,0 +1,111 @@
+import type { EventEmitter } from 'node:events'
+import { deferred } from '../../base/index.ts'
+import { callbackOf, calling, keepContext, type Method, snapshot } from '../ambient/facade.ts'
+import type { Call, Gate } from '../ambient/gate.ts'
+import type { StatementQueue } from '../statement-queue.ts'
+import type { CoreConnectionShape } from './shapes.ts'
+import { textOf } from './statement-text.ts'
+
+export type MysqlGate = Gate<CoreConnectionShape>
+
+export type QueryMethod = 'query' | 'execute'
+
+/** The result of mysql2: rows, and their columns. */
+export type MysqlResult = readonly [result: unknown, fields: unknown]
+
+/** What the callback methods of mysql2 return. Without a callback it emits its rows. */
+interface Command extends EventEmitter {
+  onResult?: Method | undefined
+}
+
+/** Calls a method of the driver, which adds its commands to `connection`. */
+type Create = (connection: CoreConnectionShape, args: readonly unknown[]) => unknown
+
+/** A call of a promise method. */
+export function mysqlCall(method: QueryMethod, [sql, values]: readonly unknown[]): Call<CoreConnectionShape> {
+  const args = values === undefined || typeof values === 'function' ? [snapshot(sql)] : [sql, values].map(snapshot)
+  return { text: textOf(sql), send: (core) => answered(core, method, args) }
+}
+
+export function answered(connection: object, method: QueryMethod, args: readonly unknown[]): Promise<MysqlResult> {
+  return new Promise((resolve, reject) =>
+    (connection as Record<QueryMethod, Method>)[method](...args, (error: unknown, result: unknown, fields: unknown) =>
+      error ? reject(error) : resolve([result, fields]),
+    ),
+  )
+}
+
+/**
+ * A call of a callback method. As with the driver alone, it checks its arguments and returns its command at once. The command
+ * enters the driver's queue only when it has its turn in the branch.
+ *
+ * @param args with a callback, with a Query object that has one, or without
+ */
+export function sendInTurn(
+  gate: MysqlGate,
+  text: string | undefined,
+  args: readonly unknown[],
+  create: Create,
+): unknown {
+  const { client, queue } = gate.lendable
+  const answer = deferred<readonly unknown[]>()
+  const onResult: Method = (error, ...results) => (error ? answer.reject(error) : answer.resolve(results))
+  const query = args[0] as Command | undefined
+  const callback = query?.onResult ?? callbackOf(args)
+  if (query?.onResult !== undefined) query.onResult = onResult
+  const ownArgs = args.map((arg) => (arg === callback && arg !== undefined ? onResult : arg))
+  const { command, add } = held(client, queue, (connection) => create(connection, ownArgs))
+  keepContext(command, ['emit'])
+  let isSent = false
+  const send = (): unknown => {
+    isSent = true
+    if (callback === undefined) follow(command, queue)
+    add()
+    return callback && answer.promise
+  }
+  const run = async (): Promise<unknown> => {
+    try {
+      const result = await gate.run({ text, send, isStream: callback === undefined })
+      // A BEGIN or the like, in whose place the branch has sent something else.
+      if (!isSent && callback === undefined) command.emit('result', (result as MysqlResult)[0], 0)
+      return result
+    } catch (error) {
+      // Without a listener, `emit` throws the error.
+      if (callback === undefined) return command.emit('error', error)
+      throw error
+    } finally {
+      if (!isSent) command.emit('end')
+    }
+  }
+  void calling(callback?.bind(command), run, (results) => results as unknown[])
+  return command
+}
+
+/** Lets the driver make its commands, and keeps them from its queue until `add`. */
+function held(
+  client: CoreConnectionShape,
+  queue: StatementQueue,
+  create: (connection: CoreConnectionShape) => unknown,
+): { readonly command: Command; readonly add: () => void } {
+  const commands: unknown[] = []
+  const addCommand = (command: unknown): unknown => {
+    commands.push(command)
+    return command
+  }
+  const add = (): void => {
+    for (const command of commands) client.addCommand(command)
+  }
+  try {
+    return { command: create(Object.create(client, { addCommand: { value: addCommand } })) as Command, add }
+  } catch (error) {
+    // The driver throws at values that it can't bind.
+    queue.work.poison(error)
+    throw error
+  }
+}
+
+/** A failed statement does not end MySQL's transaction, so the branch must wait for the end of a stream, which follows its error. */
+function follow(command: Command, queue: StatementQueue): void {
+  command.prependOnceListener('error', (error) => queue.work.poison(error))
+  command.prependOnceListener('end', queue.streaming())
+}

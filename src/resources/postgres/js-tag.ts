@@ -1,0 +1,59 @@
+import { ambience } from '../ambient/context.ts'
+import type { Own } from '../ambient/facade.ts'
+import { isQuery, keepOrigin, leadRejectionToCall, redirect } from './js-query.ts'
+import { leaveOut } from './js-raw.ts'
+import type { JsHandler, JsQueryShape, JsReservedShape } from './js-shapes.ts'
+
+/** How a session sends a query: its handler, which for `file` knows the path. */
+export type HandlerOf = (session: JsReservedShape) => JsHandler
+
+/** Sends the queries of a tag function. `undefined` leaves a query to the function that created it. */
+export type Sender = (handlerOf: HandlerOf, query: JsQueryShape) => JsHandler | undefined
+
+type Made = (...args: unknown[]) => unknown
+
+/**
+ * The tag function `sql` with another sender.
+ *
+ * @param later asked in the moment of sending when `sender` left the query alone and it was not made in `outside()`
+ */
+export function tagged<Sql extends object>(
+  sql: Sql,
+  resource: string,
+  sender: Sender,
+  own: Own,
+  later?: (handlerOf: HandlerOf, query: JsQueryShape) => boolean,
+): Sql {
+  const adopt = (made: unknown, handlerOf: HandlerOf): unknown => {
+    if (!isQuery(made)) return made
+    const original = made.handler
+    keepOrigin(made)
+    const chosen = sender(handlerOf, made)
+    if (chosen === undefined && (later === undefined || ambience() === 'outside')) {
+      leaveOut(made)
+      return made
+    }
+    if (chosen !== undefined) leadRejectionToCall(made)
+    redirect(made, resource, chosen ?? ((query) => later!(handlerOf, query) || original(query)))
+    return made
+  }
+  const usual: HandlerOf = (session) =>
+    (session.unsafe('', [], { onexecute: () => true }) as unknown as JsQueryShape).handler
+  return new Proxy(sql, {
+    apply: (target, self, args) => adopt(Reflect.apply(target as unknown as Made, self, args), usual),
+    has: (target, key) => Object.hasOwn(own, key) || Reflect.has(target, key),
+    get(target, key) {
+      if (Object.hasOwn(own, key)) return Reflect.get(own, key)
+      const value = Reflect.get(target, key, target) as unknown
+      if (typeof value !== 'function') return value
+      if (key === 'unsafe' || key === 'batch') return (...args: unknown[]) => adopt((value as Made)(...args), usual)
+      if (key === 'file') {
+        const handlerOf: (args: unknown[]) => HandlerOf = (args) => (session) =>
+          ((session as unknown as Record<'file', Made>).file(...args) as JsQueryShape).handler
+        return (...args: unknown[]) => adopt((value as Made)(...args), handlerOf(args))
+      }
+      // Unbound: the driver's functions need no `this`, and `typed` has the application's types as properties.
+      return value
+    },
+  })
+}

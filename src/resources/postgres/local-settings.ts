@@ -1,0 +1,135 @@
+import type { Call, LocalSettings } from '../ambient/gate.ts'
+import { START } from '../branch-work.ts'
+import { BLANK } from '../statement-head.ts'
+import type { Run } from './driver.ts'
+
+const MAY_SET = /\bset_config\b|\blocal\b|(?:^|;)\s*set\b/i
+
+const PART = String.raw`(?:"[^"]+"|[\w$]+)`
+const SETTING = String.raw`(time\s+zone|session\s+authorization|xml\s+option|${PART}(?:\.${PART})*)`
+const SET_LOCAL = String.raw`\bset\b${BLANK}local\b${BLANK}${SETTING}`
+const SET_SESSION = String.raw`${START}set\s+(?!${BLANK}local\b)(?:session\s+(?!authorization))?${SETTING}`
+const CHANGE = new RegExp(String.raw`${SET_LOCAL}|${SET_SESSION}|\bset_config\s*\(`, 'gi')
+
+/** The settings behind the special forms of SET. A change of the session's user resets the role, too. */
+const SPECIAL: Readonly<Record<string, readonly string[]>> = {
+  'time zone': ['timezone'],
+  'session authorization': ['role', 'session_authorization'],
+  session_authorization: ['role', 'session_authorization'],
+  'xml option': ['xmloption'],
+  schema: ['search_path'],
+  names: ['client_encoding'],
+}
+
+const LITERAL = /^[\s(]*'([^']*)'[\s)]*(?:::\s*\w+[\s)]*)?$/
+const FALSE = /^[\s(']*(?:f|false|off|no|0)\b/i
+
+/** A change of a setting. Without a name, it is computed by the server. */
+interface Change {
+  readonly name: string | undefined
+  readonly isLocal: boolean
+}
+
+let hasWarned = false
+
+/**
+ * What `SET LOCAL` and `set_config(…, true)` change in a nested transaction. On a connection of its own these settings would end
+ * with its COMMIT, but they outlive the release of a savepoint. PostgreSQL lists neither custom settings nor the role, so the names
+ * come from the statements.
+ */
+export class PostgresLocalSettings implements LocalSettings {
+  readonly #run: Run
+  /** The earlier values, in the order of the first changes. */
+  readonly #before = new Map<string, unknown>()
+
+  constructor(run: Run) {
+    this.#run = run
+  }
+
+  before({ text, withValues }: Pick<Call<never>, 'text' | 'withValues'>): Promise<void> | undefined {
+    if (text === undefined || !MAY_SET.test(text)) return undefined
+    const names = new Set<string>()
+    for (const { name, isLocal } of changesIn(withValues?.() ?? text)) {
+      if (name === undefined && isLocal) warnOfComputedName()
+      for (const each of settingsNamed(name)) {
+        if (isLocal && !this.#before.has(each)) names.add(each)
+        else if (!isLocal && !names.delete(each)) this.#before.delete(each)
+      }
+    }
+    return names.size === 0 ? undefined : this.#record([...names])
+  }
+
+  /** In reverse order, so that each setting is restored by the role that changed it. */
+  async restore(): Promise<void> {
+    const statements = [...this.#before].reverse().map(([name, before]) => {
+      const value = before === null ? 'NULL' : escaped(String(before))
+      return `SELECT set_config(${escaped(name)}, ${value}, true) WHERE ${current(name)} IS DISTINCT FROM ${value}`
+    })
+    if (statements.length > 0) await this.#run(statements.join('; '))
+  }
+
+  async #record(names: readonly string[]): Promise<void> {
+    const { rows } = await this.#run(`SELECT ${names.map((name, index) => `${current(name)} AS s${index}`).join(', ')}`)
+    for (const [index, name] of names.entries()) this.#before.set(name, rows[0]?.[`s${index}`] ?? null)
+  }
+}
+
+/** A statement's value as SQL, as far as it may name a setting or say whether that is local. */
+export function inlined(value: unknown): string {
+  if (typeof value === 'boolean') return String(value)
+  return typeof value === 'string' && /^[\w$.]+$/.test(value) ? `'${value}'` : "''"
+}
+
+/** The text with its parameters `$1`, `$2` … inlined. */
+export function withParameters(text: string, values: unknown): string {
+  return Array.isArray(values) ? text.replace(/\$(\d+)/g, (_, number) => inlined(values[number - 1])) : text
+}
+
+function changesIn(text: string): readonly Change[] {
+  return [...text.matchAll(CHANGE)].map(({ 0: match, 1: local, 2: session, index }) => {
+    if ((local ?? session) !== undefined) return { name: local ?? session, isLocal: local !== undefined }
+    const [name = '', , isLocal = ''] = argumentsAt(text, index + match.length)
+    return { name: LITERAL.exec(name)?.[1], isLocal: !FALSE.test(isLocal) }
+  })
+}
+
+/** The arguments of a function, from the position behind its opening parenthesis. */
+function argumentsAt(text: string, start: number): readonly string[] {
+  const found: string[] = []
+  let [depth, from] = [0, start]
+  for (const { 0: token, index } of text.slice(start).matchAll(/'[^']*'|[(),[\]]/g)) {
+    if (token === '(' || token === '[') depth += 1
+    else if (depth > 0) depth -= token === ')' || token === ']' ? 1 : 0
+    else if (token === ',' || token === ')') {
+      found.push(text.slice(from, start + index))
+      from = start + index + 1
+      if (token === ')') break
+    }
+  }
+  return found
+}
+
+function settingsNamed(written: string | undefined): readonly string[] {
+  if (written === undefined) return []
+  const name = written.replaceAll('"', '').replace(/\s+/g, ' ').toLowerCase()
+  return Object.hasOwn(SPECIAL, name) ? SPECIAL[name]! : [name]
+}
+
+function current(name: string): string {
+  return `current_setting(${escaped(name)}, true)`
+}
+
+/** Whatever `standard_conforming_strings` is. */
+function escaped(text: string): string {
+  return `E'${text.replace(/['\\]/g, '$&$&')}'`
+}
+
+function warnOfComputedName(): void {
+  if (hasWarned) return
+  hasWarned = true
+  process.emitWarning(
+    'A nested transaction calls set_config() with a computed name. That setting stays in effect after its COMMIT, until the end of ' +
+      'the surrounding transaction(). Pass the name as a string or a parameter.',
+    'ConcordatWarning',
+  )
+}

@@ -1,0 +1,135 @@
+import type { EventEmitter } from 'node:events'
+import { ambientTransaction } from './ambient/context.ts'
+import type { Method } from './ambient/facade.ts'
+import { LENDABLE } from './ambient/gate.ts'
+import { PoolWatch } from './ambient/pool-watch.ts'
+import { unsupportedPool } from './pool-kinds.ts'
+import type { Resource } from './resource.ts'
+
+/** A `Sequelize` instance of version 6. */
+export interface SequelizeShape {
+  getDialect(): string
+  getQueryInterface(): unknown
+  readonly connectionManager: object
+}
+
+/** A connection of Sequelize: a pg Client or a mysql2 Connection. Only those of the drivers' pools have `release`. */
+interface Connection {
+  release: Method
+  destroy: Method
+  readonly [LENDABLE]?: unknown
+}
+
+/** Every statement and transaction of Sequelize takes its connection from here. */
+interface ConnectionManager {
+  /** The driver's module. */
+  readonly lib: { readonly Pool: new (options: object) => EventEmitter; createPool(options: object): EventEmitter }
+  readonly config: { readonly pool: { readonly max: number } }
+  readonly dialect: { supports: { readonly EXCEPTION?: boolean } }
+  getConnection(options?: object): Promise<Connection>
+  releaseConnection(connection: Connection): void
+  destroyConnection(connection: Connection): Promise<void>
+}
+
+type Database = 'postgres' | 'mysql'
+
+export function isSequelize(given: unknown): given is SequelizeShape {
+  const { getDialect, getQueryInterface } = (given ?? {}) as Partial<SequelizeShape>
+  return typeof getDialect === 'function' && typeof getQueryInterface === 'function'
+}
+
+/**
+ * Makes a participant of a Sequelize instance. Sequelize takes no pool: it makes its connections itself, with its type parsers, its time
+ * zone and the application's hooks. So the branches use those connections, and inside a transaction Sequelize gets the branch's.
+ *
+ * @param wrap makes the participant of a driver's pool
+ * @throws DriverMissingError
+ */
+export function overSequelize<Wrapped extends Resource<unknown> & { readonly pool: unknown }>(
+  database: Database,
+  sequelize: SequelizeShape,
+  wrap: (pool: never) => Wrapped,
+): Wrapped {
+  assertSupported(database, sequelize)
+  const manager = sequelize.connectionManager as ConnectionManager
+  const own = {
+    getConnection: manager.getConnection.bind(manager),
+    releaseConnection: manager.releaseConnection.bind(manager),
+    destroyConnection: manager.destroyConnection.bind(manager),
+  }
+  const pool = (database === 'postgres' ? pgPool : mysqlPool)({ ...manager, ...own })
+  const resource = wrap(pool as never)
+  const lend = (resource.pool as Record<string, Method>)[database === 'postgres' ? 'connect' : 'getConnection']!
+  manager.getConnection = async (options) => {
+    if (ambientTransaction() !== undefined) return (await lend()) as Connection
+    await PoolWatch.of(resource)?.beforeUse()
+    const connection = await own.getConnection(options)
+    pool.emit('acquire', connection)
+    return connection
+  }
+  manager.releaseConnection = (connection) =>
+    connection[LENDABLE] === undefined ? own.releaseConnection(connection) : connection.release()
+  manager.destroyConnection = async (connection) =>
+    connection[LENDABLE] === undefined ? own.destroyConnection(connection) : connection.release()
+  withoutTemporaryFunctions(manager)
+  return resource
+}
+
+function assertSupported(database: Database, sequelize: SequelizeShape): void {
+  if (!('getConnection' in (sequelize.connectionManager ?? {})))
+    throw unsupportedPool(database, 'another version of Sequelize')
+  const dialect = sequelize.getDialect()
+  if (dialect === database) return
+  const advice =
+    dialect === 'mariadb' ? "That one uses the package mariadb; dialect: 'mysql' works with MariaDB too." : undefined
+  throw unsupportedPool(database, `a Sequelize instance with the dialect "${dialect}"`, advice)
+}
+
+/** A pg Pool that hands out Sequelize's connections, and makes none itself. */
+function pgPool(manager: ConnectionManager): EventEmitter {
+  const pool = new manager.lib.Pool({ max: manager.config.pool.max })
+  const take = async (): Promise<Connection> => {
+    const client = await manager.getConnection({})
+    client.release = (error?: unknown) => (error ? destroy(manager, client) : manager.releaseConnection(client))
+    pool.emit('acquire', client)
+    return client
+  }
+  const connect = (callback?: Method): unknown =>
+    callback === undefined
+      ? take()
+      : void take().then((client) => callback(undefined, client, client.release), callback)
+  return Object.assign(pool, { connect })
+}
+
+/** The same for mysql2. */
+function mysqlPool(manager: ConnectionManager): EventEmitter {
+  const pool = manager.lib.createPool({ connectionLimit: manager.config.pool.max })
+  const getConnection = (callback: Method): void =>
+    void manager.getConnection({}).then((connection) => {
+      connection.release = () => manager.releaseConnection(connection)
+      connection.destroy = () => {
+        // Sequelize alone would wait for a running statement.
+        ;(Object.getPrototypeOf(connection) as Connection).destroy.call(connection)
+        destroy(manager, connection)
+      }
+      pool.emit('acquire', connection)
+      callback(null, connection)
+    }, callback)
+  return Object.assign(pool, { getConnection })
+}
+
+/** A connection that fails while it closes is gone as well. */
+function destroy(manager: ConnectionManager, connection: Connection): void {
+  manager.destroyConnection(connection).catch(() => {})
+}
+
+/** `findOrCreate` would insert through a temporary function, and PostgreSQL can't prepare a transaction that has made one. */
+function withoutTemporaryFunctions({ dialect }: ConnectionManager): void {
+  if (dialect.supports.EXCEPTION !== true) return
+  dialect.supports = {
+    ...dialect.supports,
+    get EXCEPTION() {
+      return ambientTransaction() === undefined
+    },
+  }
+}

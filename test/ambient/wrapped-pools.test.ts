@@ -1,0 +1,337 @@
+import { promisify } from 'node:util'
+import knex from 'knex'
+import { CompiledQuery, type DatabaseConnection, Kysely, MysqlDialect, PostgresDialect, sql } from 'kysely'
+import mariadb from 'mariadb'
+import mysql2, { type PoolConnection } from 'mysql2'
+import pg from 'pg'
+import Cursor from 'pg-cursor'
+import { DataTypes, Sequelize } from 'sequelize'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { deferred } from '../../src/base/index.ts'
+import { mysql, postgres } from '../../src/resources/index.ts'
+import { AmbientWorld, noMariadb } from './ambient.support.ts'
+import { testAgainstDrivers } from './differential.contract.ts'
+import { testNoRawObjects } from './raw-objects.contract.ts'
+
+let world: AmbientWorld
+beforeAll(async () => {
+  world = await AmbientWorld.start()
+})
+afterEach(() => world.clear())
+afterAll(() => world?.close())
+
+const BREAK = new Error('sold out')
+const transaction = <T>(work: () => Promise<T>): Promise<T> => world.concordat.transaction(work)
+const aborted = (work: () => Promise<unknown>) =>
+  expect(transaction(() => work().then(() => Promise.reject(BREAK)))).rejects.toBe(BREAK)
+
+testNoRawObjects(() => world)
+testAgainstDrivers(() => world)
+
+test("P1: a stream's listeners and a cursor's callbacks work in the transaction", async () => {
+  const [{ database }, other] = [world.pg(), world.second().database]
+  const noted = (what: string, listen: (listener: () => void) => unknown) =>
+    new Promise((resolve) => listen(() => resolve(other.query('INSERT INTO notes VALUES ($1)', [what]))))
+  await aborted(async () => {
+    const client = await database.pool.connect()
+    await noted('row', (listener) => client.query(new pg.Query('SELECT 1')).on('row', listener))
+    await noted('cursor', (listener) => client.query(new Cursor('SELECT 1')).read(2, listener))
+    if (noMariadb) return
+    const { pool } = world.callbacks().database
+    await noted('result', (listener) => pool.query('SELECT 1').on('result', listener))
+    await noted('data', (listener) => pool.query('SELECT 1').stream().on('data', listener))
+  })
+  expect(await world.notes('')).toEqual([])
+})
+
+test('a listener can be removed, and one that was added with once() is called once', () => {
+  const { pool } = world.pg().database
+  const [always, once, never] = [vi.fn(), vi.fn(), vi.fn()]
+  const emitter = pool as NodeJS.EventEmitter
+  emitter.on('tick', always).once('tick', once).once('tick', never).off('tick', never)
+  expect(emitter.listeners('tick')).toEqual([always, once])
+  for (const value of [1, 2]) emitter.emit('tick', value)
+  expect([always.mock.calls, once.mock.calls, never.mock.calls]).toEqual([[[1], [2]], [[1]], []])
+})
+
+describe.each(noMariadb ? ['pg'] : ['pg', 'mysql2'])("Kysely's onCreateConnection over %s", (driver) => {
+  const [set, show] =
+    driver === 'pg'
+      ? [(zone: string) => `SET timezone = '${zone}'`, "SELECT current_setting('timezone') zone, pg_backend_pid() id"]
+      : [(zone: string) => `SET time_zone = '${zone}'`, 'SELECT @@time_zone zone, connection_id() id']
+
+  function open() {
+    const onCreateConnection = vi.fn()
+    const config = {
+      onCreateConnection: async (connection: DatabaseConnection) => {
+        onCreateConnection()
+        await connection.executeQuery(CompiledQuery.raw('SELECT 1'))
+        await connection.executeQuery(CompiledQuery.raw(set('+03:00')))
+      },
+    }
+    const dialect =
+      driver === 'pg'
+        ? new PostgresDialect({ ...config, pool: world.pg().database.pool })
+        : new MysqlDialect({ ...config, pool: world.callbacks().database.pool as never })
+    const db = new Kysely({ dialect })
+    const run = async (text: string) => (await sql.raw<{ zone: string; id: number }>(text).execute(db)).rows[0]!
+    return { onCreateConnection, run }
+  }
+
+  test('runs once, and its connection keeps its settings and its place in the pool', async () => {
+    const { onCreateConnection, run } = open()
+    const seen = []
+    for (let round = 0; round < 3; round++)
+      seen.push(...(await transaction(async () => [await run(show), await run(show)])))
+    expect(onCreateConnection).toHaveBeenCalledTimes(1)
+    expect(seen).toEqual(Array(6).fill({ zone: '+03:00', id: seen[0]!.id }))
+  })
+
+  test('runs again after a rollback, which may have undone it', async () => {
+    const { run } = open()
+    await aborted(() => run(show))
+    expect(await transaction(() => run(show))).toMatchObject({ zone: '+03:00' })
+  })
+
+  test("is no exception for the application's own SET: the next transaction has nothing of that", async () => {
+    const { run } = open()
+    await transaction(() => run(set('+05:00')))
+    expect(await transaction(() => run(show))).toMatchObject({ zone: '+03:00' })
+  })
+})
+
+test('P1: code of an ended transaction does not reach a later one through a connection that it released', async () => {
+  const { pool } = world.pg(1).database
+  const isLentAgain = deferred()
+  let late: Promise<unknown> | undefined
+  const first = await transaction(async () => {
+    const client = await pool.connect()
+    client.release()
+    late = isLentAgain.promise.then(() => {
+      client.release()
+      return client.query("INSERT INTO notes VALUES ('late')")
+    })
+    return client
+  })
+  await transaction(async () => {
+    const client = await pool.connect()
+    expect(client).toBe(first)
+    isLentAgain.resolve()
+    await expect(late).rejects.toMatchObject({ code: 'CONNECTION_RELEASED' })
+    await client.query("INSERT INTO notes VALUES ('own')")
+  })
+  expect(await world.notes('')).toEqual(['own'])
+})
+
+test.each([
+  ['released with an error', (client: pg.PoolClient) => client.release(true)],
+  ['never released', () => {}],
+])('a connection that was %s is not lent again', async (_, end) => {
+  const { pool } = world.pg(1).database
+  const first = await transaction(async () => {
+    const client = await pool.connect()
+    await client.query('SELECT 1')
+    end(client)
+    return client
+  })
+  expect(await transaction(async () => (await pool.connect()) === first)).toBe(false)
+})
+
+describe('a setting of a nested transaction', () => {
+  const SHOW = `SELECT current_user::text AS role, current_setting('search_path') AS path, current_setting('timezone') AS zone,
+    current_setting('app.tenant') AS tenant, current_setting('transaction_read_only') AS reads`
+  beforeAll(() => world.admin.query('CREATE ROLE tenant'))
+
+  test.each([
+    ['SET LOCAL ROLE tenant; SET LOCAL search_path TO other'],
+    ['set local session authorization tenant'],
+    ["SET LOCAL TIME ZONE 'Asia/Tokyo'; SET LOCAL SCHEMA 'other'"],
+    [`SET /* who */ LOCAL "app"."tenant" = 'b'`],
+    ["DO $$ BEGIN PERFORM set_config('app.tenant', concat('b', ')', ','), TRUE); END $$"],
+    ['SELECT pg_catalog.set_config($1::text, $2, $3)', ['role', 'tenant', true]],
+    ['SET LOCAL transaction_read_only = on'],
+  ])('ends with its COMMIT: %s', async (text: string, values?: unknown[]) => {
+    const { database } = world.pg(1)
+    await transaction(async () => {
+      await database.query("SELECT set_config('app.tenant', $1, true)", ["a'\\"])
+      const before = (await database.query(SHOW)).rows
+      const client = await database.pool.connect()
+      await client.query('BEGIN')
+      await client.query(text, values)
+      expect((await client.query(SHOW)).rows).not.toEqual(before)
+      await client.query('COMMIT')
+      expect((await database.query(SHOW)).rows).toEqual(before)
+    })
+  })
+
+  test.each(["SELECT set_config('app.tenant', 'b', false)", "SET LOCAL app.tenant = 'c'; SET app.tenant = 'b'"])(
+    'stays if it is one of the session: %s',
+    async (text) => {
+      const { sql } = world.js().database
+      const tenant = await transaction(async () => {
+        await sql.begin((sql) => sql.unsafe(text))
+        return (await sql`SELECT current_setting('app.tenant') AS tenant`)[0]?.tenant
+      })
+      expect(tenant).toBe('b')
+    },
+  )
+
+  test('ends also if its name is an identifier of postgres.js, and gets a warning if its name is computed', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const { sql } = world.js().database
+    await transaction(async () => {
+      await sql.begin((sql) => sql`SET LOCAL ${sql('app.tenant')} = 'b'`)
+      expect([...(await sql`SELECT current_setting('app.tenant') AS tenant`)]).toEqual([{ tenant: '' }])
+      expect(warn).not.toHaveBeenCalled()
+      await sql.begin((sql) => sql`SELECT set_config('app.' || 'tenant', 'b', true)`)
+    })
+    expect(warn.mock.calls[0]?.[0]).toMatch(/set_config.*stays in effect/)
+  })
+})
+
+describe('a ROLLBACK in a catch block does not hide', () => {
+  const withRollback = async (client: Pick<pg.PoolClient, 'query'>, ...texts: string[]) => {
+    try {
+      for (const text of texts) await client.query(text)
+    } catch (error) {
+      await client.query('ROLLBACK')
+      throw error
+    }
+  }
+
+  test("a statement's error, in the branch's session or without a BEGIN", async () => {
+    const { database } = world.pg()
+    const enlisted = world.concordat.transaction(async (tx) => withRollback(await tx.enlist(database), 'SELECT 1 / 0'))
+    await expect(enlisted).rejects.toMatchObject({ code: '22012' })
+    const lent = transaction(async () => withRollback(await database.pool.connect(), 'SELECT 1 / 0'))
+    await expect(lent).rejects.toMatchObject({ code: '22012' })
+  })
+
+  test('why BEGIN was refused', async () => {
+    const { database } = world.pg()
+    const lent = transaction(async () => withRollback(await database.pool.connect(), 'BEGIN READ ONLY'))
+    await expect(lent).rejects.toThrow('BEGIN with an isolation level')
+    const enlisted = world.concordat.transaction(async (tx) => withRollback(await tx.enlist(database), 'BEGIN'))
+    await expect(enlisted).rejects.toThrow('BEGIN is refused')
+  })
+
+  test('an error after which the transaction has ended', async () => {
+    const { database } = world.pg()
+    let client: pg.PoolClient | undefined
+    await aborted(async () => {
+      client = await database.pool.connect()
+      await client.query('BEGIN')
+    })
+    expect(await client?.query('ROLLBACK')).toMatchObject({ command: 'ROLLBACK' })
+  })
+})
+
+describe.skipIf(noMariadb)('mysql2', () => {
+  test('P1: a stream and a query without a callback go through the pool into the branch', async () => {
+    const { database } = world.callbacks()
+    await aborted(async () => {
+      expect(database.query('INSERT INTO notes VALUES (?)', ['one'], () => {}).sql).toContain('INSERT')
+      database.query("INSERT INTO notes VALUES ('two')")
+      expect(await database.query('SELECT what FROM notes ORDER BY what').stream().toArray()).toHaveLength(2)
+    })
+    expect(await world.notes('')).toEqual([])
+  })
+
+  test('P1: a failed Query object aborts the transaction, also if its callback ignores the error', async () => {
+    const { database } = world.callbacks()
+    const { createQuery } = mysql2 as unknown as { createQuery: (...args: unknown[]) => never }
+    const run = world.concordat.transaction(async (tx) => {
+      const connection = await tx.enlist(database)
+      await connection.promise().query("INSERT INTO notes VALUES ('half')")
+      await new Promise((done) => connection.query(createQuery('SELECT nonsense', [], done, {})).on('end', done))
+    })
+    await expect(run).rejects.toMatchObject({ cause: { code: 'ER_BAD_FIELD_ERROR' } })
+  })
+
+  test('a prepared statement takes its turn, is closed after its calls, and is refused after the release', async () => {
+    const { pool } = world.callbacks().database
+    await transaction(async () => {
+      const connection = (await (promisify(pool.getConnection)() as Promise<PoolConnection>)).promise()
+      const insert = await connection.prepare('INSERT INTO notes VALUES (?)')
+      const other = await connection.prepare('SELECT 1')
+      await Promise.all([
+        connection.query('DELETE FROM notes'),
+        insert.execute(['a']),
+        insert.execute(['b']),
+        insert.close(),
+      ])
+      ;(connection as unknown as PoolConnection).release()
+      await expect(other.execute([])).rejects.toThrow('was released')
+    })
+    expect(await world.notes('')).toEqual(['a', 'b'])
+  })
+})
+
+test.each(noMariadb ? ['postgres'] : ['postgres', 'mysql'])(
+  'Sequelize keeps its time zone, parsers and hooks in a branch, and findOrCreate commits in two phases (%s)',
+  async (dialect) => {
+    const url = dialect === 'postgres' ? world.firstUrl : world.eastUrl!.replace(/^\w+/, 'mysql')
+    const afterConnect = vi.fn()
+    const sequelize = new Sequelize(url, {
+      logging: false,
+      timezone: '+09:00',
+      pool: { max: 1 },
+      hooks: { afterConnect },
+    })
+    onTestFinished(() => sequelize.close())
+    ;(dialect === 'postgres' ? postgres : mysql)(sequelize, { name: 'stays' })
+    const Stay = sequelize.define(
+      'Stay',
+      { day: { type: DataTypes.DATEONLY, unique: true }, at: DataTypes.DATE },
+      { timestamps: false },
+    )
+    await Stay.sync()
+    const other = world.second().database
+    const at = new Date('2026-01-01T20:00:00Z')
+    const connections = afterConnect.mock.calls.length
+    const book = async (day: string) => {
+      await Stay.findOrCreate({ where: { day }, defaults: { at } })
+      await other.query('INSERT INTO notes VALUES ($1)', [day])
+      return Stay.findAll({ attributes: ['day', 'at'], raw: true })
+    }
+    await aborted(() => book('2026-01-02'))
+    const inside = await transaction(() => book('2026-01-03'))
+    expect(inside).toEqual([{ day: '2026-01-03', at }])
+    expect(await Stay.findAll({ attributes: ['day', 'at'], raw: true })).toEqual(inside)
+    await transaction(() =>
+      Promise.all(['2026-02-01', '2026-02-02', '2026-02-01'].map((day) => Stay.findOrCreate({ where: { day } }))),
+    )
+    expect(afterConnect).toHaveBeenCalledTimes(connections)
+    // A changed session is closed, and its place in the pool is free again.
+    await transaction(() => sequelize.query(dialect === 'postgres' ? "SET work_mem = '1MB'" : 'SET @seat = 1'))
+    expect(await Stay.count()).toBe(3)
+    expect(afterConnect).toHaveBeenCalledTimes(connections + 1)
+  },
+)
+
+test('a pool of an unsupported kind is refused by name, with what to do', async () => {
+  // None of them connects before its first use.
+  const nowhere = { host: '127.0.0.1', port: Number(new URL(world.firstUrl).port) }
+  const ofMariadb = mariadb.createPool({ ...nowhere, minimumIdle: 0 })
+  onTestFinished(() => ofMariadb.end())
+  const refusals: readonly (readonly [typeof postgres | typeof mysql, unknown, RegExp])[] = [
+    [mysql, ofMariadb, /mysql2\.createPool.*got a pool of the package mariadb/],
+    [mysql, mysql2.createPoolCluster(), /PoolCluster/],
+    [mysql, new pg.Pool(nowhere), /got a pg Pool/],
+    [mysql, new Sequelize({ ...nowhere, dialect: 'mariadb' }), /dialect "mariadb".*dialect: 'mysql'/],
+    [postgres, new Sequelize({ ...nowhere, dialect: 'mysql' }), /dialect "mysql"/],
+    [postgres, mysql2.createPool(nowhere), /got a mysql2 pool/],
+    [postgres, new pg.Client(nowhere), /got a pg Client/],
+    [postgres, knex({ client: 'pg' }), /Knex.*\.pool/],
+    [postgres, new Kysely({ dialect: new PostgresDialect({ pool: new pg.Pool(nowhere) }) }), /Kysely/],
+    [postgres, Promise.resolve(), /promise.*await/],
+    [postgres, 'postgres://ann:secret@db/shop', /^(?!.*secret).*string.*postgresFromUrl/],
+    [postgres, undefined, /undefined/],
+    [postgres, {}, /needs a pg Pool/],
+  ]
+  for (const [wrap, given, message] of refusals) {
+    const refusal = expect.objectContaining({ code: 'DRIVER_MISSING', message: expect.stringMatching(message) })
+    expect(() => (wrap as typeof mysql)(given as never, { name: 'shop' })).toThrow(refusal)
+  }
+})
