@@ -100,7 +100,7 @@ eachProduct((product) => {
   })
 
   resourceContract('mysql over mysql2 promises, with a witness', () => promiseWorld(true, false))
-  if (isLongRun || product.name === 'MariaDB')
+  if (isLongRun)
     resourceContract('mysql over mysql2 with several statements in a text', () => promiseWorld(false, true))
   const alsoCallbacks = isLongRun || product.name === 'MariaDB' ? resourceContract : () => {}
   alsoCallbacks('mysql over mysql2 callbacks', async (): Promise<ContractWorld<PoolConnection>> => {

@@ -6,7 +6,7 @@ import { faultOf, type SimulatedRow, simulatedRows } from './rows.ts'
 import { scenarioOf } from './scenarios.ts'
 import { FOUR_WAYS } from './ways.ts'
 
-// The suite tries only one of the ways of each point, to stay fast. `npm run crash-points` tries all.
+// `npm test` tries one of the ways of every fourth point, to stay fast. The long run and `npm run crash-points` try all.
 const rows = simulatedRows()
 const points = [...new Set(rows.map(({ point }) => point))]
 
@@ -26,7 +26,9 @@ function waysInSuite(point: FailpointName, index: number): readonly SimulatedRow
   return isLongRun ? ways : [ways[index % ways.length]!]
 }
 
-test.each(points.map((point, index) => ({ point, index, promises: FAILPOINTS[point].promises })))(
+const tried = points.filter((_, index) => isLongRun || index % 4 === 0)
+
+test.each(tried.map((point, index) => ({ point, index, promises: FAILPOINTS[point].promises })))(
   '$promises: a crash at $point',
   async ({ point, index }) => {
     const faults: string[] = []

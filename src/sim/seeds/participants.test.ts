@@ -9,6 +9,8 @@ import { FAILED_JOINING_SEEDS, FAILED_PARTICIPANT_SEEDS } from './failed-seeds.t
 const FIXED_SEEDS = isLongRun ? 100 : 0
 /** Seeds with many audits; together so many that a change of the timing leaves enough. */
 const AUDITED_SEEDS = [31, 49, 142]
+/** `npm test` tries every third seed that once failed. */
+const isTried = (_: unknown, index: number): boolean => isLongRun || index % 3 === 0
 
 test('P1, P3, P4, P7: no fault of the participants’ seeds breaks a promise, and every audit sees the whole', async () => {
   // Every fifth run also has joined calls.
@@ -16,8 +18,8 @@ test('P1, P3, P4, P7: no fault of the participants’ seeds breaks a promise, an
   const runs = [
     ...fixed.map((seed) => ({ seed, profile: seed % 5 === 0 ? 'joining' : 'participants' }) as const),
     ...AUDITED_SEEDS.map((seed) => ({ seed, profile: 'participants' }) as const),
-    ...FAILED_PARTICIPANT_SEEDS.map(({ seed }) => ({ seed, profile: 'participants' }) as const),
-    ...FAILED_JOINING_SEEDS.map(({ seed }) => ({ seed, profile: 'joining' }) as const),
+    ...FAILED_PARTICIPANT_SEEDS.filter(isTried).map(({ seed }) => ({ seed, profile: 'participants' }) as const),
+    ...FAILED_JOINING_SEEDS.filter(isTried).map(({ seed }) => ({ seed, profile: 'joining' }) as const),
   ]
   const broken: string[] = []
   let audits = 0
