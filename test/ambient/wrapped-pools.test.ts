@@ -5,6 +5,7 @@ import mariadb from 'mariadb'
 import mysql2, { type PoolConnection } from 'mysql2'
 import pg from 'pg'
 import Cursor from 'pg-cursor'
+import postgresJs from 'postgres'
 import { DataTypes, Sequelize } from 'sequelize'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { deferred } from '../../src/base/index.ts'
@@ -325,6 +326,11 @@ test('a pool of an unsupported kind is refused by name, with what to do', async 
     [postgres, new pg.Client(nowhere), /got a pg Client/],
     [postgres, knex({ client: 'pg' }), /Knex.*\.pool/],
     [postgres, new Kysely({ dialect: new PostgresDialect({ pool: new pg.Pool(nowhere) }) }), /Kysely/],
+    [
+      postgres,
+      postgresJs({ ...nowhere, transform: { row: (row) => row, value: (value) => `<${value}>` } }),
+      /transform\.value/,
+    ],
     [postgres, Promise.resolve(), /promise.*await/],
     [postgres, 'postgres://ann:secret@db/shop', /^(?!.*secret).*string.*postgresFromUrl/],
     [postgres, undefined, /undefined/],

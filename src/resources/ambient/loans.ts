@@ -39,12 +39,12 @@ export class Loan<Client, View = unknown> {
 
   /** Whether it must not be lent again: a borrower has given it up, still has it, or its set-up may have been rolled back. */
   isSpent(next: BorrowedConnection<Client>): boolean {
-    if (this.#isDestroyed || (!this.isFree && this.#lease.tx !== next.tx)) return true
+    if (this.#isDestroyed || (!this.isFree && !this.#isInBranchOf(next))) return true
     return this.#first !== undefined && this.#first.work.rollbacks !== this.#first.rollbacks
   }
 
   renew(lease: BorrowedConnection<Client>): View {
-    if (lease.tx !== this.#lease.tx) {
+    if (!this.#isInBranchOf(lease)) {
       this.#earlier.set(this.#lease.tx, this.#lease)
       this.#first = undefined
     }
@@ -57,6 +57,10 @@ export class Loan<Client, View = unknown> {
     const { lease } = this
     this.#isDestroyed ||= destroy && lease === this.#lease
     lease.release()
+  }
+
+  #isInBranchOf(lease: BorrowedConnection<Client>): boolean {
+    return lease.lendable.queue === this.#lease.lendable.queue
   }
 }
 

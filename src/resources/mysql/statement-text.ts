@@ -3,7 +3,7 @@ import { LEADING } from '../statement-head.ts'
 const FIRST_WORD = new RegExp(`${LEADING}(\\w+)`)
 
 /** A comment whose content MySQL or MariaDB executes from some version on. Dumps are full of them. */
-const EXECUTABLE_COMMENT = /\/\*M?!\d*([\s\S]*?)\*\//g
+const EXECUTABLE_COMMENT = /\/\*M?!\d*([\s\S]*?)(?:\*\/|$)/g
 
 /**
  * The server sends no command tags, so they are read from the text. A second statement after the first is not detected.

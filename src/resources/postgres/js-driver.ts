@@ -164,6 +164,15 @@ export function assertReservable(sql: unknown): asserts sql is JsSqlShape {
     throw new DriverMissingError(
       'this postgres.js pool has a function transform.row that can not take rows as lists, as sql`…`.values() gives them, and concordat reads its own rows so; let it return lists as they are, or use a pool without it',
     )
+  if (options.transform?.row?.from !== undefined && !keepsStrings(options.transform))
+    throw new DriverMissingError(
+      "this postgres.js pool has a function transform.row and a function transform.value that changes strings, so Concordat can't read its own rows; use a pool with only one of them",
+    )
+}
+
+function keepsStrings({ value }: JsTransform): boolean {
+  const probe = 'concordat_Branch-0'
+  return value?.from === undefined || value.from(probe, { name: 'branch', type: 25 }) === probe
 }
 
 /** The driver puts the rows of our own statements through this function, too. */

@@ -17,6 +17,7 @@ export interface JsSqlShape {
 export interface JsTransform {
   readonly column?: { readonly from?: ((name: string) => string) | undefined }
   readonly row?: { readonly from?: unknown }
+  readonly value?: { readonly from?: ((value: unknown, column: object) => unknown) | undefined }
 }
 
 /** A session from the pool: a tag function. */
