@@ -55,6 +55,7 @@ async function make(directory: string, names: readonly string[], { days, renew =
     })
   })
   if (known === undefined) write(directory, AUTHORITY, authority)
+  const replaced = holders.flatMap(({ name }) => formerCertificate(directory, name) ?? [])
   const rows: string[][] = []
   for (const holder of holders) {
     const made = await issuer.issue(holder, days, nowMs)
@@ -66,6 +67,12 @@ async function make(directory: string, names: readonly string[], { days, renew =
   console.log(`\nSigned by ${join(directory, AUTHORITY)}.crt. Each machine needs that file and its own pair:`)
   const [{ name }] = holders as [Holder]
   console.log(`  tls: { key: ${name}.key, cert: ${name}.crt, ca: ${AUTHORITY}.crt }`)
+  if (replaced.length > 0) {
+    console.log(
+      'The old certificates stay valid. Once they are no longer in use, add them to `access` on every coordinator:',
+    )
+    console.log(`  revoked: [${replaced.map(({ serialNumber }) => `"${serialNumber}"`).join(', ')}]`)
+  }
   if (known === undefined)
     console.log(stdoutColors.bold(`Keep ${AUTHORITY}.key away from these machines: with it anyone can join the fleet.`))
 }
@@ -86,13 +93,17 @@ function parseHolder(text: string): Holder {
 /** Coordinators load a renewed certificate at once, and one without their hosts would cut them off from the fleet. */
 function withFormerHosts(holder: Holder, directory: string): Holder {
   if (holder.hosts.length > 0) return holder
+  const { subjectAltName = '' } = formerCertificate(directory, holder.name) ?? {}
+  const hosts = subjectAltName.split(', ').flatMap((each) => /^(?:DNS|IP Address):(.+)/.exec(each)?.[1] ?? [])
+  return { ...holder, hosts }
+}
+
+/** Undefined if there is none, or it is damaged. */
+function formerCertificate(directory: string, name: string): X509Certificate | undefined {
   try {
-    const { subjectAltName = '' } = new X509Certificate(readFileSync(join(directory, `${holder.name}.crt`)))
-    const hosts = subjectAltName.split(', ').flatMap((each) => /^(?:DNS|IP Address):(.+)/.exec(each)?.[1] ?? [])
-    return { ...holder, hosts }
+    return new X509Certificate(readFileSync(join(directory, `${name}.crt`)))
   } catch {
-    // There is no former certificate, or it is damaged.
-    return holder
+    return undefined
   }
 }
 

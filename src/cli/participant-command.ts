@@ -8,6 +8,7 @@ import { addCheckCommand } from './check-command.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { oneAddress, wholeNumber } from './flag-values.ts'
 import { describeBytes, describeMs, printTable, report } from './output.ts'
+import { ReloadSignal } from './reload-signal.ts'
 import { stopRequest, supervised, untilStopped } from './stop-request.ts'
 
 interface RunFlags {
@@ -40,6 +41,7 @@ export function addParticipantCommand(program: Command): void {
 
 /** Runs until SIGTERM or SIGINT, which end it with exit code 0, or until its log or data fail. */
 async function run({ config: file, logLevel }: RunFlags): Promise<void> {
+  const reloads = new ReloadSignal()
   const levels = logLevel === undefined ? [] : [{ path: ['log', 'level'], value: logLevel, flag: '--log-level' }]
   const [{ keyValueParticipant, kvConfigSchema, optionsOf }, { checkTlsFile, loadConfigAs }] = await Promise.all([
     import('../participant/index.ts'),
@@ -47,6 +49,10 @@ async function run({ config: file, logLevel }: RunFlags): Promise<void> {
   ])
   const config = loadConfigAs(kvConfigSchema, file, levels)
   const logger = pino({ level: config.log.level, base: { cluster: config.cluster, participant: config.name } })
+  reloads.ignore(
+    logger,
+    'a key-value store reads its configuration only at the start, and its TLS files when they change',
+  )
   armFromEnvironment(process.env, (message) => logger.warn(message))
   // Listen for signals before the start: a request to stop that arrives during it must not be lost.
   const stopped = stopRequest()

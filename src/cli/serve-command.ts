@@ -1,7 +1,9 @@
 import type { Command } from 'commander'
 import { type Logger, pino } from 'pino'
+import { systemClock } from '../base/index.ts'
 import type { CoordinatorServer, ServerConfig } from '../server/index.ts'
 import { armFromEnvironment } from './armed-failpoint.ts'
+import { ReloadSignal } from './reload-signal.ts'
 import { addConfigFlags, overridesOf } from './serve-flags.ts'
 import { StopRequests, supervised, untilStopped } from './stop-request.ts'
 
@@ -9,25 +11,31 @@ import { StopRequests, supervised, untilStopped } from './stop-request.ts'
 const NO_RESOURCES =
   'no databases are configured (resources), so branches that an application leaves in doubt in a database keep their locks while this coordinator leads. Configure the same resources on every coordinator, unless applications use only services and key-value stores'
 
+interface ServeFlags {
+  readonly config?: string
+}
+
 /** `concordat serve`: runs one coordinator. */
 export function addServeCommand(program: Command): void {
   const command = program
     .command('serve')
     .description('run one coordinator of a fleet')
     .option('--config <file>', 'YAML configuration; flags override it')
-  addConfigFlags(command).action(async (flags: { readonly config?: string }) => {
-    const { loadConfig } = await import('../server/index.ts')
-    await supervised(async () => serve(loadConfig(flags.config, overridesOf(flags))))
+  addConfigFlags(command).action(async (flags: ServeFlags) => {
+    await supervised(() => serve(flags))
   })
 }
 
 /** Runs until SIGTERM or SIGINT, which drain it and end it with exit code 0, or until a fatal error. */
-async function serve(config: ServerConfig): Promise<void> {
+async function serve(flags: ServeFlags): Promise<void> {
+  const reloads = new ReloadSignal()
+  const { AccessReloader, CoordinatorServer, loadConfig } = await import('../server/index.ts')
+  const load = (): ServerConfig => loadConfig(flags.config, overridesOf(flags))
+  const config = load()
   const logger = pino({ level: config.log.level, base: { cluster: config.cluster, node: config.node } })
   armFromEnvironment(process.env, (message) => logger.warn(message))
   // Listen for signals before the start: a request to stop that arrives during it must not be lost.
   const requests = new StopRequests()
-  const { CoordinatorServer } = await import('../server/index.ts')
   const { MetricsServer } = config.metrics === undefined ? {} : await import('../metrics/index.ts')
   const metrics = MetricsServer && new MetricsServer(config)
   await metrics?.listen(logger)
@@ -48,6 +56,16 @@ async function serve(config: ServerConfig): Promise<void> {
     throw error
   })
   metrics?.show(server)
+  const apply = (access: ServerConfig['access']): void => {
+    server.setAccess(access)
+    gateway?.update({ ...config, access })
+  }
+  const { config: file } = flags
+  if (file === undefined) reloads.ignore(logger, 'there is no configuration file to reload')
+  else {
+    const reloader = new AccessReloader({ file, config, load, apply, clock: systemClock, logger })
+    reloads.handle(() => reloader.reload())
+  }
   if (config.resources.length + config.participants.length === 0) logger.warn(NO_RESOURCES)
   const asked = requests.first.then(async (why) => {
     metrics?.drain()

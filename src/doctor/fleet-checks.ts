@@ -1,4 +1,5 @@
 import { type ConfiguredResource, type NodeStatus, problemsOf, type ServerConfig } from '../server/index.ts'
+import { checkSameAccess } from './access-checks.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import { type Finding, Findings } from './finding.ts'
 import { checkParticipants } from './participant-checks.ts'
@@ -26,6 +27,7 @@ export function checkFleetAnswers(answers: readonly CoordinatorAnswer[], config:
   checkReleases(present, findings)
   checkOneLog(present, latest, findings)
   checkSameResources(present, findings)
+  checkSameAccess(present, config, findings)
   if (latest.serving) checkParticipants(latest, findings)
   checkLeftovers(latest, findings)
   return findings.found

@@ -1,6 +1,6 @@
 import { type Logger, systemClock } from '../base/index.ts'
 import { RemoteCoordinators, RunningReporter, TxidSource } from '../client/index.ts'
-import { InboundAccess, parseAddress, type ServerConfig, tlsOptionsOf } from '../server/index.ts'
+import { type InboundAccess, parseAddress, type ServerConfig, tlsOptionsOf } from '../server/index.ts'
 import { tcpNetwork } from '../transport/index.ts'
 import { consoleRoutes } from './console/console-routes.ts'
 import { renderRefusal } from './console/render.tsx'
@@ -22,6 +22,7 @@ import { TransactionRoutes } from './transactions/transaction-routes.ts'
  */
 export async function serveGateway(
   config: ServerConfig,
+  access: InboundAccess,
   logger: Logger,
   answered: HttpServerParts['answered'],
 ): Promise<() => Promise<void>> {
@@ -51,12 +52,12 @@ export async function serveGateway(
   const names = [...(config.http?.names ?? []), ...addresses.map(({ host }) => host)]
   const signIns = new SignIns(clock, `concordat-${config.cluster}-${config.node}`)
   const server = new HttpServer({
-    admission: new Admission(new InboundAccess(config), signIns, names),
+    admission: new Admission(access, signIns, names),
     routes: [
       ...transactions.routes,
       OPENAPI,
       ...signInRoutes(signIns, tls !== undefined),
-      ...consoleRoutes({ config, ask: { tls }, clock }),
+      ...consoleRoutes({ config, access, ask: { tls }, clock }),
     ],
     renderRefusal,
     tls,

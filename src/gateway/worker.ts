@@ -1,7 +1,7 @@
 // The gateway's thread: see start-gateway.ts.
 import { parentPort, workerData } from 'node:worker_threads'
 import { pino } from 'pino'
-import { Durations, type ServerConfig } from '../server/index.ts'
+import { Durations, InboundAccess, type ServerConfig } from '../server/index.ts'
 import { serveGateway } from './serve-gateway.ts'
 
 /** Each report wakes the coordinator's thread. */
@@ -22,7 +22,11 @@ function answered(route: string, status: number, durationMs: number): void {
 const config = workerData as ServerConfig
 const { cluster, node, log, http, metrics } = config
 const logger = pino({ level: log.level, base: { cluster, node } })
-const close = await serveGateway(config, logger, metrics && answered)
-parentPort?.once('message', () => void close().then(() => process.exit()))
+const access = new InboundAccess(config)
+const close = await serveGateway(config, access, logger, metrics && answered)
+parentPort?.on('message', (message: 'close' | { readonly workerData: ServerConfig }) => {
+  if (message === 'close') void close().then(() => process.exit())
+  else access.rules = message.workerData.access
+})
 logger.info({ listen: http?.listen }, `the HTTP gateway listens on ${http?.listen}`)
 parentPort?.postMessage('listening')

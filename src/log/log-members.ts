@@ -1,8 +1,9 @@
-import { type Clock, type NodeId, sleep, toError } from '../base/index.ts'
+import { type Clock, type NodeId, parseJson, sleep, toError } from '../base/index.ts'
 import { type Member, type MembersRequest, type Replica, TransferFailedError } from '../replica/index.ts'
 import { LogMembersError } from './errors.ts'
 
 /** The pause before a request is repeated. */
+const REQUEST_CHARACTERS_MAX = 16_384
 const RETRY_MS = 50
 
 /** These refusals pass by themselves, and a request may be repeated: what is done already is not done again. */
@@ -70,7 +71,7 @@ export class LogMembers {
   /** Carries out a request of another node. @returns JSON */
   async answer(method: string, json: string): Promise<string> {
     const { replica } = this.#options
-    const question = JSON.parse(json)
+    const question = parseJson(json, REQUEST_CHARACTERS_MAX)
     if (method === 'change') await replica.changeMembers(question as MembersRequest)
     else if (method === 'transfer') await this.#transferHere(question as TransferRequest)
     else throw new LogMembersError('UNKNOWN_METHOD', `this release does not know the request ${method}`, false)

@@ -4,11 +4,14 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
+import { ConnectionLimit } from '../transport/index.ts'
 import type { Answer } from './metrics-server.ts'
 
 const PATHS = ['/livez', '/readyz', '/metrics']
 const FRESH_MS = 500
 const WAIT_MS_MAX = 5_000
+const CONNECTIONS_MAX = 500
+const TIMEOUTS = { requestTimeout: WAIT_MS_MAX, headersTimeout: WAIT_MS_MAX, connectionsCheckingInterval: WAIT_MS_MAX }
 const STALLED = { code: 503, text: `the coordinator has not answered for ${WAIT_MS_MAX / 1_000} s\n` }
 
 const answers = new Map<string, Promise<Answer>>()
@@ -26,13 +29,13 @@ function read(method: string | undefined, path: string): Answer | Promise<Answer
   return answers.get(path)!
 }
 
-const server = createServer(async ({ method, url = '' }, response) => {
+const server = createServer(TIMEOUTS, async ({ method, url = '', socket }, response) => {
+  const release = connections.hold(socket)
   const { code, text, type = 'text/plain; charset=utf-8' } = await read(method, url.split('?')[0]!)
   response.writeHead(code, { 'content-type': type, 'cache-control': 'no-store' }).end(text)
+  release()
 })
-server.requestTimeout = WAIT_MS_MAX
-server.headersTimeout = WAIT_MS_MAX
-server.maxConnections = 100
+const connections = new ConnectionLimit(server, CONNECTIONS_MAX)
 await once(server.listen(workerData), 'listening')
 parentPort?.on('message', (message: 'close' | (Answer & { readonly path: string })) =>
   message === 'close' ? process.exit() : asked.get(message.path)?.(message),

@@ -15,6 +15,24 @@ const token = z.strictObject({
   sha256: z.string().regex(/^[0-9a-fA-F]{64}$/, 'expected 64 hexadecimal digits: printf %s "$TOKEN" | sha256sum'),
 })
 
+/** A certificate's serial number as `openssl x509 -serial` or `-text` prints it. It has at most 20 bytes (RFC 5280 §4.1.2.2). */
+const serial = z
+  .string()
+  .transform(normalSerial)
+  .pipe(
+    z
+      .string()
+      .regex(/^[0-9A-F]{1,40}$/, 'expected a serial number in hexadecimal: openssl x509 -noout -serial -in FILE'),
+  )
+
+/** One spelling for each serial number: upper case, without separators and leading zeros. */
+export function normalSerial(text: string): string {
+  return text
+    .toUpperCase()
+    .replace(/[\s:]/g, '')
+    .replace(/^(SERIAL=|0X)?0*(?=.)/, '')
+}
+
 /** Certificate names and tokens for each role. Every certificate has the roles that list no names. */
 export const accessSchema = z.strictObject({
   coordinator: names.optional(),
@@ -23,6 +41,11 @@ export const accessSchema = z.strictObject({
   viewer: names.optional(),
   operator: names.optional(),
   tokens: z.array(token).default([]),
+  /**
+   * Certificates without any role. Not by fingerprint: the holder of an ECDSA certificate can change its signature, and
+   * so its fingerprint, without invalidating it.
+   */
+  revoked: oneOrMore(z.array(serial)).optional(),
   /** Which orders of operators need a second person. */
   approvals: z.enum(['none', 'againstDecision']).optional(),
 })
@@ -42,8 +65,10 @@ export function isReserved(access: AccessConfig | undefined, role: CallerRole): 
 
 export function checkAccess({ access, tls }: AccessKeys, mistake: Mistake): void {
   for (const role of ROLES)
-    if (access?.[role] !== undefined && tls?.ca === undefined)
+    if ((access?.[role]?.length ?? 0) > 0 && tls?.ca === undefined)
       mistake(`access.${role}`, 'lists certificate names, which need mutual TLS; set tls.ca, or use tokens')
+  if ((access?.revoked?.length ?? 0) > 0 && tls?.ca === undefined)
+    mistake('access.revoked', 'lists certificates, which need mutual TLS; set tls.ca')
   // Without names of operators, every certificate could be the second person.
   if (access?.approvals === 'againstDecision' && !isReserved(access, 'operator'))
     mistake(

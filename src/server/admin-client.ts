@@ -10,6 +10,7 @@ import {
   tcpNetwork,
 } from '../transport/index.ts'
 import { parseAddress } from './address.ts'
+import type { Credentials } from './credentials.ts'
 import type { InDoubtAnswer } from './in-doubt-view.ts'
 import type { LeaderQuestionName, LeaderQuestions } from './leader-questions.ts'
 import type { NodeStatus } from './status.ts'
@@ -45,7 +46,7 @@ export interface AskOptions {
   /** An access token; see `access` in the configuration. */
   readonly token?: string | undefined
   /** Only for a coordinator's gateway: the operator whose order it passes on. */
-  readonly onBehalfOf?: { readonly name: string; readonly address: string }
+  readonly onBehalfOf?: { readonly name: string; readonly address: string; readonly credentials?: Credentials }
   readonly clock?: Clock
 }
 
@@ -113,11 +114,22 @@ async function ask(address: string, method: string, parameters: object, options:
   const connection = await connect(address, options, clock)
   try {
     const { onBehalfOf } = options
-    const question = onBehalfOf === undefined ? parameters : { ...parameters, onBehalfOf }
-    return await answerOf(connection, method, question, options.timeoutMs, clock)
+    const send = (operator: AskOptions['onBehalfOf']): Promise<unknown> =>
+      answerOf(connection, method, { ...parameters, onBehalfOf: operator }, options.timeoutMs, clock)
+    return await send(onBehalfOf).catch((error: unknown) => {
+      if (onBehalfOf === undefined || !isUnknownKey(error, 'credentials')) throw error
+      // An older release takes only the operator's name.
+      return send({ name: onBehalfOf.name, address: onBehalfOf.address })
+    })
   } finally {
     connection.close('the question is answered')
   }
+}
+
+function isUnknownKey(error: unknown, key: string): boolean {
+  return (
+    error instanceof AdminRefusedError && error.refusal === 'ADMIN_BAD_QUESTION' && error.message.includes(`"${key}"`)
+  )
 }
 
 /** Opens a connection for answerOf(). @throws CoordinatorUnreachableError */

@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest'
-import { silentLogger } from '../base/index.ts'
+import { silentLogger, systemClock } from '../base/index.ts'
 import { AdminHandler } from './admin-handler.ts'
+import { CallerLog } from './caller-log.ts'
 import { type Caller, InboundAccess } from './inbound-access.ts'
 import { receiveOrder } from './order-giver.ts'
 
 function ask(method: string, json: string) {
   const access = new InboundAccess({})
-  const handler = new AdminHandler({ access, logger: silentLogger } as never)
+  const handler = new AdminHandler({ access, callerLog: new CallerLog(silentLogger, systemClock) } as never)
   return handler.ask(method, json, access.callerOf({ address: 'here:1' }, undefined))
 }
 
@@ -23,9 +24,29 @@ test.each([
   expect(await ask(method, json)).toMatchObject({ kind: 'refused', code: 'ADMIN_BAD_QUESTION' })
 })
 
+test('a command that a gateway passes on is checked by the rules of the node that executes it', () => {
+  const sha256 = 'a'.repeat(64)
+  const tokens = [{ name: 'dora', role: 'operator' as const, sha256 }]
+  const access = new InboundAccess({ access: { operator: ['anna'], revoked: ['1F'], tokens }, tls: { ca: 'ca.crt' } })
+  const gateway: Caller = { address: 'a:1', name: 'node-1', credentials: {}, roles: new Set(), isCoordinator: true }
+  const isAdmitted = (name: string, credentials?: object): boolean => {
+    const onBehalfOf = { name, address: 'b:1', credentials }
+    return !('code' in receiveOrder(access, { isNeeded: false }, gateway, 'transfer', { onBehalfOf }))
+  }
+  expect(isAdmitted('anna', { certificate: { names: ['anna'], serial: '20' } })).toBe(true)
+  expect(isAdmitted('anna', { certificate: { names: ['anna'], serial: '1F' } })).toBe(false)
+  expect(isAdmitted('ben', { certificate: { names: ['ben'], serial: '21' } })).toBe(false)
+  expect(isAdmitted('dora', { tokenSha256: sha256 })).toBe(true)
+  expect(isAdmitted('dora', { tokenSha256: 'b'.repeat(64) })).toBe(false)
+  expect(
+    ['anna', 'ben', 'dora'].map((name) => isAdmitted(name)),
+    'from an older release',
+  ).toEqual([true, false, true])
+})
+
 test('the key of a coordinator replaces the second person, and gives no other right of operators', () => {
   const roles = new Set(['coordinator'] as const)
-  const sender: Caller = { address: 'here:1', name: 'node-1', roles, isCoordinator: true }
+  const sender: Caller = { address: 'here:1', name: 'node-1', credentials: {}, roles, isCoordinator: true }
   const receive = (method: string, question: object) =>
     receiveOrder(new InboundAccess({}), { isNeeded: true }, sender, method, { ...question, alone: true })
   const force = { reason: 'its machine is gone' }

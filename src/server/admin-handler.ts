@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { type Logger, type NodeId, parseTxid, toError } from '../base/index.ts'
+import { type NodeId, parseJson, parseTxid, toError, truncate } from '../base/index.ts'
 import type { Reply } from '../coordinator/index.ts'
 import type { FleetLog } from '../replica/index.ts'
 import type { TransactionView } from '../txn/index.ts'
@@ -7,16 +7,17 @@ import { parseAddress } from './address.ts'
 import type { AdminAnswer } from './admin-answer.ts'
 import { type AdminMethod, type Asked, QUESTIONS } from './admin-questions.ts'
 import type { Approvals, SecondPerson } from './approvals.ts'
+import { assertLeading } from './assert-leading.ts'
 import type { BackupHandler } from './backup-handler.ts'
 import { BranchForcer } from './branch-forcer.ts'
+import type { CallerLog } from './caller-log.ts'
 import { liftGuard, showGuard } from './guard-handler.ts'
 import { heuristicsOf } from './heuristics.ts'
 import { InDoubtSurvey, type InDoubtSurveyParts } from './in-doubt-survey.ts'
 import type { Caller, InboundAccess } from './inbound-access.ts'
 import type { AnswerTo } from './leader-questions.ts'
 import { MembersHandler } from './members-handler.ts'
-import { type OrderGiver, receiveOrder } from './order-giver.ts'
-import { logOrder } from './order-log.ts'
+import { type GivenOrder, type OrderGiver, receiveOrder } from './order-giver.ts'
 import type { OutsideView } from './outside.ts'
 import { assertOwnCluster, SettleHandler } from './settle-handler.ts'
 import type { SettleParts } from './settle-log.ts'
@@ -25,12 +26,15 @@ import type { NodeStatus } from './status.ts'
 interface AdminHandlerParts extends InDoubtSurveyParts, Omit<SettleParts, 'inDoubt'> {
   readonly access: InboundAccess
   readonly approvals: Approvals
-  readonly logger: Logger
+  readonly callerLog: CallerLog
   readonly log: FleetLog
   readonly backups: BackupHandler
   readonly status: () => NodeStatus
   readonly outside: Pick<OutsideView, 'complain'>
 }
+
+/** Requests are parsed in the thread that sends the leader's heartbeats. */
+const REQUEST_CHARACTERS_MAX = 16_384
 
 /** A frame holds four times as many bytes, enough for any UTF-8 text. */
 const ANSWER_CHARACTERS_MAX = 1_000_000
@@ -81,34 +85,50 @@ export class AdminHandler {
       'settle.force': (asked, giver) => forcer.force(asked, giver),
       'settle.acknowledge': (asked, { from }) => settle.acknowledge(asked, from),
       'settle.list': ({ limit }) => settle.list(limit),
-      approvals: () => approvals.answer(),
+      approvals: () => {
+        assertLeading(parts.coordinator)
+        return approvals.answer()
+      },
       approve: ({ code }, { caller }) => this.#approve(code, caller),
     }
   }
 
-  /** @param caller the identity that the connection proves; stored with orders and written to the log */
-  async ask(method: string, json: string, caller: Caller): Promise<AdminAnswer> {
-    const found = await this.#answer(method, json, caller).catch((error: unknown) => this.#refusalOf(error))
-    logOrder(this.#parts.logger, caller, method, json, found)
-    return found
+  /** @param sender the identity that the connection proves; stored with orders and written to the log */
+  async ask(method: string, json: string, sender: Caller): Promise<AdminAnswer> {
+    const given = this.#receive(method, json, sender)
+    const [caller, parameters] = 'kind' in given ? [sender] : [given.caller, given.parameters]
+    const answer = 'kind' in given ? given : await this.#answer(method, given).catch((error) => this.#refusalOf(error))
+    this.#parts.callerLog.command(caller, method, parameters, answer)
+    return answer
   }
 
-  async #answer(method: string, json: string, sender: Caller): Promise<AdminAnswer> {
+  /** Checks the caller's role and parses the request. @returns the refusal, if either fails */
+  #receive(method: string, json: string, sender: Caller): GivenOrder | AdminAnswer {
     const { access, approvals } = this.#parts
-    const given = receiveOrder(access, approvals, sender, method, JSON.parse(json))
-    if ('code' in given) return refused(given.code, given.message)
+    try {
+      // Only a coordinator's request can carry permissions that its sender lacks.
+      const early = sender.isCoordinator ? undefined : access.denialOf(sender, method)
+      const given = early ?? receiveOrder(access, approvals, sender, method, parseJson(json, REQUEST_CHARACTERS_MAX))
+      return 'code' in given ? refused(given.code, given.message) : given
+    } catch (error) {
+      return this.#refusalOf(error)
+    }
+  }
+
+  async #answer(method: string, { parameters, caller, isAlone }: GivenOrder): Promise<AdminAnswer> {
+    const { access, approvals } = this.#parts
     if (!Object.hasOwn(QUESTIONS, method)) {
       return refused(
         'ADMIN_UNKNOWN_METHOD',
-        `this coordinator does not support the request ${JSON.stringify(method)}. It may be older than the command: upgrade it`,
+        `this coordinator does not support the request ${JSON.stringify(truncate(method, 40))}. It may be older than the command: upgrade it`,
       )
     }
-    const { parameters, caller, isAlone } = given
     const from = describe(caller)
     const secondPerson: SecondPerson = () => {
       if (isAlone) return '; alone'
       if (!approvals.isNeeded) return ''
-      return approvals.demand({ method, parameters, by: caller.name ?? caller.address, from })
+      const isRevoked = (): boolean => !access.callerWith(caller.address, caller.credentials).roles.has('operator')
+      return approvals.demand({ method, parameters, by: caller.name ?? caller.address, from, isRevoked })
     }
     const answer = await this.#carryOut(method as AdminMethod, parameters, { caller, from, secondPerson })
     const seesSessions = caller.isCoordinator || caller.roles.has('operator')
@@ -122,7 +142,8 @@ export class AdminHandler {
 
   /** Carries out an order that waited for a second person. */
   async #approve(code: string, caller: Caller): Promise<AnswerTo<'approve'>> {
-    const { approvals } = this.#parts
+    const { approvals, coordinator } = this.#parts
+    assertLeading(coordinator)
     const order = approvals.approvedBy(code, caller.name)
     const { method, parameters, from } = order
     const giver = { caller, from, secondPerson: () => `; approved by ${describe(caller)}` }

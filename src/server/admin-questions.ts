@@ -12,9 +12,6 @@ const limit = z.int().min(1).max(1_000).default(50)
 const waitMs = z.int().min(1).max(60_000).default(2_000)
 /** Any coordinator answers, with its own view. */
 const own = z.boolean().default(false)
-const reason = z.string().trim().min(1, 'expected a reason').max(500)
-/** Skips the safeguards; the reason is stored in the replicated log. */
-const force = z.strictObject({ reason }).optional()
 /** Without control characters, because the text is printed on other operators' terminals. */
 const words = (max: number) =>
   z
@@ -23,7 +20,10 @@ const words = (max: number) =>
     .min(1, 'expected some text')
     .max(max)
     .regex(/^\P{Cc}*$/u, 'control characters are not allowed')
-const who = { by: words(200), reason: words(500) }
+const reason = words(500)
+/** Skips the safeguards; the reason is stored in the replicated log. */
+const force = z.strictObject({ reason }).optional()
+const who = { by: words(200), reason }
 const state = z.string().pipe(z.enum(['open', 'preparing', 'committed', 'aborted', 'heuristic']))
 const backup = z.strictObject({ id: z.string() })
 const nothing = z.unknown()

@@ -28,6 +28,8 @@ export interface WaitingOrder {
   readonly by: string
   /** The same with the address, as records have it. */
   readonly from: string
+  /** Whether its author has lost the role since. */
+  readonly isRevoked?: () => boolean
   readonly dueMs: number
 }
 
@@ -74,7 +76,8 @@ export class Approvals {
   }
 
   /** Keeps an order until a second person approves it. @throws ApprovalNeededError with its code */
-  demand({ method, parameters, by, from }: Omit<WaitingOrder, 'code' | 'dueMs'>): never {
+  demand(order: Omit<WaitingOrder, 'code' | 'dueMs'>): never {
+    const { method, parameters, by } = order
     const { clock } = this.#parts
     const text = JSON.stringify(parameters)
     // The command repeats an order whose answer was lost.
@@ -82,8 +85,7 @@ export class Approvals {
       (each) => each.method === method && each.by === by && JSON.stringify(each.parameters) === text,
     )
     const code = known?.code ?? this.#newCode()
-    if (known === undefined)
-      this.#waiting.set(code, { code, method, parameters, by, from, dueMs: clock.monotonicMs() + WAIT_MS })
+    if (known === undefined) this.#waiting.set(code, { ...order, code, dueMs: clock.monotonicMs() + WAIT_MS })
     throw new ApprovalNeededError(
       `this needs a second person, so nothing was changed yet. Ask another operator to run, within 15 minutes: concordat settle --approve ${code}`,
     )
@@ -94,7 +96,7 @@ export class Approvals {
     const order = this.#current().find((each) => each.code === code.toUpperCase())
     if (order === undefined)
       throw new ApprovalRefusedError(
-        `no order waits with the code ${JSON.stringify(code.slice(0, 20))}: it was carried out, is older than 15 minutes, or another coordinator leads since. To see what waits: concordat settle. Else give the order again`,
+        `no order waits with the code ${JSON.stringify(code.slice(0, 20))}: it was carried out, is older than 15 minutes, its author is no longer an operator, or another coordinator leads since. To see what waits: concordat settle. Else give the order again`,
       )
     if (by === undefined || by === order.by)
       throw new ApprovalRefusedError(
@@ -118,7 +120,8 @@ export class Approvals {
 
   #current(): readonly WaitingOrder[] {
     const nowMs = this.#parts.clock.monotonicMs()
-    for (const [code, { dueMs }] of this.#waiting) if (dueMs <= nowMs) this.#waiting.delete(code)
+    for (const [code, { dueMs, isRevoked }] of this.#waiting)
+      if (dueMs <= nowMs || isRevoked?.()) this.#waiting.delete(code)
     return [...this.#waiting.values()]
   }
 

@@ -16,6 +16,9 @@ import { whenDatabasesEnded } from './database-participants.ts'
 import type { Caller, Denial, InboundAccess } from './inbound-access.ts'
 import { type HintOf, Session } from './session.ts'
 
+/** Commands send one request at a time. Thousands in one packet would keep this thread from sending heartbeats. */
+const QUESTIONS_OPEN_MAX = 32
+
 export interface SessionServices {
   readonly coordinator: Coordinator
   readonly handler: AdminHandler
@@ -34,7 +37,8 @@ export interface SessionServices {
  * One connection of an application or the command line: passes its messages to the coordinator and returns the answers.
  */
 export class ClientSession extends Session implements WaitSource {
-  readonly #caller: Caller
+  #caller: Caller
+  #questionsOpen = 0
   readonly #services: SessionServices
   readonly #quota: ClientQuota
   /** Unconfigured databases that this client was warned about. */
@@ -51,6 +55,15 @@ export class ClientSession extends Session implements WaitSource {
       services.coordinator.running.leave(this)
       services.onEnd(this, reason)
     }
+  }
+
+  get caller(): Caller {
+    return this.#caller
+  }
+
+  /** Applies changed access rules to this connection. */
+  identifyAgain(): void {
+    this.#caller = this.#services.access.callerAt(this.connection)
   }
 
   /** Tells the application to abort one of its transactions. @returns false if the message was not sent */
@@ -155,7 +168,10 @@ export class ClientSession extends Session implements WaitSource {
   }
 
   async #ask({ method, json, requestId }: Extract<Message, { kind: 'admin' }>): Promise<void> {
+    if (this.#questionsOpen === QUESTIONS_OPEN_MAX) return this.close('too many requests wait for their answers')
+    this.#questionsOpen += 1
     const answer = await this.#services.handler.ask(method, json, this.#caller)
+    this.#questionsOpen -= 1
     if (answer.kind === 'result') this.answer({ kind: 'adminResult', requestId, json: answer.json })
     else this.answer({ ...answer, requestId, leader: this.#services.hint(answer.leader) })
   }

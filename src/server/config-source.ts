@@ -52,7 +52,7 @@ export class ConfigSource {
       if (issue.keys === undefined) return [this.#describe(issue.path, inPlainWords(issue.message))]
       return issue.keys.map((key) => this.#describe([...issue.path, key], 'is an unknown key; check its spelling'))
     })
-    const head = `the configuration has ${lines.length === 1 ? 'a mistake' : `${lines.length} mistakes`}. Nothing was started:`
+    const head = `the configuration has ${lines.length === 1 ? 'a mistake' : `${lines.length} mistakes`}:`
     return new ConfigError([head, ...lines.map((line) => `  ${line}`)].join('\n'))
   }
 

@@ -72,6 +72,8 @@ function childOf(value: unknown, key: PropertyKey): unknown {
 /** Undefined if the value can't be converted or already has the type. */
 function convert(value: unknown, expected: string | undefined, typed: () => string | undefined): unknown {
   if (expected === 'string') return typeof value === 'number' || typeof value === 'boolean' ? typed() : undefined
+  // A single item needs no brackets, also if it looks like a number.
+  if (expected === 'array' && typeof value === 'number') return typed()
   if (typeof value !== 'string') return undefined
   if (expected === 'boolean') return switchOf(value)
   if (expected !== 'number' && expected !== 'int') return undefined

@@ -26,7 +26,7 @@ export interface HttpThreadPlan {
  * thread fails it is started again, and the coordinator goes on.
  */
 export class HttpThread {
-  readonly #plan: HttpThreadPlan
+  #plan: HttpThreadPlan
   readonly #logger: Logger
   #worker: Worker | undefined
   #restart: Timer | undefined
@@ -44,6 +44,12 @@ export class HttpThread {
     if (failure === undefined) return thread
     await thread.close()
     throw new ConfigError(`${plan.key}.listen: ${plan.listen} can't be used: ${failure}`)
+  }
+
+  /** Sends the thread `{ workerData }`. If it is restarted, it starts with the new data. */
+  update(workerData: unknown): void {
+    this.#plan = { ...this.#plan, workerData }
+    this.#worker?.postMessage({ workerData })
   }
 
   /** Takes no more requests, and gives those under way a moment. */

@@ -142,7 +142,7 @@ test('a coordinator that its own configuration would keep out does not start', (
 test('each role may do what is its own', () => {
   const access = new InboundAccess({ access: { tokens: [] } })
   const may = (role: CallerRole): string => {
-    const caller: Caller = { address: 'a:1', name: 'x', roles: new Set([role]), isCoordinator: false }
+    const caller: Caller = { address: 'a:1', name: 'x', credentials: {}, roles: new Set([role]), isCoordinator: false }
     return ACTIONS.filter((action) => access.denialOf(caller, action) === undefined).join(' ')
   }
   expect(Object.fromEntries(ROLES.map((role) => [role, may(role)]))).toEqual({

@@ -1,9 +1,9 @@
-import { createHash, timingSafeEqual, type X509Certificate } from 'node:crypto'
-import { isIP } from 'node:net'
-import { type NodeId, resourceOfJoined } from '../base/index.ts'
+import { timingSafeEqual, type X509Certificate } from 'node:crypto'
+import { type NodeId, resourceOfJoined, truncate } from '../base/index.ts'
 import type { Connection, Hello, RemoteParty } from '../transport/index.ts'
 import { type AccessConfig, type AccessKeys, type CallerRole, isReserved, ROLES } from './access-config.ts'
 import { parseAddress } from './address.ts'
+import { type Credentials, covers, credentialsOf, matches } from './credentials.ts'
 
 /** The proven identity of the other side of a connection. */
 export interface Caller {
@@ -11,11 +11,14 @@ export interface Caller {
   readonly address: string
   /** The name of its certificate or token; undefined without both. */
   readonly name: string | undefined
+  readonly credentials: Credentials
   readonly roles: ReadonlySet<CallerRole>
   /** Its certificate proves that it is a coordinator of this fleet. */
   readonly isCoordinator: boolean
   /** It sent a token that the configuration does not have. */
   readonly hasWrongToken?: boolean
+  /** Its certificate is listed in `access.revoked`. */
+  readonly isRevoked?: boolean
 }
 
 /** The reason for a refusal. */
@@ -72,12 +75,9 @@ const EVERY_ROLE: ReadonlySet<CallerRole> = new Set(ROLES)
 
 /** Checks the rights of every connection, message and admin method. */
 export class InboundAccess {
-  readonly #config: AccessConfig | undefined
+  #config: AccessConfig | undefined
   /** Under mutual TLS, a caller without a certificate has only the role of its token. */
   readonly #isMutual: boolean
-  /** The roles with configured names or tokens; other callers don't have them. */
-  readonly #given: ReadonlySet<CallerRole>
-
   readonly #fleet: () => readonly string[]
 
   /** @param fleet the hosts of this fleet's coordinators */
@@ -85,32 +85,54 @@ export class InboundAccess {
     this.#config = access
     this.#fleet = fleet
     this.#isMutual = tls?.ca !== undefined
-    this.#given = new Set(ROLES.filter((role) => isReserved(access, role)))
+  }
+
+  /** The rules in force. After a change, every Caller that was kept must be identified again. */
+  get rules(): AccessConfig | undefined {
+    return this.#config
+  }
+
+  set rules(access: AccessConfig | undefined) {
+    this.#config = access
   }
 
   /** Identifies the other end of an open connection. */
   callerAt({ remote, remoteAddress: address, certificate }: Connection): Caller {
-    return this.callerOf({ address, ...(certificate !== undefined && { certificate }) }, (remote as Hello).token)
+    return this.callerOf({ address, certificate }, (remote as Hello).token)
   }
 
   callerOf({ address, certificate }: RemoteParty, secret: string | undefined): Caller {
-    const names = certificate === undefined ? [] : namesIn(certificate)
-    const token = secret === undefined ? undefined : this.#tokenOf(secret)
+    const hasFleetHost = certificate !== undefined && this.#fleet().some((host) => covers(certificate, host))
+    return this.callerWith(address, credentialsOf(certificate, secret), hasFleetHost)
+  }
+
+  /**
+   * Identifies a caller by credentials that were verified earlier, or by another coordinator's gateway.
+   * @param hasFleetHost its certificate is valid for a coordinator's address
+   */
+  callerWith(address: string, credentials: Credentials, hasFleetHost = false): Caller {
+    const { certificate, tokenSha256 } = credentials
+    const config = this.#config
+    const names = certificate?.names ?? []
+    const token = tokenSha256 === undefined ? undefined : this.#tokenOf(tokenSha256)
     const isFree = (role: CallerRole): boolean =>
-      !this.#given.has(role) && (!this.#isMutual || certificate !== undefined)
-    const isNamed = (role: CallerRole): boolean => names.some((each) => matches(this.#config?.[role], each))
+      !isReserved(config, role) && (!this.#isMutual || certificate !== undefined)
+    const isNamed = (role: CallerRole): boolean => names.some((each) => matches(config?.[role], each))
     // An operator acts under the name that has this role. Otherwise any token would let one person approve their own order.
     const isOperator = token?.role !== 'operator' && (isNamed('operator') || isFree('operator'))
-    const name = isOperator ? (names[0] ?? token?.name) : (token?.name ?? names[0])
-    const isCoordinator = certificate !== undefined && this.#isCoordinator(certificate, isNamed('coordinator'))
-    if (this.#config === undefined) return { address, name, roles: EVERY_ROLE, isCoordinator }
+    const known = { address, credentials, name: isOperator ? (names[0] ?? token?.name) : (token?.name ?? names[0]) }
+    if (certificate !== undefined && config?.revoked?.includes(certificate.serial))
+      return { ...known, roles: new Set(), isCoordinator: false, isRevoked: true }
+    // By the rule for peers: see `#denialOfPeer`.
+    const isCoordinator = isReserved(config, 'coordinator') ? isNamed('coordinator') : hasFleetHost
+    if (config === undefined) return { ...known, roles: EVERY_ROLE, isCoordinator }
     // A coordinator's gateway decides for its HTTP callers, which it has checked. As a peer it can write any decision anyway.
     const roles = ROLES.filter(
       (role) => token?.role === role || isFree(role) || isNamed(role) || (isCoordinator && role === 'application'),
     )
     // A wrong token removes all roles, so that its owner notices the mistake.
-    const hasWrongToken = secret !== undefined && token === undefined
-    return { address, name, roles: new Set(hasWrongToken ? [] : roles), isCoordinator, hasWrongToken }
+    const hasWrongToken = tokenSha256 !== undefined && token === undefined
+    return { ...known, roles: new Set(hasWrongToken ? [] : roles), isCoordinator, hasWrongToken }
   }
 
   /** @param action a key of RIGHTS, or an operator's method @returns undefined if the caller has the right */
@@ -149,28 +171,26 @@ export class InboundAccess {
     host: string | undefined,
   ): Denial | undefined {
     const denial = this.denialOf(caller, 'as peer')
-    if (denial !== undefined || this.#config === undefined || this.#given.has('coordinator')) return denial
+    if (denial !== undefined || this.#config === undefined || isReserved(this.#config, 'coordinator')) return denial
     if (certificate === undefined || host === undefined || covers(certificate, host)) return undefined
     const message = `the certificate of ${JSON.stringify(caller.name)} at ${caller.address} is not valid for ${host}, the address of that coordinator in this fleet. Issue a certificate for that address, or add the name to access.coordinator`
     return { code: 'ACCESS_DENIED', message }
   }
 
-  /** By the rule for peers: see `#denialOfPeer`. */
-  #isCoordinator(certificate: X509Certificate, isNamed: boolean): boolean {
-    return this.#given.has('coordinator') ? isNamed : this.#fleet().some((host) => covers(certificate, host))
-  }
-
   /** Compares the hash with every token in constant time. */
-  #tokenOf(secret: string): AccessConfig['tokens'][number] | undefined {
-    const digest = createHash('sha256').update(secret).digest()
+  #tokenOf(hash: string): AccessConfig['tokens'][number] | undefined {
+    const digest = Buffer.from(hash, 'hex')
     return this.#config?.tokens.filter(({ sha256 }) => timingSafeEqual(digest, Buffer.from(sha256, 'hex')))[0]
   }
 }
 
 /** Why a caller has none of the `needed` roles, and what to do. */
-function explain({ address, name, hasWrongToken }: Caller, action: string, needed: readonly CallerRole[]): string {
+function explain(caller: Caller, action: string, needed: readonly CallerRole[]): string {
+  const { address, name, credentials, hasWrongToken, isRevoked } = caller
   const who = `${name === undefined ? 'a caller' : JSON.stringify(name)} at ${address}`
-  const refusal = `${who} may not do this (${action})`
+  const refusal = `${who} may not do this (${truncate(action, 40)})`
+  if (isRevoked === true)
+    return `${refusal}: its certificate ${credentials.certificate?.serial} is listed in access.revoked. Nothing was changed. Use a new certificate`
   if (hasWrongToken === true)
     return `${refusal}: it sent a token that is not in access.tokens. Nothing was changed. Send the token itself, and check its hash in the coordinators' configuration: printf %s "$TOKEN" | sha256sum`
   // Any role may connect, and advice must not lead to the mightiest one.
@@ -178,23 +198,4 @@ function explain({ address, name, hasWrongToken }: Caller, action: string, neede
   if (name === undefined)
     return `${refusal}: it sent neither a token nor a certificate of the fleet's authority. Nothing was changed. Use ${needed === ROLES ? 'a token, or a certificate with its key' : `one with the role ${role}`}`
   return `${refusal}: it needs the role ${role}. Nothing was changed. Use a certificate or token with that role, or add the caller's certificate name to access.${role} in the coordinators' configuration`
-}
-
-/** Whether a certificate is valid for a host name or address. */
-function covers(certificate: X509Certificate, host: string): boolean {
-  return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined
-}
-
-/** A certificate's common name and DNS names. */
-export function namesIn({ subject, subjectAltName = '' }: X509Certificate): readonly string[] {
-  const common = subject?.split('\n').flatMap((line) => (line.startsWith('CN=') ? [line.slice(3)] : [])) ?? []
-  // Node puts a name with a comma in quotes, and writes the comma as an escape.
-  const others = subjectAltName.split(', ').flatMap((each) => (each.startsWith('DNS:') ? [each.slice(4)] : []))
-  return [...new Set([...common, ...others])]
-}
-
-/** `*` in a configured name stands for any characters. */
-export function matches(patterns: readonly string[] = [], name: string): boolean {
-  const asExpression = (pattern: string): string => pattern.replace(/[\\^$.+?()[\]{}|]/g, '\\$&').replaceAll('*', '.*')
-  return patterns.some((pattern) => new RegExp(`^${asExpression(pattern)}$`, 's').test(name))
 }

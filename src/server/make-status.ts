@@ -19,6 +19,7 @@ interface StatusSources {
   /** Why a database's settings make transactions fail, or why a service does not acknowledge a decision. */
   readonly fatalOf: (resource: string) => string | undefined
   readonly config: ServerConfig
+  readonly accessDigest: string
   readonly members: MembersView
   readonly participants: readonly ParticipantStatus[]
   readonly rates: DecisionRates | undefined
@@ -36,6 +37,7 @@ export function makeStatus({
   deadlocks,
   fatalOf,
   config,
+  accessDigest,
   members,
   participants,
   rates,
@@ -92,6 +94,7 @@ export function makeStatus({
       branches: branchCount,
     })),
     participants: withLate(participants, late),
+    accessDigest,
     features: [SETTLEMENTS],
   }
 }

@@ -1,11 +1,20 @@
 import * as z from 'zod'
+import type { AccessConfig } from './access-config.ts'
 import type { Approvals, SecondPerson } from './approvals.ts'
+import type { Credentials } from './credentials.ts'
 import { actionOf, type Caller, type Denial, type InboundAccess } from './inbound-access.ts'
+
+const credentials = z.object({
+  certificate: z.object({ names: z.array(z.string()), serial: z.string() }).optional(),
+  tokenSha256: z.hex().length(64).optional(),
+})
 
 /** What a request may have besides the parameters of its method. */
 const envelope = z.looseObject({
-  /** From a coordinator's HTTP gateway, which has checked this operator. */
-  onBehalfOf: z.strictObject({ name: z.string().min(1).max(200), address: z.string().max(200) }).optional(),
+  /** From a coordinator's HTTP gateway, which has verified the credentials. Older releases send only the name. */
+  onBehalfOf: z
+    .object({ name: z.string().min(1).max(200), address: z.string().max(200), credentials: credentials.optional() })
+    .optional(),
   /** From an operator who has no second person, and the key of a coordinator. */
   alone: z.literal(true).optional(),
 })
@@ -45,13 +54,23 @@ export function receiveOrder(
   }
   if (onBehalfOf !== undefined) {
     const address = `${onBehalfOf.address}, by the console of ${sender.name}`
-    const operator: Caller = { address, name: onBehalfOf.name, roles: new Set(['operator']), isCoordinator: false }
+    // This node's rules decide, because those of the gateway may be outdated.
+    const operator = access.callerWith(
+      address,
+      onBehalfOf.credentials ?? credentialsNamed(onBehalfOf.name, access.rules),
+    )
     return access.denialOf(operator, actionOf(method, parameters)) ?? { parameters, caller: operator, isAlone: false }
   }
   // The key of a coordinator replaces the second person, and gives no other right of operators.
   const isAlone = alone === true && approvals.isNeeded && mayNeedApproval(method, parameters)
   const denial = isAlone ? undefined : access.denialOf(sender, actionOf(method, parameters))
   return denial ?? { parameters, caller: sender, isAlone }
+}
+
+/** The operator's token with this name, or else a certificate with it. */
+function credentialsNamed(name: string, rules: AccessConfig | undefined): Credentials {
+  const token = rules?.tokens.find((each) => each.name === name && each.role === 'operator')
+  return token === undefined ? { certificate: { names: [name], serial: '' } } : { tokenSha256: token.sha256 }
 }
 
 function mayNeedApproval(method: string, { mean = 'asDecided', force }: Readonly<Record<string, unknown>>): boolean {

@@ -1,4 +1,4 @@
-import { deferred, isLoopback, type Logger, type NodeId, resourceOfJoined, sleep } from '../base/index.ts'
+import { deferred, isLoopback, type Logger, type NodeId, resourceOfJoined, sleep, truncate } from '../base/index.ts'
 import { Coordinator, DeadlockDetector, Resolver } from '../coordinator/index.ts'
 import type { FleetLog, StopReason } from '../replica/index.ts'
 import type { Resource } from '../resources/index.ts'
@@ -17,16 +17,18 @@ import {
   type Welcome,
   welcomeOf,
 } from '../transport/index.ts'
+import { accessDigest } from './access-change.ts'
 import { parseAddress } from './address.ts'
 import { AdminHandler } from './admin-handler.ts'
 import { Approvals } from './approvals.ts'
 import { BackupHandler } from './backup-handler.ts'
+import { CallerLog } from './caller-log.ts'
 import { ClientSession } from './client-session.ts'
 import type { ServerConfig } from './config.ts'
 import { ConfigError } from './config-error.ts'
 import { ConfiguredHolders } from './configured-holders.ts'
 import { connectedParticipants } from './connected-participants.ts'
-import { InboundAccess } from './inbound-access.ts'
+import { type Denial, InboundAccess } from './inbound-access.ts'
 import type { InspectedDatabase } from './inspected.ts'
 import { lateDecisions } from './late-decisions.ts'
 import { NO_DATA } from './log-config.ts'
@@ -44,8 +46,9 @@ import { type ChosenSeams, chooseSeams, drawSeed, type ServerSeams } from './sea
 import { type OpenedService, openHttpServices } from './services/http-services.ts'
 import { ConnectedOwners } from './session-owners.ts'
 import type { NodeStatus } from './status.ts'
-import { tlsOptionsOf } from './tls-options.ts'
+import { checkOwnCertificate, hasTokens, tlsOptionsOf } from './tls-options.ts'
 import { TransactionTimes } from './transaction-times.ts'
+import { refuseViewer } from './viewer-limit.ts'
 
 /** How long a stopping server waits for decisions under way. */
 const DRAIN_MS = 5_000
@@ -74,6 +77,7 @@ export class CoordinatorServer {
   readonly #logger: Logger
   readonly #seams: ChosenSeams
   readonly #access: InboundAccess
+  readonly #callerLog: CallerLog
   readonly #replica: FleetLog
   readonly #resources: readonly Resource<unknown>[]
   readonly #coordinator: Coordinator
@@ -90,6 +94,7 @@ export class CoordinatorServer {
   readonly #owners = new ConnectedOwners(this.#sessions)
   readonly #recent: RecentDecisions | undefined
   readonly #startedMs: number
+  #accessDigest: string
   #listener: Listener | undefined
   #tls: TlsOptions | undefined
 
@@ -106,7 +111,10 @@ export class CoordinatorServer {
     this.#config = config
     this.#logger = logger
     this.#seams = seams
-    this.#access = new InboundAccess(config, () => this.#hosts())
+    const access = new InboundAccess(config, () => this.#hosts())
+    this.#access = access
+    this.#accessDigest = accessDigest(config.access)
+    this.#callerLog = new CallerLog(logger, clock)
     this.#startedMs = clock.monotonicMs()
     this.#replica = replica
     this.#resources = resources
@@ -159,13 +167,15 @@ export class CoordinatorServer {
     })
     this.#backups = new BackupHandler(replica, clock)
     this.#handler = new AdminHandler({
-      access: this.#access,
+      access,
       approvals: new Approvals({
         clock,
         randomFill: seams.randomFill,
-        isNeeded: config.access?.approvals === 'againstDecision',
+        get isNeeded() {
+          return access.rules?.approvals === 'againstDecision'
+        },
       }),
-      logger,
+      callerLog: this.#callerLog,
       coordinator: this.#coordinator,
       log: replica,
       clusterId: config.cluster,
@@ -252,6 +262,7 @@ export class CoordinatorServer {
       deadlocks: this.#deadlocks.status,
       fatalOf: (resource) => this.#checks.fatalOf(resource) ?? this.#configured.obstacleOf(resource),
       config: this.#config,
+      accessDigest: this.#accessDigest,
       members: this.#replica.members(),
       participants: this.#participants.list(),
       rates: this.isLeading ? this.#recent?.rates() : undefined,
@@ -260,6 +271,24 @@ export class CoordinatorServer {
       residentBytes: this.#seams.residentBytes(),
       wallMs: this.#seams.clock.wallMs(),
     })
+  }
+
+  /**
+   * @internal Puts new access rules into force, also for open connections. Closes those that would be refused now.
+   * @throws ConfigError if the rules exclude this coordinator itself; nothing was changed then
+   */
+  setAccess(rules: ServerConfig['access']): void {
+    if (this.#tls !== undefined) checkOwnCertificate(this.#tls, rules)
+    this.#access.rules = rules
+    this.#accessDigest = accessDigest(rules)
+    for (const session of this.#clients()) session.identifyAgain()
+    for (const connection of this.#listener?.connections ?? []) {
+      const { remote, remoteAddress: address, certificate } = connection
+      const denial = this.#denialOf(remote as Hello, { address, certificate })
+      if (denial === undefined) continue
+      this.#logger.warn({ remoteAddress: address, code: denial.code }, `closed a connection: ${denial.message}`)
+      connection.close('its access was revoked')
+    }
   }
 
   /**
@@ -296,6 +325,7 @@ export class CoordinatorServer {
       network: this.#seams.network,
       ...endpoint,
       tls,
+      isCertificateOptional: () => hasTokens(this.#access.rules),
       clusterId: this.#config.cluster,
       accept: (hello, remote) => this.#greet(hello, remote),
       onConnection: (connection) => this.#take(connection),
@@ -315,7 +345,7 @@ export class CoordinatorServer {
 
   #greet(hello: Hello, remote: RemoteParty): Welcome | Rejected {
     if (hello.role === 'kv') return noStore(hello.name)
-    const denial = this.#access.denialOfHello(hello, remote, (nodeId) => this.#replica.addressOf(nodeId))
+    const denial = this.#denialOf(hello, remote)
     if (denial !== undefined) return { kind: 'rejected', ...denial }
     if (hello.role === 'peer') {
       const objection = this.#replica.acceptPeer(hello, remote.address)
@@ -325,12 +355,25 @@ export class CoordinatorServer {
       const objection = refuseParticipant(hello.name, remote, this.#config)
       if (objection !== undefined) return objection
     }
+    if (hello.role === 'client') {
+      const connected = () => this.#clients().map(({ caller }) => caller)
+      const objection = refuseViewer(this.#access.callerOf(remote, hello.token), connected)
+      if (objection !== undefined) return objection
+    }
     return welcomeOf({
       clusterId: this.#config.cluster,
       node: this.#replica.identity(),
       leader: this.#hint(this.#coordinator.status().leader),
       protocolMinor: this.#replica.protocolMinor,
     })
+  }
+
+  #denialOf(hello: Hello, remote: RemoteParty): Denial | undefined {
+    return this.#access.denialOfHello(hello, remote, (nodeId) => this.#replica.addressOf(nodeId))
+  }
+
+  #clients(): readonly ClientSession[] {
+    return [...this.#sessions].filter((session) => session instanceof ClientSession)
   }
 
   #take(connection: Connection): void {
@@ -382,11 +425,13 @@ export class CoordinatorServer {
   }
 
   /** Disconnects are normal; only a protocol error is worth a warning, because it means a wrong setup. */
-  #logEnd({ remote, remoteAddress }: Connection, reason: Error): void {
-    const { name, role } = remote as Hello
-    const level = reason instanceof ProtocolError ? 'warn' : 'debug'
+  #logEnd(connection: Connection, reason: Error): void {
+    const { name, role } = connection.remote as Hello
     const { code } = reason as { readonly code?: string }
-    this.#logger[level]({ remoteAddress, name, code }, `the connection of ${role} ${name} ended: ${reason.message}`)
+    const details = { remoteAddress: connection.remoteAddress, name: truncate(name, 200), code }
+    const message = `the connection of ${role} ${details.name} ended: ${truncate(reason.message, 1_000)}`
+    if (reason instanceof ProtocolError) this.#callerLog.warn(this.#access.callerAt(connection), details, message)
+    else this.#logger.debug(details, message)
   }
 
   /** Asks the other members whether they support settlements, over separate connections. */

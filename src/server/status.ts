@@ -55,6 +55,8 @@ export interface NodeStatus {
   readonly unconfigured?: readonly { readonly name: string; readonly branches: number }[]
   /** Services and key-value stores that this node knows. Undefined from older releases. */
   readonly participants?: readonly ParticipantStatus[]
+  /** Equal on coordinators with the same access rules in force. Undefined from older releases. */
+  readonly accessDigest?: string
   /** Features that older releases lack. Undefined before 0.2.0. */
   readonly features?: readonly string[]
 }

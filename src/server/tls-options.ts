@@ -4,7 +4,7 @@ import { type Logger, toError } from '../base/index.ts'
 import { logReloads, TlsMaterial, type TlsOptions } from '../transport/index.ts'
 import type { ServerConfig } from './config.ts'
 import { ConfigError } from './config-error.ts'
-import { matches, namesIn } from './inbound-access.ts'
+import { credentialsOf, matches } from './credentials.ts'
 
 /**
  * A coordinator's TLS options, as server and client. Changed files are reloaded.
@@ -17,16 +17,31 @@ export function tlsOptionsOf(
   if (tls === undefined) return undefined
   for (const [key, file] of Object.entries(tls)) if (file !== undefined) checkTlsFile(key, file)
   const { key, cert, ca } = tls
-  // With tokens, a caller may have no certificate; the handshake then checks its token.
-  const requestClientCertificate = access === undefined || access.tokens.length === 0 ? true : 'optional'
+  const requestClientCertificate = hasTokens(access) ? 'optional' : true
   const options = logReloads({ key, cert, ...(ca !== undefined && { ca, requestClientCertificate }) }, logger)
-  const own = namesIn(new X509Certificate(String(TlsMaterial.of(options).current.cert)))
-  if (access?.coordinator !== undefined && !own.some((name) => matches(access.coordinator, name))) {
+  checkOwnCertificate(options, access)
+  return options
+}
+
+/** With tokens, a caller may have no certificate; the handshake then checks its token. */
+export function hasTokens(access: ServerConfig['access']): boolean {
+  return access !== undefined && access.tokens.length > 0
+}
+
+/** @throws ConfigError if coordinators with these rules would refuse this one */
+export function checkOwnCertificate(tls: TlsOptions, access: ServerConfig['access']): void {
+  const own = new X509Certificate(String(TlsMaterial.of(tls).current.cert))
+  const { names, serial } = credentialsOf(own, undefined).certificate!
+  if (access?.coordinator !== undefined && !names.some((name) => matches(access.coordinator, name))) {
     throw new ConfigError(
-      `access.coordinator does not contain a name of this coordinator's own certificate (${own.join(', ')}), so the other coordinators would refuse it; add one of these names`,
+      `access.coordinator does not contain a name of this coordinator's own certificate (${names.join(', ')}), so the other coordinators would refuse it; add one of these names`,
     )
   }
-  return options
+  if (access?.revoked?.includes(serial)) {
+    throw new ConfigError(
+      `access.revoked contains this coordinator's own certificate (${serial}), so the other coordinators would refuse it; install a new certificate first`,
+    )
+  }
 }
 
 /** @param key the configuration key of `file` @returns `file` @throws ConfigError if it can't be read */

@@ -1,5 +1,6 @@
 export { decodeFrame, encodeFrame } from './codec.ts'
 export type { Connection } from './connection.ts'
+export { ConnectionLimit } from './connection-limit.ts'
 export { type DialOptions, dial } from './dial.ts'
 export {
   ConnectFailedError,

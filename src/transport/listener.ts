@@ -1,5 +1,5 @@
 import type { X509Certificate } from 'node:crypto'
-import type { Clock, ClusterId } from '../base/index.ts'
+import { type Clock, type ClusterId, truncate } from '../base/index.ts'
 import { frameOf } from './codec.ts'
 import { acceptedGroups, Connection } from './connection.ts'
 import { ConnectionClosedError, HandshakeRejectedError, RejectionCode } from './errors.ts'
@@ -28,6 +28,8 @@ export interface ListenerOptions {
   /** 0 for any free port; see `Listener.port`. */
   readonly port: number
   readonly tls?: TlsOptions | undefined
+  /** See ListenOptions. */
+  readonly isCertificateOptional?: () => boolean
   /**
    * When given, a hello for another cluster is refused before `accept` is called, and so is that of a peer that names
    * no cluster.
@@ -58,11 +60,12 @@ export interface Listener {
 export async function listen(options: ListenerOptions): Promise<Listener> {
   const limits = { ...DEFAULT_LISTENER_LIMITS, ...options.limits }
   const listener = new StreamListener(options, limits)
-  const { network, host, port, tls } = options
+  const { network, host, port, tls, isCertificateOptional } = options
   const networkOptions = {
     host,
     port,
     tls,
+    isCertificateOptional,
     streamsMax: limits.connectionsMax + limits.peersMax + limits.handshakingMax,
     tlsHandshakeTimeoutMs: limits.handshakeTimeoutMs,
     onRefused: (error: Error, remoteAddress: string) => listener.refused(error, remoteAddress),
@@ -207,8 +210,8 @@ class StreamListener implements Listener {
   #reject(stream: ByteStream, answer: Rejected, hello?: Hello): void {
     const { clock } = this.#options
     const { code, message } = answer
-    const details = { name: hello?.name, role: hello?.role }
-    const why = ` with ${code}: ${message}`
+    const details = { name: hello && truncate(hello.name, 200), role: hello?.role }
+    const why = ` with ${code}: ${truncate(message, 1_000)}`
     this.#refusals.add({ level: 'warn', remoteAddress: stream.remoteAddress, kind: code, code, why, details })
     stream.write(frameOf(answer))
     stream.close()

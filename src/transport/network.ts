@@ -49,7 +49,9 @@ export interface NetworkListener {
 export interface ListenOptions extends Endpoint {
   /** Replaces the network's own TLS settings. */
   readonly tls?: TlsOptions | undefined
-  /** Limit of simultaneous streams, including those in a TLS handshake. */
+  /** Asked for each connection under mutual TLS. Default: `tls.requestClientCertificate` is `optional`. */
+  readonly isCertificateOptional?: (() => boolean) | undefined
+  /** Limit of simultaneous streams. The oldest unfinished TLS handshake is closed to make room for a new one. */
   readonly streamsMax?: number
   /** How long a TLS handshake may take. */
   readonly tlsHandshakeTimeoutMs?: number

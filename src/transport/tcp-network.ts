@@ -1,6 +1,7 @@
 import net from 'node:net'
 import tls from 'node:tls'
 import { toError } from '../base/index.ts'
+import { ConnectionLimit } from './connection-limit.ts'
 import { ConnectFailedError, TlsFailedError } from './errors.ts'
 import type { ByteStream, ConnectOptions, ListenOptions, Network, NetworkListener, TlsOptions } from './network.ts'
 import { remoteOf, SocketStream } from './socket-stream.ts'
@@ -23,39 +24,33 @@ export function tcpNetwork(tlsOptions?: TlsOptions): Network {
 }
 
 function listenTcp(options: ListenOptions, onStream: (stream: ByteStream) => void): Promise<NetworkListener> {
-  const unfinished = new Map<string, net.Socket>()
+  const { streamsMax = Number.POSITIVE_INFINITY } = options
+  const open = (socket: net.Socket): void => {
+    // From here on, the limits of the stream's user apply.
+    limit.hold(socket)
+    onStream(new SocketStream(socket))
+  }
   const server =
-    options.tls === undefined ? plainServer(onStream) : tlsServer(options.tls, options, unfinished, onStream)
-  if (options.streamsMax !== undefined) server.maxConnections = options.streamsMax
-  server.on('drop', (dropped) => {
-    const reason = new ConnectFailedError(`the cap of ${options.streamsMax} open connections is reached`)
-    options.onRefused?.(reason, remoteOf(dropped ?? {}))
-  })
+    options.tls === undefined
+      ? net.createServer({ noDelay: true, pauseOnConnect: true })
+      : tlsServer(options.tls, options, open)
+  const limit = new ConnectionLimit(server, streamsMax, (remoteAddress) =>
+    options.onRefused?.(new ConnectFailedError(`the cap of ${streamsMax} open connections is reached`), remoteAddress),
+  )
+  if (options.tls === undefined) server.on('connection', (socket) => socket.destroyed || open(socket))
   return new Promise((resolve, reject) => {
     server.once('error', (error) => reject(listenFailure(options, error)))
     server.listen({ host: options.host, port: options.port }, () => {
       server.removeAllListeners('error')
       // A later error (for example no file descriptors at accept) concerns a single connection, not the listener.
       server.on('error', (error) => options.onRefused?.(error, 'unknown'))
-      resolve({ port: (server.address() as net.AddressInfo).port, close: () => closeServer(server, unfinished) })
+      resolve({ port: (server.address() as net.AddressInfo).port, close: () => closeServer(server, limit) })
     })
   })
 }
 
-function plainServer(onStream: (stream: ByteStream) => void): net.Server {
-  return net.createServer({ noDelay: true, pauseOnConnect: true }, (socket) => onStream(new SocketStream(socket)))
-}
-
-/**
- * @param unfinished filled with the sockets whose TLS handshake is in progress, by remote address, because only these
- * entries allow `close` to end them
- */
-function tlsServer(
-  options: TlsOptions,
-  listen: ListenOptions,
-  unfinished: Map<string, net.Socket>,
-  onStream: (stream: ByteStream) => void,
-): net.Server {
+/** @param onSecure called after a successful handshake */
+function tlsServer(options: TlsOptions, listen: ListenOptions, onSecure: (socket: net.Socket) => void): net.Server {
   if (options.key === undefined || options.cert === undefined) {
     throw new TlsFailedError('a TLS listener needs a private key and a certificate; give both `key` and `cert`')
   }
@@ -82,23 +77,22 @@ function tlsServer(
     server.setSecureContext(current)
   }
   // Prepended to Node's own listener, so that this connection already uses the current files.
-  server.prependListener('connection', renew)
+  server.prependListener('connection', () => {
+    renew()
+    // Node reads this option from the server for each connection.
+    if (mutual && listen.isCertificateOptional !== undefined)
+      Object.assign(server, { rejectUnauthorized: !listen.isCertificateOptional() })
+  })
   // The timer reports a mistake in new files even while no connection arrives.
   const timer = setInterval(renew, RENEW_MS).unref()
   server.once('close', () => clearInterval(timer))
-  server.on('connection', (socket: net.Socket) => {
-    const address = remoteOf(socket)
-    unfinished.set(address, socket)
-    socket.once('close', () => unfinished.delete(address))
-  })
   server.on('secureConnection', (socket) => {
-    unfinished.delete(remoteOf(socket))
-    if (request === 'optional' && !socket.authorized && socket.getPeerX509Certificate() !== undefined) {
+    if (mutual && !socket.authorized && socket.getPeerX509Certificate() !== undefined) {
       listen.onRefused?.(untrusted(socket), remoteOf(socket))
       socket.destroy()
       return
     }
-    onStream(new SocketStream(socket))
+    onSecure(socket)
   })
   server.on('tlsClientError', (error, socket) => {
     listen.onRefused?.(asTlsFailure(error, 'listen') ?? error, remoteOf(below(socket)))
@@ -121,8 +115,9 @@ function below(socket: tls.TLSSocket): net.Socket {
   return parent ?? socket
 }
 
-function closeServer(server: net.Server, unfinished: ReadonlyMap<string, net.Socket>): Promise<void> {
-  for (const socket of unfinished.values()) socket.destroy()
+function closeServer(server: net.Server, limit: ConnectionLimit): Promise<void> {
+  // Unfinished TLS handshakes, which nobody else would end.
+  limit.closeIdle()
   return new Promise((resolve) => server.close(() => resolve()))
 }
 

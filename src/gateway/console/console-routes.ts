@@ -67,7 +67,7 @@ export function consoleRoutes(parts: FleetObserverParts): readonly Route[] {
     ...operatorRoutes({
       addresses: async () => answering((await observer.look()).coordinators),
       ask: parts.ask,
-      hasRoles: parts.config.access !== undefined,
+      hasRoles: () => parts.access.rules !== undefined,
     }),
     ...assetRoutes(),
   ]

@@ -4,6 +4,7 @@ import {
   type AskOptions,
   askLeader,
   askOwnInDoubt,
+  type InboundAccess,
   type InDoubtAnswer,
   leaderOf,
   type NodeStatus,
@@ -39,7 +40,8 @@ const SURVEY_MS_MAX = 1_500
 const LISTED_MAX = 200
 
 export interface FleetObserverParts {
-  readonly config: Pick<ServerConfig, 'cluster' | 'node' | 'members' | 'access'>
+  readonly config: Pick<ServerConfig, 'cluster' | 'node' | 'members'>
+  readonly access: Pick<InboundAccess, 'rules'>
   readonly ask: Omit<AskOptions, 'timeoutMs'>
   readonly clock: Clock
 }
@@ -65,13 +67,13 @@ export class FleetObserver {
   }
 
   async #look(): Promise<Observation> {
-    const { config, clock } = this.#parts
+    const { config, access, clock } = this.#parts
     const coordinators = await Promise.all([...this.#addresses].map(([node, address]) => this.#ask(node, address)))
     const leader = leaderOf(coordinators)
     if (leader !== undefined) this.#learn(leader)
     const [inDoubt, approvals] = await Promise.all([
       this.#survey(coordinators, leader),
-      leader === undefined || config.access?.approvals !== 'againstDecision' ? [] : this.#approvals(leader),
+      leader === undefined || access.rules?.approvals !== 'againstDecision' ? [] : this.#approvals(leader),
     ])
     return { atMs: clock.wallMs(), cluster: config.cluster, node: config.node, coordinators, inDoubt, approvals }
   }

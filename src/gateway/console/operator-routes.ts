@@ -20,7 +20,7 @@ export interface OperatorRoutesParts {
   readonly addresses: () => Promise<readonly string[]>
   readonly ask: Omit<AskOptions, 'timeoutMs'>
   /** Whether the fleet has roles: then the leader wants to know on whose behalf a gateway asks. */
-  readonly hasRoles: boolean
+  readonly hasRoles: () => boolean
 }
 
 /** What operators do by hand, from the console or a program. The leader checks and records each order as those of the command line. */
@@ -31,8 +31,8 @@ export function operatorRoutes(parts: OperatorRoutesParts): readonly Route[] {
       describe: (answer: LeaderQuestions[M]['answer']) => string,
     ): Route['handle'] =>
     async (request) => {
-      const { name, address } = request.caller
-      const onBehalfOf = parts.hasRoles && name !== undefined ? { name, address } : undefined
+      const { name = 'a caller without a name', address, credentials } = request.caller
+      const onBehalfOf = parts.hasRoles() ? { name, address, credentials } : undefined
       const options = { ...parts.ask, timeoutMs: ORDER_MS_MAX, ...(onBehalfOf && { onBehalfOf }) }
       try {
         const answer = await askLeader<M>(await parts.addresses(), questionOf(request), options)

@@ -26,7 +26,7 @@ test('a host name that only leads here (DNS rebinding) is refused, and addresses
 
 test('a signed-in browser changes something only through the script of the console’s own pages', () => {
   const signIns = new SignIns(systemClock)
-  const anna = { address: '10.0.0.9:1', name: 'anna', roles: new Set(['operator'] as const), isCoordinator: false }
+  const anna = new InboundAccess({}).callerWith('10.0.0.9:1', { certificate: { names: ['anna'], serial: '1' } })
   const [cookie] = signIns.redeem(signIns.issue(anna), true)!.split(';')
   const signedIn = new Admission(new InboundAccess({}), signIns, [])
   const nameOf = (method: string, headers: object): string | undefined =>

@@ -48,7 +48,9 @@ export class Admission {
     const mayBeSignedIn =
       (method !== 'POST' || isOwnScript) && authorization === undefined && remote.certificate === undefined
     const signedIn = mayBeSignedIn ? this.#signIns.callerOf(cookie) : undefined
-    return signedIn ?? this.#access.callerOf(remote, secretOf(authorization))
+    // The rules may have changed since the browser signed in.
+    if (signedIn !== undefined) return this.#access.callerWith(signedIn.address, signedIn.credentials)
+    return this.#access.callerOf(remote, secretOf(authorization))
   }
 
   /** Refuses a caller without the right to do `action`. */

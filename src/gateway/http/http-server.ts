@@ -2,8 +2,14 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { type Logger, readAtMost, toError } from '../../base/index.ts'
-import { type Endpoint, type RemoteParty, TlsMaterial, type TlsOptions } from '../../transport/index.ts'
+import { type Logger, parseJson, readAtMost, toError } from '../../base/index.ts'
+import {
+  ConnectionLimit,
+  type Endpoint,
+  type RemoteParty,
+  TlsMaterial,
+  type TlsOptions,
+} from '../../transport/index.ts'
 import type { Admission } from './admission.ts'
 import { type Answer, InvalidRequestError, problem } from './answer.ts'
 import { findRoute, type Route } from './route.ts'
@@ -12,6 +18,12 @@ import { findRoute, type Route } from './route.ts'
 export const BODY_BYTES_MAX = 64 * 1024
 /** How long a request may take to arrive. */
 const ARRIVAL_MS_MAX = 10_000
+const TIMEOUTS = {
+  requestTimeout: ARRIVAL_MS_MAX,
+  headersTimeout: ARRIVAL_MS_MAX,
+  handshakeTimeout: ARRIVAL_MS_MAX,
+  connectionsCheckingInterval: ARRIVAL_MS_MAX,
+}
 const CONNECTIONS_MAX = 2_000
 /** How often changed certificate files are looked for. */
 const RELOAD_MS = 10_000
@@ -40,6 +52,7 @@ export interface HttpServerParts {
 export class HttpServer {
   readonly #parts: HttpServerParts
   readonly #server: Server
+  readonly #connections: ConnectionLimit
   /**
    * The signals of the requests under way. Not `AbortSignal.any` with one signal of the server: in Node.js 20 that one
    * keeps a reference for each request for ever.
@@ -50,9 +63,7 @@ export class HttpServer {
   constructor(parts: HttpServerParts) {
     this.#parts = parts
     this.#server = this.#create((request, response) => void this.#serve(request, response))
-    this.#server.requestTimeout = ARRIVAL_MS_MAX
-    this.#server.headersTimeout = ARRIVAL_MS_MAX
-    this.#server.maxConnections = CONNECTIONS_MAX
+    this.#connections = new ConnectionLimit(this.#server, CONNECTIONS_MAX)
   }
 
   /** @returns the port @throws Error when the address can't be used */
@@ -75,12 +86,12 @@ export class HttpServer {
 
   #create(serve: (request: IncomingMessage, response: ServerResponse) => void): Server {
     const { tls } = this.#parts
-    if (tls === undefined) return createServer(serve)
+    if (tls === undefined) return createServer(TIMEOUTS, serve)
     const material = TlsMaterial.of(tls)
     let { current } = material
     // Callers without a certificate may have a token, so the certificate is optional and checked for each request.
     const options = { requestCert: tls.ca !== undefined, rejectUnauthorized: false }
-    const server = createTlsServer({ ...current, ...options }, serve)
+    const server = createTlsServer({ ...current, ...options, ...TIMEOUTS }, serve)
     this.#reload = setInterval(() => {
       if (material.current === current) return
       current = material.current
@@ -140,6 +151,9 @@ export class HttpServer {
     response.once('close', () => over.abort())
     if (!this.#server.listening) over.abort()
     this.#underWay.add(over)
+    const release = this.#connections.hold(request.socket)
+    // A GET can be repeated. If it kept its hold, a viewer could fill the port with requests that wait.
+    if (method !== 'POST') release()
     try {
       return await route.handle({
         caller,
@@ -151,6 +165,7 @@ export class HttpServer {
       })
     } finally {
       this.#underWay.delete(over)
+      if (method === 'POST') release()
     }
   }
 }
@@ -186,7 +201,7 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
   if (!/^application\/json\s*(;|$)/i.test(request.headers['content-type'] ?? ''))
     throw new InvalidRequestError('send JSON, with the header "content-type: application/json"', 415)
   try {
-    return JSON.parse(body.toString('utf8'))
+    return parseJson(body.toString('utf8'))
   } catch (error) {
     throw new InvalidRequestError(`the body is not valid JSON: ${toError(error).message}`)
   }

@@ -3,7 +3,13 @@ import type { Clock } from '../../base/index.ts'
 import type { Caller } from '../../server/index.ts'
 import { SignIns } from './sign-ins.ts'
 
-const anna: Caller = { address: '10.0.0.9:1', name: 'anna', roles: new Set(['operator']), isCoordinator: false }
+const anna: Caller = {
+  address: '10.0.0.9:1',
+  name: 'anna',
+  credentials: {},
+  roles: new Set(['operator']),
+  isCoordinator: false,
+}
 
 test('a code works once, for a minute, and its session for a working day', () => {
   let nowMs = 0

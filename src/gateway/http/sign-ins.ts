@@ -15,7 +15,7 @@ interface Kept {
 }
 
 /**
- * Lets a browser in with the rights of the caller that asked for a code. Everything is in this process's memory, so it works
+ * Lets a browser in with the credentials of the caller that asked for a code. Everything is in this process's memory, so it works
  * while the fleet does not; a restart ends all sessions. Only hashes are kept.
  */
 export class SignIns {

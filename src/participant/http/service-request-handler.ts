@@ -18,6 +18,7 @@ import {
   formatVote,
   type Logger,
   parseBranchId,
+  parseJson,
   parseTraceContext,
   parseTxid,
   type TraceContext,
@@ -212,7 +213,7 @@ function still(what: string): ServiceResponse {
 
 function jsonOf(body: Uint8Array): unknown {
   try {
-    return JSON.parse(Buffer.from(body).toString('utf8'))
+    return parseJson(Buffer.from(body).toString('utf8'))
   } catch {
     return undefined
   }

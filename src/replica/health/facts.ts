@@ -1,4 +1,4 @@
-import { type NodeId, parseNodeId } from '../../base/index.ts'
+import { type NodeId, parseJson, parseNodeId } from '../../base/index.ts'
 import type { StopFacts } from './stopping.ts'
 
 /** The facts that a member reports about itself, about once a second. diagnosis.ts interprets them. */
@@ -21,6 +21,12 @@ export interface HealthFacts {
   readonly stop?: StopFacts | undefined
 }
 
+/** What `decodeFacts` hopes to find; it checks each value. */
+interface EncodedFacts extends Partial<Omit<HealthFacts, 'answers' | 'clientsMiss'>> {
+  readonly answers?: readonly (readonly unknown[])[]
+  readonly clientsMiss?: readonly (readonly unknown[])[]
+}
+
 /** Encodes the facts as text. Later releases may add fields. */
 export function encodeFacts({ answers, clientsMiss, ...facts }: HealthFacts): string {
   return JSON.stringify({ ...facts, answers: [...answers], clientsMiss: [...clientsMiss] })
@@ -37,7 +43,7 @@ export function decodeFacts(text: string): HealthFacts | undefined {
       clients = 0,
       clientsMiss = [],
       stop,
-    } = JSON.parse(text)
+    } = parseJson(text) as EncodedFacts
     return {
       missed: missed.map(parseNodeId),
       diskFull: diskFull === true,

@@ -103,7 +103,7 @@ function read({ status, headers, text }: HttpResponse): HttpAnswer {
     )
   }
   try {
-    return { status, body: JSON.parse(text) as unknown }
+    return { status, body: parseJson(text) }
   } catch (cause) {
     throw new Error(`it answered ${status} with a body that is not JSON`, { cause })
   }
@@ -118,7 +118,7 @@ function isJson(headers: HttpResponse['headers']): boolean {
 function problemIn(headers: HttpResponse['headers'], text: string): string {
   if (!isJson(headers)) return ''
   try {
-    return problemOf(JSON.parse(text))
+    return problemOf(parseJson(text))
   } catch {
     return ''
   }

@@ -1,0 +1,31 @@
+import { accessDigest, type NodeStatus, type ServerConfig } from '../server/index.ts'
+import type { Findings } from './finding.ts'
+
+/** Compares the access rules that are in force on the coordinators with those of the configuration file. */
+export function checkSameAccess(
+  present: readonly NodeStatus[],
+  { access }: Pick<ServerConfig, 'access'>,
+  findings: Findings,
+): void {
+  const written = accessDigest(access)
+  const untold = present.filter((each) => each.accessDigest === undefined)
+  const different = present.filter((each) => each.accessDigest !== undefined && each.accessDigest !== written)
+  if (different.length > 0)
+    findings.warning(
+      'accessDiffers',
+      `The access rules in force on ${nodesOf(different)} differ from those in this file, so a revoked caller may still be admitted.`,
+      'Use the same `access` in the file of every coordinator. If it is the same, the log of that node says why the file is not in force.',
+    )
+  if (untold.length > 0 && access !== undefined)
+    findings.warning(
+      'accessUntold',
+      `An older release, which neither reports nor reloads its access rules, runs on ${nodesOf(untold)}.`,
+      'Upgrade it. Until then, restart it after each change of `access`.',
+    )
+  if (different.length + untold.length === 0 && access !== undefined)
+    findings.ok('sameAccess', `The access rules of this file are in force on ${nodesOf(present)}.`)
+}
+
+function nodesOf(statuses: readonly NodeStatus[]): string {
+  return `${statuses.length === 1 ? 'node' : 'nodes'} ${statuses.map(({ node }) => node).join(', ')}`
+}
