@@ -203,3 +203,36 @@ test('a malformed address of the gateway is named with its line, beside the othe
   expect(message).toMatch(/:6:9: http\.listen: expected host:port/)
   expect(message).toContain('resolver.scanMs')
 })
+
+const BOMB = Array.from({ length: 8 }, (_, at) => `k${at + 1}: &k${at + 1} [${Array(9).fill(`*k${at}`)}]`).join('\n')
+
+test.each([
+  ['an unquoted wildcard', 'access:\n  operator: [anna, *.ops.example.com]', /yaml:7:20: .*"\*\.ops\.example\.com"/],
+  ['a lone wildcard', 'access:\n  viewer: *', /yaml:7:\d+: .*quotes/],
+  ['an alias inside its anchor', 'participants: &all [*all]', /yaml:6:21: .*itself/],
+  ['aliases that multiply', `k0: &k0 [x]\n${BOMB}`, /yaml: .*alias/],
+  ['a value that YAML takes for a tag', 'listen: !secret 127.0.0.1:1', /yaml:6:9: .*quotes/],
+  ['a list as a key', '[a, b]: 1', /yaml:6:1: .*key/],
+  ['deep nesting', `x: ${'['.repeat(20_000)}${']'.repeat(20_000)}`, /yaml:6:\d+: /],
+  ['a second document', '---\nnode: 2', /yaml:6:1: .*---/],
+  ['the key __proto__', '__proto__: { join: true }', /yaml:6:1: .*unknown key/],
+  ['more than 4 MiB', `# ${'x'.repeat(5 * 1024 * 1024)}`, /yaml.*4 MiB/],
+])('a file with %s is refused with its name and the place', (_, text, message) => {
+  expect(mistakeIn(`${good}${text}\n`)).toMatch(message)
+})
+
+test('a syntax error does not quote the file, which may contain passwords', () => {
+  const message = mistakeIn(`${good}resources:\n  - { name: a, url: "postgres://u:hunter2@db/a" kind: postgres }\n`)
+  expect(message).toMatch(/yaml:7:\d+: /)
+  expect(message).not.toContain('hunter2')
+})
+
+test('a flag sets a key below an empty value or an alias, and does not hide a wrong value', () => {
+  const flag = [{ path: ['http', 'listen'], value: '127.0.0.1:2', flag: '--http' }]
+  expect(loadConfig(file(`${good}http:\n`), flag).http?.listen).toBe('127.0.0.1:2')
+  expect(loadConfig(file(`${good}metrics: &port { listen: 127.0.0.1:1 }\nhttp: *port\n`), flag)).toMatchObject({
+    metrics: { listen: '127.0.0.1:1' },
+    http: { listen: '127.0.0.1:2' },
+  })
+  expect(() => loadConfig(file(`${good}http: yes\n`), flag)).toThrow(/yaml:6:1: http: /)
+})

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { closeSync, openSync, readSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import type * as z from 'zod'
 import { decodeText, toError } from '../base/index.ts'
@@ -8,6 +8,8 @@ import { type ConfigIssue, ConfigSource, type Override } from './config-source.t
 import { convertTypes, fillIn, mapTexts } from './config-values.ts'
 import { NO_DATA } from './log-config.ts'
 import { typedPath } from './typed-path.ts'
+
+const FILE_BYTES_MAX = 4 * 1024 * 1024
 
 /**
  * Reads and checks a YAML configuration. Replaces `${NAME}` and `${NAME:-default}` in texts from the environment, and
@@ -46,12 +48,27 @@ export function configKeys(file: string): readonly string[] {
 }
 
 function readText(file: string): string {
+  const bytes = readStart(file, FILE_BYTES_MAX + 1)
+  if (bytes.length <= FILE_BYTES_MAX) return decodeText(bytes)
+  throw new ConfigError(`${file} is larger than 4 MiB, the limit of a configuration file; check the path`)
+}
+
+/** Also for pipes and devices, which have no size. @throws ConfigError */
+function readStart(file: string, bytesMax: number): Buffer {
+  let descriptor: number | undefined
   try {
-    return decodeText(readFileSync(file))
+    descriptor = openSync(file, 'r')
+    const bytes = Buffer.allocUnsafe(bytesMax)
+    let length = 0
+    for (let read = 1; read > 0 && length < bytesMax; length += read)
+      read = readSync(descriptor, bytes, length, bytesMax - length, null)
+    return bytes.subarray(0, length)
   } catch (cause) {
     throw new ConfigError(`${file} can't be read (${toError(cause).message}); check the path and its permissions`, {
       cause,
     })
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor)
   }
 }
 

@@ -1,5 +1,6 @@
-import { type Document, isMap, isNode, isScalar, LineCounter, parseDocument, type YAMLError } from 'yaml'
+import { type Document, isMap, isNode, isScalar, LineCounter } from 'yaml'
 import { ConfigError } from './config-error.ts'
+import { parseYaml } from './config-yaml.ts'
 
 export type Path = readonly PropertyKey[]
 
@@ -20,31 +21,30 @@ export class ConfigSource {
   readonly #lines = new LineCounter()
   readonly #document: Document
   readonly #flags = new Map<string, string>()
+  #value: unknown
 
+  /** @throws ConfigError if it is not YAML with keys and values */
   constructor(name: string, text: string) {
+    const { document, value } = parseYaml(name, text, this.#lines)
     this.#name = name
-    this.#document = parseDocument(text, { lineCounter: this.#lines })
-    const [mistake] = this.#document.errors
-    if (mistake !== undefined)
-      throw new ConfigError(`${name}: ${mistake.message}${hintFor(mistake, text)}`, { cause: mistake })
-    if (this.#document.contents === null) this.#document.contents = this.#document.createNode({})
-    if (!isMap(this.#document.contents))
-      throw new ConfigError(`${name}: expected keys and values, such as "cluster: trips"`)
+    this.#document = document
+    this.#value = value ?? {}
+    if (!isRecord(this.#value)) throw new ConfigError(`${name}: expected keys and values, such as "cluster: trips"`)
   }
 
   override({ path, value, flag }: Override): void {
-    this.#document.setIn(path, this.#document.createNode(value))
+    this.#value = withValue(this.#value, path, value)
     this.#flags.set(path.join('.'), flag)
   }
 
   value(): unknown {
-    return this.#document.toJS()
+    return this.#value
   }
 
   /** A value's source text, because YAML reads `007` as a number. Undefined for flags, lists and maps. */
   typed(path: Path): string | undefined {
     const node = this.#document.getIn(path, true)
-    return isScalar(node) ? node.source : undefined
+    return isScalar(node) && !this.#flags.has(path.join('.')) ? node.source : undefined
   }
 
   error(issues: readonly ConfigIssue[]): ConfigError {
@@ -101,11 +101,13 @@ function inPlainWords(message: string): string {
     .replace(EMPTY, 'has no value; add one, or remove the key (expected: $1)')
 }
 
-/** Hints at mistakes that an editor does not show. */
-function hintFor({ code, linePos }: YAMLError, text: string): string {
-  if (code === 'TAB_AS_INDENT') return '\nIndent with spaces, not with tabs.'
-  const from = (linePos?.[0].line ?? 1) - 1
-  const odd = text.split('\n').findIndex((line, index) => index >= from && line.includes('\u00a0'))
-  if (odd === -1) return ''
-  return `\nLine ${odd + 1} contains a no-break space, probably copied from a web page: replace it with an ordinary space.`
+function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+/** A copy of `parent` with `value` at `path`. A parent that has no keys stays as it is, so that the schema reports it. */
+function withValue(parent: unknown, [key, ...rest]: readonly string[], value: unknown): unknown {
+  if (key === undefined) return value
+  const record = parent ?? {}
+  return isRecord(record) ? { ...record, [key]: withValue(record[key], rest, value) } : parent
 }

@@ -1,0 +1,77 @@
+import { type Document, isAlias, isScalar, type LineCounter, parseDocument, visit, type YAMLError } from 'yaml'
+import { toError, truncate } from '../base/index.ts'
+import { ConfigError } from './config-error.ts'
+
+interface YamlMistake {
+  readonly offset: number
+  readonly message: string
+}
+
+const QUOTE = 'put the value in quotes'
+const ADVICE: Partial<Record<YAMLError['code'], string>> = {
+  TAB_AS_INDENT: 'indent with spaces, not with tabs',
+  BAD_ALIAS: `if * or & is meant as a character, ${QUOTE}`,
+  TAG_RESOLVE_FAILED: `tags are not supported. If ! is meant as a character, ${QUOTE}`,
+}
+
+/**
+ * Parses a configuration file. Messages name the place but do not quote the line, which may contain a password.
+ *
+ * @param lines is filled with the starts of the lines
+ * @throws ConfigError for the first mistake
+ */
+export function parseYaml(name: string, text: string, lines: LineCounter): { document: Document; value: unknown } {
+  let mistake: YamlMistake | undefined
+  try {
+    const document = parseDocument(text, { lineCounter: lines, prettyErrors: false })
+    mistake = syntaxMistake(document) ?? structureMistake(document)
+    if (mistake === undefined) return { document, value: document.toJS() }
+  } catch (cause) {
+    // The library's limits, such as that of aliases which expand to other aliases.
+    throw new ConfigError(`${name}: can't be read as YAML: ${toError(cause).message}`, { cause })
+  }
+  const { line, col } = lines.linePos(mistake.offset)
+  throw new ConfigError(`${name}:${line}:${col}: ${mistake.message}${noBreakSpaceHint(text, line)}`)
+}
+
+function syntaxMistake({ errors, warnings }: Document): YamlMistake | undefined {
+  // For the library an unknown tag is only a warning, but the value would not be what its author meant.
+  const error = errors[0] ?? warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED')
+  if (error === undefined) return undefined
+  const { code, pos } = error
+  if (code === 'MULTIPLE_DOCS') return { offset: pos[0], message: 'a second document begins here; remove the ---' }
+  const message = truncate(error.message, 200)
+  return { offset: pos[0], message: ADVICE[code] === undefined ? message : `${message}; ${ADVICE[code]}` }
+}
+
+/** Finds what parses, but does not convert to a tree of plain values. */
+function structureMistake(document: Document): YamlMistake | undefined {
+  let mistake: YamlMistake | undefined
+  const found = (node: unknown, message: string): symbol => {
+    mistake = { offset: (node as { readonly range?: readonly number[] }).range?.[0] ?? 0, message }
+    return visit.BREAK
+  }
+  visit(document, {
+    Alias: (_, alias, ancestors) => {
+      const typed = `*${truncate(alias.source, 80)}`
+      const target = alias.resolve(document)
+      if (target === undefined)
+        return found(alias, `YAML takes ${typed} for an alias, and there is no such anchor; ${QUOTE}: "${typed}"`)
+      return ancestors.includes(target)
+        ? found(alias, `the alias ${typed} refers to a value that contains itself`)
+        : undefined
+    },
+    Pair: (_, { key }) =>
+      key === null || isScalar(key) || isAlias(key)
+        ? undefined
+        : found(key, `a list or map can't be a key; if the brackets are meant as characters, ${QUOTE}`),
+  })
+  return mistake
+}
+
+/** An editor does not show this mistake. */
+function noBreakSpaceHint(text: string, fromLine: number): string {
+  const odd = text.split('\n').findIndex((line, index) => index >= fromLine - 1 && line.includes('\u00a0'))
+  if (odd === -1) return ''
+  return `\nLine ${odd + 1} contains a no-break space, probably copied from a web page: replace it with an ordinary space.`
+}
