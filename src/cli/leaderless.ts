@@ -5,6 +5,7 @@ const NO_LEADER =
   'There is no leader, so nothing can be decided now. Branches in doubt keep their locks until a majority of the coordinators is up: start the others.'
 const NO_LEADER_ON_ETCD =
   'No leader answered. If the coordinators run and there is still none in some seconds, they do not reach etcd, where their log is: see their own logs, and run concordat doctor.'
+const DENIED = 'The leader is unknown, because coordinators refused this certificate or token.'
 const REMOVED =
   'All nodes that answered were removed from the fleet. Give the addresses of current members with --coordinators.'
 
@@ -13,6 +14,7 @@ const REMOVED =
  * operator acts on that claim.
  */
 export function explainLeaderless(answers: readonly StatusAnswer[]): string {
+  if (answers.some(({ denied }) => denied)) return DENIED
   const heard = answers.flatMap(({ status }) => status ?? [])
   // A removed node's view of the others is out of date.
   const seen = heard.filter(({ removed }) => !removed).sort((a, b) => b.term - a.term)

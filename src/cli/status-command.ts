@@ -16,7 +16,8 @@ export function addStatusCommand(program: Command): void {
     .action(async (flags: CoordinatorFlags) => {
       const answers = await Promise.all(flags.coordinators.map((address) => tryStatus(address, askOptions(flags))))
       report(flags, answers, print)
-      if (answers.every(({ status }) => status === undefined)) process.exitCode = ExitCode.unavailable
+      if (answers.some(({ status }) => status !== undefined)) return
+      process.exitCode = answers.some(({ denied }) => denied) ? ExitCode.failed : ExitCode.unavailable
     })
 }
 

@@ -172,6 +172,7 @@ export class Concordat {
    * @throws TransactionAbortedError when the transaction could not commit: everything was rolled back
    * @throws OutcomeUnknownError when no coordinator knows the outcome yet; ask `outcome(txid)`
    * @throws CoordinatorUnavailableError when no coordinator sent the cluster's id in time: nothing was done
+   * @throws RequestRefusedError when the coordinators refuse the certificate or token: nothing was done
    * @throws NestedTransactionError inside the callback of another transaction
    * @throws ConcordatClosedError after `close()`; InvalidOptionsError
    */

@@ -1,10 +1,19 @@
-import { type Address, type Clock, type ClusterId, type Logger, type NodeId, parseAddress } from '../base/index.ts'
+import {
+  type Address,
+  type Clock,
+  type ClusterId,
+  type Logger,
+  type NodeId,
+  parseAddress,
+  warn,
+} from '../base/index.ts'
 import type { WaitListener } from '../coordinator/index.ts'
 import {
   type Connection,
   HandshakeRejectedError,
   type Hello,
   helloOf,
+  isAccessDenied,
   type LeaderHint,
   Link,
   logReloads,
@@ -43,6 +52,8 @@ export interface CoordinatorEvents {
   onLeader(connection: Connection | undefined): void
   /** The connected leader has confirmed that it leads. From now on it processes ACKs. */
   onServing(connection: Connection): void
+  /** The coordinators have just refused this process's certificate or token, so waiting for a leader is pointless. */
+  onDenied(error: Error): void
   /** A request was answered. */
   onReply(message: ServerMessage, connection: Connection): void
   /** A participant got PREPARE, a decision or a question. It answers over the same connection. */
@@ -73,6 +84,8 @@ interface Member {
   connection: Connection | undefined
   nodeId: NodeId | undefined
   lastError: Error | undefined
+  /** Its refusal of the credentials was logged, and it has not accepted them since. */
+  isDenialLogged?: boolean
 }
 
 /**
@@ -201,6 +214,7 @@ export class CoordinatorConnections {
     member.connection = connection
     member.nodeId = welcome.node.nodeId
     member.lastError = undefined
+    member.isDenialLogged = false
     if (this.#dropDuplicate(member)) return
     this.#events.onUp(connection)
     if (welcome.leader !== undefined) this.#setLeader(welcome.leader)
@@ -242,6 +256,20 @@ export class CoordinatorConnections {
     member.lastError = error
     this.#options.logger.debug({ address: member.address, err: error }, 'no connection to a coordinator')
     this.#refresh()
+    if (!isAccessDenied(error)) return
+    const { address } = member
+    if (member.isDenialLogged !== true) warn(this.#options.logger, { address }, `${address}: ${error.message}`)
+    member.isDenialLogged = true
+    if (this.#isLockedOutBy(member)) this.#events.onDenied(error)
+  }
+
+  /** One follower's refusal is not enough, because its access rules may be outdated. */
+  #isLockedOutBy(refusing: Member): boolean {
+    if (this.#active !== undefined) return false
+    const leader = this.#leader
+    if (leader !== undefined && (leader.nodeId === refusing.nodeId || leader.address === refusing.address)) return true
+    const errors = [...this.#members.values()].map(({ lastError }) => lastError)
+    return errors.every((error) => error !== undefined) || errors.filter(isAccessDenied).length > errors.length / 2
   }
 
   #receive(member: Member, message: Message): void {

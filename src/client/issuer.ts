@@ -11,6 +11,7 @@ import {
 import type { CoordinatorClient, Refusal } from '../coordinator/index.ts'
 import { detached } from '../resources/index.ts'
 import { DEFAULTS } from './defaults.ts'
+import { RequestRefusedError } from './errors.ts'
 
 /** Coordinators that take claims. */
 export type ClaimTaker = Pick<CoordinatorClient, 'clusterId' | 'describe'> & Required<Pick<CoordinatorClient, 'claim'>>
@@ -155,6 +156,8 @@ function unavailable(details: string | undefined): Refusal {
 
 /** The cluster's id could not be learned. Only a timeout is worth another attempt. */
 function failure(thrown: unknown): Refusal {
+  if (thrown instanceof RequestRefusedError)
+    return { kind: 'refused', code: thrown.refusal, message: thrown.message, retryable: false, leader: undefined }
   const { code, message } = toError(thrown) as Error & { readonly code?: string }
   const isTimeout = code === 'COORDINATOR_UNAVAILABLE'
   return {

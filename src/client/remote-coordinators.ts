@@ -16,7 +16,7 @@ import {
   type CoordinatorConnectionsOptions,
   type CoordinatorEvents,
 } from './coordinator-connections.ts'
-import { ConcordatClosedError, CoordinatorUnavailableError } from './errors.ts'
+import { ConcordatClosedError, CoordinatorUnavailableError, RequestRefusedError } from './errors.ts'
 import { RequestTable } from './request-table.ts'
 
 /** How often the client retries waiting ACKs and, while a caller waits, dials missing coordinators. */
@@ -60,6 +60,7 @@ export class RemoteCoordinators implements CoordinatorClient {
       onServing: (connection) => this.#acks.switchTo(connection),
       onReply: (message, connection) => this.#requests.onReply(message, connection),
       onOrder,
+      onDenied: (error) => this.#denied(error),
       waits: {
         condemned: (victim) => this.#waits?.condemned(victim),
         blocking: (sessions) => this.#waits?.blocking(sessions),
@@ -78,7 +79,7 @@ export class RemoteCoordinators implements CoordinatorClient {
     this.#start()
   }
 
-  /** @throws CoordinatorUnavailableError after `timeoutMs`; the reason of `signal`; ConcordatClosedError */
+  /** @throws CoordinatorUnavailableError after `timeoutMs`; the reason of `signal`; RequestRefusedError, ConcordatClosedError */
   clusterId(options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined }): Promise<ClusterId> {
     if (this.#clusterId !== undefined) return Promise.resolve(this.#clusterId)
     if (this.#isClosed) return Promise.reject(new ConcordatClosedError())
@@ -198,6 +199,13 @@ export class RemoteCoordinators implements CoordinatorClient {
   #clusterFound(clusterId: ClusterId): void {
     this.#clusterId = clusterId
     for (const waiter of this.#waiters) waiter(clusterId)
+  }
+
+  /** Later requests wait for the next attempt to connect, which may succeed. */
+  #denied({ message }: Error): void {
+    const refusal = { kind: 'refused', code: 'ACCESS_DENIED', message, retryable: false, leader: undefined } as const
+    this.#requests.refuseAll(refusal)
+    for (const waiter of this.#waiters) waiter(undefined, new RequestRefusedError(refusal))
   }
 
   #unavailable(timeoutMs: number): CoordinatorUnavailableError {

@@ -137,9 +137,12 @@ export class RequestTable {
 
   /** Ends every request. Those that were sent end with OUTCOME_PENDING. */
   close(): void {
-    for (const request of this.#requests.values()) {
-      this.#finish(request, refusal('SHUTTING_DOWN', 'this client was closed before an answer came'))
-    }
+    this.refuseAll(refusal('SHUTTING_DOWN', 'this client was closed before an answer came'))
+  }
+
+  /** Ends every request with `reply`, or with OUTCOME_PENDING if it was sent. */
+  refuseAll(reply: Refusal): void {
+    for (const request of this.#requests.values()) this.#finish(request, reply)
   }
 
   #send(request: Request): void {

@@ -14,6 +14,7 @@ export async function uncommittedBy(
 ): Promise<readonly string[]> {
   if (reply.kind === 'outcome' && reply.uncommitted !== undefined) return reply.uncommitted
   if (reply.kind === 'outcome' && reply.outcome.kind === 'forgotten') return []
+  if (reply.kind === 'refused' && reply.code === 'ACCESS_DENIED') throw new RequestRefusedError(reply)
   if (reply.kind === 'refused' && reply.retryable) {
     const message = `no coordinator could tell whether ${txid} is committed everywhere (${reply.message})`
     throw new CoordinatorUnavailableError(message, { cause: new RequestRefusedError(reply) })

@@ -25,7 +25,13 @@ export function checkCoordinator(answer: CoordinatorAnswer, cluster: string): re
 export function checkReached(answer: CoordinatorAnswer, cluster: string): Findings {
   const { address, status, error = '' } = answer
   const findings = new Findings(status === undefined ? `coordinator at ${address}` : `coordinator ${status.node}`)
-  if (status === undefined) findings.error('noAnswer', error, SILENT)
+  if (answer.denied)
+    findings.error(
+      'accessDenied',
+      error,
+      'Correct the certificate or token in this file, or `access` on that coordinator.',
+    )
+  else if (status === undefined) findings.error('noAnswer', error, SILENT)
   else if (status.cluster !== cluster)
     findings.error(
       'wrongCluster',

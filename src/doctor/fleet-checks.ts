@@ -12,6 +12,8 @@ export function checkFleetAnswers(answers: readonly CoordinatorAnswer[], config:
   const heard = answers.flatMap(({ status }) => status ?? [])
   const present = heard.filter(({ removed, cluster }) => !removed && cluster === config.cluster)
   if (present.length === 0) {
+    // They run, and nothing is known about their state.
+    if (answers.some(({ denied }) => denied)) return findings.found
     findings.error(
       'noQuorum',
       'No coordinator answers, so nothing can be decided.',

@@ -1,5 +1,5 @@
 import { toError, withCauses } from '../base/index.ts'
-import { CoordinatorUnavailableError, TransactionAbortedError } from '../client/index.ts'
+import { CoordinatorUnavailableError, RequestRefusedError, TransactionAbortedError } from '../client/index.ts'
 import { isOutcomeUnknown, type Send } from '../tables/index.ts'
 import { CommitBarrier } from './commit-barrier.ts'
 import { NotWritten, Refused } from './errors.ts'
@@ -257,10 +257,11 @@ export class OwnedSaga {
     await this.refresh()
   }
 
-  /** Whether a step has failed because the journal or the coordinators are down, and so through no fault of its own. */
+  /** Whether a step has failed because the journal or the coordinators are down or refuse this process, and so through no fault of its own. */
   async isOutage(thrown: unknown): Promise<boolean> {
     const isOfCoordinators = (error: object): boolean =>
       error instanceof CoordinatorUnavailableError ||
+      (error instanceof RequestRefusedError && error.refusal === 'ACCESS_DENIED') ||
       (error instanceof TransactionAbortedError && error.reason === 'unavailable')
     if (isOutcomeUnknown(thrown) || [...withCauses(thrown)].some(isOfCoordinators)) return true
     return !(await this.#parts.journal.isReachable(this.owned))

@@ -3,8 +3,8 @@ import type { MembersView } from '../replica/index.ts'
 import {
   type Connection,
   dial,
-  HandshakeRejectedError,
   helloOf,
+  isAccessDenied,
   type ServerMessage,
   type TlsOptions,
   tcpNetwork,
@@ -31,8 +31,8 @@ export class AdminRefusedError extends ConcordatError {
   /** The leader's address, if the coordinator that refused knows it. */
   readonly leader: string | undefined
 
-  constructor({ code, message, retryable, leader }: RefusalMessage) {
-    super(message)
+  constructor({ code, message, retryable, leader }: RefusalMessage, options?: ErrorOptions) {
+    super(message, options)
     this.refusal = code
     this.retryable = retryable
     this.leader = leader?.address
@@ -85,7 +85,7 @@ export async function askLeader<M extends LeaderQuestionName>(
 ): Promise<LeaderQuestions[M]['answer']> {
   const { method, ...parameters }: { readonly method: M } = question
   const failures: string[] = []
-  let denial: HandshakeRejectedError | undefined
+  let denial: Error | undefined
   let notLeader: AdminRefusedError | undefined
   // A Set keeps the order, and iteration includes addresses added during the loop.
   const candidates = new Set(addresses)
@@ -93,16 +93,17 @@ export async function askLeader<M extends LeaderQuestionName>(
     try {
       return (await ask(address, method, parameters, options)) as LeaderQuestions[M]['answer']
     } catch (error) {
-      if (error instanceof AdminRefusedError && error.refusal !== 'NOT_LEADER') throw error
-      if (error instanceof AdminRefusedError) notLeader = error
-      if (error instanceof AdminRefusedError && error.leader !== undefined) candidates.add(error.leader)
       const { message, cause } = toError(error)
-      if (cause instanceof HandshakeRejectedError && cause.peerCode === 'ACCESS_DENIED') denial = cause
+      // The access rules of this coordinator may be outdated, so the others are asked too.
+      if (isAccessDenied(cause)) denial = toError(error)
+      else if (error instanceof AdminRefusedError && error.refusal !== 'NOT_LEADER') throw error
+      else if (error instanceof AdminRefusedError) notLeader = error
+      if (error instanceof AdminRefusedError && error.leader !== undefined) candidates.add(error.leader)
       failures.push(message.startsWith(address) ? message : `${address}: ${message}`)
     }
   }
   // The caller's credentials are wrong, so advice about the majority would mislead.
-  if (denial !== undefined) throw new CoordinatorUnreachableError(denial.message, { cause: denial })
+  if (denial !== undefined) throw denial
   throw new CoordinatorUnreachableError(
     `no leader answered. Check that a majority of the coordinators runs, and give the addresses of all of them:\n  ${failures.join('\n  ')}`,
     notLeader && { cause: notLeader },
@@ -132,7 +133,7 @@ function isUnknownKey(error: unknown, key: string): boolean {
   )
 }
 
-/** Opens a connection for answerOf(). @throws CoordinatorUnreachableError */
+/** Opens a connection for answerOf(). @throws CoordinatorUnreachableError, AdminRefusedError */
 export async function connect(address: string, options: AskOptions, clock: Clock): Promise<Connection> {
   try {
     return await dial({
@@ -143,6 +144,10 @@ export async function connect(address: string, options: AskOptions, clock: Clock
       hello: helloOf({ role: 'client', name: 'concordat-cli', token: options.token }),
     })
   } catch (cause) {
+    if (isAccessDenied(cause)) {
+      const message = `${address}: ${cause.message}`
+      throw new AdminRefusedError({ code: cause.peerCode, message, retryable: false, leader: undefined }, { cause })
+    }
     throw new CoordinatorUnreachableError(`${address} does not answer (${toError(cause).message})`, { cause })
   }
 }

@@ -1,5 +1,5 @@
 import { toError } from '../base/index.ts'
-import { type AskOptions, askStatus } from './admin-client.ts'
+import { AdminRefusedError, type AskOptions, askStatus } from './admin-client.ts'
 import type { MemberStatus, NodeStatus } from './status.ts'
 
 /** One coordinator's status, or why there is none. */
@@ -7,6 +7,8 @@ export interface StatusAnswer {
   readonly address: string
   readonly status?: NodeStatus | undefined
   readonly error?: string | undefined
+  /** It runs, but refuses the certificate or token. */
+  readonly denied?: true
 }
 
 /** Asks one coordinator for its status. Never rejects. */
@@ -14,7 +16,8 @@ export async function tryStatus(address: string, options: AskOptions): Promise<S
   try {
     return { address, status: await askStatus(address, options) }
   } catch (thrown) {
-    return { address, error: toError(thrown).message }
+    const isDenied = thrown instanceof AdminRefusedError && thrown.refusal === 'ACCESS_DENIED'
+    return { address, error: toError(thrown).message, ...(isDenied && { denied: true }) }
   }
 }
 

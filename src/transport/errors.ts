@@ -31,6 +31,11 @@ export class HandshakeRejectedError extends ConcordatError {
   }
 }
 
+/** Whether the other side refused the hello because of the certificate or token. */
+export function isAccessDenied(error: unknown): error is HandshakeRejectedError {
+  return error instanceof HandshakeRejectedError && error.peerCode === 'ACCESS_DENIED'
+}
+
 /** The other side violated the protocol, or is not Concordat at all. The connection was closed. */
 export class ProtocolError extends ConcordatError {
   readonly code = 'PROTOCOL_VIOLATION'

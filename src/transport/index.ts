@@ -8,6 +8,7 @@ export {
   ConnectTimeoutError,
   FrameTooLargeError,
   HandshakeRejectedError,
+  isAccessDenied,
   PeerSilentError,
   ProtocolError,
   RejectionCode,

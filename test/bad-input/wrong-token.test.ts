@@ -1,0 +1,67 @@
+import { createHash } from 'node:crypto'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { silentLogger } from '../../src/base/index.ts'
+import { Concordat } from '../../src/client/index.ts'
+import { freePorts } from '../../src/localfleet/index.ts'
+import { configSchema } from '../../src/server/config.ts'
+import { CoordinatorServer } from '../../src/server/index.ts'
+import { MemoryDisk } from '../../src/wal/index.ts'
+import { newTxid } from '../support/decisions.support.ts'
+import { testFolder } from '../support/fixtures.support.ts'
+import { concordat } from '../support/program.support.ts'
+
+/** Longer than a test may take. */
+const timeoutMs = 3_600_000
+const rulesWith = (token: string) => {
+  const sha256 = createHash('sha256').update(token).digest('hex')
+  return { tokens: [{ name: 'shop', role: 'application' as const, sha256 }] }
+}
+const DENIED = { code: 'REQUEST_REFUSED', refusal: 'ACCESS_DENIED', retryable: false }
+
+/** Nothing listens at the second address. */
+const addresses = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
+let server: CoordinatorServer
+beforeAll(async () => {
+  const members = [{ id: 1, address: addresses[0] }]
+  const config = configSchema.parse({ cluster: 'trips', node: 1, data: '/data', members, access: rulesWith('right') })
+  server = await CoordinatorServer.start(config, silentLogger, { disk: new MemoryDisk() })
+})
+afterAll(() => server.stop())
+
+function connect(token: string, more: { readonly clusterId?: string } = {}) {
+  const warnings: string[] = []
+  const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) }
+  const client = new Concordat({ coordinators: addresses, token, logger, ...more })
+  onTestFinished(() => client.close())
+  return { client, warnings }
+}
+
+test.each([{}, { clusterId: 'trips' }])('a client (%j) with a wrong token is refused without waiting', async (more) => {
+  const { client, warnings } = connect('wrong', more)
+  await expect(client.ping({ timeoutMs })).rejects.toMatchObject(DENIED)
+  await expect(client.outcome(newTxid(), { timeoutMs })).rejects.toThrow(/token that is not in access\.tokens/)
+  await expect(client.uncommitted(newTxid(), []), 'the outbox must not guess').rejects.toMatchObject(DENIED)
+  expect(warnings).toEqual([expect.stringContaining('ACCESS_DENIED')])
+})
+
+test('a connected client is refused once its token is revoked, and works again once it is restored', async () => {
+  const { client } = connect('right')
+  await client.ping({ timeoutMs })
+  server.setAccess(rulesWith('another'))
+  await expect.poll(() => client.ping({ timeoutMs }).catch((error: unknown) => error)).toMatchObject(DENIED)
+  server.setAccess(rulesWith('right'))
+  await expect.poll(() => client.ping({ timeoutMs }).catch(String)).toBeUndefined()
+})
+
+test.each([['status'], ['members', 'list'], ['backup']])(
+  '`%s` with a wrong token exits with code 1',
+  async (...command) => {
+    const file = command[0] === 'backup' ? [join(testFolder(), 'backup')] : []
+    const flags = ['--coordinators', addresses.join(','), '--token', 'wrong', '--timeout', String(timeoutMs)]
+    const { code, stdout, stderr } = await concordat([...command, ...file, ...flags])
+    expect(code).toBe(1)
+    expect(stdout + stderr).toContain('ACCESS_DENIED')
+    expect(stdout + stderr).not.toMatch(/does not answer \(the connection was refused|no leader/i)
+  },
+)
