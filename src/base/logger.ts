@@ -1,3 +1,5 @@
+import { printable } from './text.ts'
+
 /** The part of a pino logger that is used here; any logger of this shape will do. */
 export interface Logger {
   debug(fields: object, message: string): void
@@ -5,6 +7,9 @@ export interface Logger {
   warn(fields: object, message: string): void
   error(fields: object, message: string): void
 }
+
+/** Hooks for pino. JSON leaves some control characters as they are, and logs are read in terminals. */
+export const LOG_HOOKS = { streamWrite: (line: string): string => `${printable(line.trimEnd())}\n` }
 
 /** Writes nothing. */
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} }

@@ -1,5 +1,5 @@
 import type { ApprovableOrder, ForceAnswer } from '../server/asking/index.ts'
-import { stdoutColors } from '../terminal/index.ts'
+import { printLine, red } from '../terminal/index.ts'
 import { insist, ORDER_STEPS } from './ask-fleet.ts'
 import { confirmWords } from './confirmation.ts'
 import type { CoordinatorFlags } from './coordinator-option.ts'
@@ -23,27 +23,27 @@ export async function approve(code: string, flags: ApproveFlags, show: (txid: st
   if (order !== undefined) {
     if (!json) {
       if (order.txid !== undefined) await show(order.txid)
-      console.log(`\n${describeOrder(order)}`)
+      printLine(red(`\n${describeOrder(order)}`))
     }
     await confirmWords(order.words, yes === true)
   }
   const answer = await insist(flags, { method: 'approve', code }, { steps: ORDER_STEPS })
   if (json) printJson(answer)
   else if ('settlement' in answer) printForced(answer satisfies ForceAnswer)
-  else console.log(`Done: ${order?.words}. To see the members: concordat members list`)
+  else printLine(`Done: ${order?.words}. To see the members: concordat members list`)
 }
 
 /** Prints the orders that wait for a second person. */
 export function printWaiting(orders: readonly ApprovableOrder[]): void {
   for (const order of orders) {
-    console.log(describeOrder(order))
-    console.log(
+    printLine(red(describeOrder(order)))
+    printLine(
       `  Another operator can allow it for ${describeMs(order.leftMs)}: concordat settle --approve ${order.code}`,
     )
   }
-  if (orders.length > 0) console.log('')
+  if (orders.length > 0) printLine('')
 }
 
 function describeOrder({ by, words, txid, reason }: ApprovableOrder): string {
-  return stdoutColors.red(`${by} wants to ${words}${txid === undefined ? '' : ` (${txid})`}: ${reason}`)
+  return `${by} wants to ${words}${txid === undefined ? '' : ` (${txid})`}: ${reason}`
 }

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { BackupSummary } from '../server/index.ts'
-import { stderrColors } from '../terminal/index.ts'
+import { printLine, stderrColors } from '../terminal/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { describeBytes, report } from './output.ts'
 
@@ -35,8 +35,8 @@ function printProgress(bytes: number): void {
 }
 
 function print({ file, cluster, takenAtMs, index, term, bytes, members, open, finished, digest }: BackupSummary): void {
-  const row = (name: string, value: string) => console.log(`  ${name.padEnd(14)}${value}`)
-  console.log(`${file} is complete and undamaged.`)
+  const row = (name: string, value: string) => printLine(`  ${name.padEnd(14)}${value}`)
+  printLine(`${file} is complete and undamaged.`)
   row('cluster', cluster)
   row('taken at', new Date(takenAtMs).toISOString())
   row('covers', `log up to entry ${index} (term ${term})`)

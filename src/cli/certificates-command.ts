@@ -4,7 +4,7 @@ import { isIP } from 'node:net'
 import { join } from 'node:path'
 import type { Command } from 'commander'
 import { ConcordatError, toError } from '../base/index.ts'
-import { stdoutColors } from '../terminal/index.ts'
+import { bold, printLine } from '../terminal/index.ts'
 import { wholeNumber } from './flag-values.ts'
 import type { Holder, KeyPair } from './fleet-authority.ts'
 import { printTable } from './output.ts'
@@ -64,17 +64,17 @@ async function make(directory: string, names: readonly string[], { days, renew =
     rows.push([`${holder.name}.crt`, `${holder.name}.key`, use, made.until.toISOString().slice(0, 10)])
   }
   printTable(['CERTIFICATE', 'KEY', 'FOR', 'VALID UNTIL'], rows)
-  console.log(`\nSigned by ${join(directory, AUTHORITY)}.crt. Each machine needs that file and its own pair:`)
+  printLine(`\nSigned by ${join(directory, AUTHORITY)}.crt. Each machine needs that file and its own pair:`)
   const [{ name }] = holders as [Holder]
-  console.log(`  tls: { key: ${name}.key, cert: ${name}.crt, ca: ${AUTHORITY}.crt }`)
+  printLine(`  tls: { key: ${name}.key, cert: ${name}.crt, ca: ${AUTHORITY}.crt }`)
   if (replaced.length > 0) {
-    console.log(
+    printLine(
       'The old certificates stay valid. Once they are no longer in use, add them to `access` on every coordinator:',
     )
-    console.log(`  revoked: [${replaced.map(({ serialNumber }) => `"${serialNumber}"`).join(', ')}]`)
+    printLine(`  revoked: [${replaced.map(({ serialNumber }) => `"${serialNumber}"`).join(', ')}]`)
   }
   if (known === undefined)
-    console.log(stdoutColors.bold(`Keep ${AUTHORITY}.key away from these machines: with it anyone can join the fleet.`))
+    printLine(bold(`Keep ${AUTHORITY}.key away from these machines: with it anyone can join the fleet.`))
 }
 
 /** `node1=10.0.0.1,node1.internal` or `anna`. @throws CertificatesCallError */

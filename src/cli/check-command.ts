@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander'
 import { type ClusterId, parseClusterId } from '../base/index.ts'
 import type { CheckResult } from '../conformance/index.ts'
-import { stdoutColors } from '../terminal/index.ts'
+import { cyan, dim, green, printLine, red, yellow } from '../terminal/index.ts'
 import { ExitCode } from './exit-code.ts'
 import { flagValue, readPem, wholeNumber } from './flag-values.ts'
 import { printJson } from './output.ts'
@@ -68,24 +68,23 @@ async function check(url: string, flags: CheckFlags): Promise<void> {
 }
 
 function print(verdicts: readonly CheckResult[], { call, state, restart }: CheckFlags): void {
-  const { red, green, yellow, cyan, dim } = stdoutColors
   const marks = { ok: dim('ok    '), doubtful: yellow('DOUBT '), wrong: red('WRONG ') }
   for (const { rule, level, found, advice } of verdicts) {
-    console.log(`${marks[level]} ${rule}`)
+    printLine(marks[level], ` ${rule}`)
     if (level === 'ok') continue
-    console.log(`       ${found}`)
-    console.log(`       ${cyan(`→ ${advice}`)}`)
+    printLine(`       ${found}`)
+    printLine(cyan(`       → ${advice}`))
   }
   const wrong = verdicts.filter(({ level }) => level === 'wrong').length
-  console.log('')
+  printLine('')
   if (wrong > 0)
-    console.log(
+    printLine(
       red(
         `${wrong} ${wrong === 1 ? 'rule' : 'rules'} broken. The checks that build on a broken rule were skipped: fix the service, then run this again.`,
       ),
     )
-  else console.log(green(`No rule is broken (${verdicts.length} checked).`))
-  if (call === undefined) console.log('Not checked: branches that did work. Give --call and --data.')
-  else if (state === undefined) console.log('Not checked: whether users see the right data. Give --state.')
-  if (call !== undefined && restart === undefined) console.log('Not checked: crashes. Give --restart.')
+  else printLine(green(`No rule is broken (${verdicts.length} checked).`))
+  if (call === undefined) printLine('Not checked: branches that did work. Give --call and --data.')
+  else if (state === undefined) printLine('Not checked: whether users see the right data. Give --state.')
+  if (call !== undefined && restart === undefined) printLine('Not checked: crashes. Give --restart.')
 }

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { Command, CommanderError } from 'commander'
+import { printable } from '../base/index.ts'
 import { addBackupCommand } from './backup-command.ts'
 import { addCertificatesCommand } from './certificates-command.ts'
 import { addConsoleCommand } from './console-command.ts'
@@ -31,6 +32,8 @@ export async function runCommandLine(): Promise<void> {
     .description('One transaction over many databases and services: all of it commits, or none of it.')
     .version(version)
     .exitOverride()
+    // Its errors quote the arguments.
+    .configureOutput({ outputError: (text, write) => write(text.split('\n').map(printable).join('\n')) })
 
   addServeCommand(program)
   addParticipantCommand(program)

@@ -1,3 +1,4 @@
+import { printable } from '../base/index.ts'
 import { stderrColors } from '../terminal/index.ts'
 import { askTerminal, isAtTerminal, NotConfirmedError } from './ask-terminal.ts'
 
@@ -29,12 +30,12 @@ export async function confirmWords(words: string, yes: boolean): Promise<void> {
     throw new NotConfirmedError(
       'This needs a confirmation, and there is no terminal. In a script, add --yes. Nothing was changed.',
     )
-  const typed = await askTerminal(stderrColors.red(`Type "${words}" to go on: `))
+  const typed = await askTerminal(stderrColors.red(`Type "${printable(words)}" to go on: `))
   if (typed.trim() === words) return
   throw new NotConfirmedError(`${JSON.stringify(typed)} is not "${words}". Nothing was changed.`)
 }
 
 async function ask(cluster: string): Promise<string> {
   if (!isAtTerminal()) return ''
-  return await askTerminal(stderrColors.red(`Type the name of the cluster (${cluster}) to go on: `))
+  return await askTerminal(stderrColors.red(`Type the name of the cluster (${printable(cluster)}) to go on: `))
 }

@@ -1,6 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { ConcordatError, toError } from '../base/index.ts'
 import { type AskOptions, CoordinatorUnreachableError, sendOnce } from '../server/asking/index.ts'
+import { printLine } from '../terminal/index.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { wholeNumber } from './flag-values.ts'
 
@@ -30,7 +31,7 @@ export function addConsoleCommand(program: Command): void {
     .addOption(new Option('--token <text>', 'access token, instead of a certificate').env('CONCORDAT_TOKEN'))
   addTlsOptions(command).action(async (url: URL, flags: Omit<CoordinatorFlags, 'coordinators'>) => {
     const code = await askForCode(new URL('v1/sign-in', url), askOptions(flags))
-    console.log(new URL(`sign-in#${code}`, url).href)
+    printLine(new URL(`sign-in#${code}`, url).href)
   })
 }
 

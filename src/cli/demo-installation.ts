@@ -8,6 +8,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { ConcordatError } from '../base/index.ts'
 import { askTerminal, isAtTerminal, NotConfirmedError } from './ask-terminal.ts'
 import { DEMO_PARTS, type DemoPart } from './demo-parts.ts'
+import { printMessage } from './output.ts'
 
 /** The demo needs drivers and a database server that an ordinary installation does not have. */
 class DemoPartsMissingError extends ConcordatError {
@@ -58,12 +59,12 @@ async function confirmInstallation(missing: readonly DemoPart[], folder: string,
   const total = DEMO_PARTS.reduce((sum, { megabytes }) => sum + megabytes, 0)
   const place = `${folder} (about ${total} MB, your project stays as it is)`
   if (yes) {
-    console.error(`concordat: ${lacks}\nInstalling them into ${place}.`)
+    printMessage(`${lacks}\nInstalling them into ${place}.`)
     return
   }
   if (!isAtTerminal())
     throw new DemoPartsMissingError(`${lacks}\nRun it again with --yes to install them into ${place}.`)
-  console.error(`concordat: ${lacks}`)
+  printMessage(lacks)
   const answer = await askTerminal(`Install them into ${place}? [y/N] `)
   if (!/^y(es)?$/i.test(answer.trim())) throw new NotConfirmedError('not confirmed. Nothing was installed.')
 }

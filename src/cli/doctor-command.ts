@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { DoctorOptions, DoctorReport, Finding, Level } from '../doctor/index.ts'
-import { stdoutColors } from '../terminal/index.ts'
+import { bold, cyan, dim, green, printLine, red, yellow } from '../terminal/index.ts'
 import { ExitCode } from './exit-code.ts'
 import { wholeNumber } from './flag-values.ts'
 import { printJson } from './output.ts'
@@ -52,30 +52,27 @@ function print({ findings, counts }: DoctorReport, isQuiet: boolean): void {
   const shown = isQuiet ? findings.filter(({ level }) => level !== 'ok') : findings
   let subject: string | undefined
   for (const finding of shown) {
-    if (finding.subject !== subject) console.log(stdoutColors.bold(finding.subject))
+    if (finding.subject !== subject) printLine(bold(finding.subject))
     subject = finding.subject
     printFinding(finding)
   }
-  if (shown.length > 0) console.log('')
+  if (shown.length > 0) printLine('')
   const { ok, warning, error } = counts
   const words = `${ok} ok, ${warning} ${warning === 1 ? 'warning' : 'warnings'}, ${error} ${error === 1 ? 'error' : 'errors'}`
-  console.log(
-    error > 0 ? stdoutColors.red(words) : warning > 0 ? stdoutColors.yellow(words) : stdoutColors.green(words),
-  )
+  printLine(error > 0 ? red(words) : warning > 0 ? yellow(words) : green(words))
 }
 
 function printFinding({ level, what, message, advice }: Finding): void {
   const lines = wrap(`${message} [${what}]`)
-  console.log(`${INDENT.slice(7)}${mark(level)} ${lines[0] ?? ''}`)
-  for (const line of lines.slice(1)) console.log(`${INDENT} ${line}`)
+  printLine(INDENT.slice(7), mark(level), ` ${lines[0] ?? ''}`)
+  for (const line of lines.slice(1)) printLine(`${INDENT} ${line}`)
   if (advice === undefined) return
   const [first, ...rest] = wrap(`→ ${advice}`)
-  console.log(`${INDENT} ${stdoutColors.cyan(first ?? '')}`)
-  for (const line of rest) console.log(`${INDENT}   ${stdoutColors.cyan(line)}`)
+  printLine(`${INDENT} `, cyan(first ?? ''))
+  for (const line of rest) printLine(`${INDENT}   `, cyan(line))
 }
 
-function mark(level: Level): string {
-  const { red, yellow, dim } = stdoutColors
+function mark(level: Level) {
   const colour = { ok: dim, warning: yellow, error: red }[level]
   return colour(MARKS[level])
 }

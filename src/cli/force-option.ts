@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import { ConcordatError } from '../base/index.ts'
-import { stderrColors } from '../terminal/index.ts'
+import { printStderr, red } from '../terminal/index.ts'
 import { askTerminal, isAtTerminal } from './ask-terminal.ts'
 
 /** The flags of commands whose safeguards can be skipped. */
@@ -48,6 +48,6 @@ export async function forceOf({ force, reason }: ForceFlags): Promise<{ readonly
 
 async function askReason(): Promise<string> {
   if (!isAtTerminal()) return ''
-  console.error(stderrColors.red('--force skips the checks that protect the fleet from losing its majority.'))
+  printStderr(red('--force skips the checks that protect the fleet from losing its majority.'))
   return await askTerminal('Reason: ')
 }

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { LeaderQuestions } from '../server/asking/index.ts'
-import { stdoutColors } from '../terminal/index.ts'
+import { bold, printLine, printLines } from '../terminal/index.ts'
 import { askElected, insist } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ReasonMissingError } from './force-option.ts'
@@ -33,21 +33,19 @@ export function addGuardCommand(program: Command): void {
 
 function print({ guard }: LeaderQuestions['guard']['answer']): void {
   if (guard === null) {
-    console.log('No transactions are guarded.')
+    printLine('No transactions are guarded.')
     return
   }
   const from = guard.fromMs === 0 ? 'the beginning' : new Date(guard.fromMs).toISOString()
-  console.log(
-    [
-      stdoutColors.bold(`Guarded: transactions begun from ${from} to ${new Date(guard.beforeMs).toISOString()}`),
-      'that are missing in this log. A part of the log was lost, perhaps with their decisions, so the coordinators decide',
-      'nothing about them: prepared branches keep their locks, and applications see the outcome "unknown".',
-      '\nWhat to do:',
-      '  1. Run concordat in-doubt. It marks the affected branches with (guarded). The resolver finishes all others.',
-      '  2. Settle each guarded transaction. If one of its branches committed, or its application saw "committed", commit',
-      '     the rest. If one was rolled back, roll back the rest. If all are still prepared, choose one outcome for all:',
-      '       concordat settle TXID --branch N --commit --without-decision --reason "how you know"',
-      '  3. Lift the guard: concordat guard lift --reason "what you found"',
-    ].join('\n'),
-  )
+  printLines([
+    bold(`Guarded: transactions begun from ${from} to ${new Date(guard.beforeMs).toISOString()}`),
+    'that are missing in this log. A part of the log was lost, perhaps with their decisions, so the coordinators decide',
+    'nothing about them: prepared branches keep their locks, and applications see the outcome "unknown".',
+    '\nWhat to do:',
+    '  1. Run concordat in-doubt. It marks the affected branches with (guarded). The resolver finishes all others.',
+    '  2. Settle each guarded transaction. If one of its branches committed, or its application saw "committed", commit',
+    '     the rest. If one was rolled back, roll back the rest. If all are still prepared, choose one outcome for all:',
+    '       concordat settle TXID --branch N --commit --without-decision --reason "how you know"',
+    '  3. Lift the guard: concordat guard lift --reason "what you found"',
+  ])
 }

@@ -10,5 +10,5 @@ test('names from a database neither steer the terminal nor begin a line', () => 
   printDetails('branch 0', { owner: name, sessions, sessionCount: 1, tables, tableCount: 1 } as never)
   const printed = log.mock.calls.join('\n')
   expect(printed).not.toContain('\u001b[2J')
-  expect(printed.split('a?[2J?b')).toHaveLength(7)
+  expect(printed.split('a\\u001b[2J\\nb')).toHaveLength(7)
 })

@@ -4,7 +4,7 @@ import {
   type InDoubtBranch,
   type InDoubtResource,
 } from '../server/asking/index.ts'
-import { stdoutColors } from '../terminal/index.ts'
+import { bold, dim, printLine, printLines, red } from '../terminal/index.ts'
 import type { Settlement } from '../txn/index.ts'
 import { describeMs, printTable } from './output.ts'
 import { describeFinding, describeSettlement } from './settle-words.ts'
@@ -47,20 +47,20 @@ const DETAILS_FROM_MS = 5_000
 
 /** Prints branches, what they block, and the free slots of each database. */
 export function printInDoubt(answer: InDoubtAnswer): void {
-  const { red } = stdoutColors
   if (!answer.current)
-    console.log(
+    printLines([
       red(
-        `No leader answers, so this is the view of node ${answer.node}: "committed" and "aborted" are final, everything else may be out of date.\n`,
+        `No leader answers, so this is the view of node ${answer.node}: "committed" and "aborted" are final, everything else may be out of date.`,
       ),
-    )
+      '',
+    ])
   if (answer.resources.length === 0) {
-    console.log(red(NOTHING_KNOWN))
+    printLine(red(NOTHING_KNOWN))
     printAttention(answer)
     return
   }
   printBranchesAndPlaces(answer)
-  if (!answer.resources.some(isDatabase)) console.log(NO_DATABASES)
+  if (!answer.resources.some(isDatabase)) printLine(NO_DATABASES)
   printAttention(answer)
 }
 
@@ -68,10 +68,10 @@ type Listing = Pick<InDoubtAnswer, 'branches' | 'branchCount' | 'resources'>
 
 /** @param nothing what to say if there is no branch */
 export function printBranchesAndPlaces(listing: Listing, nothing = nothingIn(listing.resources)): void {
-  if (listing.branches.length === 0) console.log(nothing)
+  if (listing.branches.length === 0) printLine(nothing)
   else printBranches(listing)
   printUnattributed(listing.resources)
-  console.log('')
+  printLine('')
   printResources(listing.resources)
 }
 
@@ -84,7 +84,7 @@ function printAttention({ attention }: InDoubtAnswer): void {
   if (attention === undefined) return
   const isOpen = ({ standing }: Settlement): boolean => standing === 'ordered'
   const orders = attention.settlements.filter(isOpen).map(describeOrder)
-  printLines('Ordered by hand, result unknown', 'repeat the command to learn the result', orders)
+  printSection('Ordered by hand, result unknown', 'repeat the command to learn the result', orders)
   const forced = new Set(attention.settlements.map(({ txid, branch }) => `${txid}/${branch}`))
   const found = attention.transactions.flatMap(({ txid, heuristics, heuristicMixed }) =>
     heuristics
@@ -95,7 +95,7 @@ function printAttention({ attention }: InDoubtAnswer): void {
   )
   const ended = attention.settlements.filter((each) => !isOpen(each)).map(describeOrder)
   const hint = 'concordat settle TXID --acknowledge --reason "…"'
-  printLines('Ended otherwise than decided, not acknowledged yet', hint, [...ended, ...found])
+  printSection('Ended otherwise than decided, not acknowledged yet', hint, [...ended, ...found])
 }
 
 function describeOrder(settlement: Settlement): string {
@@ -103,10 +103,10 @@ function describeOrder(settlement: Settlement): string {
   return `${txid} branch ${branch}: ${describeSettlement(settlement)}, by ${by}: ${reason}`
 }
 
-function printLines(head: string, hint: string, lines: readonly string[]): void {
+function printSection(head: string, hint: string, lines: readonly string[]): void {
   if (lines.length === 0) return
-  console.log(`\n${stdoutColors.bold(head)} (${hint})`)
-  for (const line of lines) console.log(stdoutColors.red(`  ${line}`))
+  printLine(bold(`\n${head}`), ` (${hint})`)
+  for (const line of lines) printLine(red(`  ${line}`))
 }
 
 function printBranches({ branches, branchCount }: Listing): void {
@@ -121,18 +121,20 @@ function printBranches({ branches, branchCount }: Listing): void {
       describeHeld(each),
     ]),
   )
-  if (branchCount > branches.length) console.log(`… and ${branchCount - branches.length} younger ones: raise --limit`)
+  if (branchCount > branches.length) printLine(`… and ${branchCount - branches.length} younger ones: raise --limit`)
   for (const each of branches) if (hasDetails(each)) printDetails(`${each.txid}, branch ${each.branch}`, each)
   printSiblings(branches)
-  console.log('')
+  printLine('')
   printMeanings(branches)
 }
 
 /** For each transaction whose decision is not known, what its other branches tell. */
 export function printSiblings(branches: readonly InDoubtBranch[]): void {
   for (const each of branches) {
-    if (each.guarded && each === branches.find(({ txid }) => txid === each.txid))
-      console.log(`\n${stdoutColors.bold(each.gid)} in ${each.resource}\n  ${describeSiblingsOf(each, branches)}`)
+    if (each.guarded && each === branches.find(({ txid }) => txid === each.txid)) {
+      printLine(bold(`\n${each.gid}`), ` in ${each.resource}`)
+      printLine(`  ${describeSiblingsOf(each, branches)}`)
+    }
   }
 }
 
@@ -158,46 +160,41 @@ function hasDetails({ sessionCount, tables, vacuum, ageMs }: InDoubtBranch): boo
   return ageMs >= DETAILS_FROM_MS && (tables.length > 0 || vacuum?.isOldest === true)
 }
 
-/** The users of a database choose its names, and control characters in them would steer the operator's terminal. */
-function plain(text: string): string {
-  return text.replace(/[\p{Cc}\p{Bidi_Control}]/gu, '?')
-}
-
 /** Locks, vacuum and waiting sessions, one line each. */
 export function printDetails(title: string, what: Blocked & Partial<Pick<InDoubtBranch, 'vacuum' | 'owner'>>): void {
-  console.log(`\n${stdoutColors.bold(title)}${what.owner === undefined ? '' : ` (prepared by ${plain(what.owner)})`}`)
+  printLine(bold(`\n${title}`), what.owner === undefined ? '' : ` (prepared by ${what.owner})`)
   const more = (total: number, listed: number): string => (total > listed ? ` … and ${total - listed} more` : '')
   if (what.tables.length > 0) {
     const names = what.tables.map(({ name, mode }) => `${name} (${mode})`).join(', ')
-    console.log(`  locks     ${plain(names)}${more(what.tableCount, what.tables.length)}`)
+    printLine(`  locks     ${names}${more(what.tableCount, what.tables.length)}`)
   }
   if (what.vacuum?.isOldest === true)
-    console.log(
+    printLine(
       `  vacuum    held back by this branch more than by anything else; ${what.vacuum.xids} transaction ids used since`,
     )
   for (const { id, user, client, waitMs, waitsFor, behind, statement } of what.sessions) {
     const who = [user, client].filter((each) => each !== undefined).join('@')
     const since = waitMs === undefined ? '' : `${describeMs(waitMs)} `
     const place = behind === undefined ? `for ${waitsFor}` : `behind session ${behind} for ${waitsFor}`
-    console.log(plain(`  waiting   session ${id}${who === '' ? '' : ` (${who})`}: ${since}${place}`))
-    if (statement !== undefined) console.log(`            ${stdoutColors.dim(plain(statement))}`)
+    printLine(`  waiting   session ${id}${who === '' ? '' : ` (${who})`}: ${since}${place}`)
+    if (statement !== undefined) printLine(dim(`            ${statement}`))
   }
   if (what.sessionCount > what.sessions.length)
-    console.log(`           ${more(what.sessionCount, what.sessions.length)} sessions`)
+    printLine(`           ${more(what.sessionCount, what.sessions.length)} sessions`)
 }
 
 function printMeanings(branches: readonly InDoubtBranch[]): void {
   for (const [kind, meaning] of Object.entries(MEANING)) {
-    if (branches.some(({ decision, guarded }) => decision.kind === kind && !guarded)) console.log(`${kind}: ${meaning}`)
+    if (branches.some(({ decision, guarded }) => decision.kind === kind && !guarded)) printLine(`${kind}: ${meaning}`)
   }
-  if (branches.some(({ orphan }) => orphan)) console.log(stdoutColors.red(`orphan: ${ORPHAN}`))
-  if (branches.some(({ guarded, orphan }) => guarded && !orphan)) console.log(stdoutColors.red(`guarded: ${GUARDED}`))
+  if (branches.some(({ orphan }) => orphan)) printLine(red(`orphan: ${ORPHAN}`))
+  if (branches.some(({ guarded, orphan }) => guarded && !orphan)) printLine(red(`guarded: ${GUARDED}`))
   if (branches.some(({ ageIsBound }) => ageIsBound))
-    console.log(
+    printLine(
       'AGE <: the database or service stores no prepare time, so this is the age of the transaction, by its client’s clock',
     )
-  if (branches.some(({ isListed }) => !isListed)) console.log(UNLISTED)
-  if (branches.some(({ holds }) => holds !== undefined)) console.log(HOLDS)
+  if (branches.some(({ isListed }) => !isListed)) printLine(UNLISTED)
+  if (branches.some(({ holds }) => holds !== undefined)) printLine(HOLDS)
 }
 
 function printUnattributed(resources: readonly InDoubtResource[]): void {
@@ -230,7 +227,7 @@ function printResources(resources: readonly InDoubtResource[]): void {
       error ?? resolverError ?? 'ok',
     ]),
   )
-  for (const { name, notes } of resources) for (const note of notes) console.log(`${name}: ${note}`)
+  for (const { name, notes } of resources) for (const note of notes) printLine(`${name}: ${note}`)
 }
 
 function count(n: number, word: string): string {

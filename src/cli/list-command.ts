@@ -1,4 +1,5 @@
 import { type Command, Option } from 'commander'
+import { printLine } from '../terminal/index.ts'
 import type { TransactionView } from '../txn/index.ts'
 import { askElected } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
@@ -33,7 +34,7 @@ export function addListCommand(program: Command): void {
 
 function print(found: readonly TransactionView[]): void {
   if (found.length === 0) {
-    console.log('No such transactions.')
+    printLine('No such transactions.')
     return
   }
   printTable(

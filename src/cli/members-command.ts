@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from 'commander'
-import { toError } from '../base/index.ts'
+import { printable, toError } from '../base/index.ts'
 import {
   AdminRefusedError,
   askOwnMembers,
@@ -8,7 +8,7 @@ import {
   parseAddress,
   problemsOf,
 } from '../server/asking/index.ts'
-import { stderrColors, stdoutColors } from '../terminal/index.ts'
+import { printLine, printLines, printStderr, red, stderrColors } from '../terminal/index.ts'
 import { askOnce, insist } from './ask-fleet.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
@@ -76,9 +76,7 @@ async function list(flags: CoordinatorFlags): Promise<void> {
     // No coordinator answered at all.
     if (heard === undefined) throw error
     process.exitCode = ExitCode.failed
-    console.error(
-      stderrColors.red('No leader answers, so this is the newest list that a coordinator has. It may be out of date.'),
-    )
+    printStderr(red('No leader answers, so this is the newest list that a coordinator has. It may be out of date.'))
     report(flags, heard, print)
   }
 }
@@ -118,7 +116,7 @@ async function printProgress(
   if (!process.stderr.isTTY) return
   const waits = `node ${node}: ${await reasonToWait(refusal, node, flags)}`
   const safe = method === 'members.promote' ? '; Ctrl-C stops waiting and leaves it a learner' : ''
-  process.stderr.write(`\r\u001b[K${stderrColors.dim(waits + safe)}`)
+  process.stderr.write(`\r\u001b[K${stderrColors.dim(printable(waits + safe))}`)
 }
 
 async function reasonToWait(refusal: string, node: number, flags: ChangeFlags): Promise<string> {
@@ -151,11 +149,11 @@ function print({ members, retired, leader, joint, forcedBecause, version, log }:
   )
   for (const member of members) printTrouble(member)
   if (joint)
-    console.log(
+    printLine(
       '\nA change of members is in progress: until it is done, decisions need a majority of the old and of the new voters.',
     )
-  if (retired.length > 0) console.log(`\nRemoved nodes, whose ids can't be used again: ${retired.join(', ')}`)
-  if (forcedBecause !== undefined) console.log(`\nThe last change (entry ${version}) was forced: ${forcedBecause}`)
+  if (retired.length > 0) printLine(`\nRemoved nodes, whose ids can't be used again: ${retired.join(', ')}`)
+  if (forcedBecause !== undefined) printLine(`\nThe last change (entry ${version}) was forced: ${forcedBecause}`)
 }
 
 function roleOf({ nodeId, role }: Members['members'][number], leader: number | undefined, log: Members['log']): string {
@@ -168,10 +166,8 @@ function roleOf({ nodeId, role }: Members['members'][number], leader: number | u
 function printTrouble(member: Members['members'][number]): void {
   const { nodeId, failure } = member
   const problems = problemsOf(member)
-  for (const { message, advice } of problems)
-    console.log(`\n${stdoutColors.red(`Node ${nodeId} ${message}.`)}\n  ${advice}`)
-  if (problems.length === 0 && failure !== undefined)
-    console.log(stdoutColors.red(`\nNode ${nodeId} does not answer: ${failure}`))
+  for (const { message, advice } of problems) printLines([red(`\nNode ${nodeId} ${message}.`), `  ${advice}`])
+  if (problems.length === 0 && failure !== undefined) printLine(red(`\nNode ${nodeId} does not answer: ${failure}`))
 }
 
 function stateOf(member: Members['members'][number]): string {

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { printLine } from '../terminal/index.ts'
 import type { Knowledge } from '../txn/index.ts'
 import { askElected } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
@@ -32,7 +33,7 @@ export function addOutcomeCommand(program: Command): void {
       const { txid, cluster } = parseTarget(text)
       const found = await askElected(flags, { method: 'outcome', txid, cluster, settle: flags.settle === true })
       if (flags.json) printJson({ txid, ...found })
-      else console.log(`${txid}: ${describe(found)}`)
+      else printLine(`${txid}: ${describe(found)}`)
       if (found.kind === 'unknown') process.exitCode = ExitCode.failed
     })
 }

@@ -1,11 +1,12 @@
+import { inspect } from 'node:util'
 import { CommanderError } from 'commander'
-import { ConcordatError, toError } from '../base/index.ts'
+import { ConcordatError, printable, toError } from '../base/index.ts'
 import { AdminRefusedError } from '../server/asking/index.ts'
-import { stderrColors, stdoutColors } from '../terminal/index.ts'
+import { bold, dim, printLine, printStderr, red } from '../terminal/index.ts'
 
 /** Prints a value as one line of JSON. */
 export function printJson(value: unknown): void {
-  console.log(JSON.stringify(value))
+  printLine(JSON.stringify(value))
 }
 
 /** Prints a command's result: as one line of JSON with `--json`, and otherwise for people. */
@@ -19,15 +20,17 @@ export function report<T>(
 }
 
 /** Prints rows under their heads, each column as wide as its widest cell. */
-export function printTable(heads: readonly string[], rows: readonly (readonly string[])[]): void {
+export function printTable(heads: readonly string[], cells: readonly (readonly string[])[]): void {
+  // Before they are measured.
+  const rows = cells.map((row) => row.map(printable))
   const widths = heads.map((head, column) => Math.max(head.length, ...rows.map((row) => row[column]?.length ?? 0)))
-  const line = (cells: readonly string[]): string =>
-    cells
+  const line = (row: readonly string[]): string =>
+    row
       .map((cell, column) => cell.padEnd(widths[column] ?? 0))
       .join('  ')
       .trimEnd()
-  console.log(stdoutColors.bold(line(heads)))
-  for (const row of rows) console.log(line(row))
+  printLine(bold(line(heads)))
+  for (const row of rows) printLine(line(row))
 }
 
 /** With `--json`, the last line of stdout is the error when a command fails. */
@@ -45,9 +48,18 @@ function plainError(error: unknown): object {
 
 /** Prints an error to stderr. Unexpected errors keep their stack, for a bug report. */
 export function printError(error: unknown): void {
-  if (error instanceof ConcordatError)
-    console.error(`${stderrColors.red('concordat:')} ${error.message} ${stderrColors.dim(`[${codeOf(error)}]`)}`)
-  else console.error(stderrColors.red('concordat:'), error instanceof Error ? (error.stack ?? error.message) : error)
+  if (error instanceof ConcordatError) printMessage(error.message, codeOf(error))
+  else printMessage(error instanceof Error ? (error.stack ?? error.message) : inspect(error))
+}
+
+/** Prints to stderr. Further lines are indented, so that a string in the message can't pass for other output. */
+export function printMessage(message: string, code?: string): void {
+  const lines = message.split('\n')
+  for (const [index, line] of lines.entries()) {
+    const start = index === 0 ? [red('concordat:'), ' '] : [line.startsWith('  ') ? '' : '  ']
+    const end = index === lines.length - 1 && code !== undefined ? [dim(` [${code}]`)] : []
+    printStderr(...start, line, ...end)
+  }
 }
 
 /** The code as docs/reference/errors.md lists it; a refusal adds the coordinator's code. */

@@ -1,8 +1,9 @@
 import type { Command } from 'commander'
 import { pino } from 'pino'
+import { LOG_HOOKS } from '../base/index.ts'
 import type { KvStatus } from '../kv/index.ts'
 import { parseAddress } from '../server/asking/index.ts'
-import { stdoutColors } from '../terminal/index.ts'
+import { bold, printLine, red } from '../terminal/index.ts'
 import { armFromEnvironment } from './armed-failpoint.ts'
 import { addCheckCommand } from './check-command.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
@@ -48,7 +49,11 @@ async function run({ config: file, logLevel }: RunFlags): Promise<void> {
     import('../server/index.ts'),
   ])
   const config = loadConfigAs(kvConfigSchema, file, levels)
-  const logger = pino({ level: config.log.level, base: { cluster: config.cluster, participant: config.name } })
+  const logger = pino({
+    level: config.log.level,
+    hooks: LOG_HOOKS,
+    base: { cluster: config.cluster, participant: config.name },
+  })
   reloads.ignore(
     logger,
     'a key-value store reads its configuration only at the start, and its TLS files when they change',
@@ -73,18 +78,20 @@ async function showStatus(flags: StatusFlags): Promise<void> {
 
 function print(status: KvStatus): void {
   const { name, cluster, uptimeMs, connections, open, transactions, log, residentBytes, inDoubt, inDoubtCount } = status
-  console.log(stdoutColors.bold(`${name}, a key-value store of ${cluster}, up for ${describeMs(uptimeMs)}`))
-  console.log(
+  printLine(bold(`${name}, a key-value store of ${cluster}, up for ${describeMs(uptimeMs)}`))
+  printLine(
     `  open: ${open} branches on ${connections} connections; ${transactions} transactions hold or wait for locks`,
   )
-  console.log(
-    `  log: ${describeBytes(log.bytesOnDisk)} on disk${log.spaceLow ? stdoutColors.red(', DISK FULL: new branches are refused') : ''}; memory: ${describeBytes(residentBytes)}`,
+  printLine(
+    `  log: ${describeBytes(log.bytesOnDisk)} on disk`,
+    log.spaceLow ? red(', DISK FULL: new branches are refused') : '',
+    `; memory: ${describeBytes(residentBytes)}`,
   )
   if (inDoubtCount === 0) {
-    console.log('  in doubt: none')
+    printLine('  in doubt: none')
     return
   }
-  console.log('')
+  printLine('')
   printTable(
     ['IN DOUBT', 'BRANCH', 'AGE', 'KEYS', 'LOCKS', 'BLOCKS'],
     inDoubt.map(({ txid, branch, ageMs, keys, locks, blocks, blocksCount }) => [
@@ -98,6 +105,6 @@ function print(status: KvStatus): void {
         : [...blocks, ...(blocksCount > blocks.length ? [`… ${blocksCount} in all`] : [])].join(' '),
     ]),
   )
-  if (inDoubt.length < inDoubtCount) console.log(`… and ${inDoubtCount - inDoubt.length} more, prepared later`)
-  console.log('To see the decision: concordat outcome TXID')
+  if (inDoubt.length < inDoubtCount) printLine(`… and ${inDoubtCount - inDoubt.length} more, prepared later`)
+  printLine('To see the decision: concordat outcome TXID')
 }

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { DirectoryReport, Forced } from '../server/index.ts'
-import { stderrColors, stdoutColors } from '../terminal/index.ts'
+import { bold, printLine, printLines, printStderr, red } from '../terminal/index.ts'
 import { confirmCluster } from './confirmation.ts'
 import { ExitCode } from './exit-code.ts'
 import { describeBytes, printJson } from './output.ts'
@@ -58,8 +58,8 @@ function printReport(report: DirectoryReport, directory: string): void {
   const { clusterId, nodeId, term, last, snapshot, members } = report
   const { learners, retired } = members.configuration
   const role = members.isRetired(nodeId) ? ', removed' : learners.includes(nodeId) ? ', a learner' : ''
-  const row = (name: string, value: string) => console.log(`  ${name.padEnd(20)}${value}`)
-  console.log(stdoutColors.bold(`Node ${nodeId} of cluster ${clusterId} (${directory})`))
+  const row = (name: string, value: string) => printLine(`  ${name.padEnd(20)}${value}`)
+  printLine(bold(`Node ${nodeId} of cluster ${clusterId} (${directory})`))
   row('membership', members.isMember(nodeId) ? `member${role}` : `not a member${role}`)
   row('term', String(term))
   row('last entry', `${last.index} (term ${last.term})`)
@@ -90,31 +90,26 @@ function printDamage(report: DirectoryReport): void {
   if (logDamage !== undefined) {
     const { file, offset } = logDamage
     const words = `The log is damaged in ${file}, from byte ${offset} on. Entries before that are readable; everything after it is lost on this node.`
-    console.log(stdoutColors.red(`\n${words}`))
+    printLine(red(`\n${words}`))
   }
-  for (const { message } of snapshotDamage) console.log(stdoutColors.red(`\n${message}`))
+  for (const { message } of snapshotDamage) printLine(red(`\n${message}`))
   if (lacks !== undefined) {
-    console.log(
-      stdoutColors.red(
+    printLine(
+      red(
         `\nThe log begins after entry ${lacks.index}, and no readable snapshot covers the entries before it: this node can't rebuild its state.`,
       ),
     )
   }
-  if (doubtful)
-    console.log(
-      stdoutColors.red('\nThis node lost part of its log earlier and has not yet fetched it from the others.'),
-    )
+  if (doubtful) printLine(red('\nThis node lost part of its log earlier and has not yet fetched it from the others.'))
   if (begunFrom !== undefined) return printBegun(begunFrom)
   if (!isBad(report)) return
-  console.log(
-    [
-      '\nWhat you can do:',
-      '  - If a majority of the others runs: start this node. It rejoins without a vote, fetches the missing entries,',
-      '    and votes again when it has caught up.',
-      '  - If the majority is lost for good: run this on every surviving node, and use --force-new-cluster on the one',
-      '    with the highest last entry. Or restore a backup (concordat restore).',
-    ].join('\n'),
-  )
+  printLines([
+    '\nWhat you can do:',
+    '  - If a majority of the others runs: start this node. It rejoins without a vote, fetches the missing entries,',
+    '    and votes again when it has caught up.',
+    '  - If the majority is lost for good: run this on every surviving node, and use --force-new-cluster on the one',
+    '    with the highest last entry. Or restore a backup (concordat restore).',
+  ])
 }
 
 function printBegun(copy: string): void {
@@ -123,7 +118,7 @@ function printBegun(copy: string): void {
     `  ${copy}`,
     'The node does not start until the recovery is finished. Keep the copy, and run --force-new-cluster again.',
   ]
-  console.log(stdoutColors.red(words.join('\n')))
+  printLines(words.map(red))
 }
 
 function printRisk({ last, committed, members, nodeId, logDamage, doubtful }: DirectoryReport): void {
@@ -148,22 +143,20 @@ function printRisk({ last, committed, members, nodeId, logDamage, doubtful }: Di
     '  - Earlier transactions that are missing in this log stay in doubt until you lift the guard (concordat guard).',
     '  - Every other node id is retired. Those nodes must never run again: together they could still decide transactions.',
   ]
-  console.error(`\n${stderrColors.red(lines.join('\n'))}\n`)
+  for (const line of ['', ...lines.map(red), '']) printStderr(line)
 }
 
 function printDone({ after, copy }: Forced): void {
   const { nodeId, last, members } = after
-  console.log(
-    [
-      `\nNode ${nodeId} is now the only member. Its log is committed up to its last entry, ${last.index}.`,
-      `Copy of the old data directory: ${copy}`,
-      `Retired node ids: ${members.configuration.retired.join(', ') || 'none'}`,
-      '\nNext:',
-      `  1. Start node ${nodeId} with its present configuration.`,
-      '  2. concordat guard            shows what is in doubt, and how to settle it',
-      '  3. concordat members add …    adds new nodes, with ids that were never used',
-    ].join('\n'),
-  )
+  printLines([
+    `\nNode ${nodeId} is now the only member. Its log is committed up to its last entry, ${last.index}.`,
+    `Copy of the old data directory: ${copy}`,
+    `Retired node ids: ${members.configuration.retired.join(', ') || 'none'}`,
+    '\nNext:',
+    `  1. Start node ${nodeId} with its present configuration.`,
+    '  2. concordat guard            shows what is in doubt, and how to settle it',
+    '  3. concordat members add …    adds new nodes, with ids that were never used',
+  ])
 }
 
 function plain(report: DirectoryReport): object {

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { printLines } from '../terminal/index.ts'
 import { wholeNumber } from './flag-values.ts'
 import { printJson } from './output.ts'
 
@@ -44,16 +45,14 @@ async function restoreToEtcd(flags: Pick<RestoreFlags, 'from' | 'reason' | 'json
   const config = loadConfig(flags.config)
   const backup = await restoreDataIntoEtcd({ file: flags.from, config, reason: flags.reason })
   if (flags.json) return printJson(backup)
-  console.log(
-    [
-      `Restored the log of cluster ${backup.cluster} into etcd. The backup was taken at ${new Date(backup.takenAtMs).toISOString()} (entry ${backup.index}).`,
-      '\nDecisions made after the backup are missing. Transactions from before this restore that the backup does not',
-      'contain stay in doubt, and their branches keep their locks, until you settle them and lift the guard.',
-      '\nNext:',
-      '  1. Start the coordinators with this log in their configuration.',
-      '  2. concordat guard            shows what is in doubt, and how to settle it',
-    ].join('\n'),
-  )
+  printLines([
+    `Restored the log of cluster ${backup.cluster} into etcd. The backup was taken at ${new Date(backup.takenAtMs).toISOString()} (entry ${backup.index}).`,
+    '\nDecisions made after the backup are missing. Transactions from before this restore that the backup does not',
+    'contain stay in doubt, and their branches keep their locks, until you settle them and lift the guard.',
+    '\nNext:',
+    '  1. Start the coordinators with this log in their configuration.',
+    '  2. concordat guard            shows what is in doubt, and how to settle it',
+  ])
 }
 
 async function restore(flags: RestoreFlags): Promise<void> {
@@ -66,16 +65,14 @@ async function restore(flags: RestoreFlags): Promise<void> {
     printJson({ cluster, node, directory, ...position, takenAtMs, retired })
     return
   }
-  console.log(
-    [
-      `Restored ${directory} as node ${node} of cluster ${cluster}. The backup was taken at ${new Date(takenAtMs).toISOString()} (entry ${position.index}).`,
-      `Retired node ids: ${retired.join(', ') || 'none'}`,
-      '\nDecisions made after the backup are missing. Transactions from before this restore that the backup does not',
-      'contain stay in doubt, and their branches keep their locks, until you settle them and lift the guard.',
-      '\nNext:',
-      `  1. Start node ${node}, with itself as the only member in its configuration.`,
-      '  2. concordat guard            shows what is in doubt, and how to settle it',
-      '  3. concordat members add …    adds the other nodes, with ids that were never used',
-    ].join('\n'),
-  )
+  printLines([
+    `Restored ${directory} as node ${node} of cluster ${cluster}. The backup was taken at ${new Date(takenAtMs).toISOString()} (entry ${position.index}).`,
+    `Retired node ids: ${retired.join(', ') || 'none'}`,
+    '\nDecisions made after the backup are missing. Transactions from before this restore that the backup does not',
+    'contain stay in doubt, and their branches keep their locks, until you settle them and lift the guard.',
+    '\nNext:',
+    `  1. Start node ${node}, with itself as the only member in its configuration.`,
+    '  2. concordat guard            shows what is in doubt, and how to settle it',
+    '  3. concordat members add …    adds the other nodes, with ids that were never used',
+  ])
 }

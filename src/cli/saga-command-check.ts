@@ -3,6 +3,7 @@ import { pathToFileURL } from 'node:url'
 import type { Command } from 'commander'
 import { toError } from '../base/index.ts'
 import type { SagaCheck } from '../saga/index.ts'
+import { printLine, printLines } from '../terminal/index.ts'
 import { ExitCode } from './exit-code.ts'
 import { printTable, report } from './output.ts'
 
@@ -52,10 +53,10 @@ async function checkModule(path: string): Promise<SagaCheck> {
 
 function printCheck({ checked, stopping, unknown }: SagaCheck): void {
   if (unknown.length > 0) {
-    console.log(`Not checked, because this module does not define them: ${unknown.join(', ')}.`)
+    printLine(`Not checked, because this module does not define them: ${unknown.join(', ')}.`)
   }
-  if (stopping.length === 0) return console.log(`All ${checked} open sagas can go on with this code.`)
-  console.log(`${stopping.length} of ${checked} open sagas would stop with this code:\n`)
+  if (stopping.length === 0) return printLine(`All ${checked} open sagas can go on with this code.`)
+  printLines([`${stopping.length} of ${checked} open sagas would stop with this code:`, ''])
   printTable(
     ['NAME', 'ID', 'PROBLEM'],
     stopping.map(({ name, id, problem }) => [name, id, problem]),

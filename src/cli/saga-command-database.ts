@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander'
 import type { StoredSagas } from '../saga/index.ts'
+import { printLine } from '../terminal/index.ts'
 import { ExitCode } from './exit-code.ts'
 import { printJson } from './output.ts'
 
@@ -40,5 +41,5 @@ export async function within(flags: SagaFlags, work: (sagas: StoredSagas) => Pro
 export function done({ json }: Pick<SagaFlags, 'json'>, isDone: boolean, what: string, otherwise: string): void {
   if (!isDone) process.exitCode = ExitCode.failed
   if (json) printJson({ done: isDone, ...(isDone ? {} : { why: otherwise }) })
-  else console.log(isDone ? `It ${what}.` : `Nothing was changed: ${otherwise}.`)
+  else printLine(isDone ? `It ${what}.` : `Nothing was changed: ${otherwise}.`)
 }

@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Override } from '../saga/index.ts'
+import { printLine } from '../terminal/index.ts'
 import { confirmWords } from './confirmation.ts'
 import { type OperatorFlags, reasonOf, whoIs } from './operator.ts'
 import { printJson } from './output.ts'
@@ -39,13 +40,13 @@ function addOverrideOptions(command: Command): Command {
 async function decide(name: string, id: string, override: Override, flags: OverrideFlags): Promise<void> {
   await within(flags, async (sagas) => {
     const effect = await sagas.foresee(name, id, override)
-    if (!flags.json) console.log(`${name} ${id} is stuck. If you go on, ${effect}. Then the saga goes on.`)
+    if (!flags.json) printLine(`${name} ${id} is stuck. If you go on, ${effect}. Then the saga goes on.`)
     const words = `${override.action} ${override.step}`
     const reason = await reasonOf(flags, words, 'with the saga')
     await confirmWords(words, flags.yes === true)
     await sagas.override(name, id, override, { by: whoIs(flags), reason })
     if (flags.json) printJson({ done: true, effect })
-    else console.log('It goes on.')
+    else printLine('It goes on.')
   })
 }
 

@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander'
 import type { SagaState, SagaView, StoredSaga, StoredSagas } from '../saga/index.ts'
+import { printLine } from '../terminal/index.ts'
 import { wholeNumber } from './flag-values.ts'
 import { type OperatorFlags, whoIs } from './operator.ts'
 import { describeMs, printJson, printTable, report } from './output.ts'
@@ -59,7 +60,7 @@ export function addSagaCommand(program: Command): void {
 }
 
 function printList(found: readonly SagaView[]): void {
-  if (found.length === 0) return console.log('No such sagas.')
+  if (found.length === 0) return printLine('No such sagas.')
   printTable(
     ['NAME', 'ID', 'STATE', 'BEGUN', 'PROBLEM'],
     found.map(({ name, id, state, begunAt, problem = '' }) => [name, id, state, ago(begunAt), shortened(problem)]),
@@ -70,13 +71,13 @@ async function show(sagas: StoredSagas, name: string, id: string, flags: SagaFla
   const found = await sagas.find(name, id)
   if (found === undefined) return done(flags, false, '', `there is no saga ${name} ${id}`)
   if (flags.json) return printJson(found)
-  console.log(`${name} ${id} is ${found.state}, begun ${ago(found.begunAt)} (${found.begunAt.toISOString()})`)
-  if (found.problem !== undefined) console.log(`problem: ${found.problem}`)
-  console.log(`input:   ${textOf(found.input)}`)
-  if (found.result !== undefined) console.log(`result:  ${textOf(found.result)}`)
+  printLine(`${name} ${id} is ${found.state}, begun ${ago(found.begunAt)} (${found.begunAt.toISOString()})`)
+  if (found.problem !== undefined) printLine(`problem: ${found.problem}`)
+  printLine(`input:   ${textOf(found.input)}`)
+  if (found.result !== undefined) printLine(`result:  ${textOf(found.result)}`)
   printSteps(found)
   for (const { at, by, action, step, reason } of found.overrides) {
-    console.log(`\n${by} decided ${ago(at)} to ${action} ${step || 'the saga'}: ${reason}`)
+    printLine(`\n${by} decided ${ago(at)} to ${action} ${step || 'the saga'}: ${reason}`)
   }
 }
 
@@ -94,7 +95,7 @@ function printSteps({ steps, events }: StoredSaga): void {
   ]
   for (const { heads, rows } of sections) {
     if (rows.length === 0) continue
-    console.log()
+    printLine()
     printTable(
       heads,
       rows.map((row) => row.map(shortened)),

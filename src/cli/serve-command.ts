@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { type Logger, pino } from 'pino'
-import { systemClock } from '../base/index.ts'
+import { LOG_HOOKS, systemClock } from '../base/index.ts'
 import type { CoordinatorServer, ServerConfig } from '../server/index.ts'
 import { armFromEnvironment } from './armed-failpoint.ts'
 import { ReloadSignal } from './reload-signal.ts'
@@ -32,7 +32,11 @@ async function serve(flags: ServeFlags): Promise<void> {
   const { AccessReloader, CoordinatorServer, loadConfig } = await import('../server/index.ts')
   const load = (): ServerConfig => loadConfig(flags.config, overridesOf(flags))
   const config = load()
-  const logger = pino({ level: config.log.level, base: { cluster: config.cluster, node: config.node } })
+  const logger = pino({
+    level: config.log.level,
+    hooks: LOG_HOOKS,
+    base: { cluster: config.cluster, node: config.node },
+  })
   armFromEnvironment(process.env, (message) => logger.warn(message))
   // Listen for signals before the start: a request to stop that arrives during it must not be lost.
   const requests = new StopRequests()

@@ -2,6 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { type Command, Option } from 'commander'
 import { type BranchId, ConcordatError, parseBranchId } from '../base/index.ts'
 import { assertMeant, type ForceAnswer, type Meant, type SettleAnswer, wordsFor } from '../server/asking/index.ts'
+import { printLine } from '../terminal/index.ts'
 import type { Decision } from '../txn/index.ts'
 import { approve, printWaiting } from './approve.ts'
 import { askOnce, insist, ORDER_STEPS, waitMsOf } from './ask-fleet.ts'
@@ -147,7 +148,7 @@ async function force(target: Target, action: Decision, flags: SettleFlags): Prom
 async function whenCarriedOut(answer: ForceAnswer, target: Target, flags: SettleFlags): Promise<ForceAnswer> {
   let { settlement } = answer
   const { branch } = settlement
-  if (!flags.json) console.log('\nWaiting for the participant to carry out the order …')
+  if (!flags.json) printLine('\nWaiting for the participant to carry out the order …')
   for (
     const untilMs = performance.now() + PARTICIPANT_MS;
     settlement.found === undefined && performance.now() < untilMs;

@@ -1,5 +1,5 @@
 import type { ForceAnswer, ForceStanding, InDoubtBranch, SettleAnswer } from '../server/asking/index.ts'
-import { stdoutColors } from '../terminal/index.ts'
+import { bold, printLine, red } from '../terminal/index.ts'
 import type { BranchRecord, Decision, Knowledge, Settlement } from '../txn/index.ts'
 import { describeHeld, ORPHAN, printDetails, printSiblings } from './in-doubt-print.ts'
 import { describeMs, printTable } from './output.ts'
@@ -27,28 +27,27 @@ type Known = Omit<SettleAnswer, 'node'>
 
 /** Prints a transaction's decision and branches, before anything is changed. */
 export function printKnown(known: Known): void {
-  const { red, bold } = stdoutColors
   const unknown = known.prepared.some(({ orphan }) => orphan) ? `an orphan. ${ORPHAN}` : GUARDED
-  console.log(`${bold(known.txid)}: ${known.guarded ? red(unknown) : DECISION[known.decision.kind]}${cause(known)}`)
+  printLine(bold(known.txid), ': ', known.guarded ? red(unknown) : DECISION[known.decision.kind], cause(known))
   printBranches(known)
   printSiblings(known.prepared)
   for (const { resource, error } of known.unseen)
-    console.log(red(`${resource} could not be read, so it may hold more branches: ${error}`))
-  if (known.transaction?.heuristicMixed) console.log(red('MIXED: its branches ended differently'))
+    printLine(red(`${resource} could not be read, so it may hold more branches: ${error}`))
+  if (known.transaction?.heuristicMixed) printLine(red('MIXED: its branches ended differently'))
   for (const each of known.prepared) {
     if (each.sessions.length + each.tables.length > 0 || each.vacuum?.isOldest)
       printDetails(`branch ${each.branch}`, each)
   }
   printOptions(known)
   if (known.settlements.length === 0) return
-  console.log('\nSettled by hand so far:')
+  printLine('\nSettled by hand so far:')
   printSettlements(known.settlements)
 }
 
 /** Prints the orders of operators. */
 export function printSettlements(settlements: readonly Settlement[]): void {
   if (settlements.length === 0) {
-    console.log('No branch was settled by hand.')
+    printLine('No branch was settled by hand.')
     return
   }
   printTable(
@@ -68,11 +67,11 @@ export function printSettlements(settlements: readonly Settlement[]): void {
 export function printForced({ settlement, unasked }: ForceAnswer): void {
   const { txid, branch, standing } = settlement
   const line = `\nbranch ${branch} of ${txid}: ${describeSettlement(settlement)}. The log records this with your name and reason.`
-  console.log(standing === 'asDecided' ? line : stdoutColors.red(line))
+  printLine(standing === 'asDecided' ? line : red(line))
   if (standing !== 'asDecided')
-    console.log(`concordat in-doubt reports it until you run: concordat settle ${txid} --acknowledge --reason "…"`)
+    printLine(`concordat in-doubt reports it until you run: concordat settle ${txid} --acknowledge --reason "…"`)
   if (unasked.length > 0)
-    console.log(
+    printLine(
       `These coordinators did not answer, so their release is unknown: ${unasked.join(', ')}. Releases before 0.2.0 stop at this record: upgrade them before they start.`,
     )
 }
@@ -82,9 +81,9 @@ function printOptions({ prepared, forcing, guarded }: Known): void {
   const others = new Set(
     prepared.filter(({ endedBy }) => endedBy === 'participant' && !guarded).map(({ resource }) => resource),
   )
-  if (prepared.length > 0) console.log('')
+  if (prepared.length > 0) printLine('')
   for (const name of others)
-    console.log(
+    printLine(
       `Only ${name} can end its branch, and it does so as soon as it receives the decision. Check that it runs and reaches the coordinators: concordat status`,
     )
   if (prepared.some(({ endedBy, isListed }) => (endedBy === 'coordinators' || guarded) && isListed))
@@ -97,7 +96,7 @@ function cause({ decision }: Known): string {
 
 function printStanding(action: Decision, standing: ForceStanding): void {
   const line = `To ${action} a branch ${STANDING[standing]}`
-  console.log(standing === 'asDecided' ? line : stdoutColors.red(line))
+  printLine(standing === 'asDecided' ? line : red(line))
 }
 
 function printBranches(known: Known): void {
@@ -107,7 +106,7 @@ function printBranches(known: Known): void {
     ...(known.transaction?.heuristics ?? []).map(({ branch }) => branch as number),
   ])
   if (numbers.size === 0) {
-    console.log('No branches of it are known, and none is in doubt in the places that could be read.')
+    printLine('No branches of it are known, and none is in doubt in the places that could be read.')
     return
   }
   printTable(

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { type LateDecisions, leaderOf, type NodeStatus, type StatusAnswer, tryStatus } from '../server/asking/index.ts'
-import { stdoutColors } from '../terminal/index.ts'
+import { bold, printLine, red } from '../terminal/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
 import { explainLeaderless } from './leaderless.ts'
@@ -28,9 +28,9 @@ function print(answers: readonly StatusAnswer[]): void {
     answers.map((answer) => row(answer, leader)),
   )
   for (const { address, error } of answers)
-    if (error !== undefined) console.log(stdoutColors.red(error.startsWith(address) ? error : `${address}: ${error}`))
+    if (error !== undefined) printLine(red(error.startsWith(address) ? error : `${address}: ${error}`))
   if (leader === undefined) {
-    console.log(stdoutColors.red(`\n${explainLeaderless(answers)}`))
+    printLine(red(`\n${explainLeaderless(answers)}`))
     return
   }
   printTransactions(leader)
@@ -42,7 +42,7 @@ function print(answers: readonly StatusAnswer[]): void {
 
 function printParticipants({ participants = [] }: NodeStatus): void {
   if (participants.length === 0) return
-  console.log('')
+  printLine('')
   printTable(
     ['PARTICIPANT', 'INSTANCES'],
     participants.map(({ name, instances }) => [
@@ -50,8 +50,7 @@ function printParticipants({ participants = [] }: NodeStatus): void {
       instances === 0 ? 'none: its branches wait for one' : String(instances),
     ]),
   )
-  for (const { name, late } of participants)
-    if (late !== undefined) console.log(stdoutColors.red(describeLate(name, late)))
+  for (const { name, late } of participants) if (late !== undefined) printLine(red(describeLate(name, late)))
 }
 
 function describeLate(name: string, { count, oldestMs }: LateDecisions): string {
@@ -65,20 +64,18 @@ function describeLate(name: string, { count, oldestMs }: LateDecisions): string 
 function printOrphans({ orphans = [], logId }: NodeStatus): void {
   for (const { name, count } of orphans) {
     const what = count === 1 ? '1 orphaned branch keeps its' : `${count} orphaned branches keep their`
-    console.log(
-      stdoutColors.red(`\n${what} locks in ${name}, and only an operator can end them. See: concordat in-doubt`),
-    )
+    printLine(red(`\n${what} locks in ${name}, and only an operator can end them. See: concordat in-doubt`))
   }
   if (logId === null)
-    console.log(
+    printLine(
       '\nThis log has no identity yet, so it can’t tell its own transactions from those of another log. Upgrade and start every coordinator.',
     )
 }
 
 function printGuard({ guard }: NodeStatus): void {
   if (guard === undefined) return
-  console.log(
-    stdoutColors.red(
+  printLine(
+    red(
       `\nA part of the log was lost. Transactions begun before ${new Date(guard.beforeMs).toISOString()} that are missing in it stay undecided. See: concordat guard`,
     ),
   )
@@ -108,31 +105,30 @@ function roleOf({ removed, role, serving }: NodeStatus): string {
 
 function printTransactions({ cluster, logId, transactions }: NodeStatus): void {
   const { preparing, decided, finished, committed, aborted, heuristics, settlements = 0 } = transactions
-  console.log(`\n${stdoutColors.bold(`Transactions of ${cluster}`)}${logId ? ` (log ${logId})` : ''}`)
-  console.log(`  open: ${preparing} waiting for votes, ${decided} decided but not acknowledged by every branch`)
-  console.log(`  finished and remembered: ${finished}; decided in this log: ${committed} committed, ${aborted} aborted`)
+  printLine(bold(`\nTransactions of ${cluster}`), logId ? ` (log ${logId})` : '')
+  printLine(`  open: ${preparing} waiting for votes, ${decided} decided but not acknowledged by every branch`)
+  printLine(`  finished and remembered: ${finished}; decided in this log: ${committed} committed, ${aborted} aborted`)
   if (heuristics > 0)
-    console.log(
-      stdoutColors.red(
+    printLine(
+      red(
         `  ${heuristics} branches did not end as decided, or their result is unknown. See: concordat list --state heuristic`,
       ),
     )
   if (settlements > 0)
-    console.log(
-      stdoutColors.red(
+    printLine(
+      red(
         `  ${settlements} orders by hand went against the decision, or their result is unknown. See: concordat in-doubt`,
       ),
     )
 }
 
 function printDatabases({ transactions, resources, participants = [], unconfigured = [] }: NodeStatus): void {
-  const { red } = stdoutColors
   if (resources.length === 0 && participants.length === 0) {
-    if (transactions.decided > 0) console.log(red(`\n${NO_RESOURCES}`))
+    if (transactions.decided > 0) printLine(red(`\n${NO_RESOURCES}`))
     return
   }
   if (resources.length > 0) {
-    console.log('')
+    printLine('')
     printTable(
       ['RESOURCE', 'IN DOUBT', 'OLDEST', 'STATE'],
       resources.map(({ name, inDoubt, oldestMs, error }) => [
@@ -144,7 +140,7 @@ function printDatabases({ transactions, resources, participants = [], unconfigur
     )
   }
   for (const { name, branches } of unconfigured)
-    console.log(
+    printLine(
       red(
         `\nDatabase ${name} is not configured on the leader (resources), so ${branches} decided branches there keep their locks. Configure it on every coordinator.`,
       ),

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { printLine } from '../terminal/index.ts'
 import { insist } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { wholeNumber } from './flag-values.ts'
@@ -12,6 +13,6 @@ export function addTransferCommand(program: Command): void {
     .action(async (node: number | undefined, flags: CoordinatorFlags) => {
       const found = await insist(flags, { method: 'transfer', node })
       if (flags.json) printJson(found)
-      else console.log(`Node ${found.leader} ${found.already ? 'is already the' : 'is now the'} leader.`)
+      else printLine(`Node ${found.leader} ${found.already ? 'is already the' : 'is now the'} leader.`)
     })
 }

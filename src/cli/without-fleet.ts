@@ -11,7 +11,7 @@ import {
   wordsFor,
 } from '../server/asking/index.ts'
 import type { DirectAnswer, DirectDatabases } from '../server/index.ts'
-import { stdoutColors } from '../terminal/index.ts'
+import { printLine, printLines, red } from '../terminal/index.ts'
 import type { Decision } from '../txn/index.ts'
 import { confirmWords } from './confirmation.ts'
 import { ExitCode } from './exit-code.ts'
@@ -40,7 +40,7 @@ export interface DirectOrder {
 }
 
 const NO_LOG =
-  'No coordinator was asked. If the log of these branches still exists, start its coordinator instead: it ends them as decided.\n'
+  'No coordinator was asked. If the log of these branches still exists, start its coordinator instead: it ends them as decided.'
 
 /** `--database URL`, which may be repeated. */
 export function databaseOption(): Option {
@@ -55,10 +55,10 @@ export function listOrphans(flags: DirectFlags, limit: number): Promise<void> {
   return within(flags, async (databases) => {
     const answer = await databases.look(limit)
     report(flags, answer, () => {
-      console.log(NO_LOG)
+      printLines([NO_LOG, ''])
       printBranchesAndPlaces(answer, answer.young.length === 0 ? undefined : 'No branch is old enough to be an orphan.')
       if (answer.young.length > 0)
-        console.log(`Not listed: ${answer.young.length} that may belong to running transactions.`)
+        printLine(`Not listed: ${answer.young.length} that may belong to running transactions.`)
     })
     if (answer.resources.some(({ error }) => error !== undefined)) process.exitCode = ExitCode.failed
   })
@@ -80,10 +80,10 @@ export function settleOrphan(
     }
     const known = knownOf(txid, answer)
     if (!flags.json) {
-      console.log(NO_LOG)
+      printLines([NO_LOG, ''])
       if (known.prepared.length + known.unseen.length > 0) printKnown(known)
       else
-        console.log(
+        printLine(
           `No branch of ${txid}${cluster === undefined ? '' : ` of cluster ${cluster}`} is prepared in these databases.`,
         )
     }
@@ -122,7 +122,7 @@ async function carryOut(
   const settlement = { txid, branch, gid: found.gid, action, found: result, by: whoIs(flags), reason, atMs: Date.now() }
   if (flags.json) return printJson({ settlement, before: known })
   const line = `${new Date(settlement.atMs).toISOString()} ${found.gid} in ${found.resource}: ${FOUND[result]} by ${settlement.by}: ${reason}`
-  console.log(`\n${stdoutColors.red(line)}\nNo log records this, so keep this output.`)
+  printLines([red(`\n${line}`), 'No log records this, so keep this output.'])
 }
 
 type Known = Omit<SettleAnswer, 'node'>

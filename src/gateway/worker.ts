@@ -1,6 +1,7 @@
 // The gateway's thread: see start-gateway.ts.
 import { parentPort, workerData } from 'node:worker_threads'
 import { pino } from 'pino'
+import { LOG_HOOKS } from '../base/index.ts'
 import { Durations, InboundAccess, type ServerConfig } from '../server/index.ts'
 import { serveGateway } from './serve-gateway.ts'
 
@@ -21,7 +22,7 @@ function answered(route: string, status: number, durationMs: number): void {
 
 const config = workerData as ServerConfig
 const { cluster, node, log, http, metrics } = config
-const logger = pino({ level: log.level, base: { cluster, node } })
+const logger = pino({ level: log.level, hooks: LOG_HOOKS, base: { cluster, node } })
 const access = new InboundAccess(config)
 const close = await serveGateway(config, access, logger, metrics && answered)
 parentPort?.on('message', (message: 'close' | { readonly workerData: ServerConfig }) => {

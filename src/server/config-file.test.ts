@@ -89,7 +89,7 @@ test('flags override the file, and a mistake in a flag names the flag', () => {
 })
 
 test('a file that is not YAML is refused with the line', () => {
-  expect(mistakeIn('cluster: [trips\nnode: 1\n')).toMatch(/line \d/)
+  expect(mistakeIn('cluster: [trips\nnode: 1\n')).toMatch(/concordat\.yaml:2:1: /)
 })
 
 test('a file that sets only a short election timeout gets heartbeats that suit it', () => {
