@@ -207,7 +207,7 @@ test('a malformed address of the gateway is named with its line, beside the othe
 const BOMB = Array.from({ length: 8 }, (_, at) => `k${at + 1}: &k${at + 1} [${Array(9).fill(`*k${at}`)}]`).join('\n')
 
 test.each([
-  ['an unquoted wildcard', 'access:\n  operator: [anna, *.ops.example.com]', /yaml:7:20: .*"\*\.ops\.example\.com"/],
+  ['an unquoted wildcard', 'access:\n  operator: [anna, *.ops.example.com]', /yaml:7:20: .*alias.*quotes/],
   ['a lone wildcard', 'access:\n  viewer: *', /yaml:7:\d+: .*quotes/],
   ['an alias inside its anchor', 'participants: &all [*all]', /yaml:6:21: .*itself/],
   ['aliases that multiply', `k0: &k0 [x]\n${BOMB}`, /yaml: .*alias/],
@@ -225,6 +225,10 @@ test('a syntax error does not quote the file, which may contain passwords', () =
   const message = mistakeIn(`${good}resources:\n  - { name: a, url: "postgres://u:hunter2@db/a" kind: postgres }\n`)
   expect(message).toMatch(/yaml:7:\d+: /)
   expect(message).not.toContain('hunter2')
+})
+
+test('lines may end with a carriage return alone', () => {
+  expect(loadConfig(file(good.replaceAll('\n', '\r'))).cluster).toBe('trips')
 })
 
 test('a flag sets a key below an empty value or an alias, and does not hide a wrong value', () => {

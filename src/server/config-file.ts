@@ -49,7 +49,8 @@ export function configKeys(file: string): readonly string[] {
 
 function readText(file: string): string {
   const bytes = readStart(file, FILE_BYTES_MAX + 1)
-  if (bytes.length <= FILE_BYTES_MAX) return decodeText(bytes)
+  // A carriage return alone ends a line in YAML, but not for the library.
+  if (bytes.length <= FILE_BYTES_MAX) return decodeText(bytes).replace(/\r(?!\n)/g, '\n')
   throw new ConfigError(`${file} is larger than 4 MiB, the limit of a configuration file; check the path`)
 }
 

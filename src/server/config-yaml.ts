@@ -11,7 +11,6 @@ const QUOTE = 'put the value in quotes'
 const ADVICE: Partial<Record<YAMLError['code'], string>> = {
   TAB_AS_INDENT: 'indent with spaces, not with tabs',
   BAD_ALIAS: `if * or & is meant as a character, ${QUOTE}`,
-  TAG_RESOLVE_FAILED: `tags are not supported. If ! is meant as a character, ${QUOTE}`,
 }
 
 /**
@@ -23,7 +22,7 @@ const ADVICE: Partial<Record<YAMLError['code'], string>> = {
 export function parseYaml(name: string, text: string, lines: LineCounter): { document: Document; value: unknown } {
   let mistake: YamlMistake | undefined
   try {
-    const document = parseDocument(text, { lineCounter: lines, prettyErrors: false })
+    const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, logLevel: 'error' })
     mistake = syntaxMistake(document) ?? structureMistake(document)
     if (mistake === undefined) return { document, value: document.toJS() }
   } catch (cause) {
@@ -31,7 +30,7 @@ export function parseYaml(name: string, text: string, lines: LineCounter): { doc
     throw new ConfigError(`${name}: can't be read as YAML: ${toError(cause).message}`, { cause })
   }
   const { line, col } = lines.linePos(mistake.offset)
-  throw new ConfigError(`${name}:${line}:${col}: ${mistake.message}${noBreakSpaceHint(text, line)}`)
+  throw new ConfigError(`${name}:${line}:${col}: ${mistake.message}${pastingHint(text, line)}`)
 }
 
 function syntaxMistake({ errors, warnings }: Document): YamlMistake | undefined {
@@ -40,6 +39,8 @@ function syntaxMistake({ errors, warnings }: Document): YamlMistake | undefined 
   if (error === undefined) return undefined
   const { code, pos } = error
   if (code === 'MULTIPLE_DOCS') return { offset: pos[0], message: 'a second document begins here; remove the ---' }
+  if (code === 'TAG_RESOLVE_FAILED')
+    return { offset: pos[0], message: `YAML takes ! for a tag, and there is no such tag; ${QUOTE}` }
   const message = truncate(error.message, 200)
   return { offset: pos[0], message: ADVICE[code] === undefined ? message : `${message}; ${ADVICE[code]}` }
 }
@@ -53,13 +54,10 @@ function structureMistake(document: Document): YamlMistake | undefined {
   }
   visit(document, {
     Alias: (_, alias, ancestors) => {
-      const typed = `*${truncate(alias.source, 80)}`
       const target = alias.resolve(document)
       if (target === undefined)
-        return found(alias, `YAML takes ${typed} for an alias, and there is no such anchor; ${QUOTE}: "${typed}"`)
-      return ancestors.includes(target)
-        ? found(alias, `the alias ${typed} refers to a value that contains itself`)
-        : undefined
+        return found(alias, `YAML takes * for an alias, and there is no such anchor; ${QUOTE}, as in "*.example.com"`)
+      return ancestors.includes(target) ? found(alias, 'this alias makes a value contain itself') : undefined
     },
     Pair: (_, { key }) =>
       key === null || isScalar(key) || isAlias(key)
@@ -69,8 +67,9 @@ function structureMistake(document: Document): YamlMistake | undefined {
   return mistake
 }
 
-/** An editor does not show this mistake. */
-function noBreakSpaceHint(text: string, fromLine: number): string {
+/** Mistakes that come from copying a web page, and that the library's message does not explain. */
+function pastingHint(text: string, fromLine: number): string {
+  if (/^```/m.test(text)) return '\nRemove the lines with ```, which belong to Markdown.'
   const odd = text.split('\n').findIndex((line, index) => index >= fromLine - 1 && line.includes('\u00a0'))
   if (odd === -1) return ''
   return `\nLine ${odd + 1} contains a no-break space, probably copied from a web page: replace it with an ordinary space.`

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -31,7 +32,7 @@ async function crash(server: LocalServer): Promise<void> {
 }
 
 /** An application with databases of its own, and a way to begin the same application again. */
-async function prepare(name: string, fleet?: Fleet) {
+async function prepare(name: string, fleet?: Fleet, token?: string) {
   const open = async (server: LocalServer) => {
     const admin = new pg.Client(server.url())
     await admin.connect()
@@ -51,7 +52,12 @@ async function prepare(name: string, fleet?: Fleet) {
   const concordat =
     fleet === undefined
       ? await Concordat.embedded({ dataDir, resources, logger: quiet })
-      : new Concordat({ coordinators: fleet.addresses, clusterId: fleet.cluster, logger: quiet })
+      : new Concordat({
+          coordinators: fleet.addresses,
+          clusterId: fleet.cluster,
+          logger: quiet,
+          ...(token && { token }),
+        })
   onTestFinished(async () => {
     await concordat.close()
     rmSync(dataDir, { recursive: true, force: true })
@@ -138,6 +144,26 @@ test('S9: without coordinators, steps in the database of the sagas go on, and ot
   fleet.startAll()
   expect(await trip.run('1', {}, { waitMs: 200_000 })).toBeUndefined()
   expect([await flights.booked(), await hotels.booked()]).toEqual([['seat'], ['room']])
+})
+
+test.runIf(isLongRun)('while the coordinators refuse the token, a step waits and uses up no attempts', async () => {
+  const fleet = await Fleet.prepare({ size: 1, config: { access: { tokens: [] } } })
+  fleet.startAll()
+  await fleet.leader()
+  const { hotels, application } = await prepare('refused', fleet, 'new')
+  const trips = application()
+  let runs = 0
+  const trip = trips.define('trip', async (saga, _: object) => {
+    const book = (): Promise<void> => hotels.book(`room ${++runs}`)
+    await saga.step('room', book, { attempts: 1 })
+  })
+  await trips.start()
+  await trip.begin('1', {})
+  await expect.poll(() => runs).toBeGreaterThan(2)
+  const sha256 = createHash('sha256').update('new').digest('hex')
+  fleet.rewrite(1, { access: { tokens: [{ name: 'shop', role: 'application', sha256 }] } })
+  expect(await trip.run('1', {}, { waitMs: 200_000 })).toBeUndefined()
+  expect(await hotels.booked()).toHaveLength(1)
 })
 
 test('S11: a saga that is cancelled during a step leaves nothing of it', async () => {
