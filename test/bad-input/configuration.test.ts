@@ -58,7 +58,7 @@ const MISTAKES: readonly (readonly [string, string, readonly string[], readonly 
     [],
     [/:6:9: http\.listen: is not on loopback, and everyone who reaches it could decide .*: set tls and access, or 127/],
   ],
-  ['text that is no YAML', 'cluster: [trips', [], [/concordat\.yaml: /]],
+  ['text that is no YAML', 'cluster: [trips', [], [/concordat\.yaml:1:16: /]],
   [
     'a secret that is not set',
     `${GOOD}resources:\n  - { name: a, kind: postgres, url: "postgres://u:\${CDT_NO_SUCH_SECRET}@h/d" }\n`,
