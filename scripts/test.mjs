@@ -2,11 +2,8 @@
 // Arguments go to vitest: `npm test -- src/raft` runs one folder (without verify). `npm run test:long` repeats more.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { hasProgram, installPackages } from './lib/debian.mjs'
-import { ensureEtcd } from './lib/etcd.mjs'
-import { fetchedMysql } from './lib/mysql.mjs'
 import { ensureBuilt, ensureInstalled, requireNode, root, run } from './lib/prepare.mjs'
 import { ensureSpin } from './lib/spin.mjs'
 import { stripAll } from './lib/strip-types.mjs'
@@ -15,9 +12,12 @@ requireNode()
 ensureInstalled()
 ensureBuilt()
 ensureMariadb()
-ensureEtcd()
 ensureSpin()
-const mysql = startMysqlFetch()
+// They arrive while verify runs.
+const servers = once(
+  spawn(process.execPath, [join(root, 'scripts/servers.mjs')], { stdio: ['ignore', 'ignore', 'inherit'] }),
+  'exit',
+)
 
 const filters = process.argv.slice(2).filter((argument) => argument !== '--long')
 if (filters.length < process.argv.length - 2) process.env.CONCORDAT_TESTS = 'long'
@@ -27,7 +27,7 @@ if (filters.length === 0) {
   const [[status]] = await Promise.all([once(verify, 'exit'), stripAll(join(root, 'src'))])
   if (status !== 0) process.exit(status ?? 1)
 }
-await mysql
+await servers
 process.exit(
   run(process.execPath, [join(root, 'node_modules/vitest/vitest.mjs'), 'run', ...filters], { stdio: 'inherit' }),
 )
@@ -35,20 +35,4 @@ process.exit(
 function ensureMariadb() {
   if (hasProgram('mariadbd')) return
   installPackages(['mariadb-server-core', 'mariadb-client-core'], 'mariadbd', 'the MariaDB suites')
-}
-
-/**
- * MySQL is in no stable Debian: root's tests fetch it beside the system, meanwhile others begin; other users are told
- * how.
- */
-async function startMysqlFetch() {
-  if (process.env.CONCORDAT_MYSQLD || fetchedMysql()) return
-  const script = join(root, 'scripts/mysql.mjs')
-  if (process.getuid?.() !== 0 || !existsSync('/usr/bin/apt-get')) {
-    console.error(
-      'concordat: MySQL is not on this machine, so its suites are skipped. On Debian: node scripts/mysql.mjs',
-    )
-    return
-  }
-  await once(spawn(process.execPath, [script], { stdio: ['ignore', 'ignore', 'inherit'] }), 'exit')
 }

@@ -1,10 +1,8 @@
 // etcd's server for the test suites, beside the system: Debian's package would also start a service.
-import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-
-const COMMAND_MS_MAX = 120_000
+import { run, unstableApt } from './unstable.mjs'
 
 /** Servers of root run as the user `nobody`, which must be able to read it. */
 const folder =
@@ -27,27 +25,39 @@ export function ensureEtcd() {
     console.error(`concordat: etcd is not on this machine, so its suites are skipped. ${hint}`)
     return
   }
-  console.error('concordat: fetching etcd for its suites (apt-get download etcd-server) …')
-  const isFetched = fetch() || (process.getuid?.() === 0 && run('apt-get', ['update']) && fetch())
-  if (!isFetched) console.error(`concordat: that failed; the etcd suites are skipped. ${hint}`)
+  for (const [source, apt] of Object.entries(SOURCES)) {
+    console.error(`concordat: fetching etcd for its suites from ${source} …`)
+    try {
+      return fetch(apt)
+    } catch (error) {
+      console.error(`concordat: that failed: ${error.message}`)
+    }
+  }
+  console.error(`concordat: the etcd suites are skipped. ${hint}`)
 }
 
-function fetch() {
+/** The newest etcd first, because stable releases lag by years. Each runs apt-get in a folder. */
+const SOURCES = {
+  'Debian unstable': (args, cwd) => unstableApt('apt-get', args, cwd),
+  'this machine’s release': (args, cwd) => {
+    if (process.getuid?.() === 0) run('apt-get', ['update'])
+    run('apt-get', args, cwd)
+  },
+}
+
+function fetch(apt) {
   const draft = `${folder}.${process.pid}`
   try {
     mkdirSync(draft, { recursive: true, mode: 0o755 })
-    if (!run('apt-get', ['download', 'etcd-server'], draft)) return false
+    apt(['download', 'etcd-server'], draft)
     const archive = readdirSync(draft).find((name) => name.endsWith('.deb'))
-    if (archive === undefined || !run('dpkg-deb', ['-x', archive, '.'], draft)) return false
+    run('dpkg-deb', ['-x', archive, '.'], draft)
     rmSync(join(draft, archive))
+    // It may need a newer C library than this machine has.
+    run(join(draft, 'usr/bin/etcd'), ['--version'])
     rmSync(folder, { recursive: true, force: true })
     renameSync(draft, folder)
-    return true
   } finally {
     rmSync(draft, { recursive: true, force: true })
   }
-}
-
-function run(command, args, cwd) {
-  return spawnSync(command, args, { cwd, stdio: 'ignore', timeout: COMMAND_MS_MAX }).status === 0
 }
