@@ -26,7 +26,7 @@ export function addDoctorCommand(program: Command): void {
       '--config <file>',
       "YAML configuration of a coordinator or key-value store; run this on that process's machine",
     )
-    .option('--timeout <ms>', 'how long to wait for each coordinator', wholeNumber, 3_000)
+    .option('--timeout <ms>', 'how long to wait for each coordinator or member of etcd', wholeNumber, 3_000)
     .option('--quiet', 'print only warnings and errors')
     .option('--json', 'print one line of JSON')
     .action(async ({ config, timeout, json, quiet }: DoctorFlags) => {

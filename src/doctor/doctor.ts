@@ -21,7 +21,7 @@ export interface DoctorReport {
 }
 
 export interface DoctorOptions {
-  /** How long to wait for each coordinator, milliseconds. */
+  /** How long to wait for each coordinator and each member of etcd, milliseconds. */
   readonly timeoutMs: number
 }
 
@@ -38,7 +38,7 @@ export async function runDoctor(config: ServerConfig, { timeoutMs }: DoctorOptio
   // After the disk test, because parallel work would distort its measurement.
   const options = { timeoutMs, tls: config.tls }
   const [etcd, resources, services, answers] = await Promise.all([
-    askEtcd(config),
+    askEtcd(config, timeoutMs),
     checkResources(config),
     checkServices(config),
     askCoordinators(addresses, options),

@@ -1,4 +1,4 @@
-import type { EtcdAnswer } from '../server/index.ts'
+import type { EtcdMember } from '../server/index.ts'
 import { type Finding, Findings } from './finding.ts'
 
 /** The first release whose messages Concordat uses. */
@@ -9,33 +9,68 @@ const USUAL_QUOTA = 2 * 1024 ** 3
 const NEARLY_FULL = 0.8
 const SLOW_MS = 100
 
+type Failed = Extract<EtcdMember, { kind: 'failed' }>
+type Working = Extract<EtcdMember, { kind: 'working' }>
+
 /** Checks the members of the etcd that keeps the decisions. */
-export function checkEtcd(answers: readonly EtcdAnswer[]): readonly Finding[] {
-  if (answers.length === 0) return []
+export function checkEtcd(members: readonly EtcdMember[]): readonly Finding[] {
+  if (members.length === 0) return []
   const findings = new Findings('etcd')
-  const answering = answers.filter(({ member }) => member !== undefined).length
-  for (const answer of answers) checkMember(answer, findings)
-  if (answering <= answers.length / 2)
+  for (const member of members) {
+    if (member.status !== undefined) checkStatus(member.endpoint, member.status, findings)
+    if (member.kind === 'failed') reportFailure(member, findings)
+    else checkSpeed(member, findings)
+  }
+  const working = members.filter((member) => member.kind === 'working')
+  if (working.some(({ isCompactionDenied }) => isCompactionDenied))
+    findings.warning(
+      'etcdCompactionDenied',
+      'log.compact is true, but only the role root may compact this etcd. Without compaction its store fills up, and then nothing can be decided.',
+      'Start etcd with --auto-compaction-retention, and set log.compact to false (docs/operating/etcd.md#privileges).',
+    )
+  // One working member proves that there is a majority, even if it is not listed.
+  if (working.length > 0) checkSpares(working.length, members.length, findings)
+  else if (!members.some(isDenied))
     findings.error(
       'etcdNoQuorum',
-      `${answering} of ${answers.length} members answer, so nothing can be decided.`,
-      'Start the others, or correct log.endpoints and log.tls.',
-    )
-  else if (answers.length < 3)
-    findings.warning(
-      'etcdNoSpare',
-      `Only ${answers.length === 1 ? 'one member is' : 'two members are'} configured: if one fails, nothing can be decided.`,
-      'Run three members of etcd, and list all of them in log.endpoints.',
+      `0 of ${members.length} members answer, so nothing can be decided.`,
+      'Start a majority of the members, or correct log.endpoints and log.tls.',
     )
   return findings.found
 }
 
-function checkMember({ endpoint, member, error = '' }: EtcdAnswer, findings: Findings): void {
-  if (member === undefined) {
-    findings.warning('etcdNoAnswer', error, 'Check that it runs, that its port is open, and that log.tls fits.')
-    return
-  }
-  const { version, bytes, quotaBytes, errors, readMs } = member
+function isDenied(member: EtcdMember): boolean {
+  return member.kind === 'failed' && (member.reason === 'denied' || member.reason === 'noUser')
+}
+
+function checkSpares(working: number, listed: number, findings: Findings): void {
+  if (working >= 3) return
+  findings.warning(
+    'etcdNoSpare',
+    `Only ${working === 1 ? 'one member works' : 'two members work'}, of ${listed} in log.endpoints: one more failure may stop all decisions.`,
+    'Run three members of etcd, and list all of them in log.endpoints.',
+  )
+}
+
+function reportFailure(member: Failed, findings: Findings): void {
+  const { endpoint, reason, message } = member
+  if (isDenied(member))
+    findings.error(
+      'etcdDenied',
+      `${endpoint} does not let the coordinators read and write their log (${message}).`,
+      'Grant the user of the certificate in log.tls readwrite on log.prefix, and start etcd with --client-cert-auth (docs/operating/etcd.md#privileges).',
+    )
+  else if (reason === 'learner')
+    findings.warning(
+      'etcdLearner',
+      `${endpoint} is a learner, so the coordinators skip it.`,
+      'When it has caught up, run `etcdctl member promote`.',
+    )
+  else findings.warning('etcdNoAnswer', message, 'Check that it runs, that its port is open, and that log.tls fits.')
+}
+
+function checkStatus(endpoint: string, status: NonNullable<EtcdMember['status']>, findings: Findings): void {
+  const { version, bytes, quotaBytes, errors } = status
   const quota = quotaBytes || USUAL_QUOTA
   const [major = 0, minor = 0] = version.split('.').map(Number)
   if (major < OLDEST[0]! || (major === OLDEST[0] && minor < OLDEST[1]!))
@@ -52,11 +87,21 @@ function checkMember({ endpoint, member, error = '' }: EtcdAnswer, findings: Fin
       `The store of ${endpoint} has ${(bytes / 1e9).toFixed(1)} GB. At its quota (${(quota / 1e9).toFixed(1)} GB${quotaBytes > 0 ? '' : ' by default'}) etcd takes no more writes.`,
       'Defragment it, or raise --quota-backend-bytes.',
     )
+}
+
+function checkSpeed({ endpoint, status, readMs }: Working, findings: Findings): void {
+  if (status === undefined)
+    findings.warning(
+      'etcdStatusDenied',
+      `${endpoint} works, but shows its size and its alarms only to the role root.`,
+      'Upgrade it to etcd 3.6.12 or newer, or check them with `etcdctl endpoint status` as root.',
+    )
   if (readMs > SLOW_MS)
     findings.warning(
       'etcdSlow',
       `${endpoint} took ${Math.round(readMs)} ms for a read that a majority confirms.`,
       'Every decision waits for etcd: give its members fast disks of their own, and a short way between them.',
     )
-  else findings.ok('etcdAnswers', `${endpoint} answers: etcd ${version}, ${(bytes / 1e6).toFixed(0)} MB.`)
+  else if (status !== undefined)
+    findings.ok('etcdAnswers', `${endpoint} answers: etcd ${status.version}, ${(status.bytes / 1e6).toFixed(0)} MB.`)
 }

@@ -1,7 +1,9 @@
 import type { Clock } from '../base/index.ts'
 import type { TlsOptions } from '../transport/index.ts'
-import { type AnswerStream, GrpcConnection } from './grpc-connection.ts'
+import { AdaptiveTimeout, TIMEOUT_MS_MAX } from './adaptive-timeout.ts'
+import type { AnswerStream } from './grpc-connection.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
+import { type CallOptions, MemberConnection } from './member-connection.ts'
 import {
   decodeLeaseTtl,
   decodeMemberStatus,
@@ -29,34 +31,41 @@ const LEASE_REVOKE = '/etcdserverpb.Lease/LeaseRevoke'
 const WATCH = '/etcdserverpb.Watch/Watch'
 const STATUS = '/etcdserverpb.Maintenance/Status'
 
-/** How long one member may take for an answer before the client tries the next one. */
-const ANSWER_MS_MAX = 1_000
-/** The same for a page of some MiB over a slow network. The other calls notice sooner that the member is silent. */
-const PAGE_MS_MAX = 20_000
-
 export interface EtcdPlace {
   /** `http:` or `https:` URLs of the members' client ports. */
   readonly endpoints: readonly string[]
   readonly tls?: TlsOptions | undefined
 }
 
+interface ClientOptions {
+  /** The index of the endpoint to try first. */
+  readonly firstTurn?: number
+  /** A fixed timeout for each call, instead of the adaptive one. */
+  readonly timeoutMs?: number
+}
+
 /**
- * A client of one etcd cluster. All calls use one connection, to one member. When that member is silent or unreachable,
- * the client drops the connection, which also ends the watches on it, and turns to the next member.
+ * A client of one etcd cluster. All calls use one connection, to one member. When that member fails, the client abandons
+ * the connection, which also ends the watches on it, and turns to the next member.
  *
  * It repeats nothing: only the caller knows whether a request may be carried out twice.
  */
 export class EtcdClient {
+  readonly timeout: AdaptiveTimeout
   readonly #place: EtcdPlace
   readonly #clock: Clock
-  /** Which member is next. Coordinators start at different ones. */
+  readonly #timeoutMs: number | undefined
+  /** Which member is next. */
   #turn: number
-  #connection: GrpcConnection | undefined
+  /** The last one is in use. The others are abandoned, and wait for late answers. */
+  #connections: MemberConnection[] = []
   #isClosed = false
 
-  constructor(place: EtcdPlace, clock: Clock, firstTurn = 0) {
+  constructor(place: EtcdPlace, clock: Clock, { firstTurn = 0, timeoutMs }: ClientOptions = {}) {
+    this.timeout = new AdaptiveTimeout(clock)
     this.#place = place
     this.#clock = clock
+    this.#timeoutMs = timeoutMs
     this.#turn = firstTurn
   }
 
@@ -65,10 +74,10 @@ export class EtcdClient {
     return decodeTransactionResult(await this.#call(KV_TXN, encodeTransaction(transaction)))
   }
 
-  /** Reads a page of large values, which may take longer than other calls. @throws GrpcError */
+  /** Reads a page of large values, which may take long. Other calls notice sooner if the member is silent. @throws GrpcError */
   async readPage(ranges: readonly Range[]): Promise<readonly OperationResult[]> {
     const request = encodeTransaction({ success: ranges })
-    return decodeTransactionResult(await this.#call(KV_TXN, request, PAGE_MS_MAX)).results
+    return decodeTransactionResult(await this.#call(KV_TXN, request, { timeoutMs: TIMEOUT_MS_MAX })).results
   }
 
   /** Watches a range of keys. @param onEnd called once when the watch is over, unless the caller closed it */
@@ -82,9 +91,15 @@ export class EtcdClient {
     return decodeLeaseTtl(await this.#call(LEASE_GRANT, encodeLeaseGrant(lease, ttlSeconds)))
   }
 
-  /** @returns the seconds until it ends; 0 if it has ended */
-  async keepLeaseAlive(lease: number): Promise<number> {
-    return decodeLeaseTtl(await this.#call(LEASE_KEEP_ALIVE, encodeLease(lease)))
+  /**
+   * @param onAnswer receives the seconds until the lease ends, or 0 if it has ended. It is also called for an answer
+   *   that arrives after the call has timed out.
+   */
+  async keepLeaseAlive(lease: number, onAnswer?: (seconds: number) => void): Promise<void> {
+    await this.#call(LEASE_KEEP_ALIVE, encodeLease(lease), {
+      kind: 'exchange',
+      onAnswer: (answer) => onAnswer?.(decodeLeaseTtl(answer)),
+    })
   }
 
   async revokeLease(lease: number): Promise<void> {
@@ -103,37 +118,21 @@ export class EtcdClient {
 
   close(): void {
     this.#isClosed = true
-    this.#connection?.close()
+    for (const connection of this.#connections) connection.close()
   }
 
-  async #call(path: string, request: Buffer, timeoutMs = ANSWER_MS_MAX): Promise<Buffer> {
-    const connection = this.#connected()
-    try {
-      return await connection.call(path, request, timeoutMs)
-    } catch (error) {
-      if (isMembersFault(error) && this.#connection === connection) this.#leave()
-      throw error
-    }
+  #call(path: string, request: Buffer, options?: CallOptions): Promise<Buffer> {
+    return this.#connected().call(path, request, { timeoutMs: this.#timeoutMs, ...options })
   }
 
-  #connected(): GrpcConnection {
+  #connected(): MemberConnection {
     if (this.#isClosed) throw new GrpcError(GrpcStatus.unavailable, 'the connection to etcd was closed by this process')
-    if (this.#connection?.isUsable !== true) {
-      const { endpoints, tls } = this.#place
-      const endpoint = endpoints[this.#turn % endpoints.length]!
-      this.#turn++
-      this.#connection = new GrpcConnection(endpoint, tls, this.#clock)
-    }
-    return this.#connection
+    const current = this.#connections.at(-1)
+    if (current?.isUsable === true) return current
+    const { endpoints, tls } = this.#place
+    const endpoint = endpoints[this.#turn++ % endpoints.length]!
+    const next = new MemberConnection(endpoint, tls, this.#clock, this.timeout)
+    this.#connections = [...this.#connections.filter(({ isOpen }) => isOpen), next]
+    return next
   }
-
-  #leave(): void {
-    this.#connection?.close()
-    this.#connection = undefined
-  }
-}
-
-/** Another member may answer where this one is silent or has no leader. */
-function isMembersFault(error: unknown): boolean {
-  return error instanceof GrpcError && !error.isRefusal
 }

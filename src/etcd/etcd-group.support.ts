@@ -1,6 +1,6 @@
 import { randomFillSync } from 'node:crypto'
 import { onTestFinished } from 'vitest'
-import { type Clock, type ClusterId, type Logger, type NodeId, systemClock } from '../base/index.ts'
+import { type ClusterId, type Logger, type NodeId, systemClock } from '../base/index.ts'
 import { findEtcd, LocalEtcd } from '../localdb/index.ts'
 import { EtcdClient, type EtcdPlace } from './client.ts'
 import { EtcdLog } from './etcd-log.ts'
@@ -36,8 +36,7 @@ export const SHORT_LEASE = { leaseSeconds: 8 }
 
 /** A client for the test's own calls. It waits a minute for each answer, because no test repeats a call. */
 export function openClient(place: EtcdPlace): EtcdClient {
-  const clock: Clock = { ...systemClock, after: (_, task) => systemClock.after(60_000, task) }
-  const client = new EtcdClient(place, clock)
+  const client = new EtcdClient(place, systemClock, { timeoutMs: 60_000 })
   onTestFinished(() => client.close())
   return client
 }

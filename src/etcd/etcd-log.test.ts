@@ -40,7 +40,7 @@ test.skipIf(etcdObstacle !== undefined)(
   async () => {
     const { endpoints } = await etcd.get()
     const prefix = etcd.newPrefix()
-    const logs = [1, 2].map((id) => openLog(id, { endpoints, prefix }, SHORT_LEASE))
+    const logs = [1, 2].map((id) => openLog(id, { endpoints, prefix }, { ...SHORT_LEASE, clock }))
     const recorders = logs.map(() => new Recorder())
     onTestFinished(async () => {
       await Promise.all(logs.map((log) => log.close()))

@@ -24,6 +24,7 @@ import { Continuity } from './continuity.ts'
 import { removeLeader, runForLeader } from './election.ts'
 import { EtcdLogDamagedError, EtcdLogUnsupportedError } from './errors.ts'
 import { GrpcError } from './grpc-error.ts'
+import { awaitSuccessor } from './handover.ts'
 import { Keys } from './keys.ts'
 import { LeaderLink } from './leader-link.ts'
 import { Leadership } from './leadership.ts'
@@ -33,6 +34,7 @@ import { guardRollback, type Office, openOffice } from './office.ts'
 import type { EtcdLogOptions } from './options.ts'
 import { Session } from './session.ts'
 import { type ReadPage, readSnapshot } from './snapshot-reader.ts'
+import { Troubles } from './troubles.ts'
 import { type KnownLeader, readHead, type SnapshotPlace } from './values.ts'
 import { addressesOf, type FleetFacts, raftStatusOf, viewFleet } from './views.ts'
 
@@ -40,8 +42,6 @@ import { addressesOf, type FleetFacts, raftStatusOf, viewFleet } from './views.t
 const RETRY_MS = 100
 /** After a leadership of its own, a coordinator lets the others go first. */
 const ABSTENTION_MS = 200
-/** How long a coordinator that hands over waits for the next leader. */
-const SUCCESSOR_MS_MAX = 2_000
 const POLL_MS = 10
 
 /**
@@ -60,26 +60,27 @@ export class EtcdLog implements FleetLog {
   readonly #applier: Applier
   readonly #reads = new ReadBarriers()
   readonly #link: LeaderLink
+  readonly #troubles: Troubles
   readonly #peers = new Set<Connection>()
   #handler: DecisionLogHandler | undefined
   #leader: NodeId | undefined
   #term = 0
   #office: Office | undefined
   #following: AbortController | undefined
-  #abstainsUntilMs = 0
+  /** How long to leave the next vacancy to the other coordinators. */
+  #abstentionMs = 0
   #isReading = false
   #isFull = false
   #isClosed = false
-  /** The last failure that was logged. */
-  #trouble: string | undefined
   #loop: Promise<void> | undefined
 
   constructor(options: EtcdLogOptions) {
     const { clock, later, nodeId, address } = options
     this.#options = options
     this.#keys = new Keys(options.prefix)
+    this.#troubles = new Troubles(options)
     // Coordinators begin with different members of etcd, which divides the load.
-    this.#client = new EtcdClient(options, clock, nodeId)
+    this.#client = new EtcdClient(options, clock, { firstTurn: nodeId })
     const store = { client: this.#client, keys: this.#keys }
     this.#continuity = new Continuity({
       ...options,
@@ -94,7 +95,10 @@ export class EtcdLog implements FleetLog {
       self: { node: nodeId, address, run: randomName(options), protocolMinor: PROTOCOL_MINOR },
       ttlSeconds: options.leaseSeconds,
       drawLease: () => randomName(options),
-      onLost: (why) => this.#interrupt(`its lease is lost: ${why}`),
+      onLost: (why) => {
+        if (!this.#isClosed) this.#troubles.leaseLost(this.#client.timeout.slowestMs)
+        this.#interrupt(`its lease is lost: ${why}`)
+      },
       onTwin: () => this.#fail(new NodeRunsTwiceError(nodeId)),
       onLeader: (key, revision) => this.#office?.leadership.noteKey(key, revision),
     })
@@ -132,10 +136,8 @@ export class EtcdLog implements FleetLog {
   }
 
   propose(payload: Uint8Array): ProposeResult {
-    const office = this.#office
-    // The lease is looked at here too: after a pause of the process, this may run before any timer.
-    const mayLead = this.#applier.isLeading && office?.leadership.isOver === false && this.#session.lease !== undefined
-    if (office === undefined || !mayLead) return { kind: 'refused', reason: 'notLeader', leader: this.#otherLeader }
+    const office = this.#activeOffice
+    if (office === undefined) return { kind: 'refused', reason: 'notLeader', leader: this.#otherLeader }
     if (payload.length > BATCH_BYTES_MAX) throw new ProposalTooLargeError(payload.length, BATCH_BYTES_MAX)
     const leader = this.#options.nodeId
     if (this.#isFull) return { kind: 'refused', reason: 'diskFull', leader }
@@ -228,8 +230,8 @@ export class EtcdLog implements FleetLog {
    * @throws NotLeaderError, TransferFailedError when no other coordinator took over, EtcdLogUnsupportedError with a target
    */
   async transferLeadership(to?: NodeId): Promise<NodeId> {
-    const office = this.#office
-    if (office === undefined || !this.#applier.isLeading) throw new NotLeaderError(this.#otherLeader)
+    const office = this.#activeOffice
+    if (office === undefined) throw new NotLeaderError(this.#otherLeader)
     if (to !== undefined) {
       throw new EtcdLogUnsupportedError(
         'this fleet keeps its log in etcd, where the first coordinator to notice takes over, so none can be chosen. Leave out the node',
@@ -238,11 +240,18 @@ export class EtcdLog implements FleetLog {
     const others = this.members().members.filter(
       ({ nodeId, alive }) => alive === true && nodeId !== this.#options.nodeId,
     )
-    if (others.length === 0) throw new TransferFailedError('noTarget', undefined)
+    if (others.length === 0) throw new TransferFailedError('alone')
     // So that no caller is left without an answer.
     await office.writer.drain()
+    // The others get as much time as a member of etcd gets for an answer.
+    if (this.#office === office) this.#abstentionMs = this.#client.timeout.ms
     office.leadership.end('it hands over')
-    return await this.#successor()
+    return await awaitSuccessor({
+      ...this.#options,
+      term: office.leadership.term,
+      current: () => ({ leader: this.#otherLeader ?? (this.#activeOffice && this.#leader), term: this.#term }),
+      isClosed: () => this.#isClosed,
+    })
   }
 
   /** Gives up the leadership before a planned stop, so that no caller has to wait for the lease. Never throws. */
@@ -305,15 +314,11 @@ export class EtcdLog implements FleetLog {
     }
   }
 
-  /** Waits for the next leader. */
-  async #successor(): Promise<NodeId> {
-    const { clock } = this.#options
-    const untilMs = clock.monotonicMs() + SUCCESSOR_MS_MAX
-    while (clock.monotonicMs() < untilMs) {
-      if (this.#otherLeader !== undefined) return this.#otherLeader
-      await sleep(clock, POLL_MS)
-    }
-    throw new TransferFailedError('timeout')
+  /** Undefined unless this coordinator may decide now. */
+  get #activeOffice(): Office | undefined {
+    // This checks the lease too: after a pause of the process, it may run before any timer.
+    const mayLead = this.#applier.isLeading && this.#session.lease !== undefined
+    return mayLead && this.#office?.leadership.isOver === false ? this.#office : undefined
   }
 
   get #otherLeader(): NodeId | undefined {
@@ -327,32 +332,34 @@ export class EtcdLog implements FleetLog {
         await this.#continuity.identify()
         await this.#session.open()
         const view = await this.#reader.catchUp()
-        this.#noteAnswer()
+        this.#troubles.answered()
         this.#follow(view.leader)
         const isOwn = view.leader?.node === this.#options.nodeId
         // A key of this node's own is from an earlier run, or from an attempt whose answer was lost.
         if (view.leader !== undefined && isOwn) await removeLeader(this.#client, this.#keys, view.leader.createRevision)
-        else if (view.leader !== undefined && !(await this.#watch(view))) continue
-        await this.#campaign()
+        else if (view.leader === undefined && this.#abstentionMs === 0) await this.#campaign()
+        else if (await this.#watch(view)) await this.#campaign()
       } catch (error) {
         await this.#failed(error)
       }
     }
   }
 
-  /** Follows a leader. @returns true when its key is gone */
+  /** Follows the leader, or waits out the abstention if there is none. @returns true when a leader's key is gone */
   async #watch(view: LogView): Promise<boolean> {
     // Without a lease this coordinator could not take over.
     if (this.#session.lease === undefined) return false
-    this.#following = new AbortController()
-    return (await this.#reader.follow(view, (leader) => this.#follow(leader), this.#following.signal)) === 'noLeader'
+    const following = new AbortController()
+    this.#following = following
+    if (view.leader === undefined) this.#options.clock.after(this.#abstentionMs, () => following.abort())
+    this.#abstentionMs = 0
+    return (await this.#reader.follow(view, (leader) => this.#follow(leader), following.signal)) === 'noLeader'
   }
 
   /** Tries to become the leader, and leads until that ends. */
   async #campaign(): Promise<void> {
     const { lease } = this.#session
     if (this.#isClosed || lease === undefined) return
-    if (this.#options.clock.monotonicMs() < this.#abstainsUntilMs) return await sleep(this.#options.clock, POLL_MS)
     const { nodeId, address, clock } = this.#options
     const store = { client: this.#client, keys: this.#keys }
     const candidate = { node: nodeId, address, leadership: randomName(this.#options) }
@@ -370,7 +377,7 @@ export class EtcdLog implements FleetLog {
 
   async #lead(office: Office, { mark }: LogView): Promise<void> {
     const { leadership } = office
-    const { clock, logger, nodeId } = this.#options
+    const { logger, nodeId } = this.#options
     this.#office = office
     // An election is a write, so there is room again. No append could tell, because proposals are refused meanwhile.
     this.#isFull = false
@@ -391,7 +398,7 @@ export class EtcdLog implements FleetLog {
       this.#follow(undefined)
     }
     if (this.#isClosed) return
-    this.#abstainsUntilMs = clock.monotonicMs() + ABSTENTION_MS
+    this.#abstentionMs ||= ABSTENTION_MS
     await removeLeader(this.#client, this.#keys, leadership.term)
   }
 
@@ -449,28 +456,19 @@ export class EtcdLog implements FleetLog {
   }
 
   #noteSpace(isFull: boolean): void {
-    if (isFull && !this.#isFull) {
-      this.#options.logger.error(
-        {},
-        'etcd’s store has reached its quota, so nothing can be decided. Compact and defragment it, then disarm its alarm (docs/operating/etcd.md)',
-      )
-    }
+    if (isFull && !this.#isFull) this.#troubles.full()
     this.#isFull = isFull
-  }
-
-  #noteAnswer(): void {
-    if (this.#trouble !== undefined) this.#options.logger.info({}, 'etcd answers again')
-    this.#trouble = undefined
   }
 
   async #failed(error: unknown): Promise<void> {
     if (this.#isClosed) return
     if (error instanceof CodecError) return this.#fail(new EtcdLogDamagedError(this.#options.prefix, error))
     if (!(error instanceof GrpcError)) return this.#fail(toError(error))
-    const { logger, clock } = this.#options
-    if (this.#trouble === undefined) logger.warn({ err: error }, `the log can't be reached: ${error.message}`)
-    this.#trouble ??= error.message
-    await sleep(clock, RETRY_MS)
+    this.#troubles.failed(error)
+    if (error.reason === 'noSpace') this.#noteSpace(true)
+    // The leader's lease may have ended like this one, so what this coordinator knows about the leader is stale.
+    if (this.#session.lease === undefined) this.#follow(undefined)
+    await sleep(this.#options.clock, RETRY_MS)
   }
 
   #fail(error: Error): void {

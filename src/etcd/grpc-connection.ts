@@ -13,6 +13,14 @@ import { FrameCutter, frame } from './grpc-frames.ts'
 /** How much may be on its way to this side, for a stream and for the connection. The defaults of 64 KiB are slow. */
 const WINDOW_BYTES = 8 * 1024 * 1024
 
+/**
+ * - `unary`: one request and one answer.
+ * - `exchange`: the same on a streaming method. The request stream stays open until the answer has arrived, because
+ *   grpc-proxy cancels the call when it ends.
+ * - `stream`: one request and many answers.
+ */
+export type CallKind = 'unary' | 'exchange' | 'stream'
+
 export interface StreamHandlers {
   readonly onMessage: (message: Buffer) => void
   /** Called once, as the last event, unless the caller closed the stream. */
@@ -28,23 +36,30 @@ export interface AnswerStream {
 }
 
 /**
- * One connection to one member of etcd: gRPC over Node's own HTTP/2. gRPC adds little to HTTP/2 (five bytes before a
- * message, a status in the trailers), so no package is needed for it.
+ * One connection to one member of etcd: gRPC over Node's own HTTP/2.
+ *
+ * Callers may close a stream or the connection at any time. But they often run inside a callback of the HTTP/2 parser,
+ * directly or as a promise continuation, and Node.js 20 corrupts its heap if the session is destroyed there. So this
+ * class tears things down only in a later turn of the event loop.
  */
 export class GrpcConnection {
   readonly endpoint: string
   readonly #clock: Clock
   readonly #session: ClientHttp2Session
+  /** Destroys the socket. The session only ends it, which waits for minutes while the member's machine is down. */
+  readonly #socketAbort = new AbortController()
   #failure: GrpcError | undefined
 
   /** Connects in the background; calls wait for it. @param endpoint an `http:` or `https:` URL */
   constructor(endpoint: string, tls: TlsOptions | undefined, clock: Clock) {
     this.endpoint = endpoint
     this.#clock = clock
-    this.#session = connect(endpoint, {
+    const options = {
       settings: { initialWindowSize: WINDOW_BYTES, enablePush: false },
+      signal: this.#socketAbort.signal,
       ...(tls === undefined ? {} : TlsMaterial.of(tls).current),
-    })
+    }
+    this.#session = connect(endpoint, options)
     this.#session.once('connect', () => {
       // Node also reports the connect of a session that was closed meanwhile, and this call would throw.
       if (!this.#session.destroyed) this.#session.setLocalWindowSize(WINDOW_BYTES)
@@ -60,12 +75,13 @@ export class GrpcConnection {
   }
 
   /** A call with one answer. @throws GrpcError */
-  call(path: string, request: Uint8Array, timeoutMs: number): Promise<Buffer> {
+  call(path: string, request: Uint8Array, timeoutMs: number, kind: CallKind = 'unary'): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       let answer: Buffer | undefined
-      const stream = this.#open(path, request, true, {
+      const stream = this.#open(path, request, kind, {
         onMessage: (message) => {
           answer = message
+          if (kind === 'exchange') resolve(message)
         },
         onEnd: (error) => {
           this.#clock.cancel(timer)
@@ -82,15 +98,14 @@ export class GrpcConnection {
 
   /** A call with many answers. */
   stream(path: string, request: Uint8Array, handlers: StreamHandlers): AnswerStream {
-    return this.#open(path, request, false, handlers)
+    return this.#open(path, request, 'stream', handlers)
   }
 
   close(): void {
-    this.#failure ??= this.#error(GrpcStatus.unavailable, 'this side closed the connection')
-    this.#session.destroy()
+    this.#fail('this side closed the connection')
   }
 
-  #open(path: string, request: Uint8Array, isOnly: boolean, { onMessage, onEnd }: StreamHandlers): AnswerStream {
+  #open(path: string, request: Uint8Array, kind: CallKind, { onMessage, onEnd }: StreamHandlers): AnswerStream {
     let isOver = false
     const end = (error: GrpcError): void => {
       if (isOver) return
@@ -99,6 +114,7 @@ export class GrpcConnection {
     }
     const stream = this.#request(path, end)
     if (stream === undefined) return { pause: () => {}, resume: () => {}, close: () => {} }
+    const cancel = (): void => void setImmediate(() => stream.close(constants.NGHTTP2_CANCEL))
     const cutter = new FrameCutter()
     // The status arrives before the last data is read, so the call ends only with the stream.
     let status: GrpcError | undefined
@@ -114,20 +130,24 @@ export class GrpcConnection {
     stream.on('close', () => end(this.#failure ?? this.#error(GrpcStatus.unavailable, 'the call ended early')))
     stream.on('data', (bytes: Buffer) => {
       try {
-        for (const message of cutter.push(bytes)) if (!isOver) onMessage(message)
+        for (const message of cutter.push(bytes)) {
+          if (isOver) break
+          onMessage(message)
+          if (kind === 'exchange') stream.end()
+        }
       } catch (error) {
-        stream.close(constants.NGHTTP2_CANCEL)
+        cancel()
         end(error instanceof GrpcError ? error : this.#error(GrpcStatus.unavailable, toError(error).message))
       }
     })
-    if (isOnly) stream.end(frame(request))
+    if (kind === 'unary') stream.end(frame(request))
     else stream.write(frame(request))
     return {
       pause: () => stream.pause(),
       resume: () => stream.resume(),
       close: () => {
         isOver = true
-        stream.close(constants.NGHTTP2_CANCEL)
+        cancel()
       },
     }
   }
@@ -158,8 +178,12 @@ export class GrpcConnection {
   }
 
   #fail(what: string, cause?: Error): void {
-    this.#failure ??= this.#error(GrpcStatus.unavailable, what, cause)
-    if (!this.#session.destroyed) this.#session.destroy()
+    if (this.#failure !== undefined) return
+    this.#failure = this.#error(GrpcStatus.unavailable, what, cause)
+    setImmediate(() => {
+      this.#session.destroy()
+      this.#socketAbort.abort()
+    })
   }
 
   #error(status: number, what: string, cause?: Error): GrpcError {

@@ -1,23 +1,63 @@
 import type { Clock } from '../base/index.ts'
 import type { TlsOptions } from '../transport/index.ts'
 import { EtcdClient } from './client.ts'
+import { type FailureReason, failedWith, GrpcError } from './grpc-error.ts'
+import { Keys } from './keys.ts'
 import type { MemberStatus } from './messages.ts'
 
-/** One member of etcd, for diagnoses. */
-export interface EtcdMember extends MemberStatus {
-  /** How long a read took that a majority of the members confirmed. */
-  readonly readMs: number
+/** What one member of etcd told a coordinator's user. */
+export type EtcdMember = {
+  readonly endpoint: string
+  /** Undefined without an answer, and where only root may ask: etcd 3.6.0 to 3.6.11. */
+  readonly status: MemberStatus | undefined
+} & (
+  | { readonly kind: 'failed'; readonly reason: FailureReason; readonly message: string }
+  | {
+      readonly kind: 'working'
+      /** How long a read took that a majority of the members confirmed. */
+      readonly readMs: number
+      /** The log is configured to compact, and its user may not. */
+      readonly isCompactionDenied: boolean
+    }
+)
+
+interface Inspection {
+  readonly tls?: TlsOptions | undefined
+  readonly prefix: string
+  readonly compacts: boolean
+  readonly clock: Clock
+  /** For each call. */
+  readonly timeoutMs: number
 }
 
-/** Looks at one member, and changes nothing. @throws GrpcError */
-export async function inspectMember(endpoint: string, tls: TlsOptions | undefined, clock: Clock): Promise<EtcdMember> {
-  const client = new EtcdClient({ endpoints: [endpoint], tls }, clock)
+/** Tries on one member what a coordinator needs, with requests that change nothing. */
+export async function inspectMember(endpoint: string, inspection: Inspection): Promise<EtcdMember> {
+  const { tls, prefix, compacts, clock, timeoutMs } = inspection
+  const client = new EtcdClient({ endpoints: [endpoint], tls }, clock, { timeoutMs })
+  const keys = new Keys(prefix)
+  let status: MemberStatus | undefined
   try {
-    const status = await client.memberStatus()
+    status = await client.memberStatus().catch((error: unknown) => {
+      if (!failedWith(error, 'denied')) throw error
+      return undefined
+    })
     const askedMs = clock.monotonicMs()
-    await client.transact({ success: [{ kind: 'range', key: 'concordat' }] })
-    return { ...status, readMs: clock.monotonicMs() - askedMs }
+    await client.transact({ success: [{ kind: 'range', ...keys.all, limit: 1 }] })
+    const readMs = clock.monotonicMs() - askedMs
+    await client.transact({ success: [{ kind: 'delete', key: keys.unused }] })
+    return { kind: 'working', endpoint, status, readMs, isCompactionDenied: compacts && (await isDenied(client)) }
+  } catch (error) {
+    if (!(error instanceof GrpcError)) throw error
+    return { kind: 'failed', endpoint, status, reason: error.reason, message: error.message }
   } finally {
     client.close()
   }
+}
+
+/** etcd checks the privilege first, and then refuses to compact a revision that does not exist. */
+function isDenied(client: EtcdClient): Promise<boolean> {
+  return client.compact(Number.MAX_SAFE_INTEGER).then(
+    () => false,
+    (error: unknown) => failedWith(error, 'denied'),
+  )
 }

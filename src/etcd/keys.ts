@@ -35,6 +35,11 @@ export class Keys {
     this.unused = `${prefix}unused`
   }
 
+  /** All keys of the log. */
+  get all(): { readonly key: string; readonly end: string } {
+    return { key: this.prefix, end: after(this.prefix) }
+  }
+
   /** The batch that ends with this entry. Sixteen hex digits, so keys sort like numbers. */
   batch(lastIndex: number): string {
     return `${this.prefix}log/${digits(lastIndex)}`

@@ -130,7 +130,7 @@ export class Leadership {
         if (this.#isOwn(leader?.keyValues[0])) return { ...result, results }
         this.end('its key in etcd is gone')
       } catch (error) {
-        if (!(error instanceof GrpcError) || error.isRefusal) throw error
+        if (!(error instanceof GrpcError) || !error.isTransient) throw error
         await sleep(clock, RETRY_MS)
       }
     }

@@ -1,6 +1,6 @@
 import { sleep, toError } from '../base/index.ts'
 import { type Entry, EntryKind, type LogIndex, type Term } from '../raft/index.ts'
-import { GrpcError } from './grpc-error.ts'
+import { failedWith } from './grpc-error.ts'
 import { extendHistory, type History } from './history.ts'
 import type { Keys } from './keys.ts'
 import { type Leadership, LeadershipOverError } from './leadership.ts'
@@ -97,8 +97,8 @@ export class LogWriter {
         await this.#append(this.#waiting.slice(0, count))
       } catch (error) {
         if (error instanceof LeadershipOverError) return
-        if (error instanceof GrpcError && error.isTooLarge && count > 1) this.#batchBytesMax /= 2
-        else if (error instanceof GrpcError && error.isOutOfSpace) {
+        if (failedWith(error, 'tooLarge') && count > 1) this.#batchBytesMax /= 2
+        else if (failedWith(error, 'noSpace')) {
           onSpace(true)
           await sleep(clock, FULL_RETRY_MS)
         } else return leadership.end(`etcd refuses to append to the log: ${toError(error).message}`)

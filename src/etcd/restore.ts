@@ -3,11 +3,17 @@ import type { Clock, ClusterId } from '../base/index.ts'
 import { randomName } from '../replica/index.ts'
 import { EtcdClient, type EtcdPlace } from './client.ts'
 import { EtcdLogForeignError } from './errors.ts'
+import { GrpcError } from './grpc-error.ts'
 import { Keys } from './keys.ts'
+import type { Transaction, TransactionResult } from './messages.ts'
 import { encodeBatch, newIdentity, type SnapshotPlace } from './values.ts'
 
 /** How much of the file one key takes. */
 const PIECE_BYTES = 512 * 1024
+/** For each call. With etcd's default timing, a member gives up on a request after 7 s. */
+const TIMEOUT_MS = 10_000
+
+type Transact = (transaction: Transaction) => Promise<TransactionResult>
 
 export interface RestoreIntoEtcd extends EtcdPlace {
   readonly prefix: string
@@ -32,14 +38,15 @@ export interface RestoreIntoEtcd extends EtcdPlace {
  */
 export async function restoreIntoEtcd(options: RestoreIntoEtcd): Promise<void> {
   const { clock, prefix, clusterId, index, term, takenAtMs, payloads } = options
-  const client = new EtcdClient(options, clock)
+  const client = new EtcdClient(options, clock, { timeoutMs: TIMEOUT_MS })
+  const transact: Transact = (transaction) => onAnyMember(client, options.endpoints.length, transaction)
   const keys = new Keys(prefix)
   try {
     const name = `restored-${randomName(options)}`
-    const written = await writePieces(client, keys, name, options.file)
+    const written = await writePieces(transact, keys, name, options.file)
     const place: SnapshotPlace = { name, index, term, takenAtMs, ...written }
     const head = { index: index + payloads.length, term }
-    const { succeeded } = await client.transact({
+    const { succeeded, results } = await transact({
       compare: [
         { key: keys.identity, target: 'createRevision', equals: 0 },
         { key: keys.head, target: 'createRevision', equals: 0 },
@@ -50,10 +57,12 @@ export async function restoreIntoEtcd(options: RestoreIntoEtcd): Promise<void> {
         { kind: 'put', key: keys.batch(head.index), value: encodeBatch(index + 1, term, payloads) },
         { kind: 'put', key: keys.head, value: JSON.stringify(head) },
       ],
+      failure: [{ kind: 'range', key: keys.snapshot }],
     })
-    if (succeeded) return
+    // An earlier attempt may have arrived.
+    if (succeeded || results[0]?.keyValues[0]?.value.toString() === JSON.stringify(place)) return
     const { key, end } = keys.pieces(name)
-    await client.transact({ success: [{ kind: 'delete', key, end }] })
+    await transact({ success: [{ kind: 'delete', key, end }] })
     throw new EtcdLogForeignError(
       `there is a log under ${prefix} in etcd already. Nothing was changed; choose another log.prefix, or delete those keys if no coordinator ever used them`,
     )
@@ -62,8 +71,19 @@ export async function restoreIntoEtcd(options: RestoreIntoEtcd): Promise<void> {
   }
 }
 
+/** Tries each member in turn. So `transaction` must be safe to repeat. */
+async function onAnyMember(client: EtcdClient, count: number, transaction: Transaction): Promise<TransactionResult> {
+  for (let attempt = 0; ; attempt++) {
+    try {
+      return await client.transact(transaction)
+    } catch (error) {
+      if (!(error instanceof GrpcError && error.isTransient) || attempt === count) throw error
+    }
+  }
+}
+
 async function writePieces(
-  client: EtcdClient,
+  transact: Transact,
   keys: Keys,
   name: string,
   file: number,
@@ -73,7 +93,7 @@ async function writePieces(
     const piece = Buffer.alloc(PIECE_BYTES)
     const length = readSync(file, piece, 0, PIECE_BYTES, bytes)
     if (length === 0) return { pieces, bytes }
-    await client.transact({
+    await transact({
       success: [{ kind: 'put', key: keys.piece(name, pieces), value: piece.subarray(0, length) }],
     })
     bytes += length

@@ -7,7 +7,7 @@ import { type RunningNode, readNode } from './values.ts'
 
 /** The session renews its lease this many times within the lease's time to live. */
 const RENEWALS = 4
-/** The pause after a renewal that failed. */
+/** The pause after a call that failed. */
 const RETRY_MS = 50
 /** This part of the time to live is left unused, because two clocks never run equally fast. */
 const MARGIN = 0.1
@@ -72,11 +72,20 @@ export class Session {
     const lease = drawLease()
     const sentAtMs = clock.monotonicMs()
     const granted = await client.grantLease(lease, ttlSeconds)
-    const key = keys.node(self.node)
-    await client.transact({ success: [{ kind: 'put', key, value: JSON.stringify(self), lease }] })
+    const periodMs = (granted * 1000) / RENEWALS
     this.#lease = lease
+    this.#endsAtMs = 0
     this.#extend(sentAtMs, granted)
-    void this.#keepAlive(lease, (granted * 1000) / RENEWALS)
+    void this.#keepAlive(lease, periodMs)
+    try {
+      await client.transact({
+        success: [{ kind: 'put', key: keys.node(self.node), value: JSON.stringify(self), lease }],
+      })
+    } catch (error) {
+      this.#lose('this coordinator could not register')
+      throw error
+    }
+    void this.#keepLooking(lease, periodMs)
   }
 
   /** Ends the lease, and with it the keys that are attached to it. */
@@ -86,23 +95,39 @@ export class Session {
     if (lease !== undefined) await this.#parts.client.revokeLease(lease)
   }
 
+  /** Sends renewals on schedule, without waiting for earlier answers, so that a slow etcd does not delay them. */
   async #keepAlive(lease: number, periodMs: number): Promise<void> {
-    const { client, clock } = this.#parts
-    let pauseMs = 0
+    const { clock } = this.#parts
     while (this.#lease === lease) {
-      await sleep(clock, pauseMs)
-      if (this.#lease !== lease) return
+      void this.#renew(lease, clock.monotonicMs() + periodMs)
+      await sleep(clock, periodMs)
+    }
+  }
+
+  /** Repeats a failed renewal until the next one is due. */
+  async #renew(lease: number, nextAtMs: number): Promise<void> {
+    const { client, clock } = this.#parts
+    while (this.#lease === lease && clock.monotonicMs() < nextAtMs) {
       const sentAtMs = clock.monotonicMs()
       try {
-        const left = await client.keepLeaseAlive(lease)
-        if (this.#lease !== lease) return
-        if (left <= 0) return this.#lose('etcd ended it')
-        this.#extend(sentAtMs, left)
-        await this.look()
-        pauseMs = periodMs
+        return await client.keepLeaseAlive(lease, (seconds) => {
+          if (this.#lease !== lease) return
+          if (seconds > 0) this.#extend(sentAtMs, seconds)
+          else this.#lose('etcd ended it')
+        })
       } catch {
-        pauseMs = RETRY_MS
+        await sleep(clock, RETRY_MS)
       }
+    }
+  }
+
+  async #keepLooking(lease: number, periodMs: number): Promise<void> {
+    while (this.#lease === lease) {
+      const pauseMs = await this.look().then(
+        () => periodMs,
+        () => RETRY_MS,
+      )
+      await sleep(this.#parts.clock, pauseMs)
     }
   }
 
@@ -122,7 +147,8 @@ export class Session {
 
   #extend(sentAtMs: number, seconds: number): void {
     const { clock } = this.#parts
-    this.#endsAtMs = sentAtMs + seconds * 1000 * (1 - MARGIN)
+    // Answers may arrive out of order.
+    this.#endsAtMs = Math.max(this.#endsAtMs, sentAtMs + seconds * 1000 * (1 - MARGIN))
     if (this.#expiry !== undefined) clock.cancel(this.#expiry)
     this.#expiry = clock.after(this.#endsAtMs - clock.monotonicMs(), () => this.#lose('it was not renewed in time'))
   }

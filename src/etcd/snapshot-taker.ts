@@ -1,7 +1,7 @@
 import { sleep, toError } from '../base/index.ts'
 import { type Applier, SnapshotStream } from '../replica/index.ts'
 import type { EtcdClient } from './client.ts'
-import { GrpcError, GrpcStatus } from './grpc-error.ts'
+import { failedWith } from './grpc-error.ts'
 import type { Keys } from './keys.ts'
 import { type Leadership, LeadershipOverError } from './leadership.ts'
 import type { LiveLog } from './live-log.ts'
@@ -15,6 +15,9 @@ const DELETED_ENTRIES_MAX = 5_000
 const WORTH_PART = 0.5
 /** The pause after a snapshot failed. */
 const RETRY_MS = 10_000
+
+const COMPACTION_DENIED =
+  'Only the role root may compact, and without compaction the store fills up. Start etcd with --auto-compaction-retention and set log.compact to false (docs/operating/etcd.md#privileges)'
 
 /** The newest snapshot, and the revision at which it was completed. */
 export interface NewestSnapshot {
@@ -123,8 +126,8 @@ export class SnapshotTaker {
     if (!compacts) return
     await client.compact(revision).catch((error: unknown) => {
       // Another program has compacted more.
-      if (error instanceof GrpcError && error.status === GrpcStatus.outOfRange) return
-      const advice = 'its store grows until it does; the next snapshot tries again'
+      if (failedWith(error, 'noRevision')) return
+      const advice = failedWith(error, 'denied') ? COMPACTION_DENIED : 'The next snapshot tries again'
       logger.warn({ err: error, revision }, `etcd did not compact its history: ${toError(error).message}. ${advice}`)
     })
   }

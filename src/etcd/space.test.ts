@@ -107,7 +107,7 @@ describe.skipIf(etcdObstacle !== undefined)('the store of etcd', () => {
     const fill = async (): Promise<void> => {
       for (;;) await client.transact({ success: [{ kind: 'put', key: 'junk', value: junk }] })
     }
-    await expect(fill()).rejects.toMatchObject({ isOutOfSpace: true })
+    await expect(fill()).rejects.toMatchObject({ reason: 'noSpace' })
     expect(leader.log.propose(Buffer.from('waits for room')).kind).toBe('accepted')
     await eventually('it is refused', () => leader.log.propose(Buffer.from('refused')).kind === 'refused')
     expect(leader.log.propose(Buffer.from('x'))).toMatchObject({ kind: 'refused', reason: 'diskFull' })

@@ -128,9 +128,13 @@ const TRANSFER_FAILURES = {
   noTarget: 'no live voter has enough of the log to take over',
   timeout: 'the other node did not take over within an election timeout',
   unfit: 'that node is less fit to lead than this one',
+  // With the log in etcd, where the leader steps down first.
+  alone: 'no other coordinator is running',
+  notTaken: 'no other coordinator took over in time',
+  noLeader: 'this node stepped down, and knows of no new leader yet',
 } as const
 
-/** The leadership was not transferred: this node continues to lead. */
+/** The leadership was not transferred. This node continues to lead, unless the reason is `noLeader`. */
 export class TransferFailedError extends ConcordatError {
   readonly code = 'TRANSFER_FAILED'
   override readonly retryable = true
@@ -142,7 +146,11 @@ export class TransferFailedError extends ConcordatError {
    */
   constructor(reason: keyof typeof TRANSFER_FAILURES, target?: NodeId, detail?: string) {
     const why = target === undefined ? TRANSFER_FAILURES[reason] : describeTarget(reason, target, detail)
-    super(`the leadership was not transferred: ${why}. This node continues to lead.`)
+    super(
+      reason === 'noLeader'
+        ? `the transfer is incomplete: ${why}. Check etcd, and run concordat status.`
+        : `the leadership was not transferred: ${why}. This node continues to lead.`,
+    )
     this.reason = reason
   }
 }

@@ -1,27 +1,26 @@
 import { systemClock, toError } from '../base/index.ts'
 import type { EtcdMember } from '../etcd/index.ts'
 import type { ServerConfig } from './config.ts'
-import { etcdPlaceOf } from './open-log.ts'
+import { etcdPlaceOf, etcdPrefixOf } from './open-log.ts'
 
-/** What one member of etcd answered, or why it did not. */
-export interface EtcdAnswer {
-  readonly endpoint: string
-  readonly member?: EtcdMember
-  readonly error?: string
-}
+export type { EtcdMember }
 
-/** Asks every configured member of etcd for its state. Empty when the log is not in etcd. */
-export async function askEtcd({ log }: Pick<ServerConfig, 'log'>): Promise<readonly EtcdAnswer[]> {
-  if (log.kind !== 'etcd') return []
+/** Inspects every configured member of etcd. Empty when the log is not in etcd. @param timeoutMs for each call */
+export async function askEtcd(
+  config: Pick<ServerConfig, 'log' | 'cluster'>,
+  timeoutMs: number,
+): Promise<readonly EtcdMember[]> {
+  const { kind, compact = true } = config.log
+  if (kind !== 'etcd') return []
   const { inspectMember } = await import('../etcd/index.ts')
-  const { endpoints, tls } = etcdPlaceOf(log)
+  const { endpoints, tls } = etcdPlaceOf(config.log)
+  const inspection = { tls, prefix: etcdPrefixOf(config), compacts: compact, clock: systemClock, timeoutMs }
   return await Promise.all(
-    endpoints.map(async (endpoint): Promise<EtcdAnswer> => {
-      try {
-        return { endpoint, member: await inspectMember(endpoint, tls, systemClock) }
-      } catch (error) {
-        return { endpoint, error: toError(error).message }
-      }
-    }),
+    endpoints.map((endpoint) =>
+      inspectMember(endpoint, inspection).catch((error: unknown): EtcdMember => {
+        const { message } = toError(error)
+        return { kind: 'failed', endpoint, status: undefined, reason: 'unavailable', message }
+      }),
+    ),
   )
 }

@@ -1,7 +1,7 @@
 export { accessDigest } from './access-change.ts'
 export { isReserved } from './access-config.ts'
 export { AccessReloader } from './access-reloader.ts'
-export { askEtcd, type EtcdAnswer } from './ask-etcd.ts'
+export { askEtcd, type EtcdMember } from './ask-etcd.ts'
 export * from './asking/index.ts'
 export { type TakenBackup, takeBackup } from './backup-client.ts'
 export type { ServerConfig, ServerConfigInput } from './config.ts'

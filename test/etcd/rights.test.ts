@@ -7,7 +7,7 @@ import { ProtoWriter } from '../../src/etcd/protobuf.ts'
 import { LocalEtcd } from '../../src/localdb/index.ts'
 import type { TlsOptions } from '../../src/transport/index.ts'
 import { Decisions } from '../support/decisions.support.ts'
-import { etcdObstacle } from '../support/etcd-fleet.support.ts'
+import { etcdFindings, etcdObstacle } from '../support/etcd-fleet.support.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat } from '../support/program.support.ts'
@@ -16,7 +16,7 @@ import { until } from '../support/waiting.support.ts'
 const PREFIX = '/concordat/test/'
 
 test.skipIf(!isLongRun || etcdObstacle !== undefined)(
-  'under mutual TLS, coordinators need no more rights in etcd than those for their prefix',
+  'under mutual TLS, coordinators and doctor need no more privileges in etcd than those for their prefix',
   async () => {
     const directory = testFolder()
     const filesOf = (name: string) => ({
@@ -31,13 +31,26 @@ test.skipIf(!isLongRun || etcdObstacle !== undefined)(
     await turnOnRights(etcd.endpoints[0]!, filesOf('root'))
 
     const logFor = (name: string) => ({ kind: 'etcd' as const, endpoints: [...etcd.endpoints], tls: filesOf(name) })
-    const fleet = await Fleet.start({ size: 1, config: { log: logFor('concordat') } })
+    const fleet = await Fleet.start({ size: 1, config: { log: logFor('concordat'), snapshots: { entries: 1 } } })
     const decisions = new Decisions(fleet)
-    expect(await decisions.decide(fleet.port(), 60_000)).toMatchObject({ outcome: { kind: 'committed' } })
+    const port = fleet.port()
+    expect(await decisions.decide(port, 60_000)).toMatchObject({ outcome: { kind: 'committed' } })
+
+    const found = await etcdFindings(fleet)
+    expect(found.filter(({ level }) => level === 'error')).toEqual([])
+    expect(found.map(({ what }) => what)).not.toContain('etcdNoAnswer')
+    // Whether compaction needs the role root depends on etcd's release. Doctor must predict what the leader experiences.
+    await until('it has tried to compact', async () => {
+      await decisions.decide(port, 60_000)
+      return fleet.logOf(1).split('wrote a snapshot').length > 2
+    })
+    expect(found.some(({ what }) => what === 'etcdCompactionDenied')).toBe(fleet.logOf(1).includes('did not compact'))
+    expect(fleet.logOf(1).includes('--auto-compaction-retention')).toBe(fleet.logOf(1).includes('did not compact'))
 
     const other = await Fleet.prepare({ size: 1, config: { log: logFor('stranger') } })
     other.startAll()
-    await until('it says why it cannot lead', async () => other.logOf(1).includes('permission denied'))
+    await until('it says why it cannot lead', async () => other.logOf(1).includes(`needs readwrite on ${PREFIX}`))
+    expect((await etcdFindings(other)).map(({ what }) => what)).toEqual(['etcdDenied'])
   },
 )
 

@@ -1,9 +1,17 @@
 import { onTestFinished } from 'vitest'
+import type { DoctorReport, Finding } from '../../src/doctor/index.ts'
 import { findEtcd, LocalEtcd, type LocalEtcdOptions } from '../../src/localdb/index.ts'
 import { Fleet, type FleetOptions } from './fleet.support.ts'
+import { concordat } from './program.support.ts'
 
 /** Why tests with a real etcd can't run here; undefined when they can. */
 export const etcdObstacle = findEtcd() === undefined ? 'etcd is not installed' : undefined
+
+/** What `concordat doctor` finds about etcd, with the configuration of the fleet's first coordinator. */
+export async function etcdFindings(fleet: Fleet): Promise<readonly Finding[]> {
+  const { stdout } = await concordat(['doctor', '--config', fleet.configOf(1), '--json', '--timeout', '20000'])
+  return (JSON.parse(stdout) as DoctorReport).findings.filter(({ subject }) => subject === 'etcd')
+}
 
 /** Three coordinators that keep their log in an etcd of this test's own. */
 export async function startOnEtcd(
