@@ -1,5 +1,5 @@
 import { statfs } from 'node:fs/promises'
-import type { Logger } from '../base/index.ts'
+import { type Logger, systemClock } from '../base/index.ts'
 import type { CoordinatorObserver } from '../coordinator/index.ts'
 import {
   type CoordinatorServer,
@@ -10,12 +10,10 @@ import {
   type ServerConfig,
 } from '../server/index.ts'
 import { type Disk, nodeDisk } from '../wal/index.ts'
+import { CatchUpCheck } from './catch-up-check.ts'
 import { DatabaseLooks } from './database-looks.ts'
 import { measuredDisk } from './measured-disk.ts'
 import { Metrics } from './metrics.ts'
-
-/** How many entries a coordinator may be behind and still be ready. */
-const BEHIND_MAX = 10_000
 
 export interface Answer {
   readonly code: number
@@ -31,6 +29,7 @@ export class MetricsServer {
   /** Undefined while the coordinator starts. */
   #coordinator: Pick<CoordinatorServer, 'status'> | undefined
   #looks: DatabaseLooks | undefined
+  #catchUp: CatchUpCheck | undefined
   #isStopping = false
 
   constructor(config: ServerConfig) {
@@ -71,8 +70,9 @@ export class MetricsServer {
   }
 
   /** The coordinator has started. */
-  show(coordinator: Pick<CoordinatorServer, 'status' | 'databases' | 'isLeading'>): void {
+  show(coordinator: Pick<CoordinatorServer, 'status' | 'databases' | 'isLeading' | 'replica'>): void {
     this.#coordinator = coordinator
+    this.#catchUp = new CatchUpCheck(() => coordinator.replica.readBarrier(), systemClock)
     this.#looks = new DatabaseLooks({
       databases: coordinator.databases,
       isLeading: () => coordinator.isLeading,
@@ -87,6 +87,7 @@ export class MetricsServer {
 
   async close(): Promise<void> {
     this.#looks?.close()
+    this.#catchUp?.close()
     await this.#thread?.close()
   }
 
@@ -99,10 +100,10 @@ export class MetricsServer {
     return { code: 200, text: await this.#scrape(status), type: this.#metrics.contentType }
   }
 
-  #ready({ leader, commitIndex, lastApplied, removed }: NodeStatus): Answer {
+  #ready({ leader, removed }: NodeStatus): Answer {
     const checks = [
       ['hears a leader', leader !== undefined],
-      ['has caught up', commitIndex - lastApplied <= BEHIND_MAX],
+      ['has caught up', this.#catchUp?.hasCaughtUp === true],
       ['is a member', !removed],
       [this.#isStopping ? 'draining: it was told to stop' : 'goes on', !this.#isStopping],
     ] as const
