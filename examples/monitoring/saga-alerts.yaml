@@ -1,15 +1,25 @@
 # Alerts for the gauges of examples/sagas/metrics.mjs; docs/sagas.md says what the states mean.
+#
+# The gauges vanish when the application is down or can't read its journal. Then a firing alert keeps its last value.
 groups:
   - name: concordat sagas
     rules:
       - alert: ConcordatSagaStuck
-        expr: max by (job, saga) (concordat_sagas{state="stuck"}) > 0
+        expr: |
+          max by (job, saga) (concordat_sagas{state="stuck"}) > 0
+          or max by (job, saga) (last_over_time(concordat_sagas{state="stuck"}[1d]))
+            and on (job, saga) ALERTS{alertname="ConcordatSagaStuck", alertstate="firing"}
+            unless on (job) concordat_sagas_readable == 1
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} sagas {{ $labels.saga }} are stuck and need a person"
           description: "`concordat saga list --state stuck` shows why."
       - alert: ConcordatSagaSlow
-        expr: max by (job, saga) (concordat_oldest_saga_seconds{state=~"running|turning"}) > 900
+        expr: |
+          max by (job, saga) (concordat_oldest_saga_seconds{state=~"running|turning"}) > 900
+          or max by (job, saga) (last_over_time(concordat_oldest_saga_seconds{state=~"running|turning"}[1d]))
+            and on (job, saga) ALERTS{alertname="ConcordatSagaSlow", alertstate="firing"}
+            unless on (job) concordat_sagas_readable == 1
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -80,8 +80,7 @@ export const GAUGES: readonly GaugePlan[] = [
     name: 'in_doubt_branches',
     help: 'Prepared branches at the last look into a database; late acknowledgements of a service or store',
     isLeaders: true,
-    read: (status) =>
-      named(places(status).flatMap(({ name, inDoubt }) => (inDoubt === undefined ? [] : [[name, inDoubt] as const]))),
+    read: (status) => named(places(status).map(({ name, inDoubt }) => [name, inDoubt])),
   },
   {
     name: 'oldest_in_doubt_seconds',
@@ -159,12 +158,17 @@ export const GAUGES: readonly GaugePlan[] = [
   },
 ]
 
-/** The resolver does not look into stores and connected services: their overdue acknowledgements stand for that. */
+/**
+ * The participants whose branches the leader knows. A database is left out before its first scan and after a failed one:
+ * zero would claim that it holds no branch. The resolver does not scan stores and connected services, so their overdue
+ * acknowledgements count instead.
+ */
 function places({ resources, participants = [] }: NodeStatus) {
   const others = participants
     .filter(({ name }) => resourceOfJoined(name) === undefined && !resources.some((each) => each.name === name))
     .map(({ name, late }) => ({ name, inDoubt: late?.count ?? 0, oldestMs: late?.oldestMs }))
-  return [...resources, ...others]
+  const scanned = resources.flatMap(({ inDoubt, ...rest }) => (inDoubt === undefined ? [] : [{ ...rest, inDoubt }]))
+  return [...scanned, ...others]
 }
 
 /** A figure of each database that has it. */

@@ -36,6 +36,11 @@ test('what a former leader remembers of the databases is not shown: its age woul
   expect(following).toContain('concordat_voters_alive 0\n')
 })
 
+test('a database that could not be scanned is not reported as free of branches', async () => {
+  const lines = (await new Metrics().text(status)).split('\n')
+  expect(lines.filter((line) => line.includes('hotels'))).toEqual(['concordat_participant_up{participant="hotels"} 0'])
+})
+
 test('beyond fifty databases the others share a label', async () => {
   const resources = Array.from({ length: 53 }, (_, at) => ({
     name: `d${at}`,

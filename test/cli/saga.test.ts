@@ -171,7 +171,7 @@ test.each(here)('a person gives a saga in $title its event, and hears of a wrong
   const metrics = new Registry()
   measureSagas(trips, [metrics])
   expect(await metrics.metrics()).toMatch(
-    /concordat_sagas\{saga="spend",state="waiting"\} 1\n[\s\S]*concordat_oldest_saga_seconds\{saga="spend",state="waiting"\} [\d.]+\n/,
+    /concordat_sagas_readable 1\n[\s\S]*concordat_sagas\{saga="spend",state="waiting"\} 1\n[\s\S]*concordat_oldest_saga_seconds\{saga="spend",state="waiting"\} [\d.]+\n/,
   )
 
   const tell = (...args: string[]) => run('tell', 'spend', ...args)

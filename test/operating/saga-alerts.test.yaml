@@ -30,3 +30,26 @@ tests:
             exp_annotations:
               summary: A saga book has been at work for 25m 0s
               description: "`concordat saga list --state running` names it. The application's log says what it tries again, and why."
+  # The journal is unreadable from 10m, the application is down from 20m, and at 30m no saga is left.
+  - interval: 1m
+    input_series:
+      - { series: 'concordat_sagas_readable{job="trips", instance="a"}', values: 1x9 0x9 stale _x9 1x5 }
+      - { series: 'concordat_sagas{job="trips", instance="a", saga="book", state="stuck"}', values: 2x9 stale }
+      - {
+          series: 'concordat_oldest_saga_seconds{job="trips", instance="a", saga="book", state="running"}',
+          values: 1000x9 stale,
+        }
+    promql_expr_test:
+      - eval_time: 19m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="ConcordatSagaStuck"}', value: 1 }
+          - { labels: '{alertname="ConcordatSagaSlow"}', value: 1 }
+      - eval_time: 29m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="ConcordatSagaStuck"}', value: 1 }
+          - { labels: '{alertname="ConcordatSagaSlow"}', value: 1 }
+      - eval_time: 30m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: []
