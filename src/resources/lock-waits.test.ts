@@ -1,10 +1,11 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { isLongRun } from '../base/testing/extent.ts'
 import { type LocalServer, LocalServers } from '../localdb/index.ts'
 import { mysql, mysqlFromUrl, postgres, postgresFromUrl } from './index.ts'
-import { sessionNumbers } from './lock-waits.ts'
+import { type LockWait, sessionNumbers } from './lock-waits.ts'
 import { mysqlLockWaits } from './mysql/lock-waits.ts'
 import { PRODUCTS, type Product } from './mysql/products.support.ts'
 import { newIdentity } from './resource.contract.ts'
@@ -144,6 +145,80 @@ describe.each(Object.keys(worlds))('with %s', (name) => {
     },
   )
 })
+
+describe.each(PRODUCTS.filter(({ isHere, name }) => isHere && (isLongRun || name === 'MariaDB')))(
+  'with share locks in $name',
+  ({ name }) => {
+    const share = (id: number): string => `SELECT n FROM t WHERE id = ${id} LOCK IN SHARE MODE`
+    /** What MariaDB leaves open, MySQL tells. */
+    const unlessAmbiguous = (...blockers: string[]): string[] => (name === 'MySQL' ? blockers : [])
+
+    /**
+     * Runs each session's statements, one session after the other. The last statement of those in `waiters` waits.
+     *
+     * @returns the blockers of each waiting session, by name
+     */
+    async function waitsAmong(
+      holders: Record<string, readonly string[]>,
+      waiters: Record<string, readonly string[]>,
+    ): Promise<Record<string, readonly string[]>> {
+      const { coordinator } = await overMysql2(name)
+      const url = others.get(name)!.url()
+      const names = new Map<string, string>()
+      onTestFinished(async () => {
+        const admin = await mysql2.createConnection(url)
+        for (const id of [...names.keys()].reverse()) await admin.query(`KILL ${id}`)
+        await admin.end()
+      })
+      let waits: readonly LockWait[] = []
+      for (const [who, statements] of Object.entries({ ...holders, ...waiters })) {
+        const session = await mysql2.createConnection(url)
+        session.on('error', () => {})
+        const id = String(session.threadId)
+        names.set(id, who)
+        for (const sql of ['BEGIN', ...statements.slice(0, who in waiters ? -1 : undefined)]) await session.query(sql)
+        if (!(who in waiters)) continue
+        session.query(statements.at(-1)!).catch(() => {})
+        do {
+          await new Promise((resolve) => setTimeout(resolve, PATIENCE.interval))
+          waits = await coordinator.lockWaits!.list([id])
+        } while (!waits.some((wait) => wait.session === id))
+      }
+      const named = (id: string): string => names.get(id) ?? id
+      return Object.fromEntries(waits.map(({ session, blockers }) => [named(session), blockers.map(named).sort()]))
+    }
+
+    test('a writer waits for the readers of its row, and for no reader without locks', async () => {
+      const holders = { one: [share(1)], two: [share(1)], plain: ['SELECT * FROM t'] }
+      expect(await waitsAmong(holders, { writer: [SQL(1)] })).toEqual({ writer: ['one', 'two'] })
+    })
+
+    test('of two readers of different rows, neither is blamed for the lock of the other', async () => {
+      const holders = { one: [share(1)], other: [share(2)] }
+      expect(await waitsAmong(holders, { writer: [SQL(1)] })).toEqual({ writer: unlessAmbiguous('one') })
+    })
+
+    test('a reader that waits has its own blockers, and blocks nobody ahead of it or elsewhere', async () => {
+      const holders = { one: [share(1)], two: [SQL(2)], three: [SQL(3)], plain: ['SELECT * FROM t'] }
+      const waiters = { forTwo: [share(2)], forThree: [share(3)], writer: [SQL(1)], behind: [share(1)] }
+      expect(await waitsAmong(holders, waiters)).toEqual({
+        forTwo: ['two'],
+        forThree: ['three'],
+        writer: ['one'],
+        behind: ['writer'],
+      })
+    })
+
+    test('a reader does not wait for a writer that queues behind it', async () => {
+      const waiters = { first: [share(1)], writer: [SQL(1)], last: [share(1)] }
+      expect(await waitsAmong({ holder: [SQL(1)] }, waiters)).toEqual({
+        first: ['holder'],
+        writer: ['holder', ...unlessAmbiguous('first')].sort(),
+        last: ['holder', ...unlessAmbiguous('writer')],
+      })
+    })
+  },
+)
 
 test('a session that stands between two others is listed too', async () => {
   const { application, coordinator, take } = await worlds.pg!()

@@ -27,7 +27,7 @@ export interface LockWait {
   readonly session: string
   /** Names this wait, and no other one before or after it in the same session. */
   readonly wait: string
-  /** The sessions that it waits for. Left out: prepared branches, which have no session. */
+  /** The sessions that it waits for. Left out: prepared branches, which have no session, and those that the database does not identify. */
   readonly blockers: readonly string[]
 }
 

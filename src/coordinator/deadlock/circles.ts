@@ -134,7 +134,11 @@ export function circlesOf(edges: Iterable<WaitEdge>): readonly Circle[] {
     between.set(`${edge.waiter} ${edge.blocker}`, edge)
   }
   const circles: Circle[] = []
-  for (const waiter of new Set([...between.values()].map((edge) => edge.waiter))) {
+  const lengthOf = (waiter: Txid): number => graph.deadlockOf(waiter)?.circle.length ?? 0
+  const waiters = [...new Set([...between.values()].map((edge) => edge.waiter))]
+  const lengths = new Map(waiters.map((waiter) => [waiter, lengthOf(waiter)]))
+  // Shortest first: a transaction that only queues for a lock of a deadlock is on a longer cycle, which ends with the shorter one.
+  for (const waiter of waiters.sort((a, b) => lengths.get(a)! - lengths.get(b)!)) {
     for (let found = graph.deadlockOf(waiter); found !== undefined; found = graph.deadlockOf(waiter)) {
       const { circle, victim } = found
       circles.push({

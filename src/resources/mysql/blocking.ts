@@ -17,13 +17,13 @@ const DENIED: ReadonlySet<number> = new Set([1227, 1142])
 const TRANSACTIONS =
   'SELECT trx_id AS trx_id, trx_mysql_thread_id AS thread, trx_tables_locked AS tables FROM information_schema.innodb_trx'
 
-const SESSIONS = `SELECT t.trx_id AS trx_id, p.id AS id, p.user AS user, p.host AS host, p.info AS info,
+const SESSIONS = `SELECT t.trx_id AS trx_id, t.trx_requested_lock_id AS requested, p.id AS id, p.user AS user, p.host AS host, p.info AS info,
   (UNIX_TIMESTAMP(NOW(6)) - UNIX_TIMESTAMP(t.trx_wait_started)) * 1000 AS waited
   FROM information_schema.innodb_trx t
   JOIN information_schema.processlist p ON p.id = t.trx_mysql_thread_id WHERE t.trx_state = 'LOCK WAIT'`
 
-/** MariaDB shows a lock only while a session waits for it. */
-const MARIADB_WAITS = `SELECT w.requesting_trx_id AS waiter, w.blocking_trx_id AS holder, l.lock_type AS type,
+/** MariaDB shows a lock only while a session waits for it. All its readers have the id 0, so the requested lock identifies a waiter. */
+const MARIADB_WAITS = `SELECT w.requested_lock_id AS waiter, w.blocking_trx_id AS holder, l.lock_type AS type,
   h.lock_mode AS mode, REPLACE(l.lock_table, '\`', '') AS name
   FROM information_schema.innodb_lock_waits w
   JOIN information_schema.innodb_locks l ON l.lock_id = w.requested_lock_id
@@ -44,7 +44,7 @@ export async function innodbBlocking(run: Run, isMariadb: boolean): Promise<Inno
     const prepared = await preparedTransactions(run)
     const waits = await run(isMariadb ? MARIADB_WAITS : MYSQL_WAITS)
     const held = waits.filter(({ holder }) => prepared.has(String(holder)))
-    const sessions = waitingSessions(await run(SESSIONS), held)
+    const sessions = waitingSessions(await run(SESSIONS), held, isMariadb ? 'requested' : 'trx_id')
     const locked = isMariadb ? held : (await run(MYSQL_TABLES)).filter(({ holder }) => prepared.has(String(holder)))
     const found = blocked(sessions, tablesOf(locked))
     const all = [...prepared.values()]
@@ -78,7 +78,7 @@ async function preparedTransactions(run: Run): Promise<ReadonlyMap<string, { thr
   const rows = await run(TRANSACTIONS)
   return new Map(
     rows
-      .filter(({ trx_id, thread }) => prepared.has(String(trx_id)) || Number(thread) === 0)
+      .filter(({ trx_id, thread }) => prepared.has(String(trx_id)) || (Number(thread) === 0 && Number(trx_id) !== 0))
       .map(({ trx_id, thread, tables }) => [String(trx_id), { thread: Number(thread), tables: Number(tables) }]),
   )
 }
@@ -90,10 +90,11 @@ export function preparedInStatus(status: string): ReadonlySet<string> {
   return new Set([...status.matchAll(/^---TRANSACTION (\d+), ACTIVE \(PREPARED\)/gm)].map(([, id]) => id ?? ''))
 }
 
-function waitingSessions(rows: readonly Row[], waits: readonly Row[]): readonly BlockedSession[] {
+/** @param key the column of `rows` that matches a wait's `waiter` */
+function waitingSessions(rows: readonly Row[], waits: readonly Row[], key: string): readonly BlockedSession[] {
   const byWaiter = new Map(waits.map((wait) => [String(wait.waiter), wait]))
   return rows.flatMap((row): BlockedSession[] => {
-    const wait = byWaiter.get(String(row.trx_id))
+    const wait = byWaiter.get(String(row[key]))
     if (wait === undefined) return []
     return [
       {

@@ -177,6 +177,17 @@ eachProduct(
       })
     })
 
+    test('of the readers that wait, only those behind a prepared branch are shown', async () => {
+      await prepare("update nights set guest = 'Ann' where id = 1")
+      const running = await connect()
+      onTestFinished(() => running.end())
+      await running.query('begin')
+      await running.query("update nights set guest = 'Eve' where id = 2")
+      const id = await block('select * from nights where id = 1 lock in share mode')
+      await block('select * from nights where id = 2 lock in share mode')
+      expect((await look()).branches).toMatchObject([{ sessions: [{ id }], sessionCount: 1 }])
+    })
+
     test('sessions that wait for a metadata lock are named, and no branch is blamed', async () => {
       await prepare('insert into rooms values (2)')
       const id = await block('alter table rooms add column n int', 'metadata')

@@ -1,17 +1,7 @@
 import { type LockWait, sessionNumbers } from '../lock-waits.ts'
 import { isMariadb } from './check.ts'
 import type { Run } from './driver.ts'
-
-/**
- * Row locks of InnoDB. MariaDB refreshes these tables only when no session has read them for a tenth of a second, so a
- * client that reads them more often always sees the same state. A session may also wait for a metadata lock (during
- * ALTER TABLE); neither server says for whose, without an optional plug-in or instrument.
- */
-const MARIADB = `SELECT r.trx_mysql_thread_id AS session, b.trx_mysql_thread_id AS blocker,
-  CONCAT_WS('/', r.trx_id, r.trx_wait_started, w.requested_lock_id) AS wait
-  FROM information_schema.innodb_lock_waits w
-  JOIN information_schema.innodb_trx r ON r.trx_id = w.requesting_trx_id
-  JOIN information_schema.innodb_trx b ON b.trx_id = w.blocking_trx_id`
+import { MARIADB_WAITS, mariadbWaitsIn } from './mariadb-waits.ts'
 
 /** A wait appears a moment before InnoDB has noted its start. It has no name until then. */
 const MYSQL = `SELECT r.trx_mysql_thread_id AS session, b.trx_mysql_thread_id AS blocker,
@@ -24,12 +14,15 @@ const MYSQL = `SELECT r.trx_mysql_thread_id AS session, b.trx_mysql_thread_id AS
 /**
  * Which connections wait for a row lock, and for which other connections. Includes all connections, because a foreign
  * one may be between two of ours. Needs PROCESS.
+ *
+ * A session may also wait for a metadata lock (during ALTER TABLE); neither server says for whose, without an optional
+ * plug-in or instrument.
  */
 export async function mysqlLockWaits(run: Run, sessions: readonly string[]): Promise<readonly LockWait[]> {
   if (sessionNumbers(sessions).length === 0) return []
-  const sql = (await isMariadb(run)) ? MARIADB : MYSQL
+  if (await isMariadb(run)) return mariadbWaitsIn(await run(MARIADB_WAITS))
   const found = new Map<string, { session: string; wait: string; blockers: Set<string> }>()
-  for (const row of await run(sql)) {
+  for (const row of await run(MYSQL)) {
     const [session, blocker, wait] = [row.session, row.blocker, row.wait].map(String) as [string, string, string]
     const known = found.get(session) ?? { session, wait, blockers: new Set() }
     // 0 is a prepared branch whose session has ended.
