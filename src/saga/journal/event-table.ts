@@ -25,11 +25,11 @@ export class EventTable {
     withinMs: number | undefined,
     lateWords: string,
   ): Promise<EventRow | undefined> {
-    const { event: table, saga, now, share, insertNew } = this.#tables
+    const { event: table, saga, now, lock, insertNew } = this.#tables
     const due = withinMs === undefined ? 'NULL' : `${now} + ${Math.ceil(withinMs)}`
     const add = insertNew(
       `${table} (name, id, event, state, due_ms, data)`,
-      `SELECT name, id, ?, 'awaited', ${due}, '' FROM ${saga} WHERE name = ? AND id = ? AND epoch = ? AND problem IS NULL ${share}`,
+      `SELECT name, id, ?, 'awaited', ${due}, '' FROM ${saga} WHERE name = ? AND id = ? AND epoch = ? AND problem IS NULL ${lock}`,
     )
     await send(add, event, name, id, epoch)
     const end = `UPDATE ${table} SET state = 'late', data = ?
@@ -46,10 +46,10 @@ export class EventTable {
     events: readonly string[],
     untilMs: number | undefined,
   ): Promise<boolean> {
-    const { event: table, share, insertNew } = this.#tables
+    const { event: table, lock, insertNew } = this.#tables
     const marks = events.map(() => '?').join(', ')
     // The lock reads what others have committed, also where a transaction otherwise sees one moment.
-    const rows = await this.#find(send, name, id, `AND event IN (${marks}) ${share}`, ...events)
+    const rows = await this.#find(send, name, id, `AND event IN (${marks}) ${lock}`, ...events)
     if (rows.some(({ state }) => state !== 'awaited')) return false
     const times = [untilMs, ...rows.map(({ dueMs }) => dueMs)].filter((time) => time !== undefined)
     await this.forget(send, name, id, WAKE)
@@ -74,9 +74,9 @@ export class EventTable {
 
   /** The same behind the fence, in a transaction. @throws NotWritten */
   async putOwnedNote(send: Send, { name, id, epoch }: Owned, note: Note): Promise<void> {
-    const { saga, share } = this.#tables
+    const { saga, lock } = this.#tables
     const { rows } = await send(
-      `SELECT 1 FROM ${saga} WHERE name = ? AND id = ? AND epoch = ? ${share}`,
+      `SELECT 1 FROM ${saga} WHERE name = ? AND id = ? AND epoch = ? ${lock}`,
       name,
       id,
       epoch,

@@ -3,7 +3,7 @@ import { DIVERGED, sagaColumns } from './saga-rows.ts'
 import { OPEN, type SagaTables } from './tables.ts'
 
 /** The statements that every saga sends. `SagaJournal` says what they mean. */
-export function frequentStatements(kind: SqlKind, { saga, step, now, share, insertNew }: SagaTables) {
+export function frequentStatements(kind: SqlKind, { saga, step, now, lock, insertNew }: SagaTables) {
   const owned = 'name = ? AND id = ? AND epoch = ?'
   const begin = insertNew(
     `${saga} (name, id, state, input, epoch, runner, begun_ms, changed_ms)`,
@@ -13,7 +13,7 @@ export function frequentStatements(kind: SqlKind, { saga, step, now, share, inse
   const addStep = (condition: string): string =>
     insertNew(
       `${step} (name, id, step, place, state, has_undo, result)`,
-      `SELECT name, id, ?, ?, ?, ?, ? FROM ${saga} WHERE ${condition} ${share}`,
+      `SELECT name, id, ?, ?, ?, ?, ? FROM ${saga} WHERE ${condition} ${lock}`,
     )
   const returns = `UPDATE ${saga} SET state = ?, result = ?, changed_ms = ${now} WHERE ${owned} AND problem IS NULL`
   const countEnded = `SELECT count(*) FROM ${step} WHERE name = ? AND id = ? AND state <> 'begun'`
@@ -29,7 +29,7 @@ export function frequentStatements(kind: SqlKind, { saga, step, now, share, inse
     addStep: frequent(addStep(`${owned} AND problem IS NULL`)),
     addRefusal: frequent(addStep(owned)),
     changeStep: frequent(`UPDATE ${step} SET state = ?, result = ? WHERE name = ? AND id = ? AND step = ? AND state <> ?
-      AND EXISTS (SELECT 1 FROM ${saga} WHERE ${owned} ${share})`),
+      AND EXISTS (SELECT 1 FROM ${saga} WHERE ${owned} ${lock})`),
     return: frequent(returns),
     countEnded: frequent(countEnded),
     // Both in one. InnoDB would lock the rows that it counts, and wait for those of the next saga.

@@ -32,7 +32,7 @@ const PROBE_MS = 5_000
  * The sagas' tables in the application's database.
  *
  * 1. A step's receipt is written in the transaction that does its work: both are there, or neither.
- * 2. Each of these transactions holds a share lock on the saga's row and has read its epoch. A runner that takes the saga over raises the
+ * 2. Each of these transactions holds a lock on the saga's row and has read its epoch. A runner that takes the saga over raises the
  *    epoch, which waits for them. So afterwards every earlier step has its receipt, or never will.
  */
 export class SagaJournal extends ApplicationTables {

@@ -21,8 +21,8 @@ export interface SagaTables {
   readonly schema: readonly string[]
   /** The database's clock in ms since 1970, because the clocks of runners differ. */
   readonly now: string
-  /** Locks the rows of a SELECT against changes. */
-  readonly share: string
+  /** Locks the rows of a SELECT against changes until the commit. MariaDB would release a share lock at XA PREPARE. */
+  readonly lock: string
   /** Adds rows unless they exist, and counts only new ones. @param source VALUES, or a SELECT */
   insertNew(into: string, source: string): string
   /** Ends an INSERT that changes these columns if a row with its key exists. */
@@ -62,7 +62,7 @@ export function sagaTables(kind: SqlKind, table: string): SagaTables {
     now,
     insertNew: (into, source) => insertNew(kind, into, source),
     replacing,
-    share: kind === 'postgres' ? 'FOR SHARE' : 'LOCK IN SHARE MODE',
+    lock: kind === 'postgres' ? 'FOR SHARE' : 'FOR UPDATE',
     beat: `INSERT INTO ${runner} (id, seen_ms) VALUES (?, ${now} + ?), (?, ${sessionOf(kind)}) ${replacing('id', ['seen_ms'])}`,
     schema: [
       `CREATE TABLE IF NOT EXISTS ${saga} (
