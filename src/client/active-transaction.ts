@@ -123,6 +123,11 @@ export class ActiveTransaction implements Transaction {
     return session
   }
 
+  /** Whether the caller asked for `serializable` for the whole transaction, and not for named databases. */
+  get asksSerializable(): boolean {
+    return this.#parts.isolation === 'serializable'
+  }
+
   /** The isolation level that the caller set for this database. */
   isolationOf(resource: string): IsolationLevel | undefined {
     const { isolation } = this.#parts

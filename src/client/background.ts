@@ -39,14 +39,15 @@ export class Background {
     return this.#running.size
   }
 
-  /** Repeats `attempt` until it returns true. */
-  repeat(what: object, attempt: () => Promise<boolean>, limits: RepeatLimits = {}): void {
+  /** Repeats `attempt` until it returns true. @returns resolves after the last attempt */
+  repeat(what: object, attempt: () => Promise<boolean>, limits: RepeatLimits = {}): Promise<unknown> {
     const loop = this.#loop(what, attempt, limits.attemptsMax ?? Number.POSITIVE_INFINITY)
     this.track(
       loop.then((done) => {
         if (!done) limits.onGivenUp?.()
       }),
     )
+    return loop
   }
 
   /** Counts `work` as running until it resolves or rejects. */

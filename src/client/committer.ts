@@ -1,4 +1,13 @@
-import { assert, type Clock, type ClusterId, hit, type TraceContext, toError, waitAtMost } from '../base/index.ts'
+import {
+  assert,
+  type Clock,
+  type ClusterId,
+  hit,
+  type TraceContext,
+  type Txid,
+  toError,
+  waitAtMost,
+} from '../base/index.ts'
 import type { CoordinatorClient, Refusal, Reply } from '../coordinator/index.ts'
 import type { Outcome } from '../txn/index.ts'
 import { decidedAbort, refusedAbort, votedAbort } from './aborts.ts'
@@ -7,6 +16,7 @@ import type { Branch } from './branches/branch.ts'
 import { DEFAULTS } from './defaults.ts'
 import { OutcomeUnknownError, RequestRefusedError } from './errors.ts'
 import type { GroupCommit } from './group-commit.ts'
+import type { IsolationWarning } from './isolation-warning.ts'
 import { notAwaited } from './not-awaited.ts'
 import type { Settler, TransactionBranches } from './settler.ts'
 import { contextOf, type Tracing } from './tracing.ts'
@@ -21,6 +31,7 @@ export interface CommitterParts {
   readonly unknownOutcomes: UnknownOutcomes
   readonly clock: Clock
   readonly tracing: Tracing
+  readonly isolationWarning: IsolationWarning
   /** The shortest time to wait for a decision, even if the transaction's own time is nearly over. */
   readonly decisionTimeoutMs: number
   /** Defined as soon as a branch is open. */
@@ -64,6 +75,7 @@ export class Committer {
     if (second === undefined && only.commitOnePhase !== undefined)
       return tracing.step('commit', txid, only.record.participant, () => this.#commitOnePhase(tx, only))
 
+    this.#parts.isolationWarning.check(tx)
     if (!tx.isClaimed && !(await tx.unlessAborted(isReadOnly(tx)))) await tx.awaitClaim(this.#parts.decisionTimeoutMs)
     hit('client.prepare.before', txid)
     await groupCommit.join(tx.unlessAborted(this.#prepareDatabases(tx)))
@@ -72,8 +84,8 @@ export class Committer {
     const waitMs = this.#decisionWaitMs(tx)
     tx.startDecision()
     const undecided = tx.branches.filter(({ hasEnded }) => hasEnded !== true)
-    // All branches only read, so there is nothing to decide.
-    if (undecided.length === 0) return
+    // All branches only read, so there is nothing to decide. Some may still hold locks.
+    if (undecided.length === 0) return settler.finish(tx, 'commit')
     const outcome = await tracing.step('decide', txid, undefined, (span) =>
       this.#requestDecision(tx, undecided, waitMs, contextOf(span)),
     )
@@ -145,11 +157,23 @@ export class Committer {
   }
 
   /**
-   * Phase one: sends PREPARE to all databases at the same time. The coordinators send it to services and key-value stores.
+   * Phase one: sends PREPARE to all databases at the same time. The coordinators send it to services and key-value stores. A
+   * branch that only locked, and would lose locks at PREPARE, stays unprepared.
    *
    * @throws TransactionAbortedError when a database refuses or does not answer
    */
   async #prepareDatabases({ txid, branches }: ActiveTransaction): Promise<void> {
+    const guards = branches.filter(({ losesLocksAtPrepare }) => losesLocksAtPrepare === true)
+    if (guards.length === 0) return this.#prepare(txid, branches)
+    await this.#prepare(
+      txid,
+      branches.filter((branch) => !guards.includes(branch)),
+    )
+    // Last, so that the transaction aborts if it has lost these locks while the others prepared.
+    await Promise.all(guards.map(async (guard) => (await guard.hold?.()) === true || this.#prepare(txid, [guard])))
+  }
+
+  async #prepare(txid: Txid, branches: readonly Branch[]): Promise<void> {
     const votes = branches.map((branch) => {
       if (branch.prepare === undefined) return undefined
       const { participant } = branch.record

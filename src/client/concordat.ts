@@ -24,6 +24,7 @@ import {
   RequestRefusedError,
 } from './errors.ts'
 import { GroupCommit } from './group-commit.ts'
+import { IsolationWarning } from './isolation-warning.ts'
 import {
   type CommonOptions,
   type ConcordatOptions,
@@ -116,6 +117,7 @@ export class Concordat {
       txids,
       committer: new Committer({
         groupCommit: new GroupCommit(clock),
+        isolationWarning: new IsolationWarning(logger),
         coordinators,
         txids,
         settler,

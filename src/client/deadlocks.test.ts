@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { parseBranchId, parseClusterId, parseTxid } from '../base/index.ts'
 import { findMariadb, LocalServers } from '../localdb/index.ts'
 import { mysql, mysqlFromUrl, postgres, postgresFromUrl, type Resource } from '../resources/index.ts'
-import { Concordat, type Transaction, TransactionAbortedError } from './index.ts'
+import { Concordat, type Transaction, TransactionAbortedError, type TransactionOptions } from './index.ts'
 
 // Two PostgreSQL servers and a MariaDB, each with a table of rows; nothing but the detector ends a wait within a minute.
 
@@ -22,6 +22,7 @@ const verdicts: unknown[] = []
 let north: Place
 let south: Place
 let east: Place
+let eastPool: mysql2.Pool
 
 /** A database, and how to change a row in it. */
 interface Place {
@@ -59,6 +60,7 @@ beforeAll(async () => {
   ]
   if (three !== undefined) {
     const maria = mysql2.createPool({ uri: three.url(), connectionLimit: 20 })
+    eastPool = maria
     closing.push(() => maria.end())
     await maria.query('CREATE TABLE t (id int PRIMARY KEY, n int) ENGINE=InnoDB')
     await maria.query(`INSERT INTO t VALUES ${ROWS}`)
@@ -218,6 +220,38 @@ describe('a circle', () => {
     expect(await first).toBe('committed')
     await outsider.end()
   })
+})
+
+describe.skipIf(!hasMariadb)('a cycle through a share lock in MariaDB', () => {
+  const read = async (tx: Transaction, id: number, lock = ''): Promise<unknown> =>
+    ((await tx.enlist(east.resource)) as mysql2.PoolConnection).query(`SELECT n FROM t WHERE id = ${id} ${lock}`)
+
+  /** One transaction reads a row that the other writes, while another program has run `beside` in a transaction. */
+  async function breaks(beside: string, options: TransactionOptions, lock?: string): Promise<void> {
+    const bystander = await eastPool.getConnection()
+    await bystander.query('BEGIN')
+    await bystander.query(beside)
+    const meeting = meet(2)
+    const reader = concordat.transaction(options, async (tx) => {
+      await read(tx, 31, lock)
+      await meeting()
+      await north.take(tx, 31)
+    })
+    const writer = concordat.transaction(options, async (tx) => {
+      await north.take(tx, 31)
+      await meeting()
+      await east.take(tx, 31)
+    })
+    const outcomes = await Promise.all([reader.then(...ending), writer.then(...ending)])
+    await bystander.query('ROLLBACK')
+    bystander.release()
+    expect(outcomes.filter((outcome) => outcome !== 'committed')).toMatchObject([{ reason: 'deadlock' }])
+  }
+
+  test('is found beside a reader without locks', () => breaks('SELECT * FROM t', {}, 'LOCK IN SHARE MODE'))
+
+  test('at serializable is found beside a reader with locks', () =>
+    breaks('SELECT * FROM t WHERE id > 32 LOCK IN SHARE MODE', { isolation: { east: 'serializable' } }))
 })
 
 test('a transaction whose time is over while it waits leaves no statement behind that goes on waiting', async () => {

@@ -13,6 +13,8 @@ export const DEFAULTS = {
   otherVotesMs: 100,
   /** How long `transaction()` waits for its branches to end. Afterwards they end in the background. */
   settleWaitMs: 5_000,
+  /** How long a branch that only locked waits for the commits of the others, or for an unknown outcome. */
+  guardWaitMs: 30_000,
   /** How long `close()` waits for running transactions before it aborts them, and again for unfinished branches. */
   closeTimeoutMs: 10_000,
   /** The waits between attempts grow from here … */

@@ -45,6 +45,7 @@ export class MemoryBranch implements BranchSession<MemoryBranch> {
   readonly log: string[] = []
   poisonedBy: Error | undefined
   onlyLocks = false
+  hasLocks = false
   onPrepare: () => PrepareResult | Promise<PrepareResult> = () => ({ kind: 'commit', evidence: 'e' })
   onCommitOnePhase: () => void | Promise<void> = () => {}
   /** Answers of commit and abort, one after the other; then `done`. */

@@ -1,8 +1,8 @@
-import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost } from '../base/index.ts'
+import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../base/index.ts'
 import type { CoordinatorClient } from '../coordinator/index.ts'
 import type { Decision } from '../txn/index.ts'
 import type { Background } from './background.ts'
-import { type Branch, type InDoubtBranch, isInDoubt } from './branches/branch.ts'
+import { type Branch, type CommitStage, type InDoubtBranch, isInDoubt } from './branches/branch.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { Issuer } from './issuer.ts'
 
@@ -26,6 +26,8 @@ export interface SettlerParts {
 
 /** `giveUp`: another attempt would not help, so the client leaves the branch to the coordinators' resolver. */
 type Attempt = 'done' | 'retry' | 'giveUp'
+
+const WRITING_STAGES: readonly CommitStage[] = ['rows', 'rowsAndLocks', 'messages']
 
 /** After this many attempts (about 40 s) the client leaves a branch to the coordinators' resolver. */
 const ATTEMPTS_MAX = 12
@@ -52,27 +54,23 @@ export class Settler {
    * rejects. The coordinators send the decision to services and key-value stores.
    */
   async finish({ txid, branches }: Pick<TransactionBranches, 'txid' | 'branches'>, decision: Decision): Promise<void> {
-    const open = branches.filter(isInDoubt)
+    const open = branches.filter((branch) => isInDoubt(branch) || branch.isHolding === true)
+    if (open.length === 0) return
+    const retries: Promise<unknown>[] = []
     // Branches that end while the caller waits share one ACK. A later one sends its own.
     const ended: Branch[] = []
     let isCallerWaiting = true
-    const end = async (branch: InDoubtBranch): Promise<void> => {
+    const end = async (branch: Branch): Promise<void> => {
+      if (!isInDoubt(branch)) return this.#release(txid, branch, decision)
       hit('client.branch.before-settle', txid)
       const result = await this.#attempt(txid, branch, decision)
-      if (result === 'retry') this.#retry(txid, branch, decision)
+      if (result === 'retry') retries.push(this.#retry(txid, branch, decision))
       if (result !== 'done') return
       hit('client.branch.settled', txid)
       if (isCallerWaiting) ended.push(branch)
       else this.#acknowledge(txid, [branch])
     }
-    const isLast = ({ commitsLast }: Branch): boolean => decision === 'commit' && commitsLast === true
-    const last = open.filter(isLast)
-    const first = Promise.all(open.filter((branch) => !isLast(branch)).map(end))
-    const endLast = async (): Promise<unknown> => {
-      await waitAtMost(this.#clock, DEFAULTS.settleWaitMs, first)
-      return Promise.all([first, ...last.map(end)])
-    }
-    const all = last.length === 0 ? first : endLast()
+    const all = decision === 'commit' ? this.#inStages(txid, open, end, retries) : Promise.all(open.map(end))
     this.#background.track(all)
     await waitAtMost(this.#clock, DEFAULTS.settleWaitMs, all)
     isCallerWaiting = false
@@ -107,6 +105,56 @@ export class Settler {
     for (const branch of branches.filter(isInDoubt)) this.#background.track(branch.handOver())
   }
 
+  /** Ends the holding branches unless `outcome` has settled in time. Their locks must not outlast a client that reaches no coordinator. */
+  holdUntil(tx: TransactionBranches, outcome: Promise<unknown>, isKnown: () => boolean): void {
+    const branches = tx.branches.filter(({ isHolding }) => isHolding === true)
+    if (branches.length === 0) return
+    const waiting = waitAtMost(this.#clock, DEFAULTS.guardWaitMs, outcome)
+    this.#background.track(waiting.then(() => (isKnown() ? undefined : this.finish({ ...tx, branches }, 'abort'))))
+  }
+
+  /**
+   * Commits in the order of `CommitStage`. A branch that wrote waits for one attempt of the earlier ones. One that only locked delays no
+   * rows, so it also waits for their retries, in the background.
+   */
+  async #inStages(
+    txid: Txid,
+    branches: readonly Branch[],
+    end: (branch: Branch) => Promise<void>,
+    retries: readonly Promise<unknown>[],
+  ): Promise<unknown> {
+    const inStage = (stage: CommitStage): Branch[] => branches.filter((each) => (each.commitStage ?? 'rows') === stage)
+    const attempts: Promise<void>[] = []
+    for (const next of WRITING_STAGES.map(inStage)) {
+      if (next.length > 0 && attempts.length > 0)
+        await waitAtMost(this.#clock, DEFAULTS.settleWaitMs, Promise.all(attempts))
+      attempts.push(...next.map(end))
+    }
+    const guards = inStage('locks')
+    if (guards.length === 0) return Promise.all(attempts)
+    const tried = Promise.all(attempts)
+    const written = tried.then(() => Promise.all(retries))
+    const released = waitAtMost(this.#clock, DEFAULTS.guardWaitMs, written).then((inTime) => {
+      if (inTime === undefined) this.#warnOfEarlyRelease(txid, guards)
+      return Promise.all(guards.map(end))
+    })
+    this.#background.track(released)
+    await tried
+    return retries.length === 0 ? released : undefined
+  }
+
+  async #release(txid: Txid, branch: Branch, decision: Decision): Promise<void> {
+    if (decision === 'commit' && branch.lost !== undefined) this.#warnOfEarlyRelease(txid, [branch], branch.lost)
+    await branch.rollBackUnprepared?.()
+  }
+
+  #warnOfEarlyRelease(txid: Txid, guards: readonly Branch[], err?: Error): void {
+    for (const { participant } of guards.map(({ record }) => record)) {
+      const message = `"${participant}" lost its locks before the other databases of transaction ${txid} were known to have committed`
+      warn(this.#logger, { txid, resource: participant, err }, message)
+    }
+  }
+
   #acknowledge(txid: Txid, branches: readonly Branch[]): void {
     if (branches.length === 0) return
     // Sorted, so that a seed of the simulator always gives the same trace.
@@ -137,14 +185,17 @@ export class Settler {
     })
   }
 
-  #retry(txid: Txid, branch: InDoubtBranch, decision: Decision): void {
+  #retry(txid: Txid, branch: InDoubtBranch, decision: Decision): Promise<unknown> {
     const what = { txid, resource: branch.record.participant, decision }
     const attempt = async (): Promise<boolean> => {
       const result = await this.#attempt(txid, branch, decision)
       if (result === 'done') this.#acknowledge(txid, [branch])
       return result !== 'retry'
     }
-    this.#background.repeat(what, attempt, { attemptsMax: ATTEMPTS_MAX, onGivenUp: () => this.handOver([branch]) })
+    return this.#background.repeat(what, attempt, {
+      attemptsMax: ATTEMPTS_MAX,
+      onGivenUp: () => this.handOver([branch]),
+    })
   }
 
   async #attempt(txid: Txid, branch: InDoubtBranch, decision: Decision): Promise<Attempt> {

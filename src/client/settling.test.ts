@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { Logger } from '../base/index.ts'
 import type { SettleResult } from '../resources/index.ts'
-import { Concordat, type Transaction } from './index.ts'
+import { Concordat, commitLast, type Transaction } from './index.ts'
 import { type MemoryBranch, MemoryResource } from './memory-resource.support.ts'
 import { refuse, ScriptedCoordinators } from './scripted-coordinators.support.ts'
 
@@ -52,7 +52,39 @@ test('a branch that only locked is committed behind the others, also when one of
   }
   second.prepareBranch = (branch) => note(branch, 'row', [{ kind: 'busy' }])
   await concordat.transaction(both)
-  expect(told.indexOf('lock')).toBeGreaterThan(told.indexOf('row answered'))
+  await coordinators.acknowledged(2)
+  expect(told).toEqual(['row', 'row answered', 'row', 'row answered', 'lock', 'lock answered'])
+})
+
+test('branches commit in the order: rows, rows with locks, messages, locks', async () => {
+  const told: string[] = []
+  const resources = ['locks', 'messages', 'rowsAndLocks', 'rows'].map((name) => new MemoryResource(name))
+  for (const resource of resources) {
+    resource.prepareBranch = (branch) => {
+      branch.onlyLocks = resource.name === 'locks'
+      branch.hasLocks = /locks/i.test(resource.name)
+      branch.commit = async () => {
+        told.push(resource.name)
+        await new Promise(setImmediate)
+        told.push('answered')
+        return { kind: 'done' }
+      }
+    }
+  }
+  await concordat.transaction(async (tx) => {
+    for (const resource of resources) await tx.enlist(resource)
+    commitLast(tx, resources[1]!, () => {})
+  })
+  expect(told).toEqual(['rows', 'rowsAndLocks', 'messages', 'locks'].flatMap((name) => [name, 'answered']))
+})
+
+test("isolation: 'serializable' gets one warning if PostgreSQL is not the only participant, and none if it names the databases", async () => {
+  await concordat.transaction({ isolation: 'serializable' }, (tx) => tx.enlist(first))
+  await concordat.transaction({ isolation: { first: 'serializable', second: 'serializable' } }, both)
+  expect(warnings).toEqual([])
+  await concordat.transaction({ isolation: 'serializable' }, both)
+  await concordat.transaction({ isolation: 'serializable' }, both)
+  expect(warnings).toEqual([expect.stringMatching(/holds inside the PostgreSQL database "first".*write skew/)])
 })
 
 describe('votes', () => {

@@ -96,11 +96,12 @@ export interface TransactionOptions {
   readonly attempts?: number
   /**
    * The isolation level for all databases, or one for each database's name. Default: the database's own. Key-value stores are always
-   * serializable; services use the level of their own databases.
+   * serializable; services use the level of their own databases. A level holds inside each database, not across them: see
+   * docs/isolation.md.
    *
    * @example
-   * await concordat.transaction({ isolation: 'serializable', attempts: 5 }, async () => { … })
-   * await concordat.transaction({ isolation: { flights: 'serializable' } }, async () => { … })
+   * await concordat.transaction({ isolation: 'repeatable read', attempts: 5 }, async () => { … })
+   * await concordat.transaction({ isolation: { flights: 'serializable' }, attempts: 5 }, async () => { … })
    */
   readonly isolation?: IsolationLevel | Readonly<Record<string, IsolationLevel>> | undefined
   /**

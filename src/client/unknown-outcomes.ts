@@ -32,18 +32,19 @@ export class UnknownOutcomes {
     const { clusterId, txid, branches } = tx
     // This process may never reach a coordinator again, so the resolver must be able to end the branches.
     settler.handOver(branches)
-    background.repeat({ txid, work: 'inquire' }, async () => {
+    let isKnown = false
+    const asking = background.repeat({ txid, work: 'inquire' }, async () => {
       // With `settle` the answer is final even if the commit request is still on its way: the first decision wins (P2).
       const reply = await coordinators.inquire({ clusterId, txid, settle: true }, DEFAULTS.outcomeTimeoutMs)
       if (reply.kind === 'refused') return false
       const { kind } = reply.outcome
       // The coordinators forget a committed transaction only after they got the ACKs of all its branches. This client has not sent
       // them, so "forgotten" means aborted.
-      if (kind === 'committed') await settler.finish(tx, 'commit')
-      else if (kind === 'aborted' || kind === 'forgotten') await settler.finish(tx, 'abort')
-      else return false
-      return true
+      isKnown = kind === 'committed' || kind === 'aborted' || kind === 'forgotten'
+      if (isKnown) await settler.finish(tx, kind === 'committed' ? 'commit' : 'abort')
+      return isKnown
     })
+    settler.holdUntil(tx, asking, () => isKnown)
   }
 
   /**

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Concordat } from '../client/index.ts'
-import type { Resource } from '../resources/index.ts'
+import { NO_GUARD, type Resource } from '../resources/index.ts'
 import {
   ApplicationTables,
   columnsOf,
@@ -62,7 +62,7 @@ ${end}`,
     const isInserted = await this.#insertRow(send, consumer, id)
     if (id.search(REPLACED) >= 0) return this.#addReplaced(send, consumer, id, isInserted)
     if (isInserted || this.#kind === 'postgres') return isInserted
-    const text = `SELECT OCTET_LENGTH(id) FROM ${this.#table} WHERE consumer = ? AND id = ? LOCK IN SHARE MODE`
+    const text = `SELECT ${NO_GUARD} OCTET_LENGTH(id) FROM ${this.#table} WHERE consumer = ? AND id = ? LOCK IN SHARE MODE`
     if (Number((await send(text, consumer, id)).rows[0]?.[0]) === Buffer.byteLength(id)) return false
     if (!(await this.#insertRow(send, consumer, digestOf('id', id)))) return false
     // The shared row must not expire first: the id would then be inserted without a look at its digest.
@@ -113,7 +113,7 @@ ${end}`,
     const stored = id.replace(REPLACED, '\uFFFD')
     const marker = digestOf('marker', this.#kind === 'mysql' ? stored.replace(/ +$/, '') : stored)
     const lock = this.#kind === 'mysql' ? ' LOCK IN SHARE MODE' : ''
-    const find = `SELECT 1 FROM ${this.#table} WHERE consumer = ? AND id = ?${lock}`
+    const find = `SELECT ${NO_GUARD} 1 FROM ${this.#table} WHERE consumer = ? AND id = ?${lock}`
     if (isInserted) await this.#insertRow(send, consumer, marker)
     else if ((await send(find, consumer, marker)).count === 0) return false
     return this.#insertRow(send, consumer, digestOf('id', id))

@@ -158,6 +158,10 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     return bindsOthers && !mayHaveWritten
   }
 
+  get hasLocks(): boolean {
+    return this.#queue.work.bindsOthers
+  }
+
   closeAtEnd(): void {
     this.#closesAtEnd = true
   }

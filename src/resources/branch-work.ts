@@ -11,6 +11,8 @@ export interface StatementRules {
   readonly binding?: RegExp | undefined
   /** Matches statements that change the session only in this database; see `changesSession`. */
   readonly changing?: RegExp | undefined
+  /** Sees each statement before it is sent. */
+  readonly observe?: ((text: string | undefined) => void) | undefined
   /** Whether a return to a savepoint undoes everything that an error of the database did. Left out: always. */
   readonly isHealed?: ((error: Error) => boolean) | undefined
 }
@@ -107,6 +109,7 @@ export class BranchWork {
    * @returns the word for which it must not be sent
    */
   forbids(text: string | undefined, isSetUp = false): string | undefined {
+    this.#rules.observe?.(text)
     const { refused, binding, changing } = this.#rules
     if (binding !== undefined) this.#bindsOthers ||= text === undefined || binding.test(text)
     if (text === undefined) return undefined

@@ -53,6 +53,7 @@ export type {
 } from './inspection.ts'
 export { NOTHING_BLOCKED } from './inspection.ts'
 export type { LockWait, LockWaitSource } from './lock-waits.ts'
+export { NO_GUARD } from './mysql/branch-locks.ts'
 export {
   type MysqlDatabase,
   type MysqlOptions,

@@ -86,6 +86,10 @@ export interface BranchSession<Session> {
    * committed behind the others. Left out: no.
    */
   readonly onlyLocks?: boolean
+  /** Whether a statement asked for a lock, whatever else the branch did. Left out: no. */
+  readonly hasLocks?: boolean
+  /** Left out: a prepared branch keeps all its locks. */
+  readonly unpreparedLocks?: UnpreparedLocks
   /**
    * Closes the session when the branch has ended, or keeps it for some seconds, rather than giving it back: a
    * coordinator was asked to end the statement that is under way, and may do so a little late, when the session would
@@ -122,6 +126,16 @@ export interface BranchSession<Session> {
    * is rolled back. MariaDB settles a prepared branch from elsewhere only when its session is closed. Never throws.
    */
   handOver(): Promise<void>
+}
+
+/** Lets a branch that only locked stay unprepared, in a database that releases locks at PREPARE. `abort` ends such a branch. */
+export interface UnpreparedLocks {
+  /** Whether the branch seems to have only locked, and PREPARE may release some of its locks. */
+  readonly areLostAtPrepare: boolean
+  /** Why the session has ended, and the locks with it. */
+  readonly lost: Error | undefined
+  /** Whether the database proves that the branch wrote nothing, and is still open. Call it after `seal`. Never throws. */
+  wroteNothing(): Promise<boolean>
 }
 
 /** Something wrong that `check()` found, in plain words. */

@@ -23,11 +23,14 @@ export interface Branch {
   readonly hasEnded?: boolean
   /** Whether the client has sent PREPARE, and has not ended the branch yet. */
   readonly isInDoubt?: boolean
-  /**
-   * Whether it commits after the other branches, so that other sessions find their rows: the next owner of a lock that it only took, or
-   * the readers of its messages.
-   */
-  readonly commitsLast?: boolean
+  /** When it commits among the branches of its transaction. Left out: `rows`. */
+  readonly commitStage?: CommitStage
+  /** Whether it seems to have only locked, and would lose locks at PREPARE. */
+  readonly losesLocksAtPrepare?: boolean
+  /** Whether it has no part in the decision, and stays unprepared until the other branches have ended. See `hold`. */
+  readonly isHolding?: boolean
+  /** Why a holding branch has lost its session, and so its locks. */
+  readonly lost?: Error | undefined
 
   /** Why this branch can't commit after the callback: the error of a statement, or a statement that is still `running`. */
   objection?(): Error | 'running' | undefined
@@ -35,6 +38,8 @@ export interface Branch {
   seal?(): void
   /** Whether `prepare` would vote read-only. Call it after `seal`. Never rejects. */
   isReadOnly?(): Promise<boolean>
+  /** Instead of phase one: keeps the branch open if it provably wrote nothing. Never rejects. @returns false if it must be prepared */
+  hold?(): Promise<boolean>
   /** Phase one. */
   prepare?(): Promise<PrepareResult>
   /** Phase two. Repeats are harmless. @throws the participant's error; then the caller must try again */
@@ -48,6 +53,14 @@ export interface Branch {
   /** Rolls the branch back if no PREPARE was sent. Never rejects. */
   rollBackUnprepared?(): Promise<void>
 }
+
+/**
+ * The order of phase two. The next owner of a lock, and the reader of a message, must find the rows of the other databases.
+ *
+ * - `rowsAndLocks`: the branch wrote, and asked for locks.
+ * - `locks`: it did nothing but ask for locks.
+ */
+export type CommitStage = 'rows' | 'rowsAndLocks' | 'messages' | 'locks'
 
 /** A branch that waits for the client's phase two. */
 export type InDoubtBranch = Branch & Required<Pick<Branch, 'settle' | 'handOver'>>

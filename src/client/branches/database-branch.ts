@@ -1,15 +1,16 @@
 import { type BranchId, type Clock, parseGid, toError, withinTime } from '../../base/index.ts'
 import type { BranchSession, Evidence, PrepareResult, Resource } from '../../resources/index.ts'
 import type { BranchRecord, Decision } from '../../txn/index.ts'
-import type { Branch, OnePhaseResult, Settled, WorkingBranch } from './branch.ts'
+import type { Branch, CommitStage, OnePhaseResult, Settled, WorkingBranch } from './branch.ts'
 
 /**
  * The state of a branch: `open` → `preparing` → `prepared` | `ended` | `unknown`; any but `ended` may go to `ended`.
  *
+ * - `holding`: follows `open` instead of `preparing`. The branch wrote nothing, and is only kept for its locks.
  * - `unknown`: the connection was lost during PREPARE.
  * - `ended`: the branch was read-only, was rolled back, or has committed.
  */
-export type BranchPhase = 'open' | 'preparing' | 'prepared' | 'unknown' | 'ended'
+export type BranchPhase = 'open' | 'holding' | 'preparing' | 'prepared' | 'unknown' | 'ended'
 
 /** A branch in a database. The client prepares it, and commits or rolls it back as decided. */
 export class DatabaseBranch implements Branch {
@@ -66,15 +67,29 @@ export class DatabaseBranch implements Branch {
   }
 
   get hasEnded(): boolean {
-    return this.#phase === 'ended' && !this.#mayBecomePrepared
+    return this.isHolding || (this.#phase === 'ended' && !this.#mayBecomePrepared)
   }
 
   get isInDoubt(): boolean {
-    return this.#phase !== 'open' && this.#phase !== 'ended'
+    return this.#phase !== 'open' && this.#phase !== 'ended' && !this.isHolding
   }
 
-  get commitsLast(): boolean {
-    return this.hasMessages || this.session?.onlyLocks === true
+  get commitStage(): CommitStage {
+    if (this.hasMessages) return 'messages'
+    if (this.isHolding || this.session?.onlyLocks === true) return 'locks'
+    return this.session?.hasLocks === true ? 'rowsAndLocks' : 'rows'
+  }
+
+  get losesLocksAtPrepare(): boolean {
+    return this.session?.unpreparedLocks?.areLostAtPrepare === true
+  }
+
+  get isHolding(): boolean {
+    return this.#phase === 'holding'
+  }
+
+  get lost(): Error | undefined {
+    return this.session?.unpreparedLocks?.lost
   }
 
   objection(): Error | 'running' | undefined {
@@ -87,6 +102,14 @@ export class DatabaseBranch implements Branch {
 
   async isReadOnly(): Promise<boolean> {
     return (await this.session?.isReadOnly?.()) ?? false
+  }
+
+  async hold(): Promise<boolean> {
+    const wroteNothing = this.#phase === 'open' && (await this.session?.unpreparedLocks?.wroteNothing()) === true
+    // The client may have rolled it back meanwhile.
+    if (this.#phase !== 'open') return true
+    if (wroteNothing) this.#phase = 'holding'
+    return wroteNothing
   }
 
   async prepare(): Promise<PrepareResult> {
@@ -116,7 +139,7 @@ export class DatabaseBranch implements Branch {
   }
 
   async rollBackUnprepared(): Promise<void> {
-    if (this.#phase !== 'open') return
+    if (this.#phase !== 'open' && !this.isHolding) return
     this.#phase = 'ended'
     const session = await this.opening.catch(() => undefined)
     // If this fails, the session is lost, and the database rolls the branch back.

@@ -9,6 +9,7 @@ import type { SlotGate } from '../slot-gate.ts'
 import { BLANK, LEADING } from '../statement-head.ts'
 import { type DecisiveStep, decisive } from '../statement-points.ts'
 import type { StatementQueue } from '../statement-queue.ts'
+import type { BranchLocks } from './branch-locks.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { isHealed } from './errors.ts'
 import { settlePrepared, xaRecover } from './settle.ts'
@@ -37,25 +38,33 @@ interface Own<Client> {
   /** The row could not be written. */
   readonly onNoWitness: () => void
   readonly access: Access<MysqlPooledSession<Client>>
+  readonly locks: BranchLocks
 }
 
 interface Parts<Client> extends Own<Client> {
   readonly held: MysqlPooledSession<Client>
   readonly tellsSession: boolean
   readonly slots?: SlotGate | undefined
+  /**
+   * Whether to write the witness row at once. MariaDB tells who holds a share lock only for transactions that have written, and at
+   * SERIALIZABLE every read takes one.
+   */
+  readonly writesRowFirst: boolean
 }
 
 /** A branch in MySQL or MariaDB: XA START … XA END, XA PREPARE … XA COMMIT. */
-export function mysqlBranch<Client>(parts: Parts<Client>): BranchSession<Client> {
+export async function mysqlBranch<Client>(parts: Parts<Client>): Promise<BranchSession<Client>> {
   const { gid, queue, access, held, tellsSession, slots } = parts
   const [client, steps] = [held.guarded(queue), new MysqlSteps(parts)]
-  return new BranchLife({ gid, queue, access, held, tellsSession, slots, client, steps })
+  // After a failure the row is tried again at the commit.
+  if (parts.writesRowFirst) await steps.leaveRow(held)
+  const life = new BranchLife({ gid, queue, access, held, tellsSession, slots, client, steps })
+  return Object.assign(life, { unpreparedLocks: parts.locks })
 }
 
 /**
  * The preparing session is held until phase two: MariaDB accepts XA COMMIT from no other while it lives.
- * A branch that sent statements never votes readOnly, even when all were SELECTs: the server doesn't tell whether a
- * function in them wrote.
+ * A branch that sent statements never votes readOnly, even when all were SELECTs: a function in them may have written.
  */
 class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   /** A session that found the branch, or was answered `busy`, is not the preparing one. */
@@ -72,10 +81,11 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   async prepare(held: MysqlPooledSession<unknown>): Promise<PrepareResult> {
-    const failure = await this.#leaveRow(held)
+    const failure = await this.leaveRow(held)
     // Nothing was prepared, so this is no doubt: whatever was written goes with the session.
     if (failure !== undefined) return { kind: 'abort', cause: failure }
     await this.#endThen('prepare', held, `XA PREPARE ${this.#xid}`)
+    this.#own.locks.warnIfReleased()
     return this.#voteCommit()
   }
 
@@ -84,7 +94,7 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   async commitOnePhase(held: MysqlPooledSession<unknown>): Promise<undefined> {
-    const cause = this.#own.queue.work.mayHaveWritten ? await this.#leaveRow(held) : undefined
+    const cause = this.#own.queue.work.mayHaveWritten ? await this.leaveRow(held) : undefined
     if (cause !== undefined) throw new BranchAbortedError(this.#own.gid, { cause })
     await this.#endThen('one-phase', held, `XA COMMIT ${this.#xid} ONE PHASE`)
   }
@@ -109,12 +119,9 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     await held.run(`XA ROLLBACK ${this.#xid}`)
   }
 
-  #voteCommit(): PrepareResult {
-    return { kind: 'commit', evidence: this.#own.witness?.token }
-  }
-
   /** @returns why the row could not be written */
-  async #leaveRow(held: MysqlPooledSession<unknown>): Promise<Error | undefined> {
+  async leaveRow(held: MysqlPooledSession<unknown>): Promise<Error | undefined> {
+    if (this.#hasRow) return undefined
     const { gid, identity, witness, onNoWitness } = this.#own
     try {
       await witness?.table.write(held.run, gid, identity)
@@ -124,6 +131,10 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
       onNoWitness()
       return toError(error)
     }
+  }
+
+  #voteCommit(): PrepareResult {
+    return { kind: 'commit', evidence: this.#own.witness?.token }
   }
 
   /** XA END and the statement behind it, in one round trip where the connection allows several statements in a text. */

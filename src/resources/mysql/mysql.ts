@@ -14,6 +14,7 @@ import { StatementQueue } from '../statement-queue.ts'
 import { CALL_MS_MAX, once } from '../waiting.ts'
 import { ambientMysqlPool } from './ambient.ts'
 import { MYSQL_STATEMENTS, mysqlBranch } from './branch.ts'
+import { BranchLocks, ServerLocks } from './branch-locks.ts'
 import { surveyMysql } from './check.ts'
 import { type MysqlPooledSession as HeldSession, isPromisePool, type MysqlDriver, mysqlDriver } from './driver.ts'
 import { MYSQL_ERRORS } from './errors.ts'
@@ -139,7 +140,8 @@ export class MysqlResource<Client> implements Resource<Client> {
   /** Once: the first branch surveys the server, in its own session before it begins. */
   readonly #survey = once(async (held: HeldSession<Client>) => {
     assertUsable(this.name, await surveyMysql(held.run))
-    return tellsSession(held, (await held.run('SELECT CONNECTION_ID() AS id'))[0]?.id)
+    const id = (await held.run('SELECT CONNECTION_ID() AS id'))[0]?.id
+    return { tellsSession: tellsSession(held, id), server: await ServerLocks.survey(this.name, held.run) }
   })
 
   constructor(
@@ -188,7 +190,7 @@ export class MysqlResource<Client> implements Resource<Client> {
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
     const signal = LazyBeginOptions.signalOf(options)
     return beginIn(this.#access, identity.txid, signal, async (held) => {
-      const tellsSession = await this.#survey(held)
+      const { tellsSession, server } = await this.#survey(held)
       const witness = await this.#witness?.rowFor(held.run)
       if (this.#gate !== undefined) await this.#gate.admit(() => this.#slots(held), signal)
       const { isolation } = options
@@ -196,7 +198,10 @@ export class MysqlResource<Client> implements Resource<Client> {
       if (isolation !== undefined) await held.run(`SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`)
       await held.run(`XA START ${xidLiteral(identity)}`)
       const { resource, clock } = this.#access
-      const queue = new StatementQueue({ gid, resource, rules: MYSQL_STATEMENTS, clock })
+      const isSerializable = server.isSerializable(isolation)
+      const locks = new BranchLocks({ server, held, isSerializable, hasWitness: witness !== undefined })
+      const rules = { ...MYSQL_STATEMENTS, observe: (text: string | undefined) => locks.observe(text) }
+      const queue = new StatementQueue({ gid, resource, rules, clock })
       return mysqlBranch({
         gid,
         identity,
@@ -207,6 +212,8 @@ export class MysqlResource<Client> implements Resource<Client> {
         witness,
         onNoWitness: () => this.#witness?.lookAgain(),
         slots: this.#gate,
+        locks,
+        writesRowFirst: server.isMariadb && isSerializable,
       })
     })
   }

@@ -1,0 +1,117 @@
+import type { IsolationLevel, UnpreparedLocks } from '../resource.ts'
+import { LEADING } from '../statement-head.ts'
+import { isMariadb } from './check.ts'
+import type { MysqlPooledSession, Run } from './driver.ts'
+import { SHOW_SETTINGS } from './session-overrides.ts'
+
+// XA PREPARE releases locks, as measured with MariaDB 10.11 and MySQL 9.7:
+//
+//            the branch changed a row (its witness row counts)         it changed none
+//   MariaDB  share locks and gap locks, except at SERIALIZABLE         none, until its session ends
+//   MySQL    none                                                      all
+//
+// A lock that guards rows of another database would be free before those rows are visible. So a branch that only locked stays unprepared.
+
+/** Marks a statement of Concordat's own that locks only to read the latest version of a row. */
+export const NO_GUARD = '/* no guard */'
+
+const WRITE = new RegExp(`${LEADING}(?:insert|update|delete|replace)\\b`, 'i')
+const SHARE_LOCK = /\bin\s+share\s+mode\b|\bfor\s+share\b/i
+const LOCK = new RegExp(`${SHARE_LOCK.source}|\\bfor\\s+update\\b`, 'i')
+
+/** The session's counts of written rows, including those of functions. FLUSH STATUS would reset `Com_xa_start` with them. */
+const COUNTERS = ['Handler_write', 'Handler_update', 'Handler_delete', 'Com_xa_start']
+const SHOW_COUNTERS = `SHOW SESSION STATUS WHERE Variable_name IN ('${COUNTERS.join("', '")}')`
+
+/** What decides which locks the prepared branches of a database keep. */
+export class ServerLocks {
+  readonly isMariadb: boolean
+  readonly #resource: string
+  readonly #isSerializableByDefault: boolean
+  #hasWarned = false
+
+  private constructor(resource: string, onMariadb: boolean, isSerializableByDefault: boolean) {
+    this.#resource = resource
+    this.isMariadb = onMariadb
+    this.#isSerializableByDefault = isSerializableByDefault
+  }
+
+  static async survey(resource: string, run: Run): Promise<ServerLocks> {
+    const isSerializable = (await run(SHOW_SETTINGS)).some(({ Value }) => Value === 'SERIALIZABLE')
+    return new ServerLocks(resource, await isMariadb(run), isSerializable)
+  }
+
+  /** @param isolation the level that the transaction asked for */
+  isSerializable(isolation: IsolationLevel | undefined): boolean {
+    return isolation === undefined ? this.#isSerializableByDefault : isolation === 'serializable'
+  }
+
+  warnOfRelease(): void {
+    if (this.#hasWarned) return
+    this.#hasWarned = true
+    const problem = this.isMariadb
+      ? `MariaDB releases share locks at XA PREPARE, before the other databases commit, so they do not guard rows there. Lock with FOR UPDATE, or set isolation: { ${this.#resource}: 'serializable' }.`
+      : 'MySQL releases the locks of a branch that changed no row at XA PREPARE, before the other databases commit, so they do not guard rows there. Update the locked row, or enable witness rows.'
+    process.emitWarning(`database "${this.#resource}": ${problem} See docs/isolation.md.`, { type: 'ConcordatWarning' })
+  }
+}
+
+interface Parts {
+  readonly server: ServerLocks
+  readonly held: Pick<MysqlPooledSession<unknown>, 'run' | 'lost'>
+  readonly isSerializable: boolean
+  readonly hasWitness: boolean
+}
+
+/** Follows the statements of a branch, to find out whether it can keep its locks by staying unprepared. */
+export class BranchLocks implements UnpreparedLocks {
+  readonly #server: ServerLocks
+  readonly #held: Parts['held']
+  readonly #isAtRisk: boolean
+  /** The counters before the first statement. */
+  #before: Promise<string | undefined> | undefined
+  #hasLock = false
+  #hasShareLock = false
+  /** Whether a statement was evidently a write. This only saves round trips: the counters decide. */
+  #hasWrite = false
+
+  constructor({ server, held, isSerializable, hasWitness }: Parts) {
+    this.#server = server
+    this.#held = held
+    this.#isAtRisk = server.isMariadb ? !isSerializable : !hasWitness
+  }
+
+  get areLostAtPrepare(): boolean {
+    return this.#hasLock && !this.#hasWrite
+  }
+
+  get lost(): Error | undefined {
+    return this.#held.lost
+  }
+
+  /** Call it before the driver gets the statement. The driver keeps the order, so the counters are read before the first one runs. */
+  observe(text: string | undefined): void {
+    if (!this.#isAtRisk) return
+    if (text !== undefined && !text.includes(NO_GUARD)) {
+      this.#hasWrite ||= WRITE.test(text)
+      this.#hasLock ||= LOCK.test(text)
+      this.#hasShareLock ||= SHARE_LOCK.test(text)
+    }
+    if (!this.#hasWrite) this.#before ??= this.#counters()
+  }
+
+  async wroteNothing(): Promise<boolean> {
+    const before = await this.#before
+    return before !== undefined && before === (await this.#counters())
+  }
+
+  /** Call it when the branch is prepared after all. */
+  warnIfReleased(): void {
+    if (this.#server.isMariadb ? this.#hasShareLock : this.areLostAtPrepare) this.#server.warnOfRelease()
+  }
+
+  async #counters(): Promise<string | undefined> {
+    const rows = await this.#held.run(SHOW_COUNTERS).catch(() => [])
+    return rows.length === COUNTERS.length ? JSON.stringify(rows) : undefined
+  }
+}
