@@ -1,0 +1,23 @@
+// Commits one transaction with the given statements. The test kills it while the commit in one database is held back.
+import mysql2 from 'mysql2/promise'
+import pg from 'pg'
+import { Concordat } from '../../src/client/index.ts'
+import { mysql, postgres } from '../../src/resources/index.ts'
+
+export interface Order {
+  readonly dataDir: string
+  readonly databases: readonly { readonly name: string; readonly url: string; readonly statements: readonly string[] }[]
+}
+
+const { dataDir, databases } = JSON.parse(process.argv[2]!) as Order
+const resources = databases.map(({ name, url }) =>
+  url.startsWith('postgres')
+    ? postgres(new pg.Pool({ connectionString: url }), { name })
+    : mysql(mysql2.createPool(url), { name }),
+)
+const concordat = await Concordat.embedded({ dataDir, resources, timeoutMs: 600_000 })
+await concordat.transaction(async () => {
+  for (const [index, { statements }] of databases.entries()) {
+    for (const sql of statements) await (resources[index]!.query as (sql: string) => Promise<unknown>)(sql)
+  }
+})
