@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../base/index.ts'
-import { type Connection, dial, helloOf, type ServerMessage, tcpNetwork } from '../transport/index.ts'
+import { type Connection, dial, helloOf, type Message, type ServerMessage, tcpNetwork } from '../transport/index.ts'
 import { MemoryDisk } from '../wal/index.ts'
 import { configSchema } from './config.ts'
 import { CoordinatorServer } from './server.ts'
@@ -75,11 +75,18 @@ test('repeated refusals of one caller are counted, and do not hide those of anot
   expect(lines.at(-1)).toContain('requested by shop')
 })
 
-test('a connection that sends thousands of requests without waiting for answers is closed', async () => {
+test.each<Message>([
+  { kind: 'admin', requestId: 1, method: 'status', json: '{}' },
+  { kind: 'running', txids: [] },
+  { kind: 'ping', nonce: 1 },
+])('a viewer’s connection that sends a flood of $kind messages is closed', async (message) => {
   const connection = await connect('grafana')
-  for (let requestId = 0; requestId < 5_000; requestId++)
-    connection.send({ kind: 'admin', requestId, method: 'status', json: '{}' })
-  await expect.poll(() => connection.isOpen).toBe(false)
+  await expect
+    .poll(() => {
+      for (let count = 0; count < 5_000; count++) connection.send(message)
+      return connection.isOpen
+    })
+    .toBe(false)
 })
 
 test('one viewer cannot take the connections of other callers', async () => {

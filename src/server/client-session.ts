@@ -18,6 +18,8 @@ import { type HintOf, Session } from './session.ts'
 
 /** Commands send one request at a time. Thousands in one packet would keep this thread from sending heartbeats. */
 const QUESTIONS_OPEN_MAX = 32
+/** For the same reason, a connection ends after this many messages for which its caller lacks the role. */
+const DENIALS_MAX = 1_000
 
 export interface SessionServices {
   readonly coordinator: Coordinator
@@ -39,6 +41,7 @@ export interface SessionServices {
 export class ClientSession extends Session implements WaitSource {
   #caller: Caller
   #questionsOpen = 0
+  #denials = 0
   readonly #services: SessionServices
   readonly #quota: ClientQuota
   /** Unconfigured databases that this client was warned about. */
@@ -106,6 +109,7 @@ export class ClientSession extends Session implements WaitSource {
     if (message.kind === 'commit' || message.kind === 'abort' || message.kind === 'inquire')
       this.reply(message, refusal(code, undefined, words))
     else if (message.kind === 'claim') this.#claimed(message, refusal(code, undefined, words))
+    if (++this.#denials >= DENIALS_MAX) this.close('too many of its messages were denied')
   }
 
   #claimed({ requestId }: Extract<Message, { kind: 'claim' }>, reply: ClaimReply): void {

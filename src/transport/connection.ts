@@ -18,6 +18,8 @@ const BATCH_BYTES_MIN = 512
 const BATCH_BYTES_START_MAX = 64 * 1024
 /** Ticks per heartbeat: the resolution at which silence is measured. */
 const TICKS_PER_HEARTBEAT = 2
+/** A peer sends about one per tick. A flood of them would keep this thread from all other connections. */
+const HEARTBEATS_PER_TICK_MAX = 1000
 /** How long `close` waits for the peer to take the queued bytes. */
 const CLOSE_TIMEOUT_MS = 1000
 
@@ -73,6 +75,7 @@ export class Connection {
   #reported: Error | undefined
   #delivering = false
   #silentTicks = 0
+  #heartbeatsInTick = 0
   #batch: ByteWriter | undefined
   #batchCapacity = BATCH_BYTES_MIN
   #flushScheduled = false
@@ -220,8 +223,10 @@ export class Connection {
       while (this.#state === 'open' && this.#onMessage !== undefined) {
         const message = this.#nextMessage()
         if (message === undefined) break
-        if (message.kind === 'ping') this.send({ kind: 'pong', nonce: message.nonce })
-        else if (message.kind !== 'pong') this.#onMessage(message)
+        if (message.kind !== 'ping' && message.kind !== 'pong') this.#onMessage(message)
+        else if (++this.#heartbeatsInTick > HEARTBEATS_PER_TICK_MAX)
+          this.#fail(new ProtocolError(`${this.remoteAddress} sent a flood of heartbeats; the connection is closed`))
+        else if (message.kind === 'ping') this.send({ kind: 'pong', nonce: message.nonce })
       }
     } finally {
       this.#delivering = false
@@ -251,6 +256,7 @@ export class Connection {
    * not blamed for it.
    */
   #tick(): void {
+    this.#heartbeatsInTick = 0
     this.#silentTicks += 1
     if (this.#silentTicks > SILENCE_HEARTBEATS * TICKS_PER_HEARTBEAT)
       this.#fail(silence(this.remoteAddress, this.#limits))
