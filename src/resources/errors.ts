@@ -141,7 +141,10 @@ export class ConnectionReleasedError extends ConcordatError {
   readonly resource: string
 
   constructor(resource: string) {
-    super(`this connection to database "${resource}" was released and can't be used any more; take a new one`)
+    super(
+      `this connection to database "${resource}" was released and can't be used any more; take a new one. ` +
+        'If you still hold it, a library has called you back in the context of an earlier transaction: wrap the callback in AsyncResource.bind().',
+    )
     this.resource = resource
   }
 }

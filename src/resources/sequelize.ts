@@ -1,8 +1,9 @@
 import type { EventEmitter } from 'node:events'
-import { ambientTransaction } from './ambient/context.ts'
+import { ambience, ambientTransaction } from './ambient/context.ts'
 import type { Method } from './ambient/facade.ts'
 import { LENDABLE } from './ambient/gate.ts'
 import { PoolWatch } from './ambient/pool-watch.ts'
+import { BranchStatementRefusedError } from './errors.ts'
 import { unsupportedPool } from './pool-kinds.ts'
 import type { Resource } from './resource.ts'
 
@@ -60,19 +61,39 @@ export function overSequelize<Wrapped extends Resource<unknown> & { readonly poo
   const pool = (database === 'postgres' ? pgPool : mysqlPool)({ ...manager, ...own })
   const resource = wrap(pool as never)
   const lend = (resource.pool as Record<string, Method>)[database === 'postgres' ? 'connect' : 'getConnection']!
-  manager.getConnection = async (options) => {
-    if (ambientTransaction() !== undefined) return (await lend()) as Connection
-    await PoolWatch.of(resource)?.beforeUse()
-    const connection = await own.getConnection(options)
-    pool.emit('acquire', connection)
-    return connection
+  const overrides: typeof own = {
+    getConnection: async (options) => {
+      if (ambientTransaction() !== undefined) return (await lend()) as Connection
+      await PoolWatch.of(resource)?.beforeUse()
+      const connection = await own.getConnection(options)
+      pool.emit('acquire', connection)
+      return connection
+    },
+    releaseConnection: (connection) => (isLent(connection) ? connection.release() : own.releaseConnection(connection)),
+    destroyConnection: async (connection) =>
+      isLent(connection) ? connection.release() : own.destroyConnection(connection),
   }
-  manager.releaseConnection = (connection) =>
-    connection[LENDABLE] === undefined ? own.releaseConnection(connection) : connection.release()
-  manager.destroyConnection = async (connection) =>
-    connection[LENDABLE] === undefined ? own.destroyConnection(connection) : connection.release()
+  // Also in the prototype, because programs reopen a closed manager by deleting its own `getConnection`.
+  Object.setPrototypeOf(manager, Object.assign(Object.create(Object.getPrototypeOf(manager)), overrides))
+  Object.assign(manager, overrides)
+  ;(sequelize as unknown as Record<'addHook', Method>).addHook('beforeQuery', assertSameSide)
   withoutTemporaryFunctions(manager)
   return resource
+}
+
+function isLent(connection: Connection): boolean {
+  return connection[LENDABLE] !== undefined
+}
+
+/** With CLS, a query runs in the surrounding transaction of Sequelize without naming it, and so could cross the border of ours unseen. */
+function assertSameSide(_options: unknown, { connection }: { readonly connection: Connection }): void {
+  const context = ambience()
+  if (context === undefined || isLent(connection) !== (context === 'outside')) return
+  throw new BranchStatementRefusedError(
+    context === 'outside'
+      ? 'a query of outside() in a nested Sequelize transaction (give it the option transaction: null)'
+      : 'a query in a Sequelize transaction that began outside of transaction() (begin that inside, or make the query in outside())',
+  )
 }
 
 function assertSupported(database: Database, sequelize: SequelizeShape): void {

@@ -227,7 +227,8 @@ export class StatementQueue {
         else timer = this.#clock.after(NESTED_WAIT_MS, () => look(this.#nestings === nestings, NESTED_WAIT_MS))
       }
       const waiting: Waiting = { sender, go, refuse }
-      look(this.#waiting.push(waiting) > WAITING_MAX, 0)
+      const isLong = this.#waiting.push(waiting) > WAITING_MAX && !this.#mayPass(sender)
+      look(isLong && this.#waiting.filter((each) => !this.#mayPass(each.sender)).length > WAITING_MAX, 0)
     })
   }
 

@@ -9,7 +9,7 @@ import postgresJs from 'postgres'
 import { DataTypes, Sequelize } from 'sequelize'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { deferred } from '../../src/base/index.ts'
-import { mysql, postgres } from '../../src/resources/index.ts'
+import { mysql, outside, postgres } from '../../src/resources/index.ts'
 import { AmbientWorld, noMariadb } from './ambient.support.ts'
 import { testAgainstDrivers } from './differential.contract.ts'
 import { testNoRawObjects } from './raw-objects.contract.ts'
@@ -98,6 +98,39 @@ describe.each(noMariadb ? ['pg'] : ['pg', 'mysql2'])("Kysely's onCreateConnectio
     const { run } = open()
     await transaction(() => run(set('+05:00')))
     expect(await transaction(() => run(show))).toMatchObject({ zone: '+03:00' })
+  })
+})
+
+test("Kysely's onCreateConnection does not override a SET LOCAL of the transaction in which it runs", async () => {
+  const { database } = world.pg(1)
+  const onCreateConnection = async (connection: DatabaseConnection) =>
+    void (await connection.executeQuery(CompiledQuery.raw('SET search_path TO usual')))
+  const db = new Kysely({ dialect: new PostgresDialect({ pool: database.pool, onCreateConnection }) })
+  const path = async () => (await sql<{ search_path: string }>`SHOW search_path`.execute(db)).rows[0]?.search_path
+  const paths = await transaction(async () => {
+    await database.query('SET LOCAL search_path TO tenant')
+    return Promise.all([path(), path(), path()])
+  })
+  expect([paths, await transaction(path)]).toEqual([['tenant', 'tenant', 'tenant'], 'usual'])
+})
+
+test("a borrower's done() releases only its own loan, also when it is called twice", async () => {
+  const { pool } = world.pg(1).database
+  await transaction(async () => {
+    const done = await new Promise<() => void>((resolve) => pool.connect((_error, _client, done) => resolve(done)))
+    done()
+    const client = await pool.connect()
+    done()
+    expect((await client.query('SELECT 1')).rowCount).toBe(1)
+  })
+})
+
+test('a cursor that is closed before its turn is never opened', async () => {
+  const { database } = world.pg(1)
+  await transaction(async () => {
+    const [client, other] = [await database.pool.connect(), await database.pool.connect()]
+    await Promise.all([other.query('SELECT 1'), client.query(new Cursor('SELECT 1')).close()])
+    await client.query('SELECT 1')
   })
 })
 
@@ -209,6 +242,17 @@ describe('a ROLLBACK in a catch block does not hide', () => {
     await expect(lent).rejects.toMatchObject({ code: '22012' })
   })
 
+  test('the error for which COMMIT fails', async () => {
+    const { database } = world.pg()
+    const lent = transaction(async () => {
+      const client = await database.pool.connect()
+      await client.query('BEGIN')
+      await client.query('SELECT 1 / 0').catch(() => {})
+      await withRollback(client, 'COMMIT')
+    })
+    await expect(lent).rejects.toMatchObject({ code: '22012' })
+  })
+
   test('why BEGIN was refused', async () => {
     const { database } = world.pg()
     const lent = transaction(async () => withRollback(await database.pool.connect(), 'BEGIN READ ONLY'))
@@ -229,6 +273,8 @@ describe('a ROLLBACK in a catch block does not hide', () => {
 })
 
 describe.skipIf(noMariadb)('mysql2', () => {
+  afterEach(() => world.promises().pool.query('DELETE FROM notes'))
+
   test('P1: a stream and a query without a callback go through the pool into the branch', async () => {
     const { database } = world.callbacks()
     await aborted(async () => {
@@ -248,6 +294,29 @@ describe.skipIf(noMariadb)('mysql2', () => {
       await new Promise((done) => connection.query(createQuery('SELECT nonsense', [], done, {})).on('end', done))
     })
     await expect(run).rejects.toMatchObject({ cause: { code: 'ER_BAD_FIELD_ERROR' } })
+  })
+
+  test('a transaction may end right after a break out of a stream', async () => {
+    const { pool } = world.callbacks().database
+    await transaction(async () => {
+      await pool.promise().query("INSERT INTO notes VALUES ('kept')")
+      for await (const _ of pool.query('SELECT seq FROM seq_1_to_20000').stream()) break
+    })
+    expect(await world.notes('')).toEqual(['kept'])
+  })
+
+  test('a stream fails when its connection is lost', async () => {
+    const { pool, database } = world.callbacks()
+    const run = world.concordat.transaction(async (tx) => {
+      const connection = await tx.enlist(database)
+      const read = (text: string) => connection.query(text).stream().toArray()
+      const reading = read('SELECT SLEEP(600)').catch(() => read('SELECT 1'))
+      await Promise.all([
+        outside(() => pool.promise().query(`KILL ${connection.threadId}`)),
+        reading.catch(() => read('SELECT 2')),
+      ])
+    })
+    await expect(run).rejects.toThrow('closed')
   })
 
   test('a prepared statement takes its turn, is closed after its calls, and is refused after the release', async () => {
@@ -310,6 +379,23 @@ test.each(noMariadb ? ['postgres'] : ['postgres', 'mysql'])(
     expect(afterConnect).toHaveBeenCalledTimes(connections + 1)
   },
 )
+
+test('P1: Sequelize stays in the transaction after it was reopened, and its transactions do not cross the border of one', async () => {
+  const sequelize = new Sequelize(world.firstUrl, { logging: false })
+  onTestFinished(() => sequelize.close())
+  postgres(sequelize, { name: 'notes' })
+  const note = (options = {}) => sequelize.query("INSERT INTO notes VALUES ('escaped')", options)
+  // As Sequelize's manual does it for AWS Lambda.
+  await sequelize.connectionManager.close()
+  sequelize.connectionManager.initPools()
+  Reflect.deleteProperty(sequelize.connectionManager, 'getConnection')
+  await aborted(note)
+  const around = sequelize.transaction((outer) => transaction(() => note({ transaction: outer })))
+  await expect(around).rejects.toThrow('began outside')
+  const within = transaction(() => sequelize.transaction((inner) => outside(() => note({ transaction: inner }))))
+  await expect(within).rejects.toThrow('transaction: null')
+  expect(await world.notes('')).toEqual([])
+})
 
 test('a pool of an unsupported kind is refused by name, with what to do', async () => {
   // None of them connects before its first use.

@@ -110,13 +110,13 @@ export class BorrowedConnection<Client> implements Gate<Client> {
 
   async begin(): Promise<unknown> {
     this.#assertHeld()
-    const { queue, localSettings } = this.lendable
+    const { queue, settings } = this.lendable
     if (this.#savepoint !== undefined) throw queue.refuse('BEGIN in a nested transaction')
     const resource = this.#lender.resource.name
     // Counts as running until its end, because a nested transaction without an end is half of its work.
     const done = this.tx.started(resource)
     const name = queue.nextSavepoint()
-    const savepoint: Savepoint = { name, done, settings: localSettings?.(), errorsBefore: queue.work.errors }
+    const savepoint: Savepoint = { name, done, settings: settings?.nested(), errorsBefore: queue.work.errors }
     this.#savepoint = savepoint
     try {
       await this.#control('begins', [`SAVEPOINT ${name}`])
@@ -132,7 +132,14 @@ export class BorrowedConnection<Client> implements Gate<Client> {
     this.#assertHeld()
     if (this.#savepoint === undefined) throw this.lendable.queue.refuse('COMMIT without BEGIN')
     const { name, settings, done } = this.#close('committed')
-    await this.#control('ends', [`RELEASE SAVEPOINT ${name}`], settings).finally(done)
+    try {
+      await this.#control('ends', [`RELEASE SAVEPOINT ${name}`], settings)
+    } catch (error) {
+      // After a failed statement, PostgreSQL only says that the transaction is aborted. The first error says why.
+      throw this.lendable.queue.work.poisonedBy ?? error
+    } finally {
+      done()
+    }
     return this.#lender.answer('COMMIT')
   }
 
@@ -181,12 +188,14 @@ export class BorrowedConnection<Client> implements Gate<Client> {
   }
 
   #send(call: Call<Client>): Promise<unknown> {
-    const { client, queue } = this.lendable
+    const { client, queue, settings } = this.lendable
     const { text, isStream } = call
-    const settings = this.#savepoint?.settings
-    const send = (): unknown => settings?.before(call)?.then(() => call.send(client)) ?? call.send(client)
+    const nested = this.#savepoint?.settings
+    const plain = (): unknown => nested?.before(call)?.then(() => call.send(client)) ?? call.send(client)
     const commandsOf = (result: unknown): readonly string[] => (isStream ? [] : this.#lender.commandsOf(result, text))
     this.maySetUp &&= isConnectionSetUp(text)
+    if (!this.maySetUp && nested === undefined) settings?.note(call)
+    const send = this.maySetUp && settings !== undefined ? () => settings.preserve(plain) : plain
     return queue.run({ text, send, commandsOf, isSetUp: this.maySetUp }, this)
   }
 

@@ -6,12 +6,22 @@ export interface Lendable<Client = unknown> {
   /** The driver's own client. */
   readonly client: Client
   readonly queue: StatementQueue
-  /** Called at the start of a nested transaction. Left out: the database has no settings that end with a transaction. */
-  readonly localSettings?: () => LocalSettings
+  /** Left out: the database has no settings that end with a transaction. */
+  readonly settings?: BranchSettings
 }
 
 /** The key under which a branch's session has its `Lendable`. In a WeakMap each branch would survive the young generation. */
 export const LENDABLE = Symbol('lendable')
+
+/** The settings that the application makes in a branch. */
+export interface BranchSettings {
+  /** Notes a call outside of nested transactions. */
+  note(call: Pick<Call<never>, 'text' | 'withValues'>): void
+  /** Sends a statement that must not override the noted settings before the branch ends. */
+  preserve(send: () => unknown): unknown
+  /** Called at the start of a nested transaction. */
+  nested(): LocalSettings
+}
 
 /** The settings that a nested transaction makes until its end. The release of its savepoint does not end them. */
 export interface LocalSettings {
@@ -44,12 +54,17 @@ export interface Gate<Client> {
 
 /** The gate of the session that `tx.enlist` returns. */
 export function sessionGate<Client>(lendable: Lendable<Client>, commandsOf: CommandsOf): Gate<Client> {
-  const { client, queue } = lendable
-  return {
-    lendable,
-    run: ({ text, send, isStream }) =>
-      queue.run({ text, send: () => send(client), commandsOf: (result) => (isStream ? [] : commandsOf(result, text)) }),
+  const { client, queue, settings } = lendable
+  const run = (call: Call<Client>): Promise<unknown> => {
+    const { text, send, isStream } = call
+    settings?.note(call)
+    return queue.run({
+      text,
+      send: () => send(client),
+      commandsOf: (result) => (isStream ? [] : commandsOf(result, text)),
+    })
   }
+  return { lendable, run }
 }
 
 /** Refuses a call of the connection's `method` as the driver would report an error: to the callback, if there is one. */

@@ -3,6 +3,9 @@ import type { BorrowedConnection } from './borrowed-connection.ts'
 import { ambientTransaction } from './context.ts'
 import type { AmbientTransaction } from './transaction.ts'
 
+/** How many connection objects a session keeps. Further borrowers at the same time get one that is used once. */
+const LOANS_MAX = 32
+
 /** Makes the object that the application gets as a connection. */
 type MakeView<Client, View> = (loan: Loan<Client, View>) => View
 
@@ -79,7 +82,7 @@ export function lending<Client extends object, View>(
     if (free !== undefined) return free.renew(lease)
     lease.maySetUp = true
     const loan = new Loan(lease, makeView)
-    loans.push(loan)
+    if (loans.length < LOANS_MAX) loans.push(loan)
     return loan.view
   }
 }

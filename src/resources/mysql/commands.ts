@@ -5,6 +5,7 @@ import type { Call, Gate } from '../ambient/gate.ts'
 import type { StatementQueue } from '../statement-queue.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { textOf } from './statement-text.ts'
+import { followStream } from './streams.ts'
 
 export type MysqlGate = Gate<CoreConnectionShape>
 
@@ -59,7 +60,7 @@ export function sendInTurn(
   let isSent = false
   const send = (): unknown => {
     isSent = true
-    if (callback === undefined) follow(command, queue)
+    if (callback === undefined) followStream(command, text, gate.lendable)
     add()
     return callback && answer.promise
   }
@@ -102,10 +103,4 @@ function held(
     queue.work.poison(error)
     throw error
   }
-}
-
-/** A failed statement does not end MySQL's transaction, so the branch must wait for the end of a stream, which follows its error. */
-function follow(command: Command, queue: StatementQueue): void {
-  command.prependOnceListener('error', (error) => queue.work.poison(error))
-  command.prependOnceListener('end', queue.streaming())
 }

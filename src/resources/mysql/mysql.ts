@@ -81,15 +81,6 @@ export type MysqlDatabase<Pool> = Resource<MysqlSession<Pool>> & {
     : unknown)
 
 /**
- * The MariaDB or MySQL database of a Sequelize 6 instance with the dialect `mysql` as a participant. From now on, the instance works in
- * the surrounding transaction.
- *
- * @example
- * const hotels = mysql(sequelize, { name: 'hotels' })
- * await concordat.transaction(() => Night.create({ guest: 'Ann' }))
- */
-export function mysql(sequelize: SequelizeShape, options: MysqlOptions): Resource<unknown>
-/**
  * A MariaDB (10.5.2 or newer) or MySQL (8.0.29 or newer) database as a participant. InnoDB tables only.
  *
  * With the pool's option `multipleStatements: true` a branch saves a round trip. The pool stays the application's.
@@ -99,6 +90,17 @@ export function mysql(sequelize: SequelizeShape, options: MysqlOptions): Resourc
  * const hotels = mysql(mysql2.createPool({ uri }), { name: 'hotels' })
  * await concordat.transaction(() => hotels.query('delete from nights')) // in the transaction; elsewhere ordinary
  */
+export function mysql<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): MysqlDatabase<Pool>
+/**
+ * The MariaDB or MySQL database of a Sequelize 6 instance with the dialect `mysql` as a participant. From now on, the instance works in
+ * the surrounding transaction.
+ *
+ * @example
+ * const hotels = mysql(sequelize, { name: 'hotels' })
+ * await concordat.transaction(() => Night.create({ guest: 'Ann' }))
+ */
+export function mysql(sequelize: SequelizeShape, options: MysqlOptions): Resource<unknown>
+// Again, because `ReturnType` takes the last signature, and arguments of the type `any` the first.
 export function mysql<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): MysqlDatabase<Pool>
 export function mysql(pool: MysqlPool | SequelizeShape, options: MysqlOptions): Resource<unknown> {
   return isSequelize(pool)

@@ -13,7 +13,7 @@ import {
   type JsSqlShape,
   type JsTransform,
 } from './js-shapes.ts'
-import { PostgresLocalSettings } from './local-settings.ts'
+import { PostgresSettings } from './local-settings.ts'
 import { type JsListResult, namedRows } from './reading.ts'
 
 /** DISCARD ALL without DEALLOCATE, because the driver keeps using its prepared statements. */
@@ -65,7 +65,7 @@ class JsSession<Client> implements DriverSession<Client> {
 
   guarded(queue: StatementQueue): Client {
     this.#queue = queue
-    return guardSql({ client: this.#sql, queue, localSettings: () => new PostgresLocalSettings(this.run) }) as Client
+    return guardSql({ client: this.#sql, queue, settings: new PostgresSettings(this.run) }) as Client
   }
 
   readonly run: Run = (sql) => this.#send(sql)

@@ -1,4 +1,4 @@
-import type { Call, LocalSettings } from '../ambient/gate.ts'
+import type { BranchSettings, Call, LocalSettings } from '../ambient/gate.ts'
 import { START } from '../branch-work.ts'
 import { BLANK } from '../statement-head.ts'
 import type { Run } from './driver.ts'
@@ -32,12 +32,37 @@ interface Change {
 
 let hasWarned = false
 
+/** See `BranchSettings`. */
+export class PostgresSettings implements BranchSettings {
+  readonly #run: Run
+  #names: Set<string> | undefined
+
+  constructor(run: Run) {
+    this.#run = run
+  }
+
+  note(call: Pick<Call<never>, 'text' | 'withValues'>): void {
+    for (const { name } of changesIn(call)) this.#names = new Set([...(this.#names ?? []), ...settingsNamed(name)])
+  }
+
+  preserve(send: () => unknown): unknown {
+    if (this.#names === undefined || this.#names.size === 0) return send()
+    const scope = this.nested()
+    const sending = scope.record([...this.#names]).then(send)
+    return sending.then((result) => scope.restore().then(() => result))
+  }
+
+  nested(): NestedSettings {
+    return new NestedSettings(this.#run)
+  }
+}
+
 /**
  * What `SET LOCAL` and `set_config(…, true)` change in a nested transaction. On a connection of its own these settings would end
  * with its COMMIT, but they outlive the release of a savepoint. PostgreSQL lists neither custom settings nor the role, so the names
  * come from the statements.
  */
-export class PostgresLocalSettings implements LocalSettings {
+class NestedSettings implements LocalSettings {
   readonly #run: Run
   /** The earlier values, in the order of the first changes. */
   readonly #before = new Map<string, unknown>()
@@ -46,17 +71,16 @@ export class PostgresLocalSettings implements LocalSettings {
     this.#run = run
   }
 
-  before({ text, withValues }: Pick<Call<never>, 'text' | 'withValues'>): Promise<void> | undefined {
-    if (text === undefined || !MAY_SET.test(text)) return undefined
+  before(call: Pick<Call<never>, 'text' | 'withValues'>): Promise<void> | undefined {
     const names = new Set<string>()
-    for (const { name, isLocal } of changesIn(withValues?.() ?? text)) {
+    for (const { name, isLocal } of changesIn(call)) {
       if (name === undefined && isLocal) warnOfComputedName()
       for (const each of settingsNamed(name)) {
         if (isLocal && !this.#before.has(each)) names.add(each)
         else if (!isLocal && !names.delete(each)) this.#before.delete(each)
       }
     }
-    return names.size === 0 ? undefined : this.#record([...names])
+    return names.size === 0 ? undefined : this.record([...names])
   }
 
   /** In reverse order, so that each setting is restored by the role that changed it. */
@@ -68,7 +92,7 @@ export class PostgresLocalSettings implements LocalSettings {
     if (statements.length > 0) await this.#run(statements.join('; '))
   }
 
-  async #record(names: readonly string[]): Promise<void> {
+  async record(names: readonly string[]): Promise<void> {
     const { rows } = await this.#run(`SELECT ${names.map((name, index) => `${current(name)} AS s${index}`).join(', ')}`)
     for (const [index, name] of names.entries()) this.#before.set(name, rows[0]?.[`s${index}`] ?? null)
   }
@@ -85,7 +109,9 @@ export function withParameters(text: string, values: unknown): string {
   return Array.isArray(values) ? text.replace(/\$(\d+)/g, (_, number) => inlined(values[number - 1])) : text
 }
 
-function changesIn(text: string): readonly Change[] {
+function changesIn(call: Pick<Call<never>, 'text' | 'withValues'>): readonly Change[] {
+  if (call.text === undefined || !MAY_SET.test(call.text)) return []
+  const text = call.withValues?.() ?? call.text
   return [...text.matchAll(CHANGE)].map(({ 0: match, 1: local, 2: session, index }) => {
     if ((local ?? session) !== undefined) return { name: local ?? session, isLocal: local !== undefined }
     const [name = '', , isLocal = ''] = argumentsAt(text, index + match.length)

@@ -34,8 +34,15 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
   const connect = (...args: unknown[]): unknown => {
     const tx = ambientTransaction()
     if (tx === undefined) return plain.connect(...inContext(args))
-    const take = async (): Promise<PgClientShape> => lend(await borrow(tx, lender))
-    return calling(callbackOf(args), take, (client) => [client, (client as PgClientShape).release])
+    let done: Method | undefined
+    const take = async (): Promise<PgClientShape> => {
+      const lease = await borrow(tx, lender)
+      const client = lend(lease)
+      // Unlike the client, this function belongs to one borrower.
+      done = (error) => lease.isReleased || client.release(error)
+      return client
+    }
+    return calling(callbackOf(args), take, (client) => [client, done])
   }
   return facade(pool, { query, connect })
 }

@@ -1,7 +1,7 @@
 import type { StatementQueue } from '../statement-queue.ts'
 import type { DriverSession, PostgresDriver, Run } from './driver.ts'
 import { isReadOnly, sqlStateOf } from './errors.ts'
-import { PostgresLocalSettings } from './local-settings.ts'
+import { PostgresSettings } from './local-settings.ts'
 import { guardPgClient } from './pg-session.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './pg-shapes.ts'
 import { OWN_TYPES } from './reading.ts'
@@ -54,8 +54,7 @@ class PgSession<Client> implements DriverSession<Client> {
 
   guarded(queue: StatementQueue): Client {
     this.#queue = queue
-    const localSettings = (): PostgresLocalSettings => new PostgresLocalSettings(this.run)
-    return guardPgClient({ client: this.#client, queue, localSettings }) as Client
+    return guardPgClient({ client: this.#client, queue, settings: new PostgresSettings(this.run) }) as Client
   }
 
   readonly run: Run = (sql) => {

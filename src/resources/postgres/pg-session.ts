@@ -18,6 +18,7 @@ interface Config {
   callback?: unknown
   /** pg-query-stream has its statement here. */
   readonly cursor?: Config
+  close?: Method
 }
 
 /**
@@ -79,8 +80,18 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
   if (given !== undefined) config.callback ??= given
   keepContext(config, HANDLERS)
   const handleError = config.handleError.bind(config)
-  let isSent = false
+  const cursor = config.cursor ?? config
+  const { close } = cursor
+  let [isSent, isClosed] = [false, false]
+  // A cursor that is closed before it is sent would be opened afterwards, and never end.
+  if (close !== undefined) {
+    cursor.close = (...args) => {
+      isClosed = true
+      return close.apply(cursor, args)
+    }
+  }
   const send = (): void => {
+    if (isClosed) return
     config.handleError = (error, connection) => {
       queue.work.poison(error)
       handleError(error, connection)
@@ -88,8 +99,8 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
     client.query(config)
     isSent = true
   }
-  gate.run({ ...pgCall(config.cursor ?? config, undefined), send, isStream: true }).then(
-    // If it was not sent, it was a BEGIN or the like.
+  gate.run({ ...pgCall(cursor, undefined), send, isStream: true }).then(
+    // If it was not sent, it was closed, or was a BEGIN or the like.
     () => isSent || config.handleReadyForQuery?.(client.connection),
     (error) => handleError(error, client.connection),
   )

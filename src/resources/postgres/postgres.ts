@@ -95,14 +95,6 @@ export type PostgresDatabase<Pool> = Resource<PostgresSession<Pool>> & {
       : unknown)
 
 /**
- * The PostgreSQL database of a Sequelize 6 instance as a participant. From now on, the instance works in the surrounding transaction.
- *
- * @example
- * const flights = postgres(sequelize, { name: 'flights' })
- * await concordat.transaction(() => Seat.create({ guest: 'Ann' }))
- */
-export function postgres(sequelize: SequelizeShape, options: PostgresOptions): Resource<unknown>
-/**
  * A PostgreSQL database (13 or newer) as a participant. Transactions with other participants need `max_prepared_transactions` above 0.
  *
  * @param pool a `pg` Pool or a postgres.js `sql` function; the application stays its owner and closes it
@@ -112,6 +104,16 @@ export function postgres(sequelize: SequelizeShape, options: PostgresOptions): R
  * await flights.query('select 1')                                     // ordinary
  * await concordat.transaction(() => flights.query('delete from seats')) // in the transaction
  */
+export function postgres<Pool extends PostgresPool>(pool: Pool, options: PostgresOptions): PostgresDatabase<Pool>
+/**
+ * The PostgreSQL database of a Sequelize 6 instance as a participant. From now on, the instance works in the surrounding transaction.
+ *
+ * @example
+ * const flights = postgres(sequelize, { name: 'flights' })
+ * await concordat.transaction(() => Seat.create({ guest: 'Ann' }))
+ */
+export function postgres(sequelize: SequelizeShape, options: PostgresOptions): Resource<unknown>
+// Again, because `ReturnType` takes the last signature, and arguments of the type `any` the first.
 export function postgres<Pool extends PostgresPool>(pool: Pool, options: PostgresOptions): PostgresDatabase<Pool>
 export function postgres(pool: PostgresPool | SequelizeShape, options: PostgresOptions): Resource<unknown> {
   return isSequelize(pool)
