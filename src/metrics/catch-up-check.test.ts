@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { type Deferred, deferred } from '../base/index.ts'
 import { settle, VirtualClock } from '../base/testing/virtual-clock.ts'
 import { CatchUpCheck } from './catch-up-check.ts'
@@ -6,10 +6,11 @@ import { CatchUpCheck } from './catch-up-check.ts'
 test('a coordinator has caught up only while its last linearizable read succeeded and began recently', async () => {
   const clock = new VirtualClock()
   let read: Deferred<void> = deferred()
-  const check = new CatchUpCheck(() => {
+  const readBarrier = (): Promise<void> => {
     read = deferred()
     return read.promise
-  }, clock)
+  }
+  const check = new CatchUpCheck({ readBarrier, version: () => undefined }, clock)
   const after = async (ms: number, end: () => void = () => {}): Promise<boolean> => {
     await clock.advance(ms)
     end()
@@ -24,4 +25,21 @@ test('a coordinator has caught up only while its last linearizable read succeede
   expect(await after(100, () => read.resolve())).toBe(true)
   expect(await after(5_000)).toBe(true)
   expect(await after(5_000)).toBe(false)
+})
+
+test('an idle log is read once a minute, so that its leader can rest', async () => {
+  const clock = new VirtualClock()
+  const readBarrier = vi.fn(async () => {})
+  let version = 'idle'
+  const check = new CatchUpCheck({ readBarrier, version: () => version }, clock)
+  const readsAfter = async (seconds: number): Promise<number> => {
+    await settle()
+    for (let second = 0; second < seconds; second++) await clock.advance(1_000)
+    expect(check.hasCaughtUp).toBe(true)
+    return readBarrier.mock.calls.length
+  }
+  expect(await readsAfter(59)).toBe(1)
+  expect(await readsAfter(2)).toBe(2)
+  version = 'another entry'
+  expect(await readsAfter(2)).toBe(3)
 })

@@ -72,7 +72,12 @@ export class MetricsServer {
   /** The coordinator has started. */
   show(coordinator: Pick<CoordinatorServer, 'status' | 'databases' | 'isLeading' | 'replica'>): void {
     this.#coordinator = coordinator
-    this.#catchUp = new CatchUpCheck(() => coordinator.replica.readBarrier(), systemClock)
+    const { replica } = coordinator
+    const version = (): string | undefined => {
+      const { currentTerm, leader, lastIndex, lastApplied } = replica.status().raft
+      return this.#config.log.kind === 'etcd' ? undefined : [currentTerm, leader, lastIndex, lastApplied].join()
+    }
+    this.#catchUp = new CatchUpCheck({ readBarrier: () => replica.readBarrier(), version }, systemClock)
     this.#looks = new DatabaseLooks({
       databases: coordinator.databases,
       isLeading: () => coordinator.isLeading,
