@@ -1,6 +1,6 @@
 import { abortedBranches, committedBranch } from './called-branches.ts'
 import { type ProbeOptions, ServiceProbe } from './service-probe.ts'
-import { strangers } from './strangers.ts'
+import { strangers } from './unauthorized-calls.ts'
 import { unknownBranches } from './unknown-branches.ts'
 import { type CheckResult, type Must, Verdicts } from './verdicts.ts'
 

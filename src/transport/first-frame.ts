@@ -13,7 +13,7 @@ import { FrameReader, frameKindAt } from './frame-reader.ts'
 import { version } from './handshake-codec.ts'
 import { type Message, PROTOCOL_MAJOR, PROTOCOL_MINOR } from './messages.ts'
 import type { ByteStream } from './network.ts'
-import { detectStranger, OPENING_BYTES } from './stranger.ts'
+import { detectStranger, OPENING_BYTES } from './other-protocol.ts'
 
 export interface FirstFrameOptions {
   readonly stream: ByteStream

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { parseBranchId, parseTxid, type Txid } from '../../base/index.ts'
-import { circlesOf, type WaitEdge } from './circles.ts'
+import { circlesOf, type WaitEdge } from './cycles.ts'
 
 const txidOf = (age: number): Txid => parseTxid(`01890a5d-ac9${9 - age}-774b-bcce-b302099a8057`)
 

@@ -4,7 +4,7 @@ import { VirtualClock } from '../../base/testing/virtual-clock.ts'
 import { TXIDS } from '../../base/txids.support.ts'
 import type { LockWait } from '../../resources/index.ts'
 import type { BlockingSession, WaitingTransaction } from '../../transport/index.ts'
-import { circlesOf, edgesOf, type WaitEdge } from './circles.ts'
+import { circlesOf, edgesOf, type WaitEdge } from './cycles.ts'
 import { DeadlockDetector, type DeadlockVictim } from './index.ts'
 
 const [OLD, YOUNG, THIRD] = TXIDS as [Txid, Txid, Txid]

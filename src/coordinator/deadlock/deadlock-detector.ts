@@ -5,7 +5,7 @@ import {
   WAITS_MAX,
   type WaitingTransaction,
 } from '../../transport/index.ts'
-import { type Circle, circlesOf, describeCircle, edgesOf, unownedBlockers, type WaitSnapshot } from './circles.ts'
+import { type Circle, circlesOf, describeCircle, edgesOf, unownedBlockers, type WaitSnapshot } from './cycles.ts'
 import { LockWaitClient, type LockWaitClientParts } from './lock-wait-client.ts'
 import { type ReportedTransaction, WaitRegistry, type WaitSource } from './wait-registry.ts'
 
