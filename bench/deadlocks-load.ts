@@ -85,7 +85,7 @@ async function holdRows(
   const all = databases.flatMap((database, side) =>
     Array.from({ length: waiting }, (_, each) =>
       concordat.transaction({ timeoutMs: 60_000 }, async (tx) => {
-        // Something in the other database too, or it could be in no circle over both.
+        // Something in the other database too, or it could be in no cycle over both.
         await take(tx, databases[1 - side]!, HELD_ROW + 1 + each)
         await take(tx, database, HELD_ROW)
       }),

@@ -80,7 +80,7 @@ function reportOf(lines: readonly Line[], broken: Rate): Report {
     Number.isNaN(cpu.value) ? '–' : interval(cpu),
   ])
   return report({ lines, broken }, table(head, rows), [
-    `From the statement that closes a circle to its victim's error, over ${DEADLOCKS} deadlocks: p50 ${ms(broken.p50Ms)}, p99 ${ms(broken.p99Ms)}.`,
+    `From the statement that closes a cycle to its victim's error, over ${DEADLOCKS} deadlocks: p50 ${ms(broken.p50Ms)}, p99 ${ms(broken.p99Ms)}.`,
     ...lines.map(({ waiting, throughput }) => costGoal(throughput, `, ${nameOf(waiting)}`)),
     goal('p99 within a second', broken.p99Ms < 1_000),
   ])

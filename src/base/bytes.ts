@@ -5,7 +5,7 @@ export class CodecError extends ConcordatError {
   readonly code = 'CODEC_MALFORMED'
 }
 
-/** Texts up to this length are written character by character. */
+/** Strings up to this length are written character by character. */
 const SHORT_TEXT_MAX = 48
 
 /** Names that were read before, by a hash of their bytes. Only ASCII, so that each character equals its byte. */
@@ -76,13 +76,13 @@ export class ByteWriter {
   text(text: string): void {
     if (text.length <= SHORT_TEXT_MAX && this.#plainText(text)) return
     const size = Buffer.byteLength(text)
-    if (size > 0xffff) throw new CodecError(`a text of ${size} bytes does not fit in a field of at most 65535`)
+    if (size > 0xffff) throw new CodecError(`a string of ${size} bytes does not fit in a field of at most 65535`)
     this.u16(size)
     const at = this.reserve(size)
     this.#buffer.write(text, at, size, 'utf8')
   }
 
-  /** Fast path for short ASCII texts such as names: a loop is several times faster than Buffer's functions. */
+  /** Fast path for short ASCII strings such as names: a loop is several times faster than Buffer's functions. */
   #plainText(text: string): boolean {
     const at = this.reserve(2 + text.length)
     const buffer = this.#buffer
@@ -180,7 +180,7 @@ export class ByteReader {
     return this.buffer.toString('utf8', at, at + size)
   }
 
-  /** As `text`, for one of a few texts that come again and again: it returns the same string instead of making another. */
+  /** As `text`, for one of a few values that recur: it returns the same string instead of making another. */
   name(): string {
     const { buffer } = this
     const size = this.u16()

@@ -20,7 +20,7 @@ export function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown))
 }
 
-/** A longer chain of causes is probably a circle. */
+/** A longer chain of causes is probably a cycle. */
 const CAUSES_MAX = 8
 
 interface Wrapper {

@@ -13,7 +13,7 @@ import {
 import type { IssuerId } from './issuer.ts'
 
 /**
- * How a value lies in bytes: one declaration writes and reads it. The formats on the wire and on disk are tables of
+ * How a value is encoded: one declaration writes and reads it. The formats on the wire and on disk are tables of
  * fields.
  */
 export interface Field<T> {
@@ -42,7 +42,7 @@ export const u32: Field<number> = { write: (writer, value) => writer.u32(value),
 export const u53: Field<number> = { write: (writer, value) => writer.u53(value), read: (reader) => reader.u53() }
 /** A u16 length in bytes, then UTF-8. */
 export const text: Field<string> = { write: (writer, value) => writer.text(value), read: (reader) => reader.text() }
-/** A text that many messages repeat, such as a participant's name. */
+/** A string that many messages repeat, such as a participant's name. */
 export const nameField: Field<string> = { write: text.write, read: (reader) => reader.name() }
 /** A u32 length, then the bytes. What is read is a view. */
 export const bytes: Field<Uint8Array> = {
@@ -131,7 +131,7 @@ export function optional<T>(field: Field<T>): Field<T | undefined> {
   }
 }
 
-/** A count, and then so many items. @param max the limit of the count */
+/** A count, followed by the items. @param max the limit of the count */
 export function list<T>(count: Field<number>, item: Field<T>, max = Number.POSITIVE_INFINITY): Field<readonly T[]> {
   const check = (length: number): void => {
     if (length > max) throw new CodecError(`a list of ${length}; at most ${max} are allowed`)

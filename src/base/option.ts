@@ -64,12 +64,12 @@ export function rule<T>(
   }
 }
 
-/** A text that passes `test`; by default any that is not empty. */
+/** A string that passes `test`; by default any that is not empty. */
 export function text(expected: string, test = (value: string) => value !== ''): Check<string> {
   return rule(expected, (value) => typeof value === 'string' && test(value))
 }
 
-/** What `parse` makes of a text. For a wrong text, `parse` returns undefined. */
+/** What `parse` makes of a string. For an invalid one, `parse` returns undefined. */
 export function parsed<T>(expected: string, parse: (text: string) => T | undefined): Check<T> {
   return (value, key) => {
     const result = typeof value === 'string' ? parse(value) : undefined

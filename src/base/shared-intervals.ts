@@ -1,6 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 
-/** So many tasks run in one turn at most: thousands of connections must not all send their heartbeats at once. */
+/** The maximum number of tasks in one turn: thousands of connections must not all send their heartbeats at once. */
 const TASKS_MAX = 64
 
 /** The timers belong to no caller: otherwise they would keep the transaction in which the first task was added. */

@@ -44,7 +44,7 @@ export function idsOf(traceparent: string): { readonly traceId: string; readonly
   return { traceId: traceparent.slice(3, 35), spanId: traceparent.slice(36, 52) }
 }
 
-/** 25 bytes: trace id, span id, flags. Then the `tracestate` as a text, if there is one; so nothing may follow this field. */
+/** 25 bytes: trace id, span id, flags. Then the `tracestate` as a string, if there is one; so nothing may follow this field. */
 export const traceContextField: Field<TraceContext> = {
   write: (writer, { traceparent, tracestate }) => {
     const at = writer.reserve(ID_BYTES)

@@ -6,15 +6,15 @@ import { WaitForGraph, youngestOf } from './wait-for-graph.ts'
 
 const [A, B, C, D] = TXIDS as [Txid, Txid, Txid, Txid]
 
-test('the wait that closes a circle finds it, and the youngest is its victim', () => {
+test('the wait that closes a cycle finds it, and the youngest is its victim', () => {
   const graph = new WaitForGraph()
   expect(graph.add('kv:1', C, [A])).toBeUndefined()
   expect(graph.add('pg:1', A, [B, D])).toBeUndefined()
-  expect(graph.add('my:1', B, [C])).toEqual({ circle: [B, C, A], victim: C })
+  expect(graph.add('my:1', B, [C])).toEqual({ cycle: [B, C, A], victim: C })
   expect(graph.blockersOf(A)).toEqual([B, D])
 })
 
-test('a circle is gone when one of its waits has ended, or one of its transactions', () => {
+test('a cycle is gone when one of its waits has ended, or one of its transactions', () => {
   const graph = new WaitForGraph()
   graph.add('1', A, [B])
   graph.end('1')
@@ -26,7 +26,7 @@ test('a circle is gone when one of its waits has ended, or one of its transactio
   expect(graph.add('2', B, [C])).toBeUndefined()
 })
 
-test('one wait may close two circles, and both are found one after the other', () => {
+test('one wait may close two cycles, and both are found one after the other', () => {
   const graph = new WaitForGraph()
   graph.add('1', B, [A])
   graph.add('2', C, [A])
@@ -73,7 +73,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('remove' as const), txid: node }) },
 )
 
-test('over any waits, a circle is found exactly when a naive search finds one', () => {
+test('over any waits, a cycle is found exactly when a naive search finds one', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const graph = new WaitForGraph()
@@ -99,13 +99,13 @@ test('over any waits, a circle is found exactly when a naive search finds one', 
           const found = graph.deadlockOf(txid)
           expect(found !== undefined, txid).toBe(reaches(edges, txid, txid))
           if (found === undefined) continue
-          expect(found.circle[0]).toBe(txid)
-          expect(new Set(found.circle).size).toBe(found.circle.length)
-          for (const [index, from] of found.circle.entries()) {
-            const to = found.circle[(index + 1) % found.circle.length]
+          expect(found.cycle[0]).toBe(txid)
+          expect(new Set(found.cycle).size).toBe(found.cycle.length)
+          for (const [index, from] of found.cycle.entries()) {
+            const to = found.cycle[(index + 1) % found.cycle.length]
             expect(edges.some((edge) => edge.from === from && edge.to === to)).toBe(true)
           }
-          expect(found.victim).toBe([...found.circle].sort().at(-1))
+          expect(found.victim).toBe([...found.cycle].sort().at(-1))
         }
       }
     }),

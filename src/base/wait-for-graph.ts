@@ -2,7 +2,7 @@ import type { Txid } from './ids.ts'
 
 /** A cycle of transactions, each waiting for the next, and the last for the first. */
 export interface Deadlock {
-  readonly circle: readonly Txid[]
+  readonly cycle: readonly Txid[]
   /** The transaction to abort: the youngest, which has probably done the least work. */
   readonly victim: Txid
 }
@@ -11,7 +11,7 @@ export interface Deadlock {
  * The wait-for graph of transactions, over any number of lock tables and databases, which all identify transactions by
  * txid. Adding the wait that closes a cycle returns the deadlock.
  *
- * @example graph.add('kv:1', a, [b])   // → undefined graph.add('pg:7', b, [a])   // → { circle: [b, a], victim: the
+ * @example graph.add('kv:1', a, [b])   // → undefined graph.add('pg:7', b, [a])   // → { cycle: [b, a], victim: the
  * younger of the two }
  */
 export class WaitForGraph {
@@ -81,7 +81,7 @@ export class WaitForGraph {
 
 /** The youngest transaction, by the time in its txid; for equal times, the one with the greater txid. */
 export function youngestOf(txids: readonly Txid[]): Txid {
-  // A canonical UUIDv7 begins with its time (RFC 9562 §5.7), so sorting the texts sorts by time.
+  // A canonical UUIDv7 begins with its time (RFC 9562 §5.7), so sorting the strings sorts by time.
   return [...txids].sort().at(-1)!
 }
 
@@ -91,6 +91,6 @@ function pathTo(last: Txid, first: Txid, before: ReadonlyMap<Txid, Txid>): Txid[
   return path
 }
 
-function deadlock(circle: readonly Txid[]): Deadlock {
-  return { circle, victim: youngestOf(circle) }
+function deadlock(cycle: readonly Txid[]): Deadlock {
+  return { cycle, victim: youngestOf(cycle) }
 }

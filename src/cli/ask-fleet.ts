@@ -21,7 +21,7 @@ interface Patience {
   readonly refusedMs?: number
   /** Called after each retryable refusal. */
   readonly onRefused?: (refusal: AdminRefusedError) => void | Promise<void>
-  /** The answer may take so many times `--timeout`. Default 1. */
+  /** The time limit for the answer, as a multiple of `--timeout`. Default 1. */
   readonly steps?: number
   /** Fail at once when no coordinator answers at all: the address is probably wrong. Default false. */
   readonly needsAnswer?: boolean

@@ -43,7 +43,7 @@ export function addDemoCommand(program: Command): void {
         .default('raft'),
     )
     .option('--kill-every <seconds>', 'kill -9 any one process this often, instead of those above', positive)
-    .option('--kills <n>', 'end a --once run when so many were killed', positive)
+    .option('--kills <n>', 'end a --once run after n kills', positive)
     .option('--seed <n>', 'chooses who is killed', positive, 1)
     .action(async (flags: DemoFlags) => {
       const missing = missingParts()

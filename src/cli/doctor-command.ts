@@ -77,7 +77,7 @@ function mark(level: Level) {
   return colour(MARKS[level])
 }
 
-/** Wraps a text to the terminal's width. */
+/** Wraps text to the terminal's width. */
 function wrap(text: string): readonly string[] {
   const width = Math.max(40, (process.stdout.columns ?? WIDTH_DEFAULT) - INDENT.length - 4)
   const lines: string[] = []

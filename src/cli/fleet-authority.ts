@@ -22,7 +22,7 @@ const AUTHORITY_DAYS = 3_650
 /** A certificate is valid from a little earlier on, because clocks differ. */
 const EARLIER_MS = 3_600_000
 
-/** A certificate and its private key, as PEM texts. */
+/** A certificate and its private key, as PEM strings. */
 export interface KeyPair {
   readonly cert: string
   readonly key: string
@@ -61,7 +61,7 @@ export class FleetAuthority {
     return { cert: pemOf(certificate), key: await keyToPem(keys.privateKey) }
   }
 
-  /** @throws Error when the texts are no certificate and its key */
+  /** @throws Error when the strings are not a certificate and its key */
   static async open({ cert, key }: KeyPair): Promise<FleetAuthority> {
     const bytes = createPrivateKey(key).export({ type: 'pkcs8', format: 'der' })
     const imported = await webcrypto.subtle.importKey('pkcs8', bytes, ALGORITHM, false, ['sign'])

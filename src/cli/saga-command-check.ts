@@ -12,7 +12,7 @@ export function addCheckCommand(saga: Command): void {
   saga
     .command('check')
     .description(
-      'run new code over all open sagas without any effect, and name those that would stop; then it ends with 1',
+      'run new code over all open sagas without any effect, and name those that would stop; exits with code 1 if there are any',
     )
     .argument('<module>', 'the file that calls sagas() and define()')
     .option('--json', 'print one line of JSON')

@@ -55,6 +55,6 @@ export function parseJson(text: string): string {
   try {
     return JSON.stringify(JSON.parse(text))
   } catch {
-    throw new InvalidArgumentError(`It is not JSON. Write a text in double quotes: '"like this"'.`)
+    throw new InvalidArgumentError(`It is not JSON. Write a string in double quotes: '"like this"'.`)
   }
 }

@@ -15,7 +15,7 @@ const PROBLEM_MAX = 120
 
 /** `concordat saga`: shows and changes sagas in the database where they lie. */
 export function addSagaCommand(program: Command): void {
-  const saga = program.command('saga').description('show sagas, turn them back, and let stuck ones go on')
+  const saga = program.command('saga').description('show sagas, cancel them, and resume stuck ones')
   addDatabaseOptions(saga.command('list'))
     .description('list the newest sagas')
     .addOption(new Option('--state <state>', 'only those in this state').choices(STATES))
@@ -31,7 +31,7 @@ export function addSagaCommand(program: Command): void {
     .argument('<id>', 'the id that run() or begin() was given')
     .action((name: string, id: string, flags: SagaFlags) => within(flags, (sagas) => show(sagas, name, id, flags)))
   addDatabaseOptions(saga.command('retry'))
-    .description('let a stuck saga go on, after its cause is mended')
+    .description('resume a stuck saga after its cause is fixed')
     .argument('<name>')
     .argument('<id>')
     .option('--reason <text>', 'why; stored with the saga')
@@ -46,12 +46,12 @@ export function addSagaCommand(program: Command): void {
     .description('turn a running saga back: what it did is compensated')
     .argument('<name>')
     .argument('<id>')
-    .requiredOption('--reason <text>', 'the saga hears it as a refusal')
+    .requiredOption('--reason <text>', 'the saga receives it as a refusal')
     .option('--by <name>', BY)
     .action((name: string, id: string, flags: SagaFlags & { readonly reason: string }) =>
       within(flags, async (sagas) => {
         const isCancelled = await sagas.cancel(name, id, { by: whoIs(flags), reason: flags.reason })
-        done(flags, isCancelled, 'turns back', `${name} ${id} does not run, or turns back already`)
+        done(flags, isCancelled, 'is compensating', `${name} ${id} is not running, or is already compensating`)
       }),
     )
   addTellCommand(saga)

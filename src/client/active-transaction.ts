@@ -254,11 +254,11 @@ export class ActiveTransaction implements Transaction {
    *
    * @returns whether it aborts
    */
-  abortAsVictim({ branch, statement, circle }: DeadlockVictim): boolean {
+  abortAsVictim({ branch, statement, cycle }: DeadlockVictim): boolean {
     if (this.#ended || this.#deciding || this.#abortCause !== undefined) return false
     const waiting = [...this.working()].find(({ branchId, underWay }) => branchId === branch && underWay === statement)
     if (waiting === undefined && this.#calls?.awaited.includes(branch) !== true) return false
-    const what = `it was the youngest in a distributed deadlock (${circle})`
+    const what = `it was the youngest in a distributed deadlock (${cycle})`
     this.#abortNow(this.#abortedError('deadlock', what, true, undefined, waiting?.participant))
     return true
   }

@@ -47,7 +47,7 @@ import { UnknownOutcomes } from './unknown-outcomes.ts'
  *
  * - `unknown`: it still runs, is not decided yet, or its outcome can't be proven: its only database has no evidence, the coordinators
  *   lost the part of their log with the decision, or it was not begun against their log. Ask again, and don't run the transaction again.
- * - `forgotten`: it ended so long ago that the coordinators no longer know how. If it was committed, every branch committed.
+ * - `forgotten`: it has ended, and the coordinators no longer remember how. If it was committed, every branch committed.
  */
 export type TransactionOutcome = 'committed' | 'aborted' | 'unknown' | 'forgotten'
 

@@ -156,7 +156,7 @@ async function breaksAtTheYoungest(rows: readonly Row[]): Promise<void> {
   expect(outcomes.filter((outcome) => outcome !== 'committed')).toEqual([error])
 }
 
-describe('a circle', () => {
+describe('a cycle', () => {
   test('over two PostgreSQL servers ends with the younger', () =>
     breaksAtTheYoungest([
       [north, 1],
@@ -279,7 +279,7 @@ test('a transaction whose time is over while it waits leaves no statement behind
   expect(await holder).toBe('committed')
 })
 
-describe('a long wait without a circle', () => {
+describe('a long wait without a cycle', () => {
   test('is never ended, however many wait in however many places', async () => {
     const found = verdicts.length
     let release = (): void => {}

@@ -61,7 +61,7 @@ export class FakeFleet {
 export class FakeCoordinator {
   readonly nodeId: NodeId
   readonly received: Message[] = []
-  /** Another cluster's id, to play a stranger. */
+  /** Another cluster's id, to simulate a foreign fleet. */
   clusterId: ClusterId
   port = 0
   readonly #fleet: FakeFleet

@@ -1,4 +1,4 @@
-/** The controllers that follow one signal. One listener serves them all, so many calls cause no warning of a leak. */
+/** The controllers that follow one signal. One listener serves them all, which avoids the leak warning for a signal with many listeners. */
 class Followers extends Set<WeakRef<AbortController>> {
   handleEvent({ target }: Event): void {
     for (const follower of this) follower.deref()?.abort((target as AbortSignal).reason)

@@ -116,7 +116,7 @@ test('a verdict is carried out and told at once; one about another statement doe
   watch.start()
   work.branches[0]!.underWay = 1
   for (let look = 0; look < 3; look++) sweep()
-  const verdict = { txid: work.txid, branch: parseBranchId(0), circle: 'c' }
+  const verdict = { txid: work.txid, branch: parseBranchId(0), cycle: 'c' }
   condemn({ ...verdict, statement: 9 })
   condemn({ ...verdict, txid: TXIDS[1]!, statement: 1 })
   expect(told).toHaveLength(1)

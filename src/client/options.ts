@@ -86,14 +86,14 @@ const fleetOptions = option.object({
   ),
   token: option.optional(
     option.rule<string>(
-      'a text',
+      'a string',
       (token) => typeof token === 'string' && token !== '',
       (token) => typeof token,
     ),
   ),
   name: option.withDefault(
     option.text(
-      `a text of 1 to ${NAME_LENGTH_MAX} characters`,
+      `a string of 1 to ${NAME_LENGTH_MAX} characters`,
       ({ length }) => length > 0 && length <= NAME_LENGTH_MAX,
     ),
     'client',

@@ -1,6 +1,6 @@
 import { abortedBranches, committedBranch } from './called-branches.ts'
 import { type ProbeOptions, ServiceProbe } from './service-probe.ts'
-import { strangers } from './unauthorized-calls.ts'
+import { unauthorizedCalls } from './unauthorized-calls.ts'
 import { unknownBranches } from './unknown-branches.ts'
 import { type CheckResult, type Must, Verdicts } from './verdicts.ts'
 
@@ -20,7 +20,8 @@ export async function checkService(options: ProbeOptions): Promise<readonly Chec
     // If this fails, everything else would fail for the same reason.
     if (!(await verdicts.run((must) => answers(probe, must)))) return verdicts.found
     const called: readonly Story[] = options.call === undefined ? [] : [committedBranch, abortedBranches]
-    for (const story of [strangers, unknownBranches, ...called]) await verdicts.run((must) => story(probe, must))
+    for (const story of [unauthorizedCalls, unknownBranches, ...called])
+      await verdicts.run((must) => story(probe, must))
     return verdicts.found
   } finally {
     probe.close()

@@ -10,7 +10,7 @@ const OFF_MS = 600_000
 /**
  * Sends requests with missing or wrong credentials, and for another participant. Each request is about a new branch.
  */
-export async function strangers(probe: ServiceProbe, must: Must): Promise<void> {
+export async function unauthorizedCalls(probe: ServiceProbe, must: Must): Promise<void> {
   const { credentials, name } = probe.options
   if (credentials !== 'none') {
     const other = 'secret' in credentials ? { secret: 'not the secret of it' } : { token: 'not the token of it' }

@@ -45,10 +45,10 @@ export const MIXED: readonly BranchRecord[] = [
 /** Participants that only record what they are sent. */
 export class FakeParticipants implements ParticipantClient {
   readonly sent: (ParticipantMessage & { readonly to: string })[] = []
-  readonly strangers = new Set<string>()
+  readonly unknownParticipants = new Set<string>()
 
   knows(participant: string): boolean {
-    return !this.strangers.has(participant)
+    return !this.unknownParticipants.has(participant)
   }
 
   hasVoted(): boolean {

@@ -229,7 +229,7 @@ export class LeadingCoordinator {
       this.#readLinearizably(txid, reply)
       return undefined
     }
-    // P5: the tombstone is written before the caller hears "aborted", so it can never be committed later.
+    // P5: the tombstone is written before the caller receives "aborted", so it can never be committed later.
     const tombstone = { kind: 'aborted', txid, reason: 'presumed', participant: undefined, branches: [] } as const
     return this.#abortUnknown(tombstone, reply)
   }
@@ -314,10 +314,10 @@ export class LeadingCoordinator {
   #firstRecord(open: PendingDecision, timeoutMs: number, branches: readonly BranchRecord[]): LedgerCommand {
     const { txid } = open
     const { participants } = this.#parts
-    const stranger = branches.find(({ kind, participant }) => kind !== 'local' && !participants.knows(participant))
-    if (stranger !== undefined) {
+    const unknown = branches.find(({ kind, participant }) => kind !== 'local' && !participants.knows(participant))
+    if (unknown !== undefined) {
       // This participant can neither vote nor get the decision. To abort now, not at the deadline, frees the other branches' locks.
-      return { kind: 'aborted', txid, reason: 'unreachable', participant: causeName(stranger.participant), branches }
+      return { kind: 'aborted', txid, reason: 'unreachable', participant: causeName(unknown.participant), branches }
     }
     if (branches.every(({ vote }) => vote !== undefined)) return { kind: 'commit', txid, branches }
     open.round = new VoteRound(this.#roundParts, txid, timeoutMs, branches)

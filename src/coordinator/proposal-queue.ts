@@ -173,7 +173,7 @@ function encode(proposals: readonly Proposal[]): Uint8Array {
   return writer.finish()
 }
 
-/** About the size that `encodeCommands` needs. Texts count as two bytes per character. */
+/** About the size that `encodeCommands` needs. Strings count as two bytes per character. */
 function estimateBytes(command: LedgerCommand): number {
   let bytes = 40
   if (command.kind === 'completed') bytes += 16 * command.txids.length

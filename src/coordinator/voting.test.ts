@@ -117,7 +117,7 @@ test('aborts have one name for all runs of a joined participant, whose own name 
   const participant = 'joined.000000000000.stock'
   const [voted, requested] = [newTxid(), newTxid()]
   const branchesOf = (at: number) => [branch(0, 'flights'), branch(1, names[at]!, 'service')]
-  bench.participants.strangers.add(names[2]!)
+  bench.participants.unknownParticipants.add(names[2]!)
   const answers = [bench.commit(voted, branchesOf(0)), bench.commit(newTxid(), branchesOf(2))]
   const request = { clusterId: CLUSTER, txid: requested, participant: names[1], branches: branchesOf(1) }
   bench.coordinator.abort(request, () => {})
@@ -290,7 +290,7 @@ test.each([undefined, 'commit' as const])(
   'an unknown participant, vote %s: the transaction aborts at once, durably, and its branches are told',
   async (vote) => {
     const bench = await TestCoordinator.leading()
-    bench.participants.strangers.add('stock')
+    bench.participants.unknownParticipants.add('stock')
     const txid = newTxid()
     const answer = bench.commit(
       txid,

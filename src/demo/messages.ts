@@ -27,7 +27,7 @@ export interface ApplicationNews {
   unknown: number
   /** Trips that were booked as a saga. */
   inSteps: number
-  /** Sagas that turned back, and undid their steps. */
+  /** Sagas that compensated their steps. */
   undone: number
   /** The reasons of all other aborted bookings, in short. */
   readonly faults: string[]

@@ -32,7 +32,7 @@ export interface LogWriterParts extends Pick<EtcdLogOptions, 'clock' | 'later' |
 }
 
 /**
- * Appends payloads to the log: one transaction at a time, with everything that waits. So many callers share the cost of
+ * Appends payloads to the log: one transaction at a time, with everything that waits. Concurrent callers thus share the cost of
  * one, and the order of the log is the order of the proposals.
  */
 export class LogWriter {

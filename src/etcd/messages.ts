@@ -176,5 +176,5 @@ export interface MemberStatus {
 
 export function decodeMemberStatus(bytes: Buffer): MemberStatus {
   const reader = new ProtoReader(bytes)
-  return { version: reader.text(2), bytes: reader.int(3), errors: reader.texts(8), quotaBytes: reader.int(12) }
+  return { version: reader.text(2), bytes: reader.int(3), errors: reader.strings(8), quotaBytes: reader.int(12) }
 }

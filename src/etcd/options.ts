@@ -31,7 +31,7 @@ export interface EtcdLogOptions extends EtcdPlace {
   readonly logger: Logger
   /** Makes the entry that sets the guard after a rollback of the log. */
   readonly guardPayload: (reason: string) => Uint8Array
-  /** Hears how long etcd took for each append. */
+  /** Receives how long etcd took for each append. */
   readonly onWritten?: ((durationMs: number) => void) | undefined
   /** Called once, when this coordinator cannot continue. End the process. */
   readonly onFatal: (error: Error) => void

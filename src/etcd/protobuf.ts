@@ -117,7 +117,7 @@ export class ProtoReader {
     return this.bytes(field).toString()
   }
 
-  texts(field: number): readonly string[] {
+  strings(field: number): readonly string[] {
     return (this.#blobs.get(field) ?? []).map(String)
   }
 

@@ -78,15 +78,16 @@ export function readJson(value: Buffer): unknown {
   }
 }
 
-/** @throws CodecError for anything but a JSON object with these numbers and texts */
+/** @throws CodecError for anything but a JSON object with these numbers and strings */
 export function readValue<T extends object>(
   value: Buffer,
   numbers: readonly (keyof T)[],
-  texts: readonly (keyof T)[],
+  strings: readonly (keyof T)[],
 ): T {
   const found = readJson(value) as Partial<Record<keyof T, unknown>> | null
   const isValid =
-    numbers.every((key) => Number.isSafeInteger(found?.[key])) && texts.every((key) => typeof found?.[key] === 'string')
+    numbers.every((key) => Number.isSafeInteger(found?.[key])) &&
+    strings.every((key) => typeof found?.[key] === 'string')
   if (!isValid) throw new CodecError(`a value of the log in etcd lacks a field: ${value.toString().slice(0, 200)}`)
   return found as T
 }

@@ -146,7 +146,7 @@ export class Coordinators {
   async #isWhole(): Promise<boolean> {
     const leader = await this.leader()
     if (leader === undefined || !leader.members.every(({ connected, lag = 0 }) => connected && lag === 0)) return false
-    // A follower hears with the next message what is committed. Until then it has the entry, but has not applied it.
+    // A follower learns from the next message what is committed. Until then it has the entry, but has not applied it.
     const statuses = await this.statuses()
     const members = statuses.filter(({ node }) => leader.members.some((member) => member.node === node))
     return (

@@ -41,7 +41,7 @@ export class Namespaces {
     this.#in(from, 'ip', 'route', 'add', 'blackhole', `${this.hostOf(to)}/32`)
   }
 
-  mend(from: number, to: number): void {
+  heal(from: number, to: number): void {
     this.#in(from, 'ip', 'route', 'del', 'blackhole', `${this.hostOf(to)}/32`)
   }
 

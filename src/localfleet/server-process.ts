@@ -125,7 +125,7 @@ export class ServerProcess {
     return this.#end
   }
 
-  /** Makes the process stand still, or go on. */
+  /** Pauses or resumes the process. */
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
     this.#child?.kill(signal)
   }

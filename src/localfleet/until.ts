@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
-/** Waits are long because the machine may be busy; a run that succeeds never waits so long. */
+/** Waits are long because the machine may be busy; a run that succeeds never reaches the limit. */
 const PATIENCE_MS = 240_000
 
 /**

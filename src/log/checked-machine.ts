@@ -98,7 +98,7 @@ function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as PromiseLike<unknown> | undefined)?.then === 'function'
 }
 
-/** Nobody awaits the promise, so its rejection would end the process. */
+/** No code awaits the promise, so its rejection would end the process. */
 function refusePromise(promise: PromiseLike<unknown>, message: string): Error {
   promise.then(undefined, () => {})
   return new Error(message)

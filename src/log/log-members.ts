@@ -146,7 +146,7 @@ export interface Refusal extends Error {
 function wording(code: string, message: string, isLate: boolean): string {
   if (code === 'MEMBERS_UNKNOWN_MEMBER') return 'there is no such member; see status().members. Nothing was changed'
   if (code === 'MEMBERS_QUORUM_UNSAFE')
-    return 'afterwards, too few of the members would be alive to make a majority, and the log would stand still. Nothing was changed; start the other nodes first'
+    return 'afterwards, too few of the members would be alive to make a majority, and the log would stall. Nothing was changed; start the other nodes first'
   if (code === 'TRANSFER_FAILED') return message
   return isLate ? `the change is not complete yet, and may still take effect; call it again. ${message}` : message
 }

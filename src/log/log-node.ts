@@ -78,9 +78,9 @@ export class LogNode {
     })
     const node = new LogNode(options, machine, replica, network, failed, fail)
     try {
-      const { strangers } = replica
-      if (replica.isAloneAmongStrangers) throw wouldSplit(options.nodeId, replica)
-      if (strangers.length > 0) logger.warn({ strangers }, strangersText(strangers))
+      const { unknownPeers } = replica
+      if (replica.isAloneAmongUnknownPeers) throw wouldSplit(options.nodeId, replica)
+      if (unknownPeers.length > 0) logger.warn({ unknownPeers }, unknownPeersWarning(unknownPeers))
       const hasSnapshot = replica.status().snapshot !== undefined
       await prepareMachine({ disk: nodeDisk, directory: resolve(data), machine, hasSnapshot, logger })
       await node.#start()
@@ -293,13 +293,13 @@ function ownError(error: Error): Error {
 
 /** A log of one node does not grow by the option: the new nodes would begin a log of their own, while this one goes on alone. */
 function wouldSplit(self: NodeId, replica: Replica): LogMembersError {
-  const [nodes, own] = [replica.strangers.join(' and '), `{ ${self}: '${replica.addressOf(self)}' }`]
+  const [nodes, own] = [replica.unknownPeers.join(' and '), `{ ${self}: '${replica.addressOf(self)}' }`]
   const what = `members lists node ${nodes} too, but this directory holds a log of node ${self} alone`
   const advice = `Open it with members: ${own}, start node ${nodes} with join: true, and call addMember for each`
   return new LogMembersError('NODE_NOT_MEMBER', `${what}. ${advice}`, false)
 }
 
-function strangersText(strangers: readonly number[]): string {
-  const nodes = strangers.join(', ')
+function unknownPeersWarning(unknownPeers: readonly number[]): string {
+  const nodes = unknownPeers.join(', ')
   return `node ${nodes} is in the option members, but not a member: the log decides. Start it with join: true, and call addMember`
 }

@@ -31,7 +31,7 @@ export interface LogOptions<Command, Result, State> {
   /** `host:port` to listen on, if it differs from the address in `members`. */
   readonly listen?: string
   /**
-   * `key`, `cert` and `ca`, as PEM texts or files that are read again when they change. Each node needs a certificate
+   * `key`, `cert` and `ca`, as PEM strings or files that are read again when they change. Each node needs a certificate
    * for its address that `ca` has signed. Required unless all nodes are on this machine.
    */
   readonly tls?: Pick<TlsOptions, 'key' | 'cert' | 'ca'>

@@ -42,5 +42,5 @@ function inspected({ nodeId, last }: DirectoryReport): InspectedLog {
 }
 
 function checkText(key: string, value: unknown): void {
-  if (typeof value !== 'string' || value.trim() === '') throw new InvalidOptionsError(key, 'a text', value)
+  if (typeof value !== 'string' || value.trim() === '') throw new InvalidOptionsError(key, 'a string', value)
 }

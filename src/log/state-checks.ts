@@ -24,7 +24,7 @@ export class StateChecks {
   readonly #options: StateChecksOptions
   readonly #verifier: Verifier
   readonly #schedule: VerifySchedule | undefined
-  /** The end of the log at the start. Nobody waits for this node's part in the checks before it. */
+  /** The end of the log at the start. No caller waits for this node's part in the checks before it. */
   readonly #start: { readonly lastIndex: number; readonly currentTerm: number }
   #isClosed = false
 

@@ -45,7 +45,7 @@ export function withKind(kind: number, content: Uint8Array): Buffer {
 }
 
 /**
- * Finds a part that JSON would change or drop without an error: a Map becomes {}, a Date a text, NaN null. The nodes
+ * Finds a part that JSON would change or drop without an error: a Map becomes {}, a Date a string, NaN null. The nodes
  * would then compute with another value than the caller gave.
  *
  * @param around the values that contain it

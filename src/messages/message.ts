@@ -48,12 +48,12 @@ export function toWaiting(id: string, message: Message): WaitingMessage {
   return { id, topic, key, body, headers }
 }
 
-/** @throws MessageValueError unless it is a text without control characters and of 1 to `max` characters */
+/** @throws MessageValueError unless it is a string without control characters and of 1 to `max` characters */
 export function checkText(what: string, text: unknown, max: number): asserts text is string {
   // Databases count code points.
   if (typeof text === 'string' && text !== '' && [...text].length <= max && !/\p{Cc}/u.test(text)) return
   const shown = typeof text === 'string' ? JSON.stringify(text.slice(0, 50)) : String(text)
-  throw new MessageValueError(`${what} is a text of 1 to ${max} characters, but it is ${shown}`)
+  throw new MessageValueError(`${what} is a string of 1 to ${max} characters, but it is ${shown}`)
 }
 
 /** A copy, because the caller may reuse its object before the message is stored. */

@@ -17,7 +17,7 @@ export interface DatabaseLooksParts {
   readonly databases: readonly InspectedDatabase[]
   /** Only the leader looks. */
   readonly isLeading: () => boolean
-  /** Sessions stood still for so long together. */
+  /** The total time for which sessions were blocked. */
   readonly stoodStill: (database: string, seconds: number) => void
 }
 

@@ -34,7 +34,7 @@ export const GAUGES: readonly GaugePlan[] = [
     read: ({ version, cluster, node }) => [[1, { version, cluster, node }]],
   },
   { name: 'leading', help: '1 while this coordinator decides', read: ({ serving }) => one(serving) },
-  { name: 'leader_known', help: '1 while it hears a leader', read: ({ leader }) => one(leader !== undefined) },
+  { name: 'leader_known', help: '1 while it hears from a leader', read: ({ leader }) => one(leader !== undefined) },
   {
     name: 'voters',
     help: 'Coordinators whose majority decides',

@@ -97,7 +97,7 @@ export class MetricsServer {
   }
 
   async #read(path: string): Promise<Answer> {
-    // Nothing but this process itself: a restart mends neither a lost majority nor a full disk.
+    // Nothing but this process itself: a restart fixes neither a lost majority nor a full disk.
     if (path === '/livez') return { code: 200, text: 'ok\n' }
     const status = this.#coordinator?.status()
     if (status === undefined) return { code: 503, text: 'the coordinator is starting\n' }
@@ -107,7 +107,7 @@ export class MetricsServer {
 
   #ready({ leader, removed }: NodeStatus): Answer {
     const checks = [
-      ['hears a leader', leader !== undefined],
+      ['hears from a leader', leader !== undefined],
       ['has caught up', this.#catchUp?.hasCaughtUp === true],
       ['is a member', !removed],
       [this.#isStopping ? 'draining: it was told to stop' : 'goes on', !this.#isStopping],

@@ -44,7 +44,7 @@ export class Metrics {
   readonly #labelOf: (participant: string) => string
   readonly #durations: TransactionDurations
   #leaderlessMs = 0
-  /** Undefined while it hears a leader. */
+  /** Undefined while it hears from a leader. */
   #leaderlessSinceMs: number | undefined
 
   /** @param configured the names of databases and services */
@@ -84,7 +84,7 @@ export class Metrics {
     }
   }
 
-  /** Sessions of a database waited for so long together. */
+  /** The total time for which a database's sessions waited. */
   stoodStill(participant: string, seconds: number): void {
     this.#standstill.inc({ participant: this.#labelOf(participant) }, seconds)
   }

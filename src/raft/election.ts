@@ -91,7 +91,7 @@ export function tickCheckQuorum(core: Core): void {
 export function onHigherTerm(core: Core, message: RaftMessage): boolean {
   switch (message.kind) {
     case 'requestVote':
-      // Thesis §4.2.3: a node that hears a live leader does not help to depose it and does not even enter the term,
+      // Thesis §4.2.3: a node that hears from a live leader does not help to depose it and does not even enter the term,
       // unless that leader requested the campaign (thesis §3.10). Requests of nodes that are known to be removed are
       // ignored.
       if ((hasLiveLeader(core) && !message.leadershipTransfer) || core.configuration.retired.includes(message.from))

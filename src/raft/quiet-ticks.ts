@@ -5,7 +5,7 @@ import { heartbeatTicks, quorumTicks } from './resting.ts'
 import { isConfigurationUnannounced } from './sending.ts'
 
 /**
- * How many ticks from now on do nothing but count. A shell may sleep so long, if it steps the ticks that have passed
+ * How many ticks from now on do nothing but count. A shell may sleep for that many, if it steps the ticks that have passed
  * before any other event: votes and answers depend on how long this node has not heard a leader.
  */
 export function quietTicksOf(core: Core): number {

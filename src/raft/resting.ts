@@ -9,9 +9,9 @@ import type { Leadership } from './leadership.ts'
 // closing its connections is missed later, by REST_HEARTBEATS - 1 intervals. So the shell permits it only while no
 // transaction waits for anything.
 
-/** A leader rests after so many heartbeats without news. */
+/** The number of heartbeats without news after which a leader rests. */
 export const REST_AFTER = 30
-/** A resting leader sends one heartbeat in so many intervals. */
+/** The number of intervals between two heartbeats of a resting leader. */
 export const REST_HEARTBEATS = 10
 
 /** The ticks from one heartbeat of this leader to the next. */

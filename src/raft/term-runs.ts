@@ -80,7 +80,7 @@ export class TermRuns {
     for (const [at, run] of this.#runs.entries()) {
       assert(at > 0 || run.firstIndex === offset(this.#baseIndex, 1), 'the first run begins right after the base')
       assert(run.firstIndex > firstIndex, 'runs ascend by index')
-      // The base may have been the last entry of its term, or lie in the midst of it.
+      // The base may have been the last entry of its term, or one in the middle of it.
       assert(run.term > term || (at === 0 && run.term === term), 'runs ascend by term')
       term = run.term
       firstIndex = run.firstIndex

@@ -109,7 +109,7 @@ export interface RequestVote extends FromTo {
   readonly lastLogIndex: LogIndex
   readonly lastLogTerm: Term
   /**
-   * The leader itself requested this campaign (thesis §3.10), so the receiver votes even though it hears a live leader.
+   * The leader itself requested this campaign (thesis §3.10), so the receiver votes even though it hears from a live leader.
    */
   readonly leadershipTransfer: boolean
 }

@@ -68,12 +68,12 @@ export class Admission {
     const isMember = members().isMember(nodeId) || members().isRetired(nodeId)
     const [first, ...others] = members().nodeIds
     const isAlone = first === replica.nodeId && others.length === 0 && !isDoubtful()
-    if (!isMember && (isAlone || node.durableIndex <= appliedIndex())) return this.#stranger(nodeId)
+    if (!isMember && (isAlone || node.durableIndex <= appliedIndex())) return this.#notMember(nodeId)
     // In this order, because `check` must not record a refused node as one with a complete log.
     return conflictWith(node) ?? identities.check(node, identities.floorOf(nodeId), isMember)
   }
 
-  #stranger(nodeId: NodeId): NodeNotMemberError {
+  #notMember(nodeId: NodeId): NodeNotMemberError {
     return new NodeNotMemberError(
       `node ${nodeId} is not a member of this group (${this.#options.members().nodeIds.join(', ') || 'none yet'}): ` +
         'add it, or correct its node id or the addresses that it dials',

@@ -92,7 +92,7 @@ export class Applier {
     return this.#appliedBytes
   }
 
-  /** False while so many entries wait to be applied that no more should be added. */
+  /** False while the backlog of entries to apply is too long to add more. */
   get hasRoom(): boolean {
     return this.#backlogBytes <= BACKLOG_BYTES_MAX
   }

@@ -41,11 +41,11 @@ export function decisionLogContract(name: string, open: () => Promise<LogGroup>)
 
     test('all nodes apply the proposals in the same order, with ascending indexes', async () => {
       const { members, leader } = await begin()
-      const texts = Array.from({ length: 300 }, (_, at) => `p${at}`)
-      for (const text of texts) expect(propose(leader, text)).toBe('accepted')
-      await allApplied(members, texts.length)
+      const payloads = Array.from({ length: 300 }, (_, at) => `p${at}`)
+      for (const text of payloads) expect(propose(leader, text)).toBe('accepted')
+      await allApplied(members, payloads.length)
       for (const { recorder } of members) {
-        expect(recorder.applied).toEqual(texts)
+        expect(recorder.applied).toEqual(payloads)
         expect(recorder.indexes).toEqual([...new Set(recorder.indexes)].sort((a, b) => a - b))
       }
     })
@@ -94,16 +94,16 @@ export function decisionLogContract(name: string, open: () => Promise<LogGroup>)
 
     test('a restart applies everything again in the same order before a node leads', async () => {
       const { members, leader } = await begin()
-      const texts = Array.from({ length: 200 }, (_, at) => `p${at}`)
-      for (const text of texts) propose(leader, text)
-      await allApplied(members, texts.length)
+      const payloads = Array.from({ length: 200 }, (_, at) => `p${at}`)
+      for (const text of payloads) propose(leader, text)
+      await allApplied(members, payloads.length)
       const storeIds = members.map(({ log }) => log.status().storeId)
       group = await group!.reopen()
       const again = await startAll(group.logs)
       const newLeader = await leaderOf(again)
-      expect(newLeader.recorder.appliedAtLeading).toBe(texts.length)
-      await allApplied(again, texts.length)
-      for (const { recorder } of again) expect(recorder.applied).toEqual(texts)
+      expect(newLeader.recorder.appliedAtLeading).toBe(payloads.length)
+      await allApplied(again, payloads.length)
+      for (const { recorder } of again) expect(recorder.applied).toEqual(payloads)
       expect(again.map(({ log }) => log.status().storeId)).toEqual(storeIds)
     })
 

@@ -16,7 +16,7 @@ export const SHORT_LOG: Partial<ReplicaTuning> = {
 
 let proposed = 0
 
-/** Proposes `count` new texts, and waits until the leader has applied them or no longer leads. */
+/** Proposes `count` new payloads, and waits until the leader has applied them or no longer leads. */
 export async function load(leader: TestNode, count: number): Promise<void> {
   const before = leader.recorder.applied.length
   for (let i = 0; i < count; i++) leader.propose(`p${proposed++}`.padEnd(80, '.'))

@@ -27,7 +27,7 @@ export interface MemberContext {
   readonly forcedBecause: string | undefined
 }
 
-// The context of a configuration (raft/configuration-codec.ts). Big-endian; texts have a length u16:
+// The context of a configuration (raft/configuration-codec.ts). Big-endian; strings have a u16 length:
 //
 //   version u8 = 1
 //   count u16, then for each member: node id u16 | host text | port u16 | store id text, empty when it is not known

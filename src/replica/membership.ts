@@ -113,10 +113,10 @@ export class Membership {
   }
 
   /**
-   * The nodes in this node's configuration that its directory does not know. A peer that it has met is no stranger: after a
+   * The nodes in this node's configuration that its directory does not know. A peer that it has met is known: after a
    * restart the entry that added the peer may not be applied yet.
    */
-  get strangers(): readonly NodeId[] {
+  get unknownPeers(): readonly NodeId[] {
     const members = this.#members
     // A directory that waits to be added knows no member.
     if (members.nodeIds.length === 0) return []
@@ -127,10 +127,10 @@ export class Membership {
   }
 
   /** Whether this node has always been alone, and its configuration now lists others. These may begin a second log. */
-  get isAloneAmongStrangers(): boolean {
+  get isAloneAmongUnknownPeers(): boolean {
     const [only, second] = this.#members.nodeIds
     const hasBeenAlone = only === this.#nodeId && second === undefined && this.#options.storage.peers.size === 0
-    return hasBeenAlone && this.#members.dismissed.length === 0 && this.strangers.length > 0
+    return hasBeenAlone && this.#members.dismissed.length === 0 && this.unknownPeers.length > 0
   }
 
   /** Begins to dial the other members. Stops at once if the directory says that this node was removed. */
@@ -256,7 +256,7 @@ export class Membership {
 
   /** The same mistake, seen by the old node: the new ones began their log while it was away. They can't tell, but it can. */
   #stopBesideSecondLog({ nodeId, durableIndex }: NodeIdentity): void {
-    if (durableIndex > 0 && this.isAloneAmongStrangers && this.strangers.includes(nodeId))
+    if (durableIndex > 0 && this.isAloneAmongUnknownPeers && this.unknownPeers.includes(nodeId))
       this.#options.onFatal(new FleetSplitError(this.#nodeId, nodeId))
   }
 

@@ -141,10 +141,10 @@ const DEFAULT_TUNING: ReplicaTuning = {
 /** The limit of a payload's size: an AppendEntries with a single such payload stays below the largest frame (4 MiB). */
 export const PAYLOAD_BYTES_MAX = 3 * MIB
 
-/** At least so many ticks are between two heartbeats. */
+/** The minimum number of ticks between two heartbeats. */
 const HEARTBEAT_TICKS_MIN = 5
 /**
- * At least so many ticks are in the election timeout. Random timeouts differ by whole ticks, so the more there are, the
+ * The minimum number of ticks in the election timeout. Random timeouts differ by whole ticks, so the more there are, the
  * rarer two nodes campaign at the same moment.
  */
 const ELECTION_TICKS_MIN = 30

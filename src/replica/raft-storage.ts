@@ -94,7 +94,7 @@ export class RaftStorage {
     return this.#wal.spaceLow
   }
 
-  /** False when entries of so many bytes would nearly use up even the space that is reserved for decisions. */
+  /** False when entries of this size would nearly use up even the space that is reserved for decisions. */
   hasRoomFor(bytes: number): boolean {
     return this.#wal.hasRoomFor(bytes)
   }

@@ -47,7 +47,7 @@ const SLOW_DISK_TIMEOUTS = 2
 const SUCCESSOR_TIMEOUTS = 4
 /** How long a new node waits for the other members of its group before it campaigns. */
 const FIRST_MEETING_MS = 5_000
-/** How long a lone node waits for strangers in its configuration: those that run dial it at least every five seconds. */
+/** How long a lone node waits for unknown peers in its configuration: those that run dial it at least every five seconds. */
 const STRANGERS_MEETING_MS = 6_000
 const MEETING_LOOK_MS = 20
 /** The first protocol version whose members know that a leader rests. */
@@ -272,13 +272,13 @@ export class Replica implements DecisionLog {
   }
 
   /** The nodes in the option `members` that the directory does not know. */
-  get strangers(): readonly NodeId[] {
-    return this.#membership.strangers
+  get unknownPeers(): readonly NodeId[] {
+    return this.#membership.unknownPeers
   }
 
   /** Whether this node has always been alone, and the option `members` now lists others. */
-  get isAloneAmongStrangers(): boolean {
-    return this.#membership.isAloneAmongStrangers
+  get isAloneAmongUnknownPeers(): boolean {
+    return this.#membership.isAloneAmongUnknownPeers
   }
 
   /** A member's address, as `host:port`. */
@@ -405,7 +405,7 @@ export class Replica implements DecisionLog {
    * (raft/election.ts). Only then does it know the members for certain.
    */
   #leadAlone(): void {
-    if (this.#role === 'follower' && this.#membership.isAlone && !this.#membership.isAloneAmongStrangers)
+    if (this.#role === 'follower' && this.#membership.isAlone && !this.#membership.isAloneAmongUnknownPeers)
       this.#driver.tick(2 * electionTimeoutTicksOf(this.#tuning))
   }
 
@@ -431,7 +431,7 @@ export class Replica implements DecisionLog {
     const isNew = join !== true && this.#raft.status().lastIndex === 0
     const waitedMs = clock.monotonicMs() - sinceMs
     const awaitsMembers = isNew && !this.#membership.hasMetAll && waitedMs < FIRST_MEETING_MS
-    const awaitsStrangers = this.#membership.isAloneAmongStrangers && waitedMs < STRANGERS_MEETING_MS
+    const awaitsStrangers = this.#membership.isAloneAmongUnknownPeers && waitedMs < STRANGERS_MEETING_MS
     if (awaitsMembers || awaitsStrangers) {
       clock.after(MEETING_LOOK_MS, () => this.#meetOthers(sinceMs))
       return
@@ -483,7 +483,7 @@ export class Replica implements DecisionLog {
     const { logger } = this.#options
     const { oldestWriteAgeMs, bytesOnDisk } = this.#storage
     const details = { oldestWriteMs: Math.round(oldestWriteAgeMs), bytesOnDisk }
-    logger.warn(details, 'the disk stands still: transferring the leadership to another node')
+    logger.warn(details, 'the disk has stalled: transferring the leadership to another node')
     this.#transfer.transfer().then(
       (leader) => logger.info({ leader }, `node ${leader} leads now, because the disk of this node hangs`),
       (error: Error) => logger.warn({ err: error }, `this node still leads, although its disk hangs: ${error.message}`),

@@ -19,7 +19,7 @@ export class Ticker {
   #ticksSinceWake = 0
 
   /**
-   * @param lateTicksMax a timer that is later than this means that the process stood still
+   * @param lateTicksMax a timer that is later than this means that the process was paused
    * @param onWake called with the ticks that were taken since the last call
    */
   constructor(clock: Clock, tickMs: number, lateTicksMax: number, onWake: (ticks: number) => void) {
@@ -42,7 +42,7 @@ export class Ticker {
     return ticks
   }
 
-  /** Wakes the node after at most so many more ticks. */
+  /** Wakes the node after at most this number of ticks. */
   wakeWithin(ticks: number): void {
     const wakeMs = this.#countedMs + ticks * this.#tickMs
     // An earlier timer stays: replacing it in each turn would cost more than one needless waking.

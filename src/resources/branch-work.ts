@@ -30,7 +30,7 @@ const SET = new RegExp(`(?<!\\bto\\s+|\\brelease\\s+)\\bsavepoint\\s+${NAME}`, '
 const RELEASE = new RegExp(`\\brelease\\s+(?:savepoint\\s+)?${NAME}`, 'i')
 const GO_BACK = new RegExp(`\\brollback\\s+(?:(?:work|transaction)\\s+)?to\\s+(?:savepoint\\s+)?${NAME}`, 'i')
 
-/** Matches the beginning of any statement of a text. */
+/** Matches the beginning of any statement in a string. */
 export const START = `(?:^|;)${BLANK}`
 
 /**
@@ -54,7 +54,7 @@ const CHANGES = new RegExp(
 )
 
 /**
- * What the application's statements did in a branch, as far as their texts and answers tell.
+ * What the application's statements did in a branch, as far as their SQL and results show.
  *
  * The first error poisons the branch: it can only abort. A return to a savepoint that was set before the error heals most errors,
  * because it undoes the failed work, and the server's answer proves that the transaction still exists.
@@ -151,7 +151,7 @@ export class BranchWork {
   }
 }
 
-/** Whether a text may change its session for the next user. A function that does so inside is not seen. */
+/** Whether SQL may change its session for the next user. A function that does so inside is not seen. */
 export function changesSession(text: string): boolean {
   return CHANGES.test(text)
 }

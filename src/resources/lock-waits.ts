@@ -1,5 +1,5 @@
 /**
- * Which session waits for which in a database. A transaction over several databases may be in a circle of which
+ * Which session waits for which in a database. A transaction over several databases may be in a cycle of which
  * each of them sees only a part.
  */
 export interface LockWaitSource {

@@ -21,7 +21,7 @@ export interface ContractWorld<Session> {
   fail(session: Session): Promise<unknown>
   /** Sends any text. Left out: it takes no SQL, as simulated databases, which begin at their sessions. */
   send?(session: Session, sql: string): Promise<unknown>
-  /** A text that takes half a minute. */
+  /** A statement that takes half a minute. */
   readonly slow?: string
   /** Committed rows with this key, seen from outside. */
   count(key: string): Promise<number>

@@ -35,13 +35,13 @@ test('an error that a retry would hit again is not retryable', () => {
   }
 })
 
-test('the error that caused another one counts, and a circle of causes ends', () => {
+test('the error that caused another one counts, and a cycle of causes ends', () => {
   const cause = postgres('40001')
   expect(isRetryable(new Error('Failed query', { cause }))).toBe(true)
   expect(isRetryable(new ResourceUnavailableError('flights', 'it is down'))).toBe(true)
-  const circle = new Error('circle')
-  circle.cause = circle
-  expect(isRetryable(circle)).toBe(false)
+  const cycle = new Error('cycle')
+  cycle.cause = cycle
+  expect(isRetryable(cycle)).toBe(false)
 })
 
 test('a driver’s error gets the property and stays what it is', () => {

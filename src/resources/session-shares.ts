@@ -12,7 +12,7 @@ export interface SharedPool {
 
 /** A pool of this size can spare a session for calls beside the transactions that fill it, such as those in `outside()`. */
 const SPARING_MAX = 6
-/** After so many transactions that needed no second pool, the next ones are not expected to. */
+/** After this number of transactions that needed no second pool, the next ones are not expected to. */
 const LONE = 20
 
 class Pool {

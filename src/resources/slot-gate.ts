@@ -5,13 +5,13 @@ import { ResourceExhaustedError, ResourceMisconfiguredError } from './errors.ts'
 /** Places for prepared branches on one server. */
 export interface Slots {
   readonly used: number
-  /** With so many in use no branch is let in. */
+  /** The number of used slots from which branches are refused. */
   readonly limit: number
 }
 
 /** How a gate behaves, milliseconds. */
 export interface SlotGateOptions {
-  /** A look at the server is good for so long. */
+  /** How long a count of the server's slots is valid. */
   readonly freshMs: number
   /** The same while the gate is closed. */
   readonly closedMs: number
@@ -124,7 +124,7 @@ export class SlotGate {
   }
 }
 
-/** With so many of `max` places in use no branch is let in any more; one may always be used, whatever the reserve. */
+/** The number of used slots, out of `max`, from which branches are refused. One may always be used, whatever the reserve. */
 export function limitOf(max: number): number {
   return Math.max(1, max - Math.max(1, Math.ceil(max * RESERVE)))
 }

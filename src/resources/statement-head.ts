@@ -4,7 +4,7 @@ const COMMENT = String.raw`/\*(?:(?!\*/|/\*)[\s\S])*(?:\*/|/(?=\*)[\s\S]*?\*/)`
 /** Matches white space and comments. */
 export const BLANK = String.raw`(?:\s|;|--[^\n]*\n|#[^\n]*\n|${COMMENT})*`
 
-/** Matches them before the first word of a text. */
+/** Matches them before the first word of a string. */
 export const LEADING = `^${BLANK}`
 
 const CHARACTERS_MAX = 120

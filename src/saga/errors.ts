@@ -28,7 +28,7 @@ export function nameClasses(error: Error, names: readonly string[]): void {
   if (names.includes(Refused.name)) classNames.set(error, names)
 }
 
-/** The saga has turned back, and everything that it did is compensated. `cause` is the refusal. */
+/** The saga failed permanently, and everything that it did is compensated. `cause` is the refusal. */
 export class SagaCompensatedError extends ConcordatError {
   readonly code = 'SAGA_COMPENSATED'
 }

@@ -29,7 +29,7 @@ export interface EveryCrashOptions<Input> {
   readonly cancel?: boolean
 }
 
-/** How a process ends at a point. One that is not killed stands still, and goes on when another has taken its saga over. */
+/** How a process ends at a point. One that is not killed is paused, and resumes when another has taken its saga over. */
 interface Death {
   /** Whether it dies here. @param passed how many points it has passed before */
   readonly isAt: (point: SagaPoint, passed: number) => boolean
@@ -124,7 +124,7 @@ function deathsAt(points: readonly SagaPoint[], place: number, cancel: boolean):
     case 'beforeReceipt':
       return [frozen, ...(cancel ? [{ ...frozen, isCancelled: true }] : [])]
     case 'beforeCommit':
-      // One that stood still here would keep the others waiting: it has locked the saga's row.
+      // A process that is paused here would keep the others waiting: it has locked the saga's row.
       return [killed]
     case 'afterCommit':
       return [killed, frozen, ...(cancel ? [{ ...killed, isCancelled: true }] : [])]

@@ -3,7 +3,7 @@ import { BEAT_MS, MISSED_MS } from '../tables/index.ts'
 import type { SilentRunner } from './journal/saga-rows.ts'
 import type { RunnerBase } from './saga-run-parts.ts'
 
-/** A runner that is silent for so long counts as dead, although its session is open. If it lives, it can't commit anything more. */
+/** A runner without a heartbeat for this time counts as dead, although its session is open. If it lives, it can't commit anything more. */
 export const SILENT_MS = 3_000
 /** Ends the name of each runner that knows notes. */
 export const RUNNER_MARK = '.n'

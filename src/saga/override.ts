@@ -27,7 +27,7 @@ export async function override(
 ): Promise<PlannedOverride> {
   for (const key of ['by', 'reason'] as const) {
     const text: unknown = author?.[key]
-    if (typeof text !== 'string' || text.trim() === '') throw new InvalidOptionsError(key, 'a text', text)
+    if (typeof text !== 'string' || text.trim() === '') throw new InvalidOptionsError(key, 'a string', text)
   }
   return journal.runOnce(async (send) => {
     await journal.operations.lock(send, name, id)

@@ -53,7 +53,7 @@ export class OwnedSaga {
     this.id = row.id
     this.#epoch = row.epoch
     // A running saga has a problem only if it was cancelled.
-    this.#reason = reasonOf(row.problem) ?? (row.state === 'turning' ? 'it turned back' : undefined)
+    this.#reason = reasonOf(row.problem) ?? (row.state === 'turning' ? 'it is compensating' : undefined)
     this.#returned = row.hasReturned ? row.result : undefined
     this.receipts = new Receipts(steps, changes)
     this.commits = new CommitBarrier(parts, pacer)

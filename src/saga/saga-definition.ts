@@ -89,14 +89,14 @@ export class SagaDefinition<Input, Result> {
   }
 
   /**
-   * Turns a running saga back. It commits no new step from now on; its function hears `reason` as a refusal, and what was done is
+   * Cancels a running saga. It commits no new step from now on; its function receives `reason` as a refusal, and what was done is
    * compensated.
    *
-   * @returns false when it has ended or turns back already
+   * @returns false when it has ended or is already compensating
    */
   async cancel(id: string, reason: string): Promise<boolean> {
     const stored = this.#checkId(id)
-    if (typeof reason !== 'string' || reason === '') throw new InvalidOptionsError('reason', 'a text', reason)
+    if (typeof reason !== 'string' || reason === '') throw new InvalidOptionsError('reason', 'a string', reason)
     const { journal, runner } = this.#parts
     const isCancelled = await journal.runOnce((send) =>
       journal.operations.cancel(send, this.name, stored, wellFormed(reason).replaceAll('\0', '\uFFFD')),
@@ -221,7 +221,7 @@ export class SagaDefinition<Input, Result> {
       if (row?.state === 'done') return fromText(row.result) as Stored<Result>
       if (row?.state === 'compensated') {
         const refusal = await this.#refusal(id, row.problem ?? '')
-        throw new SagaCompensatedError(`${what} turned back, and is compensated: ${refusal.message}`, {
+        throw new SagaCompensatedError(`${what} failed, and is compensated: ${refusal.message}`, {
           cause: refusal,
         })
       }

@@ -180,7 +180,7 @@ export class SagaRunner {
   /**
    * For `everyCrash`: others may take its sagas at once, as if it had been silent for long.
    *
-   * @param isKilled false: it goes on with them, like a process that stood still
+   * @param isKilled false: it goes on with them, like a process that was paused
    */
   async vanish(isKilled: boolean): Promise<void> {
     this.#stopTaking()

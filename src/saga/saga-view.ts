@@ -8,7 +8,7 @@ export interface SagaView {
   readonly state: SagaState
   readonly input: unknown
   readonly result: unknown
-  /** Why it turned back or is stuck. */
+  /** Why it compensates or is stuck. */
   readonly problem: string | undefined
   readonly begunAt: Date
 }

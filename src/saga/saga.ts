@@ -10,7 +10,7 @@ export interface StepLimits {
 }
 
 export interface StepOptions<T> extends StepLimits {
-  /** Undoes the step when the saga turns back. Runs in a transaction, and takes effect exactly once. */
+  /** Undoes the step when the saga compensates. Runs in a transaction, and takes effect exactly once. */
   readonly compensate?: (result: Stored<T>, tx: Transaction) => unknown
 }
 
@@ -29,7 +29,7 @@ export interface CompensationContext extends CallContext {
 }
 
 export interface CallOptions<T> extends StepLimits {
-  /** Undoes the call when the saga turns back. Without a result it is unknown whether the call happened. May run more than once. */
+  /** Undoes the call when the saga compensates. Without a result it is unknown whether the call happened. May run more than once. */
   readonly compensate?: (result: Stored<T> | undefined, context: CompensationContext) => unknown
 }
 
@@ -39,12 +39,12 @@ export interface Reservation<T> {
   readonly try: (tx: Transaction) => Promise<T> | T
   /** Makes the reservation final, once the saga has returned. */
   readonly confirm: (result: Stored<T>, tx: Transaction) => unknown
-  /** Gives the reservation back when the saga turns back. */
+  /** Gives the reservation back when the saga compensates. */
   readonly cancel: (result: Stored<T>, tx: Transaction) => unknown
 }
 
 export interface EventOptions {
-  /** How long to wait, in ms. After it the answer counts as a no. Default: for ever. */
+  /** How long to wait, in ms. After that, the wait fails with a refusal. Default: for ever. */
   readonly withinMs?: number
 }
 
@@ -68,7 +68,7 @@ export interface SagaOptions extends CodeChanges {
   /** Replaces an earlier definition with this name, as hot reloading needs. Running sagas keep the old code until they wait. */
   readonly replace?: boolean
   /**
-   * How long the saga may run, in ms. After it the saga turns back: its function hears a `Refused` at its next step. Compensations and
+   * How long the saga may run, in ms. After that it compensates: its function gets a `Refused` at its next step. Compensations and
    * confirmations have no deadline.
    */
   readonly deadlineMs?: number
@@ -102,7 +102,7 @@ export interface Saga {
   call<T>(name: string, work: (context: CallContext) => Promise<T> | T, options?: CallOptions<T>): Promise<Stored<T>>
 
   /**
-   * Reserves something now. The reservation is confirmed when the saga has returned, or cancelled when it has turned back.
+   * Reserves something now. The reservation is confirmed when the saga has returned, or cancelled when it compensates.
    *
    * @throws Refused when the answer to `try` is no
    */

@@ -46,7 +46,7 @@ const CLOSE_MS = 10_000
 const LISTED_MAX = 1_000
 
 /**
- * Long-running work that survives crashes, and turns back when the answer is no. See docs/sagas.md.
+ * Long-running work that survives crashes, and compensates after a permanent failure. See docs/sagas.md.
  *
  * @throws InvalidOptionsError
  * @example

@@ -87,7 +87,7 @@ export class StoredSagas {
     return this.#decide(name, id, 'retry', author, (send) => this.#journal.operations.retry(send, name, id))
   }
 
-  /** @returns false when it does not run, or turns back already */
+  /** @returns false when it does not run, or is already compensating */
   cancel(name: string, id: string, author: OverrideAuthor): Promise<boolean> {
     return this.#decide(name, id, 'cancel', author, (send) =>
       this.#journal.operations.cancel(send, name, id, author.reason),

@@ -1,6 +1,6 @@
 import { SagaValueError } from './errors.ts'
 
-/** What is left of a value after JSON has stored and read it: a `Date` is a text, a `Map` is empty, and functions are gone. */
+/** What is left of a value after JSON has stored and read it: a `Date` is a string, a `Map` is empty, and functions are gone. */
 export type Stored<T> = T extends { toJSON(): infer Text }
   ? Text
   : T extends string | number | boolean | null | undefined
@@ -74,7 +74,7 @@ export function checkName(what: string, name: unknown, max = NAME_MAX): asserts 
 /** @throws SagaValueError */
 export function checkId(id: unknown): asserts id is string {
   if (typeof id === 'string' && ID.test(id)) return
-  throw new SagaValueError(`the id of a saga is a text of 1 to 200 characters, but it is ${JSON.stringify(id)}`)
+  throw new SagaValueError(`the id of a saga is a string of 1 to 200 characters, but it is ${JSON.stringify(id)}`)
 }
 
 /** Checks how long something may last. @throws SagaValueError */

@@ -6,7 +6,7 @@ import { checkGateway } from './gateway-config.ts'
 
 export interface AccessChange {
   readonly access: AccessConfig | undefined
-  /** Roles that lost their last token. Nobody has them now, but after a restart the file gives them to everyone. */
+  /** Roles that lost their last token. No caller has them now, but after a restart the file gives them to everyone. */
   readonly emptied: readonly CallerRole[]
 }
 
@@ -29,7 +29,7 @@ export function changeAccess(
   const opened = ROLES.filter((role) => isReserved(running.access, role) && !isReserved(wanted, role))
   for (const role of opened)
     if ((running.access?.[role]?.length ?? 0) > 0)
-      refuse(`access.${role}`, 'is missing, which gives the role to everyone. Write [] for nobody, or "*" for everyone')
+      refuse(`access.${role}`, 'is missing, which gives the role to everyone. Write [] for no one, or "*" for everyone')
   const access = { ...wanted, ...Object.fromEntries(opened.map((role) => [role, []])) }
   const needsRestart = (key: string, message: string): never => refuse(key, `${message}. That needs a restart`)
   checkAccess({ ...running, access }, needsRestart)

@@ -68,7 +68,7 @@ export class AccessReloader {
       for (const role of emptied)
         logger.warn(
           { role },
-          `nobody has the role ${role} now, but after a restart everyone would. To prevent that, write access.${role}: []`,
+          `no caller has the role ${role} now, but after a restart everyone would. To prevent that, write access.${role}: []`,
         )
       const keys = keysToRestartFor(config, loaded)
       if (keys.length > 0) logger.warn({ keys }, `changes of ${keys.join(', ')} take effect only after a restart`)

@@ -12,7 +12,7 @@ import { typedPath } from './typed-path.ts'
 const FILE_BYTES_MAX = 4 * 1024 * 1024
 
 /**
- * Reads and checks a YAML configuration. Replaces `${NAME}` and `${NAME:-default}` in texts from the environment, and
+ * Reads and checks a YAML configuration. Replaces `${NAME}` and `${NAME:-default}` in strings from the environment, and
  * resolves relative paths from the file's directory.
  *
  * @param file undefined if flags set every key

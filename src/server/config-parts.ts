@@ -10,7 +10,7 @@ export const address = z
   })
   .refine((text) => Number(text.split(':').at(-1)) <= 65_535, { error: 'a port is at most 65535', abort: true })
 
-/** A list of texts; a single one needs no brackets. */
+/** A list of strings; a single one needs no brackets. */
 export function oneOrMore<List extends z.ZodType>(list: List) {
   return z.preprocess((given: readonly string[] | string) => (typeof given === 'string' ? [given] : given), list)
 }

@@ -42,7 +42,7 @@ function fillText(text: string, environment: Environment, mistake: (message: str
 }
 
 /**
- * Converts values to the types that the schema expects: variables and quotes turn numbers and switches into texts, and
+ * Converts values to the types that the schema expects: variables and quotes turn numbers and switches into strings, and
  * YAML reads `cluster: 007` as a number.
  *
  * @returns whether a value changed, so that the schema must check again
@@ -80,7 +80,7 @@ function convert(value: unknown, expected: string | undefined, typed: () => stri
   return value.trim() === '' || Number.isNaN(Number(value)) ? undefined : Number(value)
 }
 
-/** Parses `yes`, `off` and the like; undefined for other texts. */
+/** Parses `yes`, `off` and the like; undefined for other strings. */
 export function switchOf(text: string): boolean | undefined {
   const word = text.trim().toLowerCase()
   if (['true', 'yes', 'on'].includes(word)) return true

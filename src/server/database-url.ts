@@ -74,7 +74,7 @@ function readQuery(
   return { query: query.toString(), socket }
 }
 
-/** Escapes a text that may be escaped already. */
+/** Escapes a string that may be escaped already. */
 function escaped(text: string): string {
   try {
     return encodeURIComponent(decodeURIComponent(text))

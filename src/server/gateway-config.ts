@@ -17,7 +17,7 @@ interface GatewayKeys extends AccessKeys {
   readonly http?: { readonly listen: string } | undefined
 }
 
-/** Why the gateway may not start. It decides transactions, so strangers must not reach it. */
+/** Why the gateway may not start. It decides transactions, so unauthenticated callers must not reach it. */
 export function checkGateway({ http, tls, access }: GatewayKeys, mistake: Mistake): void {
   if (http === undefined) return
   const key = 'http.listen'

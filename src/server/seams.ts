@@ -27,7 +27,7 @@ export interface ServerSeams {
   readonly later: (task: () => void) => void
   /** Replaces the databases of the configuration. The server closes them. */
   readonly resources: readonly Resource<unknown>[]
-  /** Hears how long each durable write of the log took, when the log is not on `disk`. */
+  /** Receives how long each durable write of the log took, when the log is not on `disk`. */
   readonly logWritten: ((durationMs: number) => void) | undefined
   /** For status pages. */
   readonly residentBytes: () => number

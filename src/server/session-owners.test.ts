@@ -24,7 +24,7 @@ class Remote {
 }
 
 const BLOCKING = [{ participant: 'stock', session: '7' }]
-const VERDICT = { txid: TXIDS[0]!, branch: parseBranchId(0), statement: 1, circle: 'c' }
+const VERDICT = { txid: TXIDS[0]!, branch: parseBranchId(0), statement: 1, cycle: 'c' }
 
 function connect() {
   const [shop, old, service, joined] = [

@@ -10,7 +10,7 @@ import { TableSetup, type TablesPlan } from './table-setup.ts'
 
 /** How often a process notes that it lives, and in which session. */
 export const BEAT_MS = 250
-/** A process counts as dead when it has been silent for so long and that session has ended. Pools close sessions of living ones too. */
+/** A process counts as dead when it has been silent for this time and that session has ended. Pools close sessions of living ones too. */
 export const MISSED_MS = 600
 
 const ATTEMPTS = 10

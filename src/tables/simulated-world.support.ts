@@ -92,7 +92,7 @@ export abstract class ApplicationWorld {
 
   readonly hostOf = (name: string): string => `127.0.2.${[...DATABASES, ...APPLICATIONS].indexOf(name) + 1}`
 
-  /** For some seconds processes die, stand still and lose their connections. */
+  /** For some seconds processes die, pause and lose their connections. */
   harass(): void {
     const random = this.world.random('saga faults')
     const between = ([low, high]: readonly [number, number]): number => random.between(low, high)

@@ -53,7 +53,7 @@ export function last<T>(field: Field<T>): Field<T | undefined> {
   }
 }
 
-/** A text with a u32 length, because JSON may exceed 64 KiB. */
+/** A string with a u32 length, because JSON may exceed 64 KiB. */
 export const longText: Field<string> = {
   write: (writer, value) => {
     const size = Buffer.byteLength(value)

@@ -13,7 +13,7 @@ import { FrameReader, frameKindAt } from './frame-reader.ts'
 import { version } from './handshake-codec.ts'
 import { type Message, PROTOCOL_MAJOR, PROTOCOL_MINOR } from './messages.ts'
 import type { ByteStream } from './network.ts'
-import { detectStranger, OPENING_BYTES } from './other-protocol.ts'
+import { detectOtherProtocol, OPENING_BYTES } from './other-protocol.ts'
 
 export interface FirstFrameOptions {
   readonly stream: ByteStream
@@ -50,8 +50,8 @@ export function awaitFirstFrame(options: FirstFrameOptions): { cancel(): void } 
     if (done) return
     if (opening.length < OPENING_BYTES) {
       opening = Buffer.concat([opening, chunk.subarray(0, 16)])
-      const stranger = detectStranger(opening, kinds)
-      if (stranger !== undefined) return fail(stranger)
+      const otherProtocol = detectOtherProtocol(opening, kinds)
+      if (otherProtocol !== undefined) return fail(otherProtocol)
     }
     const message = readFirst(reader, chunk)
     if (message === undefined) return

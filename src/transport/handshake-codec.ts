@@ -101,7 +101,7 @@ export const rejected: Field<Rejected> = {
     writer.text(message.code)
     messageText.write(writer, message.message)
   },
-  // The sender may have any version, so bytes after the two texts are skipped.
+  // The sender may have any version, so bytes after the two strings are skipped.
   read: (reader) => {
     readMagic(reader)
     const message: Rejected = { kind: 'rejected', code: reader.text(), message: reader.text() }

@@ -274,7 +274,7 @@ export const LAYOUTS: { readonly [Kind in Message['kind']]: Field<Extract<Messag
     txid: read(txidField),
     branch: read(branchIdField),
     statement: read(u53),
-    circle: read(messageText),
+    cycle: read(messageText),
   })),
   blocking: record((read) => ({ kind: 'blocking', sessions: read(blockingSessions) })),
   unconfigured: record((read) => ({ kind: 'unconfigured', databases: read(names), configured: read(names) })),

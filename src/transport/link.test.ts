@@ -59,7 +59,7 @@ test('a hello is made when the stream is open, so it is not outdated after a slo
   makeLink({ network, port: world.port, hello: () => ({ ...hello, name }) })
   await new Promise(setImmediate)
   name = 'when the stream opened'
-  network.mend(world.port)
+  network.heal(world.port)
   await until(() => events.includes('up'))
   expect(greeted).toEqual(['when the stream opened'])
 })

@@ -16,7 +16,7 @@ export interface MemoryNetwork extends Network {
    */
   cut(port: number): void
   /** Repairs the connection: waiting bytes are delivered. */
-  mend(port: number): void
+  heal(port: number): void
   /** Breaks every stream to this listener with an error at both ends. */
   reset(port: number): void
 }
@@ -72,8 +72,8 @@ class MemoryWorld implements MemoryNetwork {
     this.#route(port).cut()
   }
 
-  mend(port: number): void {
-    this.#route(port).mend()
+  heal(port: number): void {
+    this.#route(port).heal()
   }
 
   reset(port: number): void {
@@ -114,7 +114,7 @@ class Route {
     this.#whole = false
   }
 
-  mend(): void {
+  heal(): void {
     this.#whole = true
     this.#flush()
   }

@@ -283,7 +283,7 @@ export type ServerMessage =
       readonly branch: BranchId
       readonly statement: number
       /** A description of the deadlock for people. */
-      readonly circle: string
+      readonly cycle: string
     }
   /**
    * No client has reported these sessions. A client that owns one of them reports its transaction with `waiting`, even

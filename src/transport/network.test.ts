@@ -141,11 +141,11 @@ describe('the memory network breaks as real ones do', () => {
     await Promise.resolve()
     expect(near.bytesQueued).toBeGreaterThan(0)
     const arrived = received(far, 1)
-    network.mend(world.port)
+    network.heal(world.port)
     expect((await arrived).length).toBe(1)
     network.cut(world.port)
     expect(await ended(far)).toMatchObject({ code: 'PEER_SILENT' })
-    network.mend(world.port)
+    network.heal(world.port)
   })
 
   test('a reset closes both ends with an error', async () => {

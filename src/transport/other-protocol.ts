@@ -17,7 +17,7 @@ const BANNERS: readonly (readonly [string, string])[] = [
  * @param opening the first bytes; at most OPENING_BYTES of them are checked
  * @param kinds the allowed kinds of the first frame
  */
-export function detectStranger(opening: Buffer, kinds: readonly number[]): ProtocolError | undefined {
+export function detectOtherProtocol(opening: Buffer, kinds: readonly number[]): ProtocolError | undefined {
   if (opening.length === 0 || looksRight(opening, kinds)) return undefined
   return new ProtocolError(
     `${describe(opening)}; only Concordat's protocol is spoken on this port; the connection is closed`,

@@ -116,7 +116,7 @@ function below(socket: tls.TLSSocket): net.Socket {
 }
 
 function closeServer(server: net.Server, limit: ConnectionLimit): Promise<void> {
-  // Unfinished TLS handshakes, which nobody else would end.
+  // Unfinished TLS handshakes, which nothing else would end.
   limit.closeIdle()
   return new Promise((resolve) => server.close(() => resolve()))
 }

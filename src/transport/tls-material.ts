@@ -24,7 +24,7 @@ export class TlsMaterial {
   #current: tls.SecureContextOptions
   #context: tls.SecureContext
 
-  /** @throws TlsFailedError when a text or file can't be used, or key and certificate are not a pair */
+  /** @throws TlsFailedError when a string or file can't be used, or key and certificate are not a pair */
   static of(options: TlsOptions): TlsMaterial {
     const found = known.get(options) ?? new TlsMaterial(options)
     known.set(options, found)
@@ -107,7 +107,7 @@ function read(options: TlsOptions): tls.SecureContextOptions {
     return settings
   } catch (cause) {
     throw new TlsFailedError(
-      `the TLS key, certificate or authority cannot be used: ${toError(cause).message}; give PEM texts or files that belong together`,
+      `the TLS key, certificate or authority cannot be used: ${toError(cause).message}; give PEM strings or files that belong together`,
       { cause },
     )
   }
@@ -120,7 +120,7 @@ function textOf(key: keyof Pem, given: string | Buffer): string {
   const begins = text.match(/-----BEGIN /g)?.length ?? 0
   if (begins === 0) throw new Error(`\`${key}\` holds no PEM text`)
   if (begins !== text.match(/-----END /g)?.length) throw new Error(`\`${key}\` ends in the middle`)
-  // OpenSSL treats a text without certificates as "no authority", and would refuse every other side.
+  // OpenSSL treats a string without certificates as "no authority", and would refuse every other side.
   if (key === 'ca') new X509Certificate(text)
   return text
 }

@@ -193,7 +193,7 @@ const examples: readonly (readonly [unknown, string])[] = [
     `0000001d 34 ${TXID} 05 0001 66 00000000000003e8`,
   ],
   [{ kind: 'decision', txid, branch: 5, decision: 'abort' }, `00000013 35 ${TXID} 05 01`],
-  [{ kind: 'deadlock', txid, branch: 5, statement: 2, circle: 'c' }, `0000001d 37 ${TXID} 05 0000000000000002 0001 63`],
+  [{ kind: 'deadlock', txid, branch: 5, statement: 2, cycle: 'c' }, `0000001d 37 ${TXID} 05 0000000000000002 0001 63`],
   [{ kind: 'blocking', sessions: [{ participant: 'f', session: '7' }] }, '00000009 38 0001 0001 66 0001 37'],
   [{ kind: 'kvAnswer', requestId: 1, payload: Buffer.from('hi') }, '0000000f 36 0000000000000001 00000002 6869'],
 ]

@@ -115,9 +115,9 @@ const command = variants<LedgerCommand>('ledger command', {
 
 /**
  * Appends the commands as one log entry's payload. The leader, too, must apply what decodeCommands returns for these
- * bytes: a text with a lone surrogate changes when it is read back, and all replicas must see the same.
+ * bytes: a string with a lone surrogate changes when it is read back, and all replicas must see the same.
  * @throws CodecError when a command can't be encoded: a number that is not whole, too many branches, a duplicate
- * branch, a text beyond 65535 bytes. The writer then contains half a command: discard it.
+ * branch, a string beyond 65535 bytes. The writer then contains half a command: discard it.
  */
 export function encodeCommands(commands: readonly LedgerCommand[], writer: ByteWriter): void {
   writer.u8(VERSION)

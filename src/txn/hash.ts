@@ -19,7 +19,7 @@ export function fold32(hash: number, word: number): number {
   return (Math.imul((h << 13) | (h >>> 19), 5) + 0xe6546b64) | 0
 }
 
-/** Hashes a text by its UTF-16 units, so it needs no encoding step. */
+/** Hashes a string by its UTF-16 units, so it needs no encoding step. */
 export function hashText(text: string, seed: number): number {
   let h = fold32(seed, text.length)
   // FNV-1a steps, then one strong mix at the end: names are short, so cheap steps matter more than good ones.

@@ -56,7 +56,7 @@ export function isForeign(state: LedgerState, identity: LogIdentity | undefined,
 }
 
 /**
- * The answer to INQUIRE. It changes nothing: `unknown` must become an `aborted` record before anyone hears "aborted"
+ * The answer to INQUIRE. It changes nothing: `unknown` must become an `aborted` record before any caller receives "aborted"
  * (P5).
  */
 export function knowledgeOf(state: LedgerState, txid: Txid): Knowledge {

@@ -23,7 +23,7 @@ import type { Outcome, Settlement } from './types.ts'
  * The ledger in a snapshot: blocks, in this order.
  *
  * ```
- * block      u8 type | u32 length | payload of so many bytes
+ * block      u8 type | u32 length | payload of that length
  *
  *   1 head       once      u8 version = 1 | u53 watermarkMs | u53 committed | u53 aborted | guard: u53 fromMs | u53 beforeMs, 0 for none
  *   2 names      once      u16 count | text × count                       (participants, by the number in outcome words)
@@ -82,7 +82,7 @@ const TEXT_BYTES_MAX = 2 + 0xffff
 const BRANCH_BYTES_MAX = 2 + 2 * TEXT_BYTES_MAX
 const OUTCOME_BYTES_MAX = 2 + TEXT_BYTES_MAX
 const FINDINGS_BYTES_MAX = 1 + 2 * BRANCHES_MAX
-/** A transaction with 64 branches, each with the longest texts: 8.2 MiB. */
+/** A transaction with 64 branches, each with the longest strings: 8.2 MiB. */
 const TRANSACTION_BYTES_MAX = 16 + 8 + OUTCOME_BYTES_MAX + 1 + BRANCHES_MAX * BRANCH_BYTES_MAX + FINDINGS_BYTES_MAX
 const SETTLEMENT_BYTES_MAX = 16 + 5 + 3 * TEXT_BYTES_MAX + 8
 /** A UTF-16 unit needs at most three bytes in UTF-8. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { CRASH_STRIDE } from '../base/testing/extent.ts'
-import { DIRECTORY, drawFrom, SMALL_SEGMENT_BYTES, settle, TextLog, texts } from './fixture.support.ts'
+import { DIRECTORY, drawFrom, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from './fixture.support.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import type { Fate } from './memory-faults.ts'
 import { everyCrash, opened, Promised } from './storage-failures.support.ts'
@@ -8,17 +8,17 @@ import { everyCrash, opened, Promised } from './storage-failures.support.ts'
 /** A log's whole life: its first start, several segments, removals, a clean end, a kill and starts after both. */
 async function live(disk: MemoryDisk, promised: Promised): Promise<MemoryDisk> {
   let log = await TextLog.open(disk)
-  await promised.append(log, texts(3, 30, 'small'))
-  await promised.append(log, texts(5, 1300, 'large'))
+  await promised.append(log, strings(3, 30, 'small'))
+  await promised.append(log, strings(5, 1300, 'large'))
   await promised.removeAllButLast(log)
-  await promised.append(log, texts(2, 700, 'more'))
+  await promised.append(log, strings(2, 700, 'more'))
   await log.wal.close()
   log = await TextLog.open(disk)
-  await promised.append(log, texts(4, 1300, 'after'))
+  await promised.append(log, strings(4, 1300, 'after'))
   log.clock.leap(50)
   await settle()
   await promised.removeAllButLast(log)
-  await promised.append(log, texts(1, 1800, 'wide'))
+  await promised.append(log, strings(1, 1800, 'wide'))
   return disk
 }
 

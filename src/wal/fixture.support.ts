@@ -13,7 +13,7 @@ export const DIRECTORY = '/log'
 export const IDENTITY: WalIdentity = { clusterId: parseClusterId('trips'), nodeId: parseNodeId(1) }
 export const SMALL_SEGMENT_BYTES = 8192
 
-/** An open log whose records are texts, with everything that it reported. */
+/** An open log whose records are strings, with everything that it reported. */
 export class TextLog {
   readonly wal: Wal
   readonly replayed: readonly string[]
@@ -21,7 +21,7 @@ export class TextLog {
   readonly failures: WalFailedError[]
   /** The log was made by this `open`: it drew a store id. */
   readonly isFresh: boolean
-  /** The texts, in the order in which they became durable. */
+  /** The strings, in the order in which they became durable. */
   readonly durable: string[] = []
 
   private constructor(wal: Wal, parts: Pick<TextLog, 'replayed' | 'clock' | 'failures' | 'isFresh'>) {
@@ -64,20 +64,20 @@ export class TextLog {
     return new TextLog(wal, { ...parts, isFresh })
   }
 
-  /** Appends texts as one append; resolves when they are durable, rejects when the log fails. */
-  append(...texts: string[]): Promise<void> {
-    return this.place(...texts).done
+  /** Appends strings as one append; resolves when they are durable, rejects when the log fails. */
+  append(...strings: string[]): Promise<void> {
+    return this.place(...strings).done
   }
 
   /** As append, with the positions. */
-  place(...texts: string[]): { positions: readonly Position[]; done: Promise<void> } {
+  place(...strings: string[]): { positions: readonly Position[]; done: Promise<void> } {
     const { promise: done, resolve, reject } = deferred()
     const onDurable = (): void => {
-      this.durable.push(...texts)
+      this.durable.push(...strings)
       resolve()
     }
     done.catch(() => undefined)
-    const records = texts.map((text) => ({ type: 1, payload: Buffer.from(text) }))
+    const records = strings.map((text) => ({ type: 1, payload: Buffer.from(text) }))
     return { positions: this.wal.append(records, onDurable, reject), done }
   }
 
@@ -91,10 +91,10 @@ export class TextLog {
     return text
   }
 
-  /** Appends texts one by one, each when the one before is durable; resolves with their positions. */
-  async appendEach(texts: readonly string[]): Promise<Position[]> {
+  /** Appends strings one by one, each when the one before is durable; resolves with their positions. */
+  async appendEach(strings: readonly string[]): Promise<Position[]> {
     const all: Position[] = []
-    for (const text of texts) {
+    for (const text of strings) {
       const { positions, done } = this.place(text)
       all.push(...positions)
       await done
@@ -108,11 +108,11 @@ export async function settle(): Promise<void> {
   for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve))
 }
 
-/** The disk of a log with these texts, after its process was killed. */
-export async function diskHolding(texts: readonly string[]): Promise<MemoryDisk> {
+/** The disk of a log with these strings, after its process was killed. */
+export async function diskHolding(strings: readonly string[]): Promise<MemoryDisk> {
   const disk = new MemoryDisk()
   const log = await TextLog.open(disk)
-  await log.appendEach(texts)
+  await log.appendEach(strings)
   await settle()
   return disk.kill()
 }
@@ -127,7 +127,7 @@ export function drawFrom(seed: number): (bound: number) => number {
   return (bound) => prng.below(bound)
 }
 
-/** Texts `a0`, `a1`, … of the given length. */
-export function texts(count: number, length = 8, prefix = 'a'): string[] {
+/** Strings `a0`, `a1`, … of the given length. */
+export function strings(count: number, length = 8, prefix = 'a'): string[] {
   return Array.from({ length: count }, (_, index) => `${prefix}${index}`.padEnd(length, '.'))
 }

@@ -4,7 +4,7 @@ import { ConcordatError, Prng } from '../base/index.ts'
 import { isLongRun } from '../base/testing/extent.ts'
 import { Batch } from './batch.ts'
 import { WalDamagedError } from './errors.ts'
-import { DIRECTORY, IDENTITY, settle, TextLog, texts } from './fixture.support.ts'
+import { DIRECTORY, IDENTITY, settle, strings, TextLog } from './fixture.support.ts'
 import { DATA_OFFSET, encodeMark, encodeRecord, encodeSegmentHeader, type Position, storeSalt } from './format.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import { setAsideDamagedLog } from './set-aside.ts'
@@ -62,7 +62,7 @@ async function setAsideAndOpen(disk: MemoryDisk, damage: WalDamagedError, label:
 async function healthy(): Promise<{ segments: Buffer[]; positions: Position[] }> {
   const disk = new MemoryDisk()
   const log = await TextLog.open(disk)
-  const positions = await log.appendEach(texts(7, 1250))
+  const positions = await log.appendEach(strings(7, 1250))
   await settle()
   await log.wal.close()
   return { segments: [1, 2, 3].map((number) => disk.contentOf(pathOf(number))), positions }
@@ -83,7 +83,7 @@ test('files of random bytes with segment names are either refused or read', asyn
 
 test('spliced segments are either refused or read, and never return a record that was not written there', async () => {
   const { segments } = await healthy()
-  const written = new Set(texts(7, 1250))
+  const written = new Set(strings(7, 1250))
   const prng = new Prng(2)
   const outcomes = { opened: 0, refused: 0 }
   for (let round = 0; round < ROUNDS * 3; round++) {

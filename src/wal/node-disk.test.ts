@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { systemClock } from '../base/index.ts'
 import { WalLockedError, WalNotEmptyError } from './errors.ts'
-import { IDENTITY, TextLog, texts } from './fixture.support.ts'
+import { IDENTITY, strings, TextLog } from './fixture.support.ts'
 import { lockDirectory } from './lock-file.ts'
 import { nodeDisk } from './node-disk.ts'
 import { setAsideDamagedLog } from './set-aside.ts'
@@ -27,7 +27,7 @@ function open(directory = join(root, 'data', 'log')): Promise<TextLog> {
 
 test('a log on the real disk gives back its records over many segments', async () => {
   const log = await open()
-  const all = texts(40, 900)
+  const all = strings(40, 900)
   for (const text of all) await log.append(text)
   const { positions, done } = log.place('last')
   await done
@@ -41,7 +41,7 @@ test('a log on the real disk gives back its records over many segments', async (
 
 test('old segments of the real disk are removed, and what is left opens', async () => {
   const log = await open(root)
-  const all = texts(12, 1300)
+  const all = strings(12, 1300)
   const positions = all.flatMap((text) => log.place(text).positions)
   await log.wal.removeBefore(positions[7]!)
   await log.wal.close()
@@ -53,7 +53,7 @@ test('old segments of the real disk are removed, and what is left opens', async 
 
 test('a damaged log of the real disk is set aside, and its fresh one opens', async () => {
   const log = await open(root)
-  await log.append(...texts(12, 1300))
+  await log.append(...strings(12, 1300))
   await log.wal.close()
   const path = join(root, '000000000001.wal')
   const content = readFileSync(path)

@@ -56,8 +56,8 @@ export async function openStore(
   const place = { disk, directory, identity }
   const first = numbers[0]
   if (first === undefined) {
-    const stranger = names.find((name) => !isOurs(name))
-    if (stranger !== undefined) throw new WalNotEmptyError(directory, stranger)
+    const foreignFile = names.find((name) => !isOurs(name))
+    if (foreignFile !== undefined) throw new WalNotEmptyError(directory, foreignFile)
     await removeUnfinished(disk, directory)
     const store = logDirectory(place, newStoreId())
     const segment: Segment = { number: 1, base: 0, size: segmentBytesMax, dataEnd: DATA_OFFSET, file: undefined }

@@ -71,9 +71,9 @@ class Model {
   async run(step: Step): Promise<void> {
     const log = this.#log!
     if (step.kind === 'append') {
-      const texts = step.sizes.map((size) => `${this.#named++}`.padEnd(size, '-'))
-      const { positions, done } = log.place(...texts)
-      this.#written.push(...texts)
+      const strings = step.sizes.map((size) => `${this.#named++}`.padEnd(size, '-'))
+      const { positions, done } = log.place(...strings)
+      this.#written.push(...strings)
       this.#positions.push(...positions)
       if (step.wait) await done
     } else if (step.kind === 'remove') {

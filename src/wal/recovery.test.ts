@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ConcordatError } from '../base/index.ts'
 import { WalDamagedError } from './errors.ts'
-import { DIRECTORY, diskFailingAt, drawFrom, SMALL_SEGMENT_BYTES, settle, TextLog, texts } from './fixture.support.ts'
+import { DIRECTORY, diskFailingAt, drawFrom, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from './fixture.support.ts'
 import {
   DATA_OFFSET,
   decodeMark,
@@ -80,7 +80,7 @@ test('a file cut at any offset is refused: it was made in full size', async () =
 })
 
 test('zeros from any offset on remove only records that no mark proves', async () => {
-  const all = texts(6)
+  const all = strings(6)
   const disk = await killed(all.map((text) => [text]))
   const whole = disk.contentOf(FIRST)
   for (let from = DATA_OFFSET; from < DATA_OFFSET + 6 * BATCH_OF_8 + 10; from++) {
@@ -92,7 +92,7 @@ test('zeros from any offset on remove only records that no mark proves', async (
 })
 
 test('each flipped bit of a closed log changes nothing or is refused', async () => {
-  const all = texts(6)
+  const all = strings(6)
   const disk = await closed([all.slice(0, 2), all.slice(2, 3), all.slice(3)])
   const whole = disk.contentOf(FIRST)
   const used = [
@@ -114,7 +114,7 @@ test('each flipped bit of a closed log changes nothing or is refused', async () 
 })
 
 test('each flipped bit of a log over two segments never loses a proven record', async () => {
-  const all = texts(8, 1300)
+  const all = strings(8, 1300)
   const disk = await killed(all.map((text) => [text]))
   for (const path of [FIRST, SECOND]) {
     const whole = disk.contentOf(path)
@@ -179,20 +179,20 @@ test('the rest of a torn batch is not mistaken for a record of a later, shorter 
 })
 
 test('a torn batch that lacks a sector in its middle is cut, although its end is whole', async () => {
-  const all = texts(12, 200)
+  const all = strings(12, 200)
   const disk = await killed([['first'], all])
   const hole = DATA_OFFSET + 1024
   expect(await replay(edited(disk, FIRST, (content) => void content.fill(0, hole, hole + 512)))).toEqual(['first'])
 })
 
 test('a bad record before good ones of the same batch, without a lost sector, is damage', async () => {
-  const all = texts(12, 200)
+  const all = strings(12, 200)
   const disk = await killed([['first'], all])
   expect(await outcome(edited(disk, FIRST, flip(DATA_OFFSET + 1100, 1)))).toBe('WAL_DAMAGED')
 })
 
 test('a missing segment at the beginning or in the middle is damage, but a missing last spare is not', async () => {
-  const all = texts(9, 1300)
+  const all = strings(9, 1300)
   const build = (): Promise<MemoryDisk> => killed(all.map((text) => [text]))
   for (const path of [FIRST, SECOND]) {
     const disk = await build()
@@ -205,22 +205,22 @@ test('a missing segment at the beginning or in the middle is damage, but a missi
 })
 
 test('a segment of zeros in the middle of the log is damage', async () => {
-  const disk = await killed(texts(9, 1300).map((text) => [text]))
+  const disk = await killed(strings(9, 1300).map((text) => [text]))
   expect(await outcome(edited(disk, SECOND, (content) => void content.fill(0, DATA_OFFSET)))).toBe('WAL_DAMAGED')
 })
 
 test('a bad end of a full segment is damage as soon as the next one has a batch', async () => {
-  const disk = await killed(texts(4, 1300).map((text) => [text]))
+  const disk = await killed(strings(4, 1300).map((text) => [text]))
   const last = DATA_OFFSET + 2 * (EMPTY_BATCH_BYTES + RECORD_HEAD_BYTES + 1300)
   const error = await replay(edited(disk, FIRST, (content) => void content.fill(0, last, last + 100))).catch((e) => e)
   expect(error).toMatchObject({ code: 'WAL_DAMAGED', file: FIRST })
 })
 
 test('a segment of another store, or under another number, is damage', async () => {
-  const disk = await killed(texts(9, 1300).map((text) => [text]))
+  const disk = await killed(strings(9, 1300).map((text) => [text]))
   const other = new MemoryDisk()
   const log = await TextLog.open(other, { random: () => Buffer.alloc(16, 3) })
-  await log.append(...texts(9, 1300))
+  await log.append(...strings(9, 1300))
   expect(await outcome(edited(disk, SECOND, () => other.contentOf(SECOND)))).toBe('WAL_DAMAGED')
   expect(await outcome(edited(disk, SECOND, (_) => disk.contentOf(FIRST)))).toBe('WAL_DAMAGED')
 })
@@ -267,13 +267,19 @@ test('a spare that contains the rest of a torn write is replaced before it is us
   const disk = await killed([['a']])
   const world = edited(disk, SECOND, (content) => void content.fill(0xa5, DATA_OFFSET + 4040, DATA_OFFSET + 4090))
   const log = await TextLog.open(world)
-  const more = texts(9, 1300)
+  const more = strings(9, 1300)
   for (const text of more) await log.append(text)
   expect(await replay(world.kill())).toEqual(['a', ...more])
 })
 
 test('a crash at any operation loses no acknowledged record, nor does a second crash during recovery', async () => {
-  const script = [texts(3, 500, 'a'), texts(2, 1500, 'b'), texts(4, 1200, 'c'), texts(1, 3000, 'd'), texts(2, 900, 'e')]
+  const script = [
+    strings(3, 500, 'a'),
+    strings(2, 1500, 'b'),
+    strings(4, 1200, 'c'),
+    strings(1, 3000, 'd'),
+    strings(2, 900, 'e'),
+  ]
   const all = script.flat()
   for (let index = 0; ; index++) {
     const disk = diskFailingAt(index, 'crash')

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import { WalClosedError, WalFailedError, WalRemovedError } from './errors.ts'
-import { DIRECTORY, drawFrom, SMALL_SEGMENT_BYTES, settle, TextLog, texts } from './fixture.support.ts'
+import { DIRECTORY, drawFrom, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from './fixture.support.ts'
 import { DATA_OFFSET, EMPTY_BATCH_BYTES, type Position, RECORD_HEAD_BYTES } from './format.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import type { DiskOperation, Fate, MemoryDiskOptions } from './memory-faults.ts'
 
-const ALL = texts(12, 1300)
+const ALL = strings(12, 1300)
 /** Segments 1 to 4 hold three of these each. */
 const THREE_A_SEGMENT = 3
 
@@ -95,7 +95,7 @@ test('nothing is removed before all records up to the position are on disk', asy
 test('a removal waits for records that were not on disk yet when it was requested', async () => {
   const disk = new MemoryDisk()
   const { log } = await filled(disk)
-  const { positions } = log.place(...texts(6, 1300, 'b'))
+  const { positions } = log.place(...strings(6, 1300, 'b'))
   await log.wal.removeBefore(positions[5]!)
   expect(log.wal.begin).toBe(5 * SMALL_SEGMENT_BYTES)
 })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { CRASH_STRIDE, isLongRun } from '../base/testing/extent.ts'
 import { Batch } from './batch.ts'
-import { DIRECTORY, settle, TextLog, texts } from './fixture.support.ts'
+import { DIRECTORY, settle, strings, TextLog } from './fixture.support.ts'
 import {
   DATA_OFFSET,
   EMPTY_BATCH_BYTES,
@@ -30,9 +30,15 @@ async function specimen(end: End): Promise<Specimen> {
   const promised = new Promised()
   const disk = new MemoryDisk()
   const log = await TextLog.open(disk)
-  await promised.append(log, texts(4, 1300, 'old'))
+  await promised.append(log, strings(4, 1300, 'old'))
   await promised.removeAllButLast(log)
-  await promised.append(log, ['', 'x', ...texts(3, 60, 'some'), ...texts(2, 1300, 'large'), ...texts(3, 20, 'last')])
+  await promised.append(log, [
+    '',
+    'x',
+    ...strings(3, 60, 'some'),
+    ...strings(2, 1300, 'large'),
+    ...strings(3, 20, 'last'),
+  ])
   await settle()
   if (end === 'idle') log.clock.leap(50)
   await settle()
@@ -265,9 +271,9 @@ test.each([
       operation.index === index && operation.kind === 'write' && operation.path.endsWith('.wal') ? fate : 'done'
     const disk = new MemoryDisk({ fate: strike })
     const log = await TextLog.open(disk)
-    await promised.append(log, texts(3, 300, 'a'))
-    await promised.append(log, texts(4, 1500, 'b'))
-    await promised.append(log, texts(3, 300, 'c'))
+    await promised.append(log, strings(3, 300, 'a'))
+    await promised.append(log, strings(4, 1500, 'b'))
+    await promised.append(log, strings(3, 300, 'c'))
     await log.wal.close()
     if (disk.operations <= index) break
     const unlucky = disk.crash(() => 0)

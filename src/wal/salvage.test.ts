@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { DIRECTORY, diskHolding, settle, TextLog, texts } from './fixture.support.ts'
+import { DIRECTORY, diskHolding, settle, strings, TextLog } from './fixture.support.ts'
 import { DATA_OFFSET, MARK_BYTES } from './format.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import { salvageLog } from './salvage.ts'
 
-const ALL = texts(9, 1300)
+const ALL = strings(9, 1300)
 const FIRST = `${DIRECTORY}/000000000001.wal`
 const SECOND = `${DIRECTORY}/000000000002.wal`
 

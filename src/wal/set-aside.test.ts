@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest'
 import { parseClusterId, parseNodeId } from '../base/index.ts'
 import { WalDamagedError, WalFailedError, WalIdentityError, WalLockedError, WalVersionError } from './errors.ts'
-import { DIRECTORY, drawFrom, IDENTITY, SMALL_SEGMENT_BYTES, settle, TextLog, texts } from './fixture.support.ts'
+import { DIRECTORY, drawFrom, IDENTITY, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from './fixture.support.ts'
 import { DATA_OFFSET, decodeSegmentHeader, encodeSegmentHeader, type Position } from './format.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import type { DiskOperation, Fate, MemoryDiskOptions } from './memory-faults.ts'
 import { type SetAside, type SetAsideOptions, setAsideDamagedLog } from './set-aside.ts'
 
 const NOTE = 'the log was lost'
-const ALL = texts(9, 1300)
+const ALL = strings(9, 1300)
 const STORE_ID = '09'.repeat(16)
 const DAMAGED = `${DIRECTORY}/damaged-1`
 

@@ -101,7 +101,7 @@ async function setAside(options: SetAsideOptions): Promise<SetAside> {
 class HeaderSurvey {
   /** Headers of this node's segments. */
   readonly #ours: SegmentHeader[] = []
-  #stranger: SegmentHeader | undefined
+  #foreign: SegmentHeader | undefined
   #prepared: SegmentHeader | undefined
   #topNumber = 0
 
@@ -114,8 +114,8 @@ class HeaderSurvey {
     for (const each of directories) {
       for (const name of [...(await disk.list(each))].sort()) await survey.#add(disk, each, name, identity)
     }
-    if (survey.#stranger !== undefined && survey.#prepared === undefined && survey.#ours.length === 0) {
-      throw new WalIdentityError(directory, nameOf(survey.#stranger), nameOf(identity))
+    if (survey.#foreign !== undefined && survey.#prepared === undefined && survey.#ours.length === 0) {
+      throw new WalIdentityError(directory, nameOf(survey.#foreign), nameOf(identity))
     }
     return survey
   }
@@ -129,7 +129,7 @@ class HeaderSurvey {
     if (decoded.kind === 'otherVersion') throw new WalVersionError(path, decoded.version, `${FORMAT_MAJOR}.x`)
     if (decoded.kind === 'bad') return
     const { header } = decoded
-    if (header.clusterId !== identity.clusterId || header.nodeId !== identity.nodeId) this.#stranger = header
+    if (header.clusterId !== identity.clusterId || header.nodeId !== identity.nodeId) this.#foreign = header
     else if (number === undefined) this.#prepared = header
     else this.#ours.push(header)
   }

@@ -9,17 +9,17 @@ import type { Draw } from './memory-faults.ts'
 
 /** Records what a log must keep, to compare it with the records that are read back. */
 export class Promised {
-  /** All appended texts, in order. */
+  /** All appended strings, in order. */
   readonly written: string[] = []
   readonly positions: Position[] = []
-  /** The number of acknowledged texts. */
+  /** The number of acknowledged strings. */
   acknowledged = 0
   /** Records before this one may be missing, because their removal was requested. */
   needed = 0
 
-  /** Appends texts one by one, and counts those that became durable. */
-  async append(log: TextLog, texts: readonly string[]): Promise<void> {
-    for (const text of texts) {
+  /** Appends strings one by one, and counts those that became durable. */
+  async append(log: TextLog, strings: readonly string[]): Promise<void> {
+    for (const text of strings) {
       const { positions, done } = log.place(text)
       this.written.push(text)
       this.positions.push(...positions)

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { WalDamagedError } from './errors.ts'
-import { DIRECTORY, diskHolding, IDENTITY, SMALL_SEGMENT_BYTES, TextLog, texts } from './fixture.support.ts'
+import { DIRECTORY, diskHolding, IDENTITY, SMALL_SEGMENT_BYTES, strings, TextLog } from './fixture.support.ts'
 import { DATA_OFFSET } from './format.ts'
 import { makeLog } from './make-log.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import { surveyLog } from './survey.ts'
 
-const ALL = texts(9, 1300)
+const ALL = strings(9, 1300)
 const FIRST = `${DIRECTORY}/000000000001.wal`
 
 async function survey(disk: MemoryDisk) {
@@ -48,7 +48,7 @@ test('a survey finds the owner from any readable header, and returns undefined w
 })
 
 test('after a crash at any operation of makeLog there is either no log or one with all first records', async () => {
-  const firstRecords = texts(3).map((text) => ({ type: 1, payload: Buffer.from(text) }))
+  const firstRecords = strings(3).map((text) => ({ type: 1, payload: Buffer.from(text) }))
   const begin = { directory: DIRECTORY, identity: IDENTITY, segmentBytesMax: SMALL_SEGMENT_BYTES, firstRecords }
   let index = 0
   for (let ended = false; !ended; index++) {
@@ -68,8 +68,8 @@ test('after a crash at any operation of makeLog there is either no log or one wi
     await after.makeDirectory(DIRECTORY)
     const { found, read } = await survey(after)
     if (made !== undefined) expect(found?.storeId).toBe(made)
-    expect(read).toEqual(found === undefined ? [] : texts(3))
-    if (ended) expect((await TextLog.open(after)).replayed).toEqual(texts(3))
+    expect(read).toEqual(found === undefined ? [] : strings(3))
+    if (ended) expect((await TextLog.open(after)).replayed).toEqual(strings(3))
   }
   expect(index).toBeGreaterThan(5)
 })

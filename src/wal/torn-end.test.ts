@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { Prng } from '../base/index.ts'
-import { DIRECTORY, settle, TextLog, texts } from './fixture.support.ts'
+import { DIRECTORY, settle, strings, TextLog } from './fixture.support.ts'
 import { DATA_OFFSET, EMPTY_BATCH_BYTES, RECORD_HEAD_BYTES } from './format.ts'
 import { MemoryDisk } from './memory-disk.ts'
 
@@ -36,12 +36,12 @@ test('a first write after a restart that is torn over the mark of the clean end 
       const again = await TextLog.open(disk)
       await settle()
       hold.on = true
-      void again.append(...texts(8, 200, 'n'))
+      void again.append(...strings(8, 200, 'n'))
       await settle()
       const after = disk.crash(keepSectors((sector) => ((pattern >> Math.min(sector, 3)) & 1) === 1))
       const last = await TextLog.open(after)
       const label = `${before} bytes before the mark, sectors ${pattern.toString(2)}`
-      expect([[kept], [kept, ...texts(8, 200, 'n')]], label).toContainEqual(last.replayed)
+      expect([[kept], [kept, ...strings(8, 200, 'n')]], label).toContainEqual(last.replayed)
       await last.wal.close()
     }
   }
@@ -52,7 +52,7 @@ test('a bad mark before good records is damage also where a segment begins', asy
   const log = await TextLog.open(disk)
   await settle()
   await log.append('x'.repeat(3900))
-  await log.append(...texts(8, 200))
+  await log.append(...strings(8, 200))
   const content = disk.contentOf(SECOND)
   content[DATA_OFFSET + 6]! ^= 1
   disk.overwrite(SECOND, content)

@@ -9,7 +9,7 @@ import {
   WalRecordTooLargeError,
   WalVersionError,
 } from './errors.ts'
-import { DIRECTORY, diskFailingAt, SMALL_SEGMENT_BYTES, settle, TextLog, texts } from './fixture.support.ts'
+import { DIRECTORY, diskFailingAt, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from './fixture.support.ts'
 import {
   DATA_OFFSET,
   decodeSegmentHeader,
@@ -40,7 +40,7 @@ test('a log continues over many segments, and can be closed and reopened', async
   for (let round = 0; round < 5; round++) {
     const log = await TextLog.open(disk)
     expect(log.replayed).toEqual(all)
-    for (const text of texts(7, 1100, `round${round}-`)) {
+    for (const text of strings(7, 1100, `round${round}-`)) {
       await log.append(text)
       all.push(text)
     }
@@ -83,7 +83,7 @@ test('the log reports the age and size of waiting records while a write hangs', 
   const first = log.append('a')
   await settle()
   log.clock.leap(700)
-  const second = log.append(...texts(3, 3000))
+  const second = log.append(...strings(3, 3000))
   log.clock.leap(30)
   await settle()
   expect(log.wal.oldestWriteAgeMs).toBe(730)
@@ -108,7 +108,7 @@ test('the log gets time, scheduling and randomness only from its owner', async (
     })
     const random = (): Buffer => Buffer.alloc(16, 5)
     const log = await TextLog.open(disk, { random, defer: (task) => queueMicrotask(task) })
-    for (const text of texts(12, 900)) await log.append(text)
+    for (const text of strings(12, 900)) await log.append(text)
     log.clock.leap(50)
     await settle()
     await log.wal.close()
@@ -142,7 +142,7 @@ test('the log gets time, scheduling and randomness only from its owner', async (
 test('one append may be larger than a segment', async () => {
   const disk = new MemoryDisk()
   const log = await TextLog.open(disk)
-  const all = texts(20, 1000)
+  const all = strings(20, 1000)
   await log.append(...all)
   expect((await TextLog.open(disk.kill())).replayed).toEqual(all)
 })
@@ -167,7 +167,7 @@ test('a record reads back with its type and its position', async () => {
 
 test('a read waits until its record is durable, and appends continue meanwhile', async () => {
   const log = await TextLog.open(new MemoryDisk())
-  const all = texts(60, 700)
+  const all = strings(60, 700)
   const positions: Position[] = []
   const reads: Promise<string | undefined>[] = []
   for (const text of all) {
@@ -182,7 +182,7 @@ test('a read waits until its record is durable, and appends continue meanwhile',
 
 test('a range read visits records in order across segments until the visitor stops it', async () => {
   const log = await TextLog.open(new MemoryDisk())
-  const all = texts(30, 900)
+  const all = strings(30, 900)
   const positions = await log.appendEach(all)
   const range = async (from: number, bytesMax: number, stopAfter = Number.POSITIVE_INFINITY): Promise<string[]> => {
     const seen: string[] = []
@@ -243,7 +243,7 @@ test.each(['sync', 'rename', 'syncDirectory', 'preallocate'])(
     const log = await TextLog.open(new MemoryDisk({ fate }))
     await settle()
     fail = true
-    await log.append(...texts(6, 1000)).catch(() => undefined)
+    await log.append(...strings(6, 1000)).catch(() => undefined)
     await settle()
     expect(log.failures).toHaveLength(1)
     await log.wal.close()
@@ -255,7 +255,7 @@ test('on a full disk the reserve still takes a whole segment; then the log fails
   const log = await TextLog.open(disk)
   await settle()
   expect(log.wal.spaceLow).toBe(false)
-  const third = texts(3, 1200)
+  const third = strings(3, 1200)
   await log.append(...third)
   await log.append(...third)
   await settle()

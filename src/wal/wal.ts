@@ -182,7 +182,7 @@ export class Wal {
   }
 
   /**
-   * Whether the owner may append so many more bytes. When there is no space for another segment, half a segment must be
+   * Whether the owner may append this number of bytes. When there is no space for another segment, half a segment must be
    * left before them, and a quarter after them. That rest is for small, urgent records: when nothing is left, the log
    * fails.
    */

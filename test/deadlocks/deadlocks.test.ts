@@ -126,7 +126,7 @@ test('a leader that dies with a deadlock before its eyes: the next one finds it'
     other.run(async (tx) => {
       await other.take(tx, 1, 2)
       await meeting()
-      // From here on the circle needs one more moment to close, and the leader has not long to live.
+      // From here on the cycle needs one more moment to close, and the leader has not long to live.
       fleet.signal(leader.node, 'SIGSTOP')
       await other.take(tx, 0, 2)
     }),

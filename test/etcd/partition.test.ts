@@ -38,7 +38,7 @@ test.skipIf(!isLongRun || obstacle !== undefined)(
         [id, leader],
         [leader, id],
       ] as const)
-        net.mend(from, to)
+        net.heal(from, to)
     await until('the old leader follows the new one', async () => {
       const [old, now] = [await world.status(leader), await world.leader()]
       return old?.leader === now.node && old.commitIndex === now.commitIndex

@@ -20,7 +20,7 @@ test.skipIf(!isLongRun || obstacle !== undefined)(
     const after = await rest.world.leader()
     expect({ node: after.node, term: after.term }).toEqual({ node: rest.leader, term: rest.term })
     expect(await rest.world.decides(fleet.ids.filter((id) => id !== deaf))).toBe(true)
-    net.mend(rest.leader, deaf)
+    net.heal(rest.leader, deaf)
     await until('the deaf follower has caught up', async () => {
       const { members } = await rest.world.leader()
       return members.every(({ connected, lag }) => connected && lag === 0)
@@ -43,7 +43,7 @@ test.skipIf(obstacle !== undefined)(
       const status = await world.status(leader)
       return status?.serving === false
     })
-    for (const id of others) net.mend(leader, id)
+    for (const id of others) net.heal(leader, id)
     await until('the old leader follows the new one', async () => {
       const [old, now] = [await world.status(leader), await world.leader()]
       return old?.leader === now.node && old.commitIndex === now.commitIndex

@@ -100,7 +100,7 @@ test.skipIf(chromiumPath === undefined)(
     await page.keyboard.press('Enter')
     await page.getByText('Copied').waitFor()
     expect(await page.evaluate('navigator.clipboard.readText()')).toContain('--branch 0 --commit')
-    await page.getByText('This page stands still while you use a part of it').waitFor()
+    await page.getByText('Updates are paused while you use a part of this page').waitFor()
     await page.keyboard.press('Escape')
 
     await first.getByRole('link', { name: committed }).click()

@@ -82,33 +82,33 @@ test('every import points to a folder that the layer table allows, through its i
 })
 
 /** The first way from a node back to itself. */
-function circleIn(nodes: Iterable<string>, next: (node: string) => readonly string[]): string | undefined {
+function cycleIn(nodes: Iterable<string>, next: (node: string) => readonly string[]): string | undefined {
   const done = new Set<string>()
   const visit = (node: string, path: readonly string[]): string | undefined => {
     if (path.includes(node)) return [...path.slice(path.indexOf(node)), node].join(' → ')
     if (done.has(node)) return undefined
     for (const each of next(node)) {
-      const circle = visit(each, [...path, node])
-      if (circle !== undefined) return circle
+      const cycle = visit(each, [...path, node])
+      if (cycle !== undefined) return cycle
     }
     done.add(node)
     return undefined
   }
   for (const node of nodes) {
-    const circle = visit(node, [])
-    if (circle !== undefined) return circle
+    const cycle = visit(node, [])
+    if (cycle !== undefined) return cycle
   }
   return undefined
 }
 
-test('neither the layer table nor the imports of files have a circle, not even of types', () => {
-  expect(circleIn(byFolder.keys(), (folder) => byFolder.get(folder)?.mayImport ?? [])).toBeUndefined()
+test('neither the layer table nor the imports of files have a cycle, not even of types', () => {
+  expect(cycleIn(byFolder.keys(), (folder) => byFolder.get(folder)?.mayImport ?? [])).toBeUndefined()
   const imported = (path: string): string[] =>
     importsOf(path)
       .filter((specifier) => specifier.startsWith('.'))
       .map((specifier) => resolve(dirname(path), specifier))
   const all = sourceFiles(src).filter((path) => !/\.(test|contract|support)\.ts$/.test(path))
-  expect(circleIn(all, imported)?.replaceAll(`${src}/`, '')).toBeUndefined()
+  expect(cycleIn(all, imported)?.replaceAll(`${src}/`, '')).toBeUndefined()
 })
 
 test('pure folders have no clock, timer, randomness, promise or I/O', () => {

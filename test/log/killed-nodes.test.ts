@@ -73,7 +73,7 @@ test.skipIf(!isLongRun || obstacle !== undefined)(
       clients.fault('cut', leader)
       for (const [from, to] of cuts) net.cut(from!, to!)
       await pause(2 * ASLEEP_MS)
-      for (const [from, to] of cuts) net.mend(from!, to!)
+      for (const [from, to] of cuts) net.heal(from!, to!)
       await goOn(clients)
     }
     await expectValid(clients)

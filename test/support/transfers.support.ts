@@ -57,7 +57,7 @@ export class Transfers {
     try {
       await concordat.transaction({ timeoutMs: 5_000 }, async (tx) => {
         this.txids.set(id, tx.txid)
-        // Always in the same order, so that transfers wait for each other's rows but never in a circle.
+        // Always in the same order, so that transfers wait for each other's rows but never in a cycle.
         for (const [index, bank] of this.#banks.banks.entries()) {
           const delta = index === 0 ? amount : index === 1 ? -amount : 0
           await bank.book(tx, id, this.#prng.between(0, ACCOUNTS - 1), delta)

@@ -19,7 +19,7 @@ export const CLIENT_POINTS = {
   'client.ack.sent': client('an ACK has left', 'decided', 'P7'),
   'client.one-phase.before': client('a lone branch, before its COMMIT', 'abort', 'P1, P8'),
   'client.one-phase.answered': client(
-    'a lone branch was committed, before the application hears it',
+    'a lone branch was committed, before the application gets the answer',
     'unharmed',
     'P1, P8',
   ),

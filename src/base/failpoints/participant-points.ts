@@ -66,7 +66,7 @@ export const SERVICE_POINTS = {
     'abort',
     'P4, P7',
   ),
-  'service.refused.durable': service('that is on disk, before the caller hears of the failure', 'abort', 'P4, P7'),
+  'service.refused.durable': service('that is on disk, before the caller gets the error', 'abort', 'P4, P7'),
   'service.prepare.before-call': service('PREPARE has arrived, before the service is asked', 'either', 'P4'),
   'service.prepare.called': service('the service has answered, before its vote is written', 'either', 'P4'),
   'service.vote.durable': service('the vote is on disk, before it leaves', 'either', 'P4'),

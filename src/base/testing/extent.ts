@@ -1,5 +1,5 @@
 /** Whether this is `npm run test:long`. `npm test` runs fewer seeds, and leaves out tests of random kills. */
 export const isLongRun = process.env.CONCORDAT_TESTS === 'long'
 
-/** Tests that crash at each of many places go on by so many. The long run leaves none out. */
+/** The step of tests that crash at each of many places. The long run skips none. */
 export const CRASH_STRIDE = isLongRun ? 1 : 13

@@ -59,7 +59,7 @@ export class VirtualClock implements Clock {
     this.#nowMs = untilMs
   }
 
-  /** Moves the time forward in one step, as for a process that stood still: each timer that is due fires once. */
+  /** Moves the time forward in one step, as for a process that was paused: each timer that is due fires once. */
   leap(ms: number): void {
     this.#nowMs += ms
     for (const waiting of [...this.#waiting]) {

@@ -49,7 +49,7 @@ export class ServiceBranch implements Branch {
   }
 
   /**
-   * The branch as a text, for calls without HTTP. The service passes it to `join`. Take a new ticket for each call, because a ticket
+   * The branch as a string, for calls without HTTP. The service passes it to `join`. Take a new ticket for each call, because a ticket
    * contains the time that is left.
    */
   ticket(): string {

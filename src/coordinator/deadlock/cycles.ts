@@ -23,7 +23,7 @@ export interface WaitEdge {
 }
 
 /** Transactions that each wait for the next one, and the last one for the first. */
-export interface Circle {
+export interface Cycle {
   readonly victim: Txid
   /** The edge from each transaction to the next. */
   readonly edges: readonly WaitEdge[]
@@ -123,38 +123,38 @@ function reachable(
 }
 
 /**
- * The circles among these edges. Each has another victim: once a transaction is one circle's victim, it belongs to no
- * later circle.
+ * The cycles among these edges. Each has another victim: once a transaction is one cycle's victim, it belongs to no
+ * later cycle.
  */
-export function circlesOf(edges: Iterable<WaitEdge>): readonly Circle[] {
+export function cyclesOf(edges: Iterable<WaitEdge>): readonly Cycle[] {
   const graph = new WaitForGraph()
   const between = new Map<string, WaitEdge>()
   for (const edge of onlyCircular([...edges])) {
     graph.add(edge.key, edge.waiter, [edge.blocker])
     between.set(`${edge.waiter} ${edge.blocker}`, edge)
   }
-  const circles: Circle[] = []
-  const lengthOf = (waiter: Txid): number => graph.deadlockOf(waiter)?.circle.length ?? 0
+  const cycles: Cycle[] = []
+  const lengthOf = (waiter: Txid): number => graph.deadlockOf(waiter)?.cycle.length ?? 0
   const waiters = [...new Set([...between.values()].map((edge) => edge.waiter))]
   const lengths = new Map(waiters.map((waiter) => [waiter, lengthOf(waiter)]))
   // Shortest first: a transaction that only queues for a lock of a deadlock is on a longer cycle, which ends with the shorter one.
   for (const waiter of waiters.sort((a, b) => lengths.get(a)! - lengths.get(b)!)) {
     for (let found = graph.deadlockOf(waiter); found !== undefined; found = graph.deadlockOf(waiter)) {
-      const { circle, victim } = found
-      circles.push({
+      const { cycle, victim } = found
+      cycles.push({
         victim,
-        edges: circle.map((txid, index) => between.get(`${txid} ${circle[(index + 1) % circle.length]}`)!),
+        edges: cycle.map((txid, index) => between.get(`${txid} ${cycle[(index + 1) % cycle.length]}`)!),
       })
       graph.remove(victim)
     }
   }
-  return circles
+  return cycles
 }
 
 /**
- * Removes edges to transactions that do not wait, repeatedly, until only edges remain that lead into a circle. This
+ * Removes edges to transactions that do not wait, repeatedly, until only edges remain that lead into a cycle. This
  * takes linear time, and usually removes everything: even among a thousand waiting transactions there is hardly ever a
- * circle.
+ * cycle.
  */
 function onlyCircular(edges: readonly WaitEdge[]): readonly WaitEdge[] {
   const waitsLeft = new Map<Txid, number>()
@@ -178,7 +178,7 @@ function onlyCircular(edges: readonly WaitEdge[]): readonly WaitEdge[] {
 }
 
 /** `A waits for B in flights, B waits for A in hotels`. */
-export function describeCircle({ edges }: Circle): string {
+export function describeCycle({ edges }: Cycle): string {
   return edges
     .map(({ waiter, blocker, participant }) => `${waiter} waits for ${blocker} in "${participant}"`)
     .join(', ')

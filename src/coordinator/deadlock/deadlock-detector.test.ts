@@ -4,7 +4,7 @@ import { VirtualClock } from '../../base/testing/virtual-clock.ts'
 import { TXIDS } from '../../base/txids.support.ts'
 import type { LockWait } from '../../resources/index.ts'
 import type { BlockingSession, WaitingTransaction } from '../../transport/index.ts'
-import { circlesOf, edgesOf, type WaitEdge } from './cycles.ts'
+import { cyclesOf, edgesOf, type WaitEdge } from './cycles.ts'
 import { DeadlockDetector, type DeadlockVictim } from './index.ts'
 
 const [OLD, YOUNG, THIRD] = TXIDS as [Txid, Txid, Txid]
@@ -82,7 +82,7 @@ async function pass(tenths: number, said: readonly WaitingTransaction[] = BOTH):
 }
 
 describe('the detector', () => {
-  test('condemns the younger when two looks have seen the circle and both were reported again', async () => {
+  test('condemns the younger when two looks have seen the cycle and both were reported again', async () => {
     close()
     await pass(10)
     expect(verdicts).toEqual([
@@ -90,7 +90,7 @@ describe('the detector', () => {
         txid: YOUNG,
         branch: 0,
         statement: 2,
-        circle: expect.stringMatching(
+        cycle: expect.stringMatching(
           new RegExp(`${OLD} waits for ${YOUNG} in "south"|${YOUNG} waits for ${OLD} in "north"`),
         ),
       },
@@ -98,7 +98,7 @@ describe('the detector', () => {
     expect(detector.status).toEqual({ found: 1, waiting: 2 })
   })
 
-  test('asks no database while all wait in one database: that one finds its circles itself', async () => {
+  test('asks no database while all wait in one database: that one finds its cycles itself', async () => {
     await pass(10, [waiting(OLD, ['1', '2'], [2, 0]), waiting(YOUNG, ['3', '4'], [2, 0])])
     expect([...north.asked, ...south.asked]).toEqual([])
   })
@@ -108,7 +108,7 @@ describe('the detector', () => {
     expect([north.asked[0], south.asked[0]]).toEqual([['3'], ['2']])
   })
 
-  test('asks less often while no transaction waits in a circle', async () => {
+  test('asks less often while no transaction waits in a cycle', async () => {
     close()
     south.waits = []
     await pass(12)
@@ -126,7 +126,7 @@ describe('the detector', () => {
     expect(verdicts).toHaveLength(1)
   })
 
-  test('believes no circle that only one look has seen', async () => {
+  test('believes no cycle that only one look has seen', async () => {
     close()
     north.isMoving = true
     await pass(16)
@@ -134,7 +134,7 @@ describe('the detector', () => {
     expect(verdicts).toEqual([])
   })
 
-  test('ignores a circle whose halves were seen at different times', async () => {
+  test('ignores a cycle whose halves were seen at different times', async () => {
     for (let round = 0; round < 8; round++) {
       close()
       if (round % 2 === 0) north.waits = []
@@ -161,7 +161,7 @@ describe('the detector', () => {
     expect(verdicts).toEqual([])
   })
 
-  test('a transaction that waits for one that is dying is in no circle through it', async () => {
+  test('a transaction that waits for one that is dying is in no cycle through it', async () => {
     close()
     await pass(10, [waiting(OLD, ['1', '2'], [0, 2]), waiting(YOUNG, ['3', '4'], [2, 0], true)])
     expect(verdicts).toEqual([])
@@ -252,7 +252,7 @@ describe('a transaction that services have joined', () => {
   }
   const services = [0, 1].map(() => ({ condemn: (verdict: DeadlockVictim) => verdicts.push(verdict) > 0 }))
 
-  test('finds a circle by asking the processes that have the sessions which others wait for', async () => {
+  test('finds a cycle by asking the processes that have the sessions which others wait for', async () => {
     const waits = parts.map((each) => each.filter(({ branches }) => branches[0]!.statement > 0))
     await say(8, waits)
     expect(verdicts).toEqual([])
@@ -277,7 +277,7 @@ describe('a transaction that services have joined', () => {
     expect(verdicts).toEqual([])
   })
 
-  test('may have several sessions in one database, which sees no circle then', async () => {
+  test('may have several sessions in one database, which sees no cycle then', async () => {
     north.waits = [
       { session: '3', wait: 'a', blockers: ['1'] },
       { session: '2', wait: 'b', blockers: ['4'] },
@@ -297,7 +297,7 @@ describe('a transaction that services have joined', () => {
   })
 })
 
-describe('edges and circles', () => {
+describe('edges and cycles', () => {
   test('a key-value store knows transactions whose branch in it was not reported', () => {
     const [waiter, blocker] = [BOTH[0], { ...BOTH[1], branches: [] }]
     const inStore = { ...waiter, branches: [{ ...waiter.branches[0]!, participant: 'kv', session: '', statement: 1 }] }
@@ -321,15 +321,15 @@ describe('edges and circles', () => {
     expect(edges.map(({ waiter, blocker }) => [waiter, blocker])).toEqual([[YOUNG, OLD]])
   })
 
-  test('two circles with one victim need one death, and those that are apart one each', () => {
+  test('two cycles with one victim need one death, and those that are apart one each', () => {
     const edge = (waiter: Txid, blocker: Txid): WaitEdge => {
       return { waiter, blocker, participant: 'p', branch: parseBranchId(0), statement: 1, key: `${waiter} ${blocker}` }
     }
     const joined = [edge(OLD, THIRD), edge(THIRD, OLD), edge(YOUNG, THIRD), edge(THIRD, YOUNG)]
-    expect(circlesOf(joined).map(({ victim }) => victim)).toEqual([THIRD])
+    expect(cyclesOf(joined).map(({ victim }) => victim)).toEqual([THIRD])
     const [D, E, F, G] = TXIDS.slice(3) as [Txid, Txid, Txid, Txid]
     const apart = [edge(D, E), edge(E, D), edge(F, G), edge(G, F), edge(OLD, D)]
-    expect(circlesOf(apart).map(({ victim }) => victim)).toEqual([E, G])
+    expect(cyclesOf(apart).map(({ victim }) => victim)).toEqual([E, G])
   })
 
   test('ten thousand who wait in a row for one cost no time to speak of', () => {
@@ -338,6 +338,6 @@ describe('edges and circles', () => {
       return { waiter, blocker, participant: 'p', branch: parseBranchId(0), statement: 1, key: `${at}` }
     })
     // A search from each of them would take fifty million steps.
-    expect(circlesOf(edges)).toEqual([])
+    expect(cyclesOf(edges)).toEqual([])
   })
 })

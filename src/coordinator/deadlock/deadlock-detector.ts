@@ -5,7 +5,7 @@ import {
   WAITS_MAX,
   type WaitingTransaction,
 } from '../../transport/index.ts'
-import { type Circle, circlesOf, describeCircle, edgesOf, unownedBlockers, type WaitSnapshot } from './cycles.ts'
+import { type Cycle, cyclesOf, describeCycle, edgesOf, unownedBlockers, type WaitSnapshot } from './cycles.ts'
 import { LockWaitClient, type LockWaitClientParts } from './lock-wait-client.ts'
 import { type ReportedTransaction, WaitRegistry, type WaitSource } from './wait-registry.ts'
 
@@ -39,7 +39,7 @@ export interface DeadlockDetectorParts extends LockWaitClientParts {
  */
 const LOOK_EVERY_MS = 150
 /**
- * The pause after a snapshot without a circle, while no transaction is being aborted. Most waiting transactions are not
+ * The pause after a snapshot without a cycle, while no transaction is being aborted. Most waiting transactions are not
  * in a deadlock, and each snapshot costs time.
  */
 const CALM_LOOK_EVERY_MS = 300
@@ -58,7 +58,7 @@ const NOTHING: WaitSnapshot = { databases: new Map(), stores: new Map() }
  *
  * It does nothing until applications report that transactions have waited for a while in at least two participants.
  * Then it asks those databases which session waits for which, and asks applications and joined services about unknown
- * sessions. A circle counts as a deadlock when
+ * sessions. A cycle counts as a deadlock when
  * 1. two consecutive snapshots contain each of its waits, and
  * 2. after the second one, every transaction in it was reported again with the same statement.
  *
@@ -74,8 +74,8 @@ export class DeadlockDetector {
   #seen = NOTHING
   /** The keys of its edges. */
   #edges: ReadonlySet<string> = new Set()
-  /** Circles in the last two snapshots, and the number of the last report at that time. */
-  #suspects: { readonly circles: readonly Circle[]; readonly report: number } = { circles: [], report: 0 }
+  /** Cycles in the last two snapshots, and the number of the last report at that time. */
+  #suspects: { readonly cycles: readonly Cycle[]; readonly report: number } = { cycles: [], report: 0 }
   #timer: Timer | undefined
   #isLooking = false
   #lastLookMs = Number.NEGATIVE_INFINITY
@@ -169,37 +169,37 @@ export class DeadlockDetector {
     const dying = new Set(reported.flatMap(({ txid, isDying }) => (isDying || this.#condemned.has(txid) ? [txid] : [])))
     const living = [...edges.values()].filter(({ waiter }) => !dying.has(waiter))
     const twice = living.filter(({ key }) => this.#edges.has(key))
-    this.#suspects = { circles: circlesOf(twice), report: this.#registry.reports }
+    this.#suspects = { cycles: cyclesOf(twice), report: this.#registry.reports }
     this.#edges = new Set(edges.keys())
     this.#seen = seen
-    return dying.size === 0 && circlesOf(living).length === 0
+    return dying.size === 0 && cyclesOf(living).length === 0
   }
 
-  /** Tells the victims of confirmed circles to abort: every transaction in such a circle was reported again since. */
+  /** Tells the victims of confirmed cycles to abort: every transaction in such a cycle was reported again since. */
   #judge(reported: ReadonlyMap<Txid, ReportedTransaction>): void {
-    const { circles, report } = this.#suspects
-    if (circles.length === 0) return
-    const isConfirmed = (circle: Circle): boolean =>
-      circle.edges.every(({ waiter, branch, statement }) => {
+    const { cycles, report } = this.#suspects
+    if (cycles.length === 0) return
+    const isConfirmed = (cycle: Cycle): boolean =>
+      cycle.edges.every(({ waiter, branch, statement }) => {
         const said = reported.get(waiter)
         if (said === undefined || said.report <= report || said.transaction.isDying) return false
         return said.transaction.branches.some((each) => each.branch === branch && each.statement === statement)
       })
-    const confirmed = circles.filter(isConfirmed)
-    for (const circle of confirmed) this.#condemn(circle, reported)
-    this.#suspects = { circles: circles.filter((circle) => !confirmed.includes(circle)), report }
+    const confirmed = cycles.filter(isConfirmed)
+    for (const cycle of confirmed) this.#condemn(cycle, reported)
+    this.#suspects = { cycles: cycles.filter((cycle) => !confirmed.includes(cycle)), report }
   }
 
-  #condemn(circle: Circle, reported: ReadonlyMap<Txid, ReportedTransaction>): void {
-    const { victim, edges } = circle
+  #condemn(cycle: Cycle, reported: ReadonlyMap<Txid, ReportedTransaction>): void {
+    const { victim, edges } = cycle
     const { branch, statement } = edges.find(({ waiter }) => waiter === victim)!
-    const words = describeCircle(circle)
-    const verdict = { txid: victim, branch, statement, circle: words }
+    const words = describeCycle(cycle)
+    const verdict = { txid: victim, branch, statement, cycle: words }
     const told = reported.get(victim)!.sources.filter((source) => source.condemn(verdict))
     if (told.length === 0) return
     this.#found += 1
     this.#condemned.set(victim, this.#nowMs())
-    this.#parts.logger.info({ txid: victim, circle: words }, 'a distributed deadlock was found')
+    this.#parts.logger.info({ txid: victim, cycle: words }, 'a distributed deadlock was found')
   }
 
   #reported(): ReadonlyMap<Txid, ReportedTransaction> {

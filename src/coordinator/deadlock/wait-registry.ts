@@ -11,8 +11,8 @@ export interface WaitSource {
 export interface DeadlockVictim extends Pick<WaitingTransaction, 'txid'> {
   readonly branch: WaitingTransaction['branches'][number]['branch']
   readonly statement: number
-  /** The circle in words. */
-  readonly circle: string
+  /** The cycle in words. */
+  readonly cycle: string
 }
 
 /** A waiting transaction, or a part of it, and the processes that reported it. */

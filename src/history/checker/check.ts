@@ -9,7 +9,7 @@ import { keyAnomalies } from './key-anomalies.ts'
 import { type KeyTable, keyTable } from './key-table.ts'
 import { type Anomaly, type AnomalyKind, EXPLAINED_MAX, type HistorySize, type Verdict } from './verdict.ts'
 
-/** So many parts of the graph that hold cycles are looked into: more say nothing new. */
+/** How many cyclic components of the graph are examined. More would show nothing new. */
 const PARTS_MAX = 50
 
 /**

@@ -2,9 +2,9 @@ import { assert } from '../../base/index.ts'
 import { components } from './components.ts'
 import { Edge, type Graph } from './graph.ts'
 
-/** So many nodes of a component are tried as the beginning of its shortest cycle: in larger ones it may be not quite the shortest. */
+/** How many nodes of a component are tried as the start of its shortest cycle. In a larger one, the result may not be the shortest. */
 const STARTS_MAX = 64
-/** So many reads of what was overwritten later are tried. */
+/** How many reads of values that were overwritten later are tried. */
 const READS_MAX = 4_096
 
 const { ww, wr, rw, realtime, link } = Edge

@@ -12,7 +12,7 @@ export interface Dependencies {
 
 /**
  * Every order of the transactions that explains what they saw goes along these edges, and where they have no cycle,
- * each order along them explains it: so the history is strictly serializable exactly if there is none. (Given that no
+ * each order along them explains it: so the history is strictly serializable if and only if there is none. (Given that no
  * key is untrusted.)
  *
  * Failed transactions have no edges, and neither have `info` ones that no read saw: such a one may never have happened.

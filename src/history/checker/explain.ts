@@ -8,10 +8,10 @@ import type { Anomaly, CycleKind, DependencyKind, Step } from './verdict.ts'
 import { listed, named } from './words.ts'
 
 const WHAT: Readonly<Record<CycleKind, string>> = {
-  G0: 'these transactions wrote in a circle: each appended after another of them',
-  G1c: 'these transactions depend on each other in a circle, through what they appended and read',
+  G0: 'these transactions wrote in a cycle: each appended after another of them',
+  G1c: 'these transactions depend on each other in a cycle, through what they appended and read',
   'G-single': 'a transaction missed an append of one that it comes after all the same',
-  'G2-item': 'these transactions each missed an append of the next, in a circle',
+  'G2-item': 'these transactions each missed an append of the next, in a cycle',
 }
 
 /** A cycle as people read it. @param cycle the graph's edges in their order, helpers included */

@@ -20,7 +20,7 @@ export const ALL_EDGES = 31
 export const NO_KEY = -1
 
 /**
- * A directed graph that is filled once and then read: its edges lie in typed arrays, by the node from which they lead, so that
+ * A directed graph that is filled once and then read: its edges are stored in typed arrays, by the node from which they lead, so that
  * millions of them are no burden. An edge is its number.
  */
 export class Graph {

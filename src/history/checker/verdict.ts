@@ -77,5 +77,5 @@ export interface Verdict {
   readonly size: HistorySize
 }
 
-/** So many anomalies of each kind are explained. */
+/** How many anomalies of each kind are explained. */
 export const EXPLAINED_MAX = 5

@@ -1,9 +1,9 @@
 import { MalformedHistoryError } from '../events.ts'
 
-/** What EDN text holds. A keyword is a text with its colon; a symbol, a character or a tag's value is a text, too. */
+/** What EDN text holds. A keyword is a string with its colon; a symbol, a character or a tag's value is a string, too. */
 export type Edn = null | boolean | number | string | EdnString | readonly Edn[] | EdnMap
 
-/** A text in quotes: not the same as a keyword. */
+/** A string in quotes: not the same as a keyword. */
 export class EdnString {
   readonly text: string
 
@@ -22,8 +22,8 @@ const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '
 const CLOSES: Readonly<Record<string, string>> = { '[': ']', '(': ')', '{': '}' }
 
 /**
- * Every form of a text, in its order. Of EDN it knows what histories are made of: nil, booleans, whole and other numbers,
- * texts, keywords, symbols, lists, vectors, maps and sets; comments are skipped and tags taken off (`#jepsen.history.Op{…}`).
+ * Every form of a document, in order. Of EDN it knows what histories are made of: nil, booleans, whole and other numbers,
+ * strings, keywords, symbols, lists, vectors, maps and sets; comments are skipped and tags taken off (`#jepsen.history.Op{…}`).
  *
  * @throws MalformedHistoryError with the line, for anything else
  */
@@ -70,7 +70,7 @@ function readString(source: string, start: number, into: Edn[]): number {
       text += ESCAPES[source[at] ?? ''] ?? source[at] ?? ''
     } else text += char
   }
-  throw wrong(source, start, 'a text has no end')
+  throw wrong(source, start, 'a string has no end')
 }
 
 /** `#{` is a set, which is read as a map or list would be; any other `#tag` says only what the next form is. */

@@ -14,7 +14,7 @@ const TYPES: readonly (string | undefined)[] = [':invoke', ':ok', ':fail', ':inf
 /**
  * Reads a list-append history that Jepsen or `ednLines` wrote: one map an event, alone or all within one vector.
  *
- * Keywords that are keys or elements become texts with their colon. Events of the nemesis become faults. A missing `:index` is
+ * Keywords that are keys or elements become strings with their colon. Events of the nemesis become faults. A missing `:index` is
  * the place in the file; a missing `:time` is 0. Other keys of the maps are skipped.
  *
  * @throws MalformedHistoryError for anything that is not such a history
@@ -87,7 +87,7 @@ function operationOf(form: Edn, index: number, type: string): Operation {
 function scalarOf(form: Edn | undefined, index: number): Scalar {
   if (typeof form === 'number' || typeof form === 'string') return form
   if (form instanceof EdnString) return form.text
-  throw wrong(index, 'a key or an element must be a number, a text or a keyword')
+  throw wrong(index, 'a key or an element must be a number, a string or a keyword')
 }
 
 function numberOr(form: Edn | undefined, other: number): number {

@@ -7,7 +7,7 @@ export function sameValue(a: KvValue | undefined, b: KvValue | undefined): boole
   return a.length === b.length && a.every((byte, index) => byte === b[index])
 }
 
-/** Encodes a value as a text that is equal for equal values only. */
+/** Encodes a value as a string that is equal for equal values only. */
 export function valueText(value: KvValue): string {
   if (value instanceof Uint8Array) return `b${Buffer.from(value).toString('latin1')}`
   // 0 and -0 are the same.

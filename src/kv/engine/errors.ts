@@ -5,14 +5,19 @@ export class KvDeadlockError extends ConcordatError {
   readonly code = 'KV_DEADLOCK'
   override readonly retryable = true
   /** The transactions of the cycle: each waited for the next, and the last for the first. */
-  readonly circle: readonly Txid[]
+  readonly cycle: readonly Txid[]
 
-  constructor(txid: Txid, circle: readonly Txid[]) {
+  constructor(txid: Txid, cycle: readonly Txid[]) {
     super(
-      `${txid} was rolled back because of a deadlock (${circle.join(' → ')}), as the youngest transaction in it. ` +
+      `${txid} was rolled back because of a deadlock (${cycle.join(' → ')}), as the youngest transaction in it. ` +
         'Run it again. To avoid deadlocks, access keys in the same order everywhere.',
     )
-    this.circle = circle
+    this.cycle = cycle
+  }
+
+  /** @deprecated use `cycle` */
+  get circle(): readonly Txid[] {
+    return this.cycle
   }
 }
 

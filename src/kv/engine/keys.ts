@@ -5,7 +5,7 @@ import { KvInvalidError } from './errors.ts'
 import { encodeValue } from './values.ts'
 
 /**
- * The format of stored keys. Each character of a stored key is one byte (latin1), so that sorting texts is sorting
+ * The format of stored keys. Each character of a stored key is one byte (latin1), so that sorting strings is sorting
  * bytes in memory, in the lock table and in the store.
  *
  *     d <key in UTF-8>                          a user's key
@@ -24,7 +24,7 @@ export const KEY_BYTES_MAX = 1024
 export const PREFIX_BYTES_MAX = 256
 export const UNIQUE_VALUE_BYTES_MAX = 1024
 
-/** @throws KvInvalidError unless it is a text of 1 to 1024 bytes */
+/** @throws KvInvalidError unless it is a string of 1 to 1024 bytes */
 export function dataKey(key: string): string {
   if (key === '') throw new KvInvalidError('a key is empty, so nothing was changed; use at least one character')
   return DATA + checkedBytes(key, KEY_BYTES_MAX)
@@ -110,7 +110,7 @@ function checkedBytes(text: string, bytesMax: number): string {
   return bytes.toString('latin1')
 }
 
-/** The smallest text after all texts with `prefix`. It exists because stored keys begin with a letter. */
+/** The smallest text after all strings with `prefix`. It exists because stored keys begin with a letter. */
 function behindPrefix(prefix: string): string {
   const end = prefix.replace(/\xff+$/, '')
   return end.slice(0, -1) + String.fromCharCode(end.charCodeAt(end.length - 1) + 1)

@@ -164,7 +164,7 @@ test('two that wait for each other: the younger is rolled back at once, and the 
   expect(await kv.prepare(T0)).toEqual({ kind: 'commit' })
 })
 
-test('the younger is the victim also when the older closes the circle, and two upgraders are one', async () => {
+test('the younger is the victim also when the older closes the cycle, and two upgraders are one', async () => {
   const { kv } = await fresh()
   const older = kv.begin(T0)
   const younger = kv.begin(T1)

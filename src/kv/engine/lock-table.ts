@@ -120,7 +120,7 @@ export class LockTable {
       }
       let deadlock = this.#graph.add(String(effect.request), effect.owner, effect.by)
       while (deadlock !== undefined) {
-        queue.push(...this.#kill(deadlock.victim, new KvDeadlockError(deadlock.victim, deadlock.circle)))
+        queue.push(...this.#kill(deadlock.victim, new KvDeadlockError(deadlock.victim, deadlock.cycle)))
         deadlock = this.#graph.deadlockOf(effect.owner)
       }
     }

@@ -177,7 +177,7 @@ test('no transaction starves: when transactions end as soon as they wait no more
       while (owners.size > 0) {
         const free = [...owners].find((txid) => (waits.get(txid)?.size ?? 0) === 0)
         const victim = [...owners].map((txid) => graph.deadlockOf(txid)?.victim).find((each) => each !== undefined)
-        expect(free ?? victim, 'a transaction goes on, or a circle is found').toBeDefined()
+        expect(free ?? victim, 'a transaction goes on, or a cycle is found').toBeDefined()
         end(free ?? victim!)
         locks.validate()
       }

@@ -12,7 +12,7 @@ export interface HeldLock {
 /** The size of one or more locks. */
 export interface LockSize {
   readonly locks: number
-  /** Bytes of the spans' texts. */
+  /** Bytes of the spans' keys. */
   readonly bytes: number
 }
 

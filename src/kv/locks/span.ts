@@ -21,7 +21,7 @@ export function rangeSpan(from: string, to: string | undefined): Span {
   return { from, to }
 }
 
-/** The bytes of its texts. */
+/** The bytes of its keys. */
 export function spanBytes({ from, to }: Span): number {
   return from.length + (to?.length ?? 0)
 }

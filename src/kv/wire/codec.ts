@@ -56,7 +56,7 @@ const entries = list(
 const outcome = word(['committed', 'aborted', 'unknown'] as const, 'outcome')
 
 /**
- * The payloads of kvCall and kvAnswer (docs/internals/wire.md). Numbers are big-endian, a text is a u16 length and
+ * The payloads of kvCall and kvAnswer (docs/internals/wire.md). Numbers are big-endian, a string is a u16 length and
  * UTF-8, a value is a u32 length and its bytes as they are stored, and a `?` is preceded by a flag.
  *
  *     request  | kind u8 | fields |
@@ -124,7 +124,7 @@ const answer = variants<KvAnswer>('answer', {
   refused: [7, (read) => ({ kind: 'refused', code: read(text), message: read(message), retryable: read(flag) })],
 })
 
-/** @throws KvInvalidError for an invalid value, CodecError for a text that is too long */
+/** @throws KvInvalidError for an invalid value, CodecError for a string that is too long */
 export function encodeRequest(given: KvRequest): Buffer {
   return encodeField(request, given)
 }

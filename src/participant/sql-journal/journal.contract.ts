@@ -342,7 +342,7 @@ export function journalContract<Sql>(worldOf: () => JournalWorld<Sql>): void {
     await expect(next.work(txid)).rejects.toMatchObject({ code: 'BRANCH_OVER' })
   })
 
-  test('work that throws: the caller hears it, and the branch votes abort', async () => {
+  test('work that throws: the caller gets the error, and the branch votes abort', async () => {
     const mail = await start()
     const txid = newTxid()
     const sold = new Error('sold out')

@@ -169,8 +169,8 @@ export function sharedJournalContract<Pool, Sql>(database: SharedWorld<Pool, Sql
 
   test('an error that a handler swallows, and a statement that would end the transaction, roll back and vote abort', async () => {
     const { one, two, effect } = await pair()
-    const texts = ['SELECT nonsense', database.ending, database.disguised].filter((text) => text !== undefined)
-    for (const text of texts) {
+    const statements = ['SELECT nonsense', database.ending, database.disguised].filter((text) => text !== undefined)
+    for (const text of statements) {
       const txid = newTxid()
       await one.work(txid)
       one.onPrepare = async (sql) => {
@@ -202,7 +202,7 @@ export function sharedJournalContract<Pool, Sql>(database: SharedWorld<Pool, Sql
       expect(await world.effect(gidOf(txid))).toBe('real 1')
     })
 
-    test(`P8: the connection is cut at the COMMIT of work (${lost}): the caller hears it, and the branch votes abort`, async () => {
+    test(`P8: the connection is cut at the COMMIT of work (${lost}): the caller gets an error, and the branch votes abort`, async () => {
       const world = worldOf()
       const mail = await ContractInstance.start<Sql>(world)
       const other = await ContractInstance.start<Sql>(world)

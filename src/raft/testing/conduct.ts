@@ -31,7 +31,7 @@ export class Conduct {
   /** Called before each step: records what the node is about to learn. */
   before(event: RaftEvent, status: RaftStatus): void {
     if (event.kind === 'tick') this.#ticks++
-    // The leader's process has probably died, so the node need not protect it until it hears it again.
+    // The leader's process has probably died, so the node need not protect it until it hears from it again.
     if (event.kind === 'unreachable' && event.peer === status.leader) this.#heardLeaderAt = Number.NEGATIVE_INFINITY
     if (event.kind !== 'receive') return
     const { message } = event
@@ -88,7 +88,7 @@ export class Conduct {
     const isLoyal =
       was.role === 'leader' || (was.leader !== undefined && this.#ticks - this.#heardLeaderAt < electionTimeoutTicks)
     if (isLoyal && !request.leadershipTransfer && request.term > was.currentTerm) {
-      assert(effects.length === 0, 'thesis §4.2.3: a node that hears a live leader ignores requests for votes')
+      assert(effects.length === 0, 'thesis §4.2.3: a node that hears from a live leader ignores requests for votes')
     }
     const answers = effects.flatMap((effect) => {
       if (effect.kind === 'send') return [effect.message]
@@ -115,6 +115,6 @@ export class Conduct {
     if (this.#ticks - this.#leaderSince <= patience) return
     const isHeard = (voter: NodeId) => this.#ticks - (this.#heardAt.get(voter) ?? Number.NEGATIVE_INFINITY) <= patience
     const counts = (voter: NodeId) => voter === this.#options.nodeId || isHeard(voter)
-    assert(hasQuorum(configuration, counts), 'thesis §6.2: a leader that hears no quorum steps down')
+    assert(hasQuorum(configuration, counts), 'thesis §6.2: a leader that hears from no quorum steps down')
   }
 }

@@ -222,7 +222,7 @@ export class ModelSnapshots {
     this.#node.model.checks.mark('snapshotRejected')
   }
 
-  /** Does everything that is to be done on this node. Streams that stand still ask again when `resume`. */
+  /** Does everything that is to be done on this node. Stalled streams ask again when `resume`. */
   settle(resume: boolean): void {
     for (let stage = 0; stage < 3; stage++) this.continueTaking()
     while (this.#chunks.length > 0) this.storeChunk()

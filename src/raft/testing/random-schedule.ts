@@ -177,7 +177,7 @@ export class RandomSchedule {
     return 'tick'
   }
 
-  /** The others' clocks stand still meanwhile, which is the hardest case for elections. */
+  /** The others' clocks are stopped meanwhile, which is the hardest case for elections. */
   #timeOut(node: ModelNode): void {
     const ticks = this.#random.between(1, 2) * this.model.options.electionTimeoutTicks
     for (let i = 0; i < ticks; i++) node.step({ kind: 'tick' })

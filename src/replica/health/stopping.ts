@@ -38,7 +38,7 @@ export function stampOf(wallMs: number, heard: StopFacts['heard']): number {
  * - `pointless`: to wait protects nothing. There is no majority with it either, or all members are being stopped.
  * - `wait`: a majority needs it until another member is back.
  *
- * Members that ask at the same time must not count on each other, in pairs or in a circle. So they leave in the order of
+ * Members that ask at the same time must not count on each other, in pairs or in a cycle. So they leave in the order of
  * their wishes, and a member counts only answers that were given after its own wish had arrived.
  */
 export function reviewStop(view: StopView): 'safe' | 'pointless' | 'wait' {

@@ -78,8 +78,8 @@ function retiredFor(
 }
 
 async function refuseUnlessEmpty(disk: Disk, directory: string): Promise<void> {
-  const stranger = (await disk.list(directory)).find((name) => !/^(lock\..*|lost\+found)$/.test(name))
-  if (stranger !== undefined) throw new WalNotEmptyError(directory, stranger)
+  const foreignFile = (await disk.list(directory)).find((name) => !/^(lock\..*|lost\+found)$/.test(name))
+  if (foreignFile !== undefined) throw new WalNotEmptyError(directory, foreignFile)
 }
 
 async function write(options: RestoreOptions, reading: BackupReading, retired: readonly NodeId[]): Promise<void> {

@@ -11,7 +11,7 @@ import { type AmbientTransaction, inBranch } from './transaction.ts'
 /** A database whose branches' sessions can be borrowed, and how its driver sends. */
 export interface Lender<Client> {
   readonly resource: Resource<unknown>
-  /** Sends a text in the driver's client. */
+  /** Sends SQL in the driver's client. */
   readonly send: (client: Client, sql: string) => Promise<unknown>
   readonly commandsOf: CommandsOf
   /** Makes the driver's answer to a statement without rows. */
@@ -177,14 +177,14 @@ export class BorrowedConnection<Client> implements Gate<Client> {
   }
 
   /** Sends savepoint statements in one turn. */
-  #control(nesting: Nesting, texts: readonly string[], settings?: LocalSettings): Promise<unknown> {
+  #control(nesting: Nesting, statements: readonly string[], settings?: LocalSettings): Promise<unknown> {
     const { client, queue } = this.lendable
     const send = async (): Promise<void> => {
-      for (const text of texts) await this.#lender.send(client, text)
+      for (const text of statements) await this.#lender.send(client, text)
       await settings?.restore()
     }
-    const commandsOf = (): readonly string[] => texts.map((text) => text.slice(0, text.indexOf(' ')))
-    return queue.run({ text: texts.join('; '), send, commandsOf, nesting }, this)
+    const commandsOf = (): readonly string[] => statements.map((text) => text.slice(0, text.indexOf(' ')))
+    return queue.run({ text: statements.join('; '), send, commandsOf, nesting }, this)
   }
 
   #send(call: Call<Client>): Promise<unknown> {

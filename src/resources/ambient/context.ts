@@ -76,7 +76,7 @@ export function outside<T>(work: () => T | PromiseLike<T>): Promise<T> {
   return outermost.run({ ...outermost.getStore(), txid }, () => storage.run('outside', () => started(work)))
 }
 
-/** As `outside`. `onUnhandled` hears of rejections in `work` that no code handles, and that belong to no transaction. */
+/** As `outside`. `onUnhandled` receives rejections in `work` that no code handles, and that belong to no transaction. */
 export function supervised<T>(onUnhandled: UnhandledListener, work: () => T | PromiseLike<T>): Promise<T> {
   hearUnhandled(unhandledHere)
   return outermost.run({ ...outermost.getStore(), onUnhandled }, () => outside(work))

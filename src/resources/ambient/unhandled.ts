@@ -1,5 +1,5 @@
 /**
- * Hears of a rejected promise that no code handles.
+ * Receives the reason of a rejected promise that no code handles.
  * @returns what to call when the rejection is handled after all; undefined leaves it to Node
  */
 export type UnhandledListener = (reason: unknown) => (() => void) | undefined

@@ -137,7 +137,7 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     return { kind: 'commit', evidence: this.#own.witness?.token }
   }
 
-  /** XA END and the statement behind it, in one round trip where the connection allows several statements in a text. */
+  /** XA END and the statement behind it, in one round trip where the connection allows several statements in a string. */
   async #endThen(step: DecisiveStep, held: MysqlPooledSession<unknown>, statement: string): Promise<void> {
     const end = `XA END ${this.#xid}`
     if (!held.takesMany) await held.run(end)

@@ -11,7 +11,7 @@ import type { CoreConnectionShape, CorePoolShape, PromiseConnectionShape, Promis
 
 export type Row = Readonly<Record<string, unknown>>
 
-/** Sends a text without parameters. */
+/** Sends SQL without parameters. */
 export type Run = (sql: string) => Promise<readonly Row[]>
 
 /** One session from a pool. `Client` is what the application uses in a branch. */

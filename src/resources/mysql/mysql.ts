@@ -40,7 +40,7 @@ export interface MysqlOptions {
    */
   readonly witness?: boolean | string
   /**
-   * Refuses branches (RESOURCE_EXHAUSTED, retryable) when so many are prepared on the server. It has no limit of its own;
+   * Refuses branches (RESOURCE_EXHAUSTED, retryable) when the server has this number of prepared ones. It has no limit of its own;
    * without this one none is kept. Needs the right to `XA RECOVER`, which is asked once a second.
    */
   readonly preparedMax?: number

@@ -3,7 +3,7 @@ import type { StatementQueue } from '../statement-queue.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 
-/** The result of a text with one or more statements. */
+/** The result of a string with one or more statements. */
 export interface PostgresResult {
   /** The command tag of the last statement, for example `COMMIT` or `PREPARE`. */
   readonly command: string
@@ -11,7 +11,7 @@ export interface PostgresResult {
   readonly rows: readonly Row[]
 }
 
-/** Sends a text of one or more statements without parameters, in one round trip. */
+/** Sends a string of one or more statements without parameters, in one round trip. */
 export type Run = (sql: string) => Promise<PostgresResult>
 
 /** One session from a pool. `Client` is what the application uses in a branch. */

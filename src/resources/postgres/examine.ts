@@ -33,14 +33,14 @@ const CONNECTED = `SELECT DISTINCT usename::text FROM pg_stat_activity JOIN pg_r
 
 /**
  * Users who prepared what is there now, and users who are connected: they may prepare branches. Superusers that are
- * connected are people, mostly. A user without rights does not see `backend_type`. `strangers` are those whose statements only
+ * connected are people, mostly. A user without rights does not see `backend_type`. `others` are those whose statements only
  * pg_signal_backend lets us end.
  */
 const OTHER_USERS = `SELECT
   ARRAY(SELECT DISTINCT owner::text FROM pg_prepared_xacts
     WHERE database = current_database() AND NOT ${mayActAs('current_user', 'owner')} AND gid LIKE 'cdt\\_%' ORDER BY 1) AS owners,
   ARRAY(${CONNECTED} AND NOT ${mayActAs('current_user', 'usename')} ORDER BY 1) AS users,
-  ARRAY(${CONNECTED} AND NOT pg_has_role(current_user, usename, 'USAGE') ORDER BY 1) AS strangers`
+  ARRAY(${CONNECTED} AND NOT pg_has_role(current_user, usename, 'USAGE') ORDER BY 1) AS others`
 
 /** More of the slots in use than this: soon PREPARE fails. */
 const SLOTS_FULL_SHARE = 0.9
@@ -97,7 +97,7 @@ function preparedTransactions({ slots, used, connections }: Row): Observation {
     return warning(
       'slotsFewerThanConnections',
       `${use}, and max_connections is ${connections}: when more than ${max} sessions prepare at a time, the rest is aborted (RESOURCE_EXHAUSTED).`,
-      `Fine if never so many transactions over this database are at work at a time. Otherwise: ${RAISE}`,
+      `Fine if fewer transactions than that use this database at a time. Otherwise: ${RAISE}`,
     )
   return ok('preparedTransactions', `${use}.`)
 }
@@ -134,12 +134,12 @@ function ownership({ username, superuser }: Row, users: Row): readonly Observati
  * statement ended there.
  */
 function deadlockVictims({ username, superuser, signals_all }: Row, users: Row): readonly Observation[] {
-  const strangers = elementsOf(users.strangers)
-  if (superuser === true || signals_all === true || strangers.length === 0) return []
+  const others = elementsOf(users.others)
+  if (superuser === true || signals_all === true || others.length === 0) return []
   return [
     warning(
       'victimsLinger',
-      `User ${username} may not end statements of ${strangers.join(', ')}: what dies in a deadlock over this and other databases keeps its locks here until its wait ends by itself.`,
+      `User ${username} may not end statements of ${others.join(', ')}: what dies in a deadlock over this and other databases keeps its locks here until its wait ends by itself.`,
       `GRANT pg_signal_backend TO ${username}; or use the applications' user in the configuration.`,
     ),
   ]

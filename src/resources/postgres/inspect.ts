@@ -20,7 +20,7 @@ const TAG = `concat_ws('/', l.locktype, coalesce(l.database::text, '-'), coalesc
   coalesce(l.transactionid::text, '-'), coalesce(l.classid::text, '-'), coalesce(l.objid::text, '-'),
   coalesce(l.objsubid::text, '-'))`
 
-/** Null without a table; `format` would return a text instead. */
+/** Null without a table; `format` would return a string instead. */
 const TABLE_NAME = `c.relnamespace::regnamespace || '.' || quote_ident(c.relname)`
 
 /**

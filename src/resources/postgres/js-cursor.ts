@@ -11,7 +11,7 @@ interface InCursor extends AmbientTransaction {
 const READ = new RegExp(String.raw`${LEADING}[(\s]*(?:select|with|values|table|show|explain)\b`, 'i')
 const WRITE = /\b(?:into|delete\s+from|update(?:\s+\S+){0,4}\s+set)\b/i
 
-/** Whether a text only reads, unless it calls a function that writes. */
+/** Whether SQL only reads, unless it calls a function that writes. */
 export function onlyReads(text = ''): boolean {
   return READ.test(text) && !WRITE.test(text.replace(/'[^']*'/g, "''"))
 }

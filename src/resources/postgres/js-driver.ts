@@ -147,7 +147,7 @@ interface JsResult extends JsListResult {
   readonly state?: { readonly pid?: number | null }
 }
 
-/** A text of several statements has a plain list of results. */
+/** A string of several statements has a plain list of results. */
 function isList(result: unknown): result is JsResult[] {
   return Array.isArray(result) && !('command' in result)
 }

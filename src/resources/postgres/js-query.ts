@@ -120,10 +120,10 @@ function withValues({ strings, args, parts }: JsQueryShape): string {
   return strings.map((part, index) => (index === 0 ? part : valueAt(index - 1) + part)).join('')
 }
 
-/** A branch judges a text by its beginning, so a statement that it must refuse is repeated there. */
+/** A branch judges SQL by its beginning, so a statement that it must refuse is repeated there. */
 function textOfBatch(parts: readonly JsQueryShape[]): string {
-  const texts = parts.map((part) => textOf(part) ?? '')
-  return [...texts.filter((text) => POSTGRES_STATEMENTS.refused.test(text)), ...texts].join(';\n')
+  const statements = parts.map((part) => textOf(part) ?? '')
+  return [...statements.filter((text) => POSTGRES_STATEMENTS.refused.test(text)), ...statements].join(';\n')
 }
 
 /** Version 4 does not note that a query was sent as a part of another one. */

@@ -6,7 +6,7 @@ import { guardPgClient } from './pg-session.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './pg-shapes.ts'
 import { OWN_TYPES } from './reading.ts'
 
-/** These need no parsers, so they go as a text: `pg` copies a configuration property by property, which is slow. */
+/** These need no parsers, so they go as a string: `pg` copies a configuration property by property, which is slow. */
 const WITHOUT_ROWS = /^(?:BEGIN|COMMIT|ROLLBACK)\b/
 
 /** Adapts a `pg` pool. */
@@ -26,7 +26,7 @@ function acquire<Client>(pool: PgPoolShape): Promise<PgSession<Client>> {
 }
 
 /**
- * Uses only what `pg` documents: `query` with a text or a configuration, `release`, and the event `error`. Tracing libraries
+ * Uses only what `pg` documents: `query` with a string or a configuration, `release`, and the event `error`. Tracing libraries
  * wrap `query` and copy what they are given, so an object with methods of ours would not reach the driver whole.
  */
 class PgSession<Client> implements DriverSession<Client> {

@@ -41,7 +41,7 @@ export interface PostgresOptions {
    * a tenth of them is kept for transactions at work. One short statement a second. True when left out.
    */
   readonly admission?: boolean
-  /** Refuses branches when so many are prepared on the server, even if it has places for more. */
+  /** Refuses branches when the server has this number of prepared ones, even if it has slots for more. */
   readonly preparedMax?: number
   /**
    * Another pool to the same database, with the same user: for the end of prepared branches. Needed where the first one leads

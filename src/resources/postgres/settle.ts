@@ -51,7 +51,7 @@ async function asOwner(run: Run, gid: Gid, end: () => Promise<unknown>, refusal:
 
 const CLOSE = 'SELECT pg_terminate_backend(pg_backend_pid())'
 
-/** A text as SQL takes it. */
+/** An SQL string literal. */
 export function literal(text: unknown): string {
   return `'${String(text).replaceAll("'", "''")}'`
 }

@@ -63,7 +63,7 @@ export class Operations {
     return rows.map(sagaOf)
   }
 
-  /** Asks a running saga to turn back. From now on it commits no new step. @returns false when it does not run */
+  /** Asks a running saga to compensate. From now on it commits no new step. @returns false when it does not run */
   async cancel(send: Send, name: string, id: string, reason: string): Promise<boolean> {
     const text = `UPDATE ${this.#tables.saga} SET problem = ?, state = 'running'
       WHERE name = ? AND id = ? AND (state = '${DIVERGED}' OR (state IN ('running', 'waiting') AND problem IS NULL AND result IS NULL))`

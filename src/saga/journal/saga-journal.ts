@@ -282,7 +282,7 @@ export class SagaJournal extends ApplicationTables {
     written(await send(this.#sql.return, state, result, name, id, epoch))
   }
 
-  /** Changes a saga that turns back or has returned. @throws NotWritten */
+  /** Changes a saga that is compensating or has returned. @throws NotWritten */
   async change(
     send: Send,
     { name, id, epoch }: Owned,
@@ -326,7 +326,7 @@ export function assertSameId(found: SagaRow, id: string): void {
   throw new SagaValueError(`the database can't tell the ids ${ids} apart, because it ignores trailing spaces`)
 }
 
-/** A reason may quote any error, and PostgreSQL refuses a text with a NUL. JSON has none. */
+/** A reason may quote any error, and PostgreSQL refuses a string with a NUL. JSON has none. */
 function storable(text: string): string {
   return text.replaceAll('\0', '\uFFFD')
 }

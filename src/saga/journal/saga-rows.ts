@@ -25,11 +25,11 @@ export interface SagaRow {
   /** JSON. */
   readonly input: string
   readonly result: string
-  /** Its function has returned `result`. From then on it can't turn back. */
+  /** Its function has returned `result`. From then on it can't compensate. */
   readonly hasReturned: boolean
   /** It is stuck because its code does not match its history. */
   readonly hasDiverged: boolean
-  /** Why it turned back or is stuck. */
+  /** Why it compensates or is stuck. */
   readonly problem: string | undefined
   readonly epoch: number
   readonly runner: string | undefined
@@ -38,10 +38,10 @@ export interface SagaRow {
   readonly ageMs: number
 }
 
-/** What the caller of a saga hears of its row. */
+/** The part of a saga's row that its caller receives. */
 export type SagaEnd = Pick<SagaRow, 'state' | 'result' | 'problem'>
 
-/** How a saga is stored that is stuck because a reservation can't be confirmed. It has returned, so it must not turn back. */
+/** How a saga is stored that is stuck because a reservation can't be confirmed. It has returned, so it must not compensate. */
 export const UNCONFIRMED = 'unconfirmed'
 
 /** How a saga is stored that is stuck because its code does not match its history. It goes on when the code does. */

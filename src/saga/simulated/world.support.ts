@@ -34,7 +34,7 @@ export class SagaWorld extends ApplicationWorld {
   plan: Plan
   #options: SagaWorldOptions
   readonly #paid = new Set<string>()
-  /** The bank remembers a key after its refund, because the call of a process that stood still may come later (S5). */
+  /** The bank remembers a key after its refund, because the call of a process that was paused may come later (S5). */
   readonly #refunded = new Set<string>()
   readonly #generated: GeneratedSagas
   readonly #definitions: { readonly process: Process; readonly definition: SagaDefinition<unknown, unknown> }[] = []

@@ -48,7 +48,7 @@ export class Configurations {
     return [...this.#inForce, ...this.#whenRebuilt, ...written]
   }
 
-  /** An operator hears that the change at `index` is done. Only a later entry proves that a quorum knows of new voters. */
+  /** An operator is notified that the change at `index` is done. Only a later entry proves that a quorum knows of new voters. */
   reportedDone(index: number): void {
     if (index === this.#changedAt && index === this.#index)
       this.#world.fail('confirmedChange', `the change at ${index} is called done before it is confirmed`)

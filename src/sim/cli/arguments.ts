@@ -27,7 +27,7 @@ export const HELP = `Breaks a simulated fleet of coordinators, and says how.
   npm run sim -- --seed N              one run, with its trace
   npm run sim -- --seed N --shrink     the same, made as small as it still fails
   npm run sim -- --seeds N [--from M]  many runs, on all cores
-  npm run sim -- --minutes M           the same, for so long
+  npm run sim -- --minutes M           the same, for M minutes
 
   --keep 3,7:120    only these faults; 7 lasts 120 ms     --jobs J      threads
   --transactions N  --applications N  --until MS          --json        for programs
@@ -35,7 +35,7 @@ export const HELP = `Breaks a simulated fleet of coordinators, and says how.
                     consensus: scenes of known mistakes in consensus; clocks: the leader's wall clock jumps;
                     logs: fleets are wiped, copied and restored, or have a twin; legacy: protocols 1.0 and 1.1 only.
                     Without it, half of a campaign's runs are of the first, and the rest of the others
-  --no-shrink       only name the seeds that fail         --failures N  stop after so many (20)
+  --no-shrink       only name the seeds that fail         --failures N  stop after N failures (20)
 
 With --json stdout holds lines of JSON, and the last one is the result; with --seed the trace comes before it.
 

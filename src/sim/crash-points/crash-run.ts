@@ -100,7 +100,7 @@ function rest(run: SimRun, injector: CrashInjector, row: RowCheck, boundMs: numb
       row.check()
       world.stop()
     } else if (world.nowMs < boundMs) world.after(LOOK_MS, look)
-    else world.fail('liveness', `so long after the crash: ${reasons.join('; ')}`)
+    else world.fail('liveness', `long after the crash: ${reasons.join('; ')}`)
   }
   world.after(AFTERMATH_MS + LOOK_MS, look)
 }

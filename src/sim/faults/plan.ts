@@ -207,7 +207,7 @@ function drawForgetting(prng: Prng): SimFleetOptions['coordination'] {
   return { keepMs: 1_000, keepCount: prng.pick([0, 50]), fenceMs: prng.pick([2_000, 8_000]), watermarkPeriodMs: 500 }
 }
 
-/** Either so many snapshots that followers fall behind them, or hardly any. */
+/** Either enough snapshots for followers to fall behind them, or hardly any. */
 function drawSnapshots(prng: Prng): SimFleetOptions['tuning'] {
   if (prng.chance(0.3)) return {}
   return {

@@ -1,7 +1,7 @@
 import type { FaultContext } from './context.ts'
 import type { ActionOf } from './fault.ts'
 
-/** So many reads that they overlap, which those of an ordinary run hardly do. checks/read-indexes.ts judges them. */
+/** Enough reads to overlap, which those of an ordinary run hardly do. checks/read-indexes.ts judges them. */
 export function reads(context: FaultContext, { everyMs, forMs }: ActionOf<'reads'>): void {
   const { world, fleet } = context
   const random = world.random('overlapping reads')

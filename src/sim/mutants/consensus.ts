@@ -81,7 +81,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'lease-survives-a-pause',
-    'a leader trusts its own ticks for a lease, which stand still while the process is frozen',
+    'a leader trusts its own ticks for a lease, which stop while the process is frozen',
     'src/raft/read-index.ts',
     'if (!hasQuorum(core.configuration, echoed)) return',
     'if (core.electionElapsedTicks >= core.options.electionTimeoutTicks && !hasQuorum(core.configuration, echoed)) return',

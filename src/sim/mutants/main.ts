@@ -12,7 +12,7 @@ const HELP = `Lets known mistakes loose in a copy of the sources, one at a time,
   npm run sim:mutants -- NAME NAME …        these
   npm run sim:mutants -- --list             their names and what is wrong with them
 
-  --minutes M    how long to look for each (10)     --jobs J    so many at once (one a core)
+  --minutes M    how long to look for each (10)     --jobs J    parallel runs (one a core)
   --json         one line for programs
 
 Exit codes: 0 all were found, 1 one was not, 2 wrong use.`

@@ -130,7 +130,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
       'deadlines and re-sends follow the wall clock, which jumps',
       'src/coordinator/leading-coordinator.ts',
       '    const shared = { clock, participants, prng, options }\n',
-      // As in a timing wheel, the time does not go back: after a jump backwards it stands still.
+      // As in a timing wheel, the time does not go back: after a jump backwards it stops.
       `    let latestMs = 0
     const after = (delayMs, task, dueMs = (latestMs = Math.max(latestMs, clock.wallMs())) + delayMs, handle = {}) =>
       Object.assign(handle, {

@@ -62,6 +62,6 @@ function rest(run: SimRun, boundMs: number): void {
       workload.checkEnd()
       world.stop()
     } else if (world.nowMs < boundMs) rest(run, boundMs)
-    else world.fail('liveness', `so long after all faults ended: ${reasons.join('; ')}`)
+    else world.fail('liveness', `long after all faults ended: ${reasons.join('; ')}`)
   })
 }

@@ -186,7 +186,7 @@ export const arbitraries: { readonly [Kind in Message['kind']]: fc.Arbitrary<Ext
   lockWaits: of('lockWaits', {
     waits: fc.array(fc.record({ txid, wait: u53, blockers: fc.array(txid, { maxLength: 5 }) }), { maxLength: 5 }),
   }),
-  deadlock: of('deadlock', { txid, branch, statement: u53, circle: text }),
+  deadlock: of('deadlock', { txid, branch, statement: u53, cycle: text }),
   blocking: of('blocking', {
     sessions: fc.array(fc.record({ participant: text, session: text }), { maxLength: 5 }),
   }),

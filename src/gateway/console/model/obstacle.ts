@@ -1,6 +1,6 @@
 import type { InDoubtResource } from '../../../server/index.ts'
 
-/** Why a branch is still prepared although its transaction is decided, and how to mend that. */
+/** Why a branch is still prepared although its transaction is decided, and how to fix that. */
 export interface Obstacle {
   readonly reason: string
   readonly remedy: string | undefined
@@ -13,11 +13,11 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
     /still connected/,
     'Nothing while its application works: it is about to end the branch. If the application hangs, stop it, or end that session with KILL CONNECTION.',
   ],
-  [/does not acknowledge/, 'Read what the service says, and mend it. Until then the transaction is half done.'],
+  [/does not acknowledge/, 'Read what the service says, and fix it. Until then the transaction is half done.'],
   [/no instance is connected/, 'Start it, and check that it reaches the coordinators.'],
   [
     /not available|did not answer|ECONNREFUSED|ENOTFOUND/,
-    'Bring it back, or mend the way from the coordinators to it.',
+    'Bring it back, or fix the network path from the coordinators to it.',
   ],
 ]
 

@@ -23,7 +23,7 @@ let tag = ''
 hydrate(<App page={page} home={start.home} nowMs={start.nowMs} />, root)
 document.documentElement.classList.add('live')
 
-/** Nothing moves while someone uses a part of the page or marks a text. */
+/** Nothing moves while someone uses a part of the page or selects text. */
 function isInUse(): boolean {
   const focused = document.activeElement
   return getSelection()?.isCollapsed === false || (focused !== null && root.querySelector('main')!.contains(focused))
@@ -31,7 +31,7 @@ function isInUse(): boolean {
 
 function show(): void {
   root.classList.remove('stale')
-  if (isInUse()) return say('This page stands still while you use a part of it. Esc lets it go on.')
+  if (isInUse()) return say('Updates are paused while you use a part of this page. Press Esc to resume.')
   say(result)
   document.title = titleOf(page)
   render(<App page={page} home={start.home} nowMs={Date.now() - aheadMs} />, root)

@@ -12,7 +12,7 @@ export interface Place {
   readonly nowMs: number
 }
 
-/** A text from outside. Isolated, so that characters of another writing direction cannot rearrange the words around it. */
+/** Untrusted text. Isolated, so that characters of another writing direction cannot rearrange the words around it. */
 export function Given({ children }: { readonly children: ComponentChildren }) {
   return <bdi>{children}</bdi>
 }
@@ -185,12 +185,12 @@ export function Branch({
               In the way: <Given>{obstacle.reason}</Given>
             </p>
           )}
-          {obstacle?.remedy !== undefined && <p class="obstacle">To mend it: {obstacle.remedy}</p>}
+          {obstacle?.remedy !== undefined && <p class="obstacle">To fix it: {obstacle.remedy}</p>}
         </dd>
         <dt>End it by hand?</dt>
         <dd>
           {byHand.text}
-          {byHand.isSafe && obstacle !== undefined && ' But the same obstacle may stop you, so mend it first.'}
+          {byHand.isSafe && obstacle !== undefined && ' But the same obstacle may stop you, so fix it first.'}
           {children ?? (byHand.command !== undefined && <Command text={byHand.command} />)}
         </dd>
       </dl>

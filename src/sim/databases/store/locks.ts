@@ -82,20 +82,20 @@ export class Locks {
       const timers: Timer[] = []
       this.#waits.set(tx, { cell, resolve, reject, timers })
       if (timeoutMs !== undefined) timers.push(this.#clock.after(timeoutMs, () => this.#cancel(tx, 'timeout')))
-      if (victim === 'lightest') this.#breakCircle(tx)
+      if (victim === 'lightest') this.#breakCycle(tx)
       else timers.push(this.#clock.after(deadlockMs, () => this.#checkWaiter(tx)))
     })
   }
 
   #checkWaiter(tx: StoreTransaction): void {
-    if (circleOf(tx).length > 0) this.#cancel(tx, 'deadlock')
+    if (cycleOf(tx).length > 0) this.#cancel(tx, 'deadlock')
   }
 
-  #breakCircle(tx: StoreTransaction): void {
+  #breakCycle(tx: StoreTransaction): void {
     // InnoDB compares changed rows and held locks. Of equal transactions, the victim is the one that closed the cycle.
-    for (let circle = circleOf(tx); circle.length > 0; circle = circleOf(tx)) {
+    for (let cycle = cycleOf(tx); cycle.length > 0; cycle = cycleOf(tx)) {
       let victim = tx
-      for (const other of circle) if (weightOf(other) < weightOf(victim)) victim = other
+      for (const other of cycle) if (weightOf(other) < weightOf(victim)) victim = other
       this.#cancel(victim, 'deadlock')
       if (victim === tx) return
     }
@@ -134,7 +134,7 @@ function weightOf(tx: StoreTransaction): number {
 }
 
 /** The transactions that wait for each other in a cycle with `start`; empty when there is none. */
-function circleOf(start: StoreTransaction): readonly StoreTransaction[] {
+function cycleOf(start: StoreTransaction): readonly StoreTransaction[] {
   const path: StoreTransaction[] = []
   const seen = new Set<StoreTransaction>()
   const reaches = (tx: StoreTransaction): boolean => {
