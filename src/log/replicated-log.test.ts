@@ -109,18 +109,21 @@ test('the leadership moves on request from any node, and every node hears of it'
   expect((await nodes[leader - 1]!.log.propose({ push: 'b' })).length).toBe(2)
 })
 
-test('a transfer waits for a voter that has not answered the leader yet, but not for a node that is no voter', async () => {
-  const ports = await freePorts(3)
-  members = Object.fromEntries(ports.map((port, at) => [at + 1, `127.0.0.1:${port}`]))
-  const patient = { electionTimeoutMs: 3_000 }
-  const [{ log }] = await Promise.all([start(1, patient), start(2, patient)])
-  await log.propose({ push: 'a' })
-  const refusal = { code: 'LOG_MEMBERS', reason: 'TRANSFER_FAILED' }
-  await expect(log.transferLeadership(9, { timeoutMs: 3_600_000 })).rejects.toMatchObject(refusal)
-  await expect(log.transferLeadership(3, { timeoutMs: 200 })).rejects.toMatchObject(refusal)
-  await Promise.all([log.transferLeadership(3), start(3, patient)])
-  await expect.poll(() => log.leader).toBe(3)
-})
+test.runIf(isLongRun)(
+  'a transfer waits for a voter that has not answered the leader yet, but not for a node that is no voter',
+  async () => {
+    const ports = await freePorts(3)
+    members = Object.fromEntries(ports.map((port, at) => [at + 1, `127.0.0.1:${port}`]))
+    const patient = { electionTimeoutMs: 3_000 }
+    const [{ log }] = await Promise.all([start(1, patient), start(2, patient)])
+    await log.propose({ push: 'a' })
+    const refusal = { code: 'LOG_MEMBERS', reason: 'TRANSFER_FAILED' }
+    await expect(log.transferLeadership(9, { timeoutMs: 3_600_000 })).rejects.toMatchObject(refusal)
+    await expect(log.transferLeadership(3, { timeoutMs: 200 })).rejects.toMatchObject(refusal)
+    await Promise.all([log.transferLeadership(3), start(3, patient)])
+    await expect.poll(() => log.leader).toBe(3)
+  },
+)
 
 test('a transfer waits for a voter that the others report as unreachable', async () => {
   const unreachable = [{ nodeId: 3, role: 'voter', problems: [{ kind: 'unreachable' }] }]

@@ -5,6 +5,7 @@ import { gzipSync } from 'node:zlib'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { type BranchId, makeGid, type Txid } from '../../src/base/index.ts'
+import { isLongRun } from '../../src/base/testing/extent.ts'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
 import { testServers } from '../support/fixtures.support.ts'
 import { concordat, root } from '../support/program.support.ts'
@@ -199,7 +200,7 @@ test.skipIf(chromiumPath === undefined)('without a script the page says the same
   expect(await page.getByRole('main').ariaSnapshot()).toContain('table "Coordinators"')
 })
 
-test.skipIf(chromiumPath === undefined)(
+test.skipIf(chromiumPath === undefined || !isLongRun)(
   'a browser signs in with a token as its password, or with a link from the command line that works once',
   async () => {
     const fixture = (name: string): string => join(root, 'src/transport/fixtures', name)
