@@ -22,7 +22,7 @@ afterAll(() => context.disable())
 beforeEach(() => {
   exporter.reset()
   coordinators = new ScriptedCoordinators()
-  concordat = Concordat.over(coordinators, { closeTimeoutMs: 500, tracer })
+  concordat = Concordat.over(coordinators, { tracer })
   return () => concordat.close()
 })
 

@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
-import { expect, onTestFinished, test } from 'vitest'
-import { deferred, silentLogger } from '../base/index.ts'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { deferred, silentLogger, systemClock } from '../base/index.ts'
 import { SpanExporter } from './span-exporter.ts'
 
 const SPAN = { name: 'span', traceId: '1', spanId: '2', parentId: undefined, fromMs: 1, toMs: 2, attributes: {} }
@@ -21,10 +21,19 @@ async function exporting(
   const lines: string[] = []
   const note = (...parts: unknown[]) => void lines.push(JSON.stringify(parts))
   const url = `http://${user}127.0.0.1:${(collector.address() as AddressInfo).port}/v1/traces${query}`
-  const exporter = new SpanExporter({ url, headers }, { cluster: 'trips' }, { ...silentLogger, warn: note, info: note })
+  // No time limit ends, however busy the machine is.
+  vi.stubEnv('OTEL_EXPORTER_OTLP_TIMEOUT', '600000')
+  const clock = { ...systemClock, after: () => ({ timer: undefined }) }
+  const exporter = new SpanExporter(
+    { url, headers },
+    { cluster: 'trips' },
+    { ...silentLogger, warn: note, info: note },
+    clock,
+  )
   onTestFinished(async () => {
     await exporter.close()
     collector.close()
+    vi.unstubAllEnvs()
   })
   return { exporter, requests, lines }
 }

@@ -2,7 +2,7 @@ import { unescape as percentDecode } from 'node:querystring'
 import { type ExportResult, ExportResultCode, millisToHrTime, TraceState } from '@opentelemetry/core'
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
 import { type Resource, resourceFromAttributes } from '@opentelemetry/resources'
-import { type Logger, systemClock, type Timer, toError, waitAtMost } from '../base/index.ts'
+import { type Clock, type Logger, systemClock, type Timer, toError, waitAtMost } from '../base/index.ts'
 import type { ServerConfig } from '../server/index.ts'
 import type { Span } from './span.ts'
 
@@ -34,22 +34,29 @@ export class SpanExporter {
   /** For the logger: any other part of the URL may contain a secret. */
   readonly #origin: string
   readonly #logger: Logger
+  readonly #clock: Clock
   readonly #resource: Resource
   readonly #timer: Timer
   readonly #waiting: Span[] = []
   #sending: Promise<void> | undefined
   #isFailing = false
 
-  constructor(collector: Collector, { name = 'concordat', cluster, node }: SpanSource, logger: Logger) {
+  constructor(
+    collector: Collector,
+    { name = 'concordat', cluster, node }: SpanSource,
+    logger: Logger,
+    clock = systemClock,
+  ) {
     this.#exporter = new OTLPTraceExporter(withBasicAuthorization(collector))
     this.#origin = new URL(collector.url).origin
     this.#logger = logger
+    this.#clock = clock
     this.#resource = resourceFromAttributes({
       'service.name': name,
       'service.namespace': cluster,
       'service.instance.id': String(node ?? name),
     })
-    this.#timer = systemClock.every(SEND_MS, () => void this.#flush())
+    this.#timer = clock.every(SEND_MS, () => void this.#flush())
   }
 
   readonly write = (span: Span): void => {
@@ -59,8 +66,8 @@ export class SpanExporter {
 
   /** Sends the remaining spans. */
   async close(): Promise<void> {
-    systemClock.cancel(this.#timer)
-    await waitAtMost(systemClock, CLOSE_MS_MAX, this.#flush())
+    this.#clock.cancel(this.#timer)
+    await waitAtMost(this.#clock, CLOSE_MS_MAX, this.#flush())
     this.#waiting.length = 0
   }
 

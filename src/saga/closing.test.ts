@@ -114,7 +114,7 @@ function delayed(method: 'begin' | 'addStep' | 'ofRunner') {
 test('a runner that waits for a call while it closes keeps its sagas, and a second close() waits too', async () => {
   const journal = newJournal()
   const beat = vi.spyOn(journal, 'beat')
-  const trips = application.start({ journal })
+  const trips = application.start({ journal, clock: impatient })
   const [called, answered] = [new Signal(), new Signal()]
   const slow = trips.define('slow', (saga) =>
     saga.call('pay', () => {

@@ -28,8 +28,8 @@ const step = (saga: Saga, name: string): Promise<unknown> =>
     { compensate: () => application.ledger.remove(`${saga.id} ${name}`) },
   )
 
-/** What comes of a saga with this function, and what the log says. */
-async function run(id: string, code: (saga: Saga) => unknown, waitMs?: number) {
+/** What comes of a saga with this function, and what the log says. @param isRetried the saga fails, and never ends */
+async function run(id: string, code: (saga: Saga) => unknown, isRetried = false) {
   const { concordat, ledger } = application
   const lines: string[] = []
   const hear = (details: object, message: string): void => {
@@ -38,13 +38,15 @@ async function run(id: string, code: (saga: Saga) => unknown, waitMs?: number) {
   const logger = { debug: () => {}, info: () => {}, warn: hear, error: hear }
   const trips = new Sagas(concordat, { journal: ledger.resource, create: true, logger })
   await trips.start()
-  const end = await trips
-    .define(id, async (saga) => void (await code(saga)))
-    .run(id, {}, waitMs === undefined ? {} : { waitMs })
-    .then(
-      () => 'done',
-      (error: Error) => error,
-    )
+  const definition = trips.define(id, async (saga) => void (await code(saga)))
+  if (isRetried) {
+    await definition.begin(id, {})
+    await expect.poll(() => lines).not.toEqual([])
+  }
+  const end = await definition.run(id, {}, { waitMs: isRetried ? 0 : Number.POSITIVE_INFINITY }).then(
+    () => 'done',
+    (error: Error) => error,
+  )
   await sleep(systemClock, 20)
   await trips.close()
   return { end, lines, found: await application.found(`${id} `) }
@@ -80,7 +82,7 @@ test('a function of several steps that is not awaited is done whole, or turns th
 })
 
 test('steps of one name that forEach begins at the same time are an error of the code, which is tried again', async () => {
-  const { end, lines } = await run('loop', (saga) => [1, 2].forEach(() => void step(saga, 'seat')), 300)
+  const { end, lines } = await run('loop', (saga) => [1, 2].forEach(() => void step(saga, 'seat')), true)
   expect(end).toMatchObject({ code: 'SAGA_PENDING' })
   expect(lines[0]).toMatch(/^the saga failed and is retried.*give them different names/)
 })

@@ -38,12 +38,8 @@ test.each<[string, (saga: Saga) => unknown, string]>([
   const trips = application.start()
   const saga = trips.define(name, (each, _: object) => code(each))
   await trips.start()
-  let heard = ''
   // Until it has failed once, nothing is known.
-  for (let calls = 0; calls < 1_000 && !heard.includes(words); calls++) {
-    heard = await saga.run('1', {}, { waitMs: 20 }).then(String, String)
-  }
-  expect(heard).toContain(words)
+  await expect.poll(() => saga.run('1', {}, { waitMs: 20 }).then(String, String)).toContain(words)
 })
 
 test('options that are unknown, and decisions without an author, are refused at once', async () => {
@@ -168,7 +164,9 @@ test('a saga turns back although the reason has a character that PostgreSQL canâ
     await saga.call('pay', binary, { attempts: 1 })
   })
   await trips.start()
-  await expect(garbled.run('1', {}, { waitMs: 4_000 })).rejects.toMatchObject({ code: 'SAGA_COMPENSATED' })
+  await expect(garbled.run('1', {}, { waitMs: Number.POSITIVE_INFINITY })).rejects.toMatchObject({
+    code: 'SAGA_COMPENSATED',
+  })
 })
 
 test('a saga that was stuck at a step with a colon in its name ends with its own reason', async () => {

@@ -51,10 +51,13 @@ describe.each(drivers)('sagas in ordinary application code over $driver', ({ ope
           await each.call('mail', fail(new NoAnswer('503')), { attempts: 1, compensate() {} }).catch((error) => error),
         ]
         runs.push(errors)
-        await each.sleep(200, 'wake')
+        await each.event('go')
       },
       { errors: [NoAnswer] },
     )
+    await saga.begin('1', {})
+    await expect.poll(() => stateOf('refusals')).toBe('waiting')
+    await saga.tell('1', 'go')
     await saga.run('1', {})
     expect(runs.length).toBeGreaterThan(1)
     for (const [seat, pay, mail] of runs as Error[][]) {

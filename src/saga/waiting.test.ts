@@ -3,6 +3,7 @@ import { runInNewContext } from 'node:vm'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { sleep, systemClock } from '../base/index.ts'
 import { isLongRun } from '../base/testing/extent.ts'
+import { sendIn } from '../tables/send.ts'
 import { useApplication } from './application.support.ts'
 import { Refused, type Sagas } from './index.ts'
 import { EventTable } from './journal/event-table.ts'
@@ -124,7 +125,7 @@ describe.each(isLongRun ? drivers : drivers.slice(0, 1))('waiting sagas over $dr
     const first = application.start()
     const defined = (trips: Sagas) =>
       trips.define('pauses', async (saga, word: string) => {
-        await saga.sleep(2_000)
+        await saga.sleep(3_600_000)
         await saga.step('first', () => application.ledger.add(word).then(() => undefined))
         await Promise.all([saga.sleep(200, 'one'), saga.sleep(200, 'two')])
         await saga.sleep(1)
@@ -136,6 +137,10 @@ describe.each(isLongRun ? drivers : drivers.slice(0, 1))('waiting sagas over $dr
     await waits(first, '1')
     await first.close()
     expect(await application.found('pause')).toEqual([])
+    // An hour passes.
+    const { resource } = application.ledger
+    const send = sendIn(resource.kind, (resource as unknown as { readonly pool: unknown }).pool)
+    await send("UPDATE concordat_saga_event SET due_ms = due_ms - 3600000 WHERE name = 'pauses' AND state = 'awaited'")
     const next = application.start()
     const pauses = defined(next)
     await next.start()
@@ -231,11 +236,12 @@ describe.each(isLongRun ? drivers : drivers.slice(0, 1))('waiting sagas over $dr
     await trips.start()
     await large.begin('1', {})
     await waits(trips, '1')
-    for (let collections = 0; collections < 100 && held.some((each) => each.deref()); collections++) {
-      await sleep(systemClock, 10)
-      collect()
-    }
-    expect(held.filter((each) => each.deref())).toEqual([])
+    await expect
+      .poll(() => {
+        collect()
+        return held.filter((each) => each.deref()).length
+      })
+      .toBe(0)
     await large.tell('1', 'answer')
     expect(await large.run('1', {})).toBe(1_000)
   })

@@ -8,7 +8,7 @@ import type { Reply } from '../../src/coordinator/index.ts'
 import type { BranchRecord } from '../../src/txn/index.ts'
 import { asCluster, BOTH, newTxid } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { concordat } from '../support/program.support.ts'
+import { concordat, LONG_TIMEOUT } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 /** A private mount of a small file system needs root, and not every container gives it. */
@@ -63,8 +63,8 @@ test.skipIf(!canMount)(
     expect(await port.inquire({ clusterId, txid: newTxid(), settle: true }, 5_000)).toMatchObject({
       outcome: { kind: 'aborted', reason: 'presumed' },
     })
-    expect((await fleet.status(1))?.log.spaceLow).toBe(true)
-    const { stdout } = await concordat(['status', '--coordinators', fleet.addressOf(1)])
+    await expect.poll(async () => (await fleet.status(1))?.log.spaceLow).toBe(true)
+    const { stdout } = await concordat(['status', ...LONG_TIMEOUT, '--coordinators', fleet.addressOf(1)])
     expect(stdout).toMatch(/DISK FULL/)
 
     rmSync(ballast)

@@ -7,7 +7,7 @@ import { mysql, postgres, type Resource } from '../../src/resources/index.ts'
 import { noMariadb } from '../support/banks.support.ts'
 import { testPool } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { concordat } from '../support/program.support.ts'
+import { concordat, LONG_TIMEOUT } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 /** One database that is well, and those that are not. */
@@ -69,7 +69,7 @@ async function failure(client: Concordat, bad: Resource<{ query(sql: string): Pr
 /** What `concordat status` shows of a resource once the resolver has looked at it. */
 async function stateOf(fleet: Fleet, name: string, pattern: RegExp): Promise<void> {
   await until(`status says of ${name}: ${pattern}`, async () => {
-    const { stdout, code } = await concordat(['status', '--coordinators', fleet.addresses.join(',')])
+    const { stdout, code } = await concordat(['status', ...LONG_TIMEOUT, '--coordinators', fleet.addresses.join(',')])
     expect(code).toBe(0)
     expect(stdout).not.toContain('hush')
     const line = stdout.split('\n').find((each) => each.startsWith(name))

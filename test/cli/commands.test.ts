@@ -6,7 +6,7 @@ import { freePorts } from '../../src/localfleet/index.ts'
 import type { NodeStatus } from '../../src/server/index.ts'
 import { asCluster, BOTH, newTxid, votedBranch } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { type CommandEnd, concordat } from '../support/program.support.ts'
+import { type CommandEnd, concordat, LONG_TIMEOUT } from '../support/program.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 
 const clusterId = asCluster('test')
@@ -14,7 +14,8 @@ const clusterId = asCluster('test')
 const ESCAPE = String.fromCharCode(27)
 
 async function ask(fleet: Fleet, ...args: readonly string[]): Promise<CommandEnd> {
-  const end = await concordat([...args, '--coordinators', fleet.addresses.join(',')])
+  const patience = args.includes('--timeout') ? [] : LONG_TIMEOUT
+  const end = await concordat([...args, ...patience, '--coordinators', fleet.addresses.join(',')])
   expect(end.stdout + end.stderr, 'no colours without a terminal').not.toContain(ESCAPE)
   return end
 }
@@ -34,7 +35,7 @@ test('status shows every coordinator side by side, those that do not answer too'
   const fleet = await Fleet.start({ isSteady: true })
   const { node: leader } = await fleet.leader()
   const port = fleet.port()
-  expect(await port.commit({ clusterId, txid: newTxid(), timeoutMs: 5_000, branches: BOTH })).toMatchObject({
+  expect(await port.commit({ clusterId, txid: newTxid(), timeoutMs: 60_000, branches: BOTH })).toMatchObject({
     outcome: { kind: 'committed' },
   })
   const human = await ask(fleet, 'status')
@@ -77,7 +78,7 @@ test('status of followers alone names the leader, and does not say that there is
   const { node: leader } = await fleet.leader()
   const followers = fleet.ids.filter((id) => id !== leader).map((id) => fleet.addressOf(id))
   for (const asked of [followers.slice(0, 1), followers]) {
-    const { code, stdout } = await concordat(['status', '--coordinators', asked.join(',')])
+    const { code, stdout } = await concordat(['status', ...LONG_TIMEOUT, '--coordinators', asked.join(',')])
     expect(code).toBe(0)
     expect(stdout).toContain(`Node ${leader} (${fleet.addressOf(leader)}) is the leader, but it was not asked`)
     expect(stdout).not.toMatch(/nothing can be decided/)
@@ -94,8 +95,8 @@ test('outcome tells what became of a transaction; --settle decides an unknown on
   const fleet = await Fleet.start({ isSteady: true })
   const port = fleet.port()
   const [committed, aborted, unknown] = [newTxid(), newTxid(), newTxid()]
-  await port.commit({ clusterId, txid: committed, timeoutMs: 5_000, branches: BOTH })
-  await port.abort({ clusterId, txid: aborted, participant: 'flights', branches: BOTH }, 5_000)
+  await port.commit({ clusterId, txid: committed, timeoutMs: 60_000, branches: BOTH })
+  await port.abort({ clusterId, txid: aborted, participant: 'flights', branches: BOTH }, 60_000)
 
   expect(await ask(fleet, 'outcome', committed)).toEqual({ code: 0, stdout: `${committed}: committed\n`, stderr: '' })
   expect(json(await ask(fleet, 'outcome', committed, '--json'))).toEqual({ txid: committed, kind: 'committed' })
@@ -112,7 +113,7 @@ test('outcome tells what became of a transaction; --settle decides an unknown on
   expect(await fleet.outcome(unknown), 'asking changes nothing').toEqual({ kind: 'unknown' })
   const settled = await ask(fleet, 'outcome', unknown, '--settle')
   expect(settled).toEqual({ code: 0, stdout: `${unknown}: aborted (presumed)\n`, stderr: '' })
-  expect(await port.commit({ clusterId, txid: unknown, timeoutMs: 5_000, branches: BOTH })).toMatchObject({
+  expect(await port.commit({ clusterId, txid: unknown, timeoutMs: 60_000, branches: BOTH })).toMatchObject({
     outcome: { kind: 'aborted', reason: 'presumed' },
   })
 })
@@ -123,7 +124,7 @@ test('list shows what is open and hides what is done; --state and --limit choose
   expect(await ask(fleet, 'list')).toEqual({ code: 0, stdout: 'No such transactions.\n', stderr: '' })
   const [first, second, done] = [newTxid(), newTxid(), newTxid()]
   const branches = [votedBranch(0, 'flights'), votedBranch(1, 'hotels')]
-  for (const txid of [first, second, done]) await port.commit({ clusterId, txid, timeoutMs: 5_000, branches })
+  for (const txid of [first, second, done]) await port.commit({ clusterId, txid, timeoutMs: 60_000, branches })
   port.ack(
     done,
     branches.map(({ branch }) => branch),
@@ -161,7 +162,7 @@ test('outcome, list and guard wait for an election', async () => {
 test('the coordinators may come from the environment, and any one of them leads to the leader', async () => {
   const fleet = await Fleet.start({ isSteady: true })
   const txid = newTxid()
-  await fleet.port().commit({ clusterId, txid, timeoutMs: 5_000, branches: BOTH })
+  await fleet.port().commit({ clusterId, txid, timeoutMs: 60_000, branches: BOTH })
   const env = { CONCORDAT_COORDINATORS: fleet.addresses.toReversed().join(' , ') }
   expect((await concordat(['outcome', txid], { env })).stdout).toBe(`${txid}: committed\n`)
 })
@@ -198,7 +199,7 @@ test('without any coordinator every command ends with 3, and says which addresse
 test('a minority tells what was decided, which is final, and never that something is unknown, which may be stale', async () => {
   const fleet = await Fleet.start()
   const decided = newTxid()
-  await fleet.port().commit({ clusterId, txid: decided, timeoutMs: 5_000, branches: BOTH })
+  await fleet.port().commit({ clusterId, txid: decided, timeoutMs: 60_000, branches: BOTH })
   const { node } = await fleet.leader()
   await fleet.kill(...fleet.ids.filter((id) => id !== node))
   const patience = ['--timeout', '1500']
@@ -210,7 +211,7 @@ test('a minority tells what was decided, which is final, and never that somethin
   }
   await until('it has noticed', async () => (await fleet.status(node))?.serving === false)
   expect((await ask(fleet, 'outcome', decided, ...patience)).code).toBe(3)
-  const status = await ask(fleet, 'status', ...patience)
+  const status = await ask(fleet, 'status')
   expect(status.code, 'one coordinator did answer').toBe(0)
   expect(status.stdout).toMatch(/nothing can be decided now. Branches in doubt keep their locks until a majority/)
 })

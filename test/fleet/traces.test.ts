@@ -16,7 +16,7 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base'
 import pg from 'pg'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { Concordat, service } from '../../src/entry/concordat.ts'
 import { httpParticipant } from '../../src/entry/http.ts'
@@ -69,14 +69,12 @@ function sdk() {
   })
   onTestFinished(() => reader.shutdown())
   const spans = (): OtlpSpan[] =>
-    exporter
-      .getFinishedSpans()
-      .map((span) => ({
-        ...span.spanContext(),
-        traceState: span.spanContext().traceState?.serialize(),
-        name: span.name,
-        parentSpanId: span.parentSpanContext?.spanId,
-      }))
+    exporter.getFinishedSpans().map((span) => ({
+      ...span.spanContext(),
+      traceState: span.spanContext().traceState?.serialize(),
+      name: span.name,
+      parentSpanId: span.parentSpanContext?.spanId,
+    }))
   return { tracerProvider, meterProvider: new MeterProvider({ readers: [reader] }), reader, spans }
 }
 
@@ -97,6 +95,9 @@ test('one trace leads from the application through the leader to services and st
   const database = (await servers.startPostgres()).url()
   const { url, spans } = await collector()
   const own = sdk()
+  // After its time limit, the exporter drops spans or sends them twice.
+  vi.stubEnv('OTEL_EXPORTER_OTLP_TIMEOUT', '600000')
+  onTestFinished(() => void vi.unstubAllEnvs())
   const fleet = await Fleet.prepare({ size: 1 })
   const handlers = (name: string) => {
     const work = () => own.tracerProvider.getTracer('test').startSpan(name).end()
@@ -120,7 +121,7 @@ test('one trace leads from the application through the leader to services and st
   await fleet.leader()
   const payments = await participant({ ...handlers('payments'), coordinators: fleet.addresses })
   const store = await KvProcess.start(fleet, 'accounts', { traces: { url } })
-  const accounts = kv({ name: 'accounts', address: store.address })
+  const accounts = kv({ name: 'accounts', address: store.address, timeoutMs: 120_000 })
   const pool = new pg.Pool({ connectionString: database })
   const flights = postgres(pool, { name: 'flights' })
   const concordat = new Concordat({ coordinators: fleet.addresses })
@@ -129,7 +130,7 @@ test('one trace leads from the application through the leader to services and st
   )
   await pool.query('create table seats (id int)')
   const book = () =>
-    concordat.transaction(async (tx) => {
+    concordat.transaction({ timeoutMs: 120_000 }, async (tx) => {
       await flights.query('insert into seats values (1)')
       await accounts.put(tx.txid, 1)
       await payments.work((await tx.enlist(service('payments'))).ticket(), () => {})

@@ -8,7 +8,7 @@ import { keyValueParticipant } from '../../src/participant/index.ts'
 import { newTxid } from '../support/decisions.support.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { concordat as command } from '../support/program.support.ts'
+import { concordat as command, LONG_TIMEOUT } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { application } from './booking.support.ts'
@@ -112,10 +112,10 @@ test('P4, P7: kill -9 after the vote: the branch is in doubt over the restart, k
   // No reader sees what it had, or what it is about to be.
   const reading = accountsStore.get('account/ada')
   await until('the reader waits for it', async () => (await accounts.status())?.inDoubt[0]?.blocks.length === 1)
-  const shown = await command(['participant', 'status', '--address', accounts.address])
+  const shown = await command(['participant', 'status', ...LONG_TIMEOUT, '--address', accounts.address])
   expect(shown.stdout).toMatch(/IN DOUBT .*\n/)
   expect(shown.stdout).toContain(branch?.txid)
-  const json = await command(['participant', 'status', '--address', accounts.address, '--json'])
+  const json = await command(['participant', 'status', ...LONG_TIMEOUT, '--address', accounts.address, '--json'])
   expect(JSON.parse(json.stdout)).toMatchObject({ name: 'accounts', inDoubtCount: 1 })
 
   brake.release()

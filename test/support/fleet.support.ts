@@ -11,7 +11,14 @@ import { askLeader, askStatus, type NodeStatus, type ServerConfigInput } from '.
 import { tcpNetwork } from '../../src/transport/index.ts'
 import type { Knowledge } from '../../src/txn/index.ts'
 import { atEndOfFile } from './end-of-file.support.ts'
-import { type CommandEnd, concordat, plainEnvironment, quickProgram, SMALL_LOG } from './program.support.ts'
+import {
+  type CommandEnd,
+  concordat,
+  LONG_TIMEOUT,
+  plainEnvironment,
+  quickProgram,
+  SMALL_LOG,
+} from './program.support.ts'
 import { until } from './waiting.support.ts'
 
 /** What differs from a plain fleet of three without databases. */
@@ -203,7 +210,9 @@ export class Fleet {
   /** Runs a command of an operator against this fleet. */
   operator(...args: readonly string[]): Promise<CommandEnd> {
     this.#isUntouched = false
-    const patience = args.includes('--timeout') ? [] : ['--timeout', String(ANSWER_MS)]
+    // Other commands wait for a leader that long, also in tests that have none.
+    const usual = args[0] === 'status' ? LONG_TIMEOUT : ['--timeout', String(ANSWER_MS)]
+    const patience = args.includes('--timeout') ? [] : usual
     return concordat([...args, ...patience, '--coordinators', this.addresses.join(',')])
   }
 

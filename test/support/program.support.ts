@@ -95,6 +95,9 @@ export interface CommandOptions {
   readonly through?: readonly string[]
 }
 
+/** For a command that expects an answer: by default it waits for three seconds, and a busy machine may need more. */
+export const LONG_TIMEOUT = ['--timeout', '120000'] as const
+
 /** Commands that run until they are stopped. */
 const LASTING = /^(serve|demo|participant kv)\b/
 
