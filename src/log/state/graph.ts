@@ -1,4 +1,4 @@
-import { types } from 'node:util'
+import { isDeepStrictEqual, types } from 'node:util'
 import { isObjectPrototype, nameOf, stepTo, UnstorableValueError } from '../value.ts'
 
 /**
@@ -105,7 +105,7 @@ class GraphBuilder {
         return isObjectPrototype(prototype) ? [] : [this.cellOf(prototype, number, '__proto__')]
       }
       case 'array':
-        return Array.from(object as unknown[], (part, index) => this.cellOf(part, number, index))
+        return (object as unknown[]).map((part, index) => this.cellOf(part, number, index))
       case 'sparse':
         return [(object as unknown[]).length]
       case 'map':
@@ -119,8 +119,9 @@ class GraphBuilder {
 
   #propertiesOf(kind: Kind, object: object, number: number, integrity: Integrity | undefined): Cell[] {
     const properties: Cell[] = []
-    for (const key of Reflect.ownKeys(object)) {
-      if (typeof key === 'symbol') throw this.#unstorable(number, '', `has the key ${key.toString()}`)
+    const [symbol] = Object.getOwnPropertySymbols(object)
+    if (symbol !== undefined) throw this.#unstorable(number, '', `has the key ${symbol.toString()}`)
+    for (const key of Object.getOwnPropertyNames(object)) {
       if (kind === 'sparse' && key === 'length') continue
       const property = Object.getOwnPropertyDescriptor(object, key)!
       const fault = faultOf(property, integrity)
@@ -169,8 +170,8 @@ function faultOf(property: PropertyDescriptor, integrity: Integrity | undefined)
   return undefined
 }
 
-/** The keys of an array are its indexes, then `length`, then any others. */
+/** Listing the keys would make a string of each index. A copy lacks named properties, and the comparison notices that. */
 function arrayKindOf(array: readonly unknown[]): Kind {
-  const keys = Reflect.ownKeys(array)
-  return keys.length === array.length + 1 && keys.at(-1) === 'length' ? 'array' : 'sparse'
+  for (let index = 0; index < array.length; index++) if (!(index in array)) return 'sparse'
+  return isDeepStrictEqual(array, array.slice()) ? 'array' : 'sparse'
 }

@@ -35,6 +35,7 @@ test.each<[string, unknown]>([
   ['an undefined property, in its place', { a: undefined, b: 1 }],
   ['an array with a hole', Object.assign([], { 0: 1, 2: 3 })],
   ['an array with a hole and a named property', Object.assign([], { 1: 1, cursor: 0 })],
+  ['an array with a named property', Object.assign([1], { cursor: 0 })],
   ['an array that is mostly holes', Object.assign([], { 4000000000: 1 })],
   ['an object without a prototype', { names: Object.assign(Object.create(null), { constructor: 1 }) }],
   ['the key __proto__', [JSON.parse('{"__proto__":{"a":1}}'), undefined]],
