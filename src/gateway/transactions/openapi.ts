@@ -1,5 +1,6 @@
 import type * as z from 'zod'
 import { openApiAnswer as answer, openApiBody, openApiParameter, openApiSchemas } from '../../api/index.ts'
+import { JSON_DEPTH_MAX } from '../../base/index.ts'
 import { RUNNING_MAX } from '../../transport/index.ts'
 import { BODY_BYTES_MAX } from '../http/http-server.ts'
 import { CALLER_OPEN_MAX } from './open-transactions.ts'
@@ -139,7 +140,7 @@ function operation(operationId: string, summary: string, body: string | undefine
   const refusals = {
     '400': answer(
       'Problem',
-      'The request does not match this document, or names a participant that is not configured.',
+      `The request does not match this document, is nested deeper than ${JSON_DEPTH_MAX} levels, or names a participant that is not configured.`,
     ),
     '401': answer('Problem', 'The token or certificate is missing.'),
     '403': answer('Problem', 'The token or certificate does not allow it, or a page of another site sent it.'),
