@@ -46,6 +46,7 @@ export class MemoryBranch implements BranchSession<MemoryBranch> {
   poisonedBy: Error | undefined
   onlyLocks = false
   hasLocks = false
+  unpreparedLocks?: NonNullable<BranchSession<unknown>['unpreparedLocks']>
   onPrepare: () => PrepareResult | Promise<PrepareResult> = () => ({ kind: 'commit', evidence: 'e' })
   onCommitOnePhase: () => void | Promise<void> = () => {}
   /** Answers of commit and abort, one after the other; then `done`. */

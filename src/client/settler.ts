@@ -109,8 +109,12 @@ export class Settler {
   holdUntil(tx: TransactionBranches, outcome: Promise<unknown>, isKnown: () => boolean): void {
     const branches = tx.branches.filter(({ isHolding }) => isHolding === true)
     if (branches.length === 0) return
-    const waiting = waitAtMost(this.#clock, DEFAULTS.guardWaitMs, outcome)
-    this.#background.track(waiting.then(() => (isKnown() ? undefined : this.finish({ ...tx, branches }, 'abort'))))
+    const release = async (): Promise<void> => {
+      if (isKnown()) return
+      this.#warnOfEarlyRelease(tx.txid, branches)
+      await this.finish({ txid: tx.txid, branches }, 'abort')
+    }
+    this.#background.track(waitAtMost(this.#clock, DEFAULTS.guardWaitMs, outcome).then(release))
   }
 
   /**

@@ -56,6 +56,19 @@ test('a branch that only locked is committed behind the others, also when one of
   expect(told).toEqual(['row', 'row answered', 'row', 'row answered', 'lock', 'lock answered'])
 })
 
+test('an unprepared branch gives up its locks, with a warning, if the client closes while the outcome is unknown', async () => {
+  first.prepareBranch = (branch) => {
+    branch.unpreparedLocks = { areLostAtPrepare: true, lost: undefined, wroteNothing: async () => true }
+  }
+  coordinators.onCommit = () => refuse('OUTCOME_PENDING')
+  coordinators.onInquire = () => refuse('OUTCOME_PENDING', true)
+  expect(await failure(concordat.transaction(both))).toMatchObject({ name: 'OutcomeUnknownError' })
+  expect(logs()).toEqual([[], ['prepare', 'handOver']])
+  await concordat.close()
+  await expect.poll(logs).toEqual([['abort'], ['prepare', 'handOver']])
+  expect(warnings).toContainEqual(expect.stringMatching(/"first" lost its locks/))
+})
+
 test('branches commit in the order: rows, rows with locks, messages, locks', async () => {
   const told: string[] = []
   const resources = ['locks', 'messages', 'rowsAndLocks', 'rows'].map((name) => new MemoryResource(name))

@@ -39,7 +39,8 @@ export async function startDatabase(
   const server = await servers[start]({ settings })
   const gate = await Gate.before(server.port)
   const url = server.url().replace(`:${server.port}`, `:${gate.port}`)
-  const { end, ...access } = (product === 'PostgreSQL' ? overPg : overMysql2)(url, server.url(), options)
+  const { end, ...access } =
+    product === 'PostgreSQL' ? overPg(url, server.url(), options) : overMysql2(url, server.url(), options, product)
   const close = async (): Promise<void> => {
     gate.open()
     await end()
@@ -65,14 +66,17 @@ function overPg(url: string, directUrl: string, { name }: MysqlOptions): Access 
   }
 }
 
-function overMysql2(url: string, directUrl: string, options: MysqlOptions): Access {
+function overMysql2(url: string, directUrl: string, options: MysqlOptions, product: Product): Access {
   const open = (uri: string): mysql2.Pool => mysql2.createPool({ uri, connectionLimit: 20 })
   const [pool, admin] = [open(url), open(directUrl)]
   const resource = mysql(pool, options)
   const rowsOf = ([result]: [unknown, unknown]): readonly Row[] => (Array.isArray(result) ? result : [])
   const direct: Query = (sql) => admin.query(sql).then(rowsOf)
-  // `information_schema.innodb_trx` may be out of date. The text also describes the last deadlock, before its list of transactions.
+  // `information_schema.innodb_trx` may be out of date.
   const lockWaits = async (): Promise<number> => {
+    if (product === 'MySQL')
+      return (await direct('SELECT DISTINCT requesting_thread_id FROM performance_schema.data_lock_waits')).length
+    // The text also describes the last deadlock, before its list of transactions.
     const status = String((await direct('SHOW ENGINE INNODB STATUS'))[0]?.Status)
     return status.slice(status.indexOf('\nTRANSACTIONS\n')).match(/^LOCK WAIT/gm)?.length ?? 0
   }
