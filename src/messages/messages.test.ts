@@ -461,7 +461,7 @@ test('bad input is refused before anything is stored, with what to do', async ()
   const refused = async (message: unknown): Promise<unknown> =>
     events.send(message as never).catch((error: Error) => error.message)
   expect(await refused({ value: 1 })).toBe(
-    'the topic of a message is a text of 1 to 100 characters, but it is undefined',
+    'the topic of a message is a string of 1 to 100 characters, but it is undefined',
   )
   expect(await refused({ topic: 'a', value: undefined })).toBe('a message needs a value that JSON can store')
   expect(await refused({ topic: 'a', value: 1n })).toMatch(/can't be stored as JSON: .*BigInt/)

@@ -31,7 +31,7 @@ test('a coordinator counts its decisions, says whether it is ready, and every me
   expect(await get(port, '/livez')).toEqual({ code: 200, text: 'ok\n' })
   await expect
     .poll(() => get(port, '/readyz'))
-    .toMatchObject({ code: 200, text: expect.stringContaining('[+] hears a leader') })
+    .toMatchObject({ code: 200, text: expect.stringContaining('[+] hears from a leader') })
   expect((await get(port, '/')).code).toBe(404)
   expect((await fetch(`http://127.0.0.1:${port}/metrics`, { method: 'POST' })).status).toBe(405)
 
