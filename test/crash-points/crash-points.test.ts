@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest'
 import { FAILPOINT_NAMES, FAILPOINTS, type FailpointComponent } from '../../src/base/index.ts'
+import { isLongRun } from '../../src/base/testing/extent.ts'
 import { realVictimsOf } from '../../src/sim/crash-points/processes.ts'
 import { runCampaign } from './campaign.ts'
 import { type Row, realRows } from './rows.ts'
 
-// One row of every component and of every way; `npm run crash-points -- --processes` tries all.
+// One row of every component and of every way. `npm test` tries every second one; `npm run crash-points -- --processes` tries all there are.
 const ROWS: readonly Row[] = [
   { point: 'coordinator.commit.before-apply', victim: 'coordinator', way: 'restart' },
   { point: 'raft.append.follower.durable', victim: 'coordinator', way: 'takeover' },
@@ -27,5 +28,5 @@ test('real processes die at every point of every component, in every way but a l
 })
 
 test('P1, P3, P7: whichever real process dies, every transaction ends alike everywhere', async () => {
-  expect(await runCampaign({ rows: ROWS })).toEqual([])
+  expect(await runCampaign({ rows: ROWS.filter((_, index) => isLongRun || index % 2 === 0) })).toEqual([])
 })

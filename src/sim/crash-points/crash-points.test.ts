@@ -6,7 +6,7 @@ import { faultOf, type SimulatedRow, simulatedRows } from './rows.ts'
 import { scenarioOf } from './scenarios.ts'
 import { FOUR_WAYS } from './ways.ts'
 
-// `npm test` tries one of the ways of every fourth point, to stay fast. The long run and `npm run crash-points` try all.
+// `npm test` tries one of the ways of every sixth point, to stay fast. The long run and `npm run crash-points` try all.
 const rows = simulatedRows()
 const points = [...new Set(rows.map(({ point }) => point))]
 
@@ -26,7 +26,7 @@ function waysInSuite(point: FailpointName, index: number): readonly SimulatedRow
   return isLongRun ? ways : [ways[index % ways.length]!]
 }
 
-const tried = points.filter((_, index) => isLongRun || index % 4 === 0)
+const tried = points.filter((_, index) => isLongRun || index % 6 === 0)
 
 test.each(tried.map((point, index) => ({ point, index, promises: FAILPOINTS[point].promises })))(
   '$promises: a crash at $point',
