@@ -99,7 +99,9 @@ test.each(here)(
       code: 0,
       stdout: 'It goes on.\n',
     })
-    expect((await run('cancel', 'book', 'two', '--reason', 'the bank stays closed')).stdout).toBe('It is compensating.\n')
+    expect((await run('cancel', 'book', 'two', '--reason', 'the bank stays closed')).stdout).toBe(
+      'It is compensating.\n',
+    )
     await until('both are compensated', async () => (await trips.list({ state: 'compensated' })).length === 2)
     expect((await run('show', 'book', 'one')).stdout).toMatch(/Ann decided .* to retry the saga: unlocked/)
     expect(JSON.parse((await run('show', 'book', 'two', '--json')).stdout)).toMatchObject({
