@@ -59,8 +59,14 @@ export function pgCall(first: unknown, second: unknown): Call<PgClientShape> {
   return {
     text,
     withValues: () => withParameters(text ?? '', values ?? (config as Config).values),
-    send: (client) => answered(client, config, values),
+    // Tracing libraries recognize an object whose text they have changed, so the copy is used only if it is needed.
+    send: (client) => answered(client, config === first || isUnchanged(first, config) ? first : config, values),
   }
+}
+
+function isUnchanged(original: unknown, copy: unknown): boolean {
+  const [now, before] = [original, copy] as [Record<string, unknown>, Record<string, unknown>]
+  return Object.keys({ ...now, ...before }).every((key) => now[key] === before[key])
 }
 
 /** The answer to a query. With a callback, as pg's own pool does it. */
