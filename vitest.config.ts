@@ -4,7 +4,8 @@ import { fetchedEtcd } from './scripts/lib/etcd.mjs'
 import { fetchedMysql } from './scripts/lib/mysql.mjs'
 import { LongestFirst } from './test/support/sequence.support.ts'
 
-const source = (path: string): string => fileURLToPath(new URL(`src/entry/${path}.ts`, import.meta.url))
+const root = fileURLToPath(new URL('.', import.meta.url)).replace(/[^\w/]/g, '\\$&')
+const source = (path: string): string => fileURLToPath(new URL(`src/exports/${path}.ts`, import.meta.url))
 
 /** Tests that do not name a version of postgres.js use 3, unless the environment asks for 4. */
 const usesPostgresJs4 = process.env.CONCORDAT_POSTGRES_JS === '4'
@@ -13,7 +14,7 @@ const usesPostgresJs4 = process.env.CONCORDAT_POSTGRES_JS === '4'
  * Node itself loads the production code. In Vitest's module runner each use of an import is a chain of getters, and the simulator
  * takes twice as long. The gateway has JSX, which only Vitest compiles, and the commands import it.
  */
-const LOADED_BY_NODE = /\/src\/(?!gateway\/|cli\/)(?!.*\/src\/).*(?<!\.test|\.contract|support)\.ts$/
+const LOADED_BY_NODE = new RegExp(`^${root}(src|lab)/(?!operator/(gateway|cli)/).*(?<!\\.test)\\.ts$`)
 
 /**
  * A fifth of the tests' CPU time goes to V8's optimizing compiler, mostly for code that runs briefly. These flags save about a tenth.
@@ -48,7 +49,7 @@ export default defineConfig({
     // An alias does not reach the modules that Node loads.
     server: { deps: { external: usesPostgresJs4 ? [] : [LOADED_BY_NODE] } },
     setupFiles: ['test/support/strip-types.support.ts', 'test/support/each-file.support.ts'],
-    include: ['src/**/*.test.ts', 'test/**/*.test.ts'],
+    include: ['{src,lab,test}/**/*.test.ts'],
     // Limits for what hangs, not for what is slow: the machine may have other work. So no test sets a shorter one.
     // In the long run, one test may simulate hundreds of seeds.
     testTimeout: process.env.CONCORDAT_TESTS === 'long' ? 3_600_000 : 900_000,

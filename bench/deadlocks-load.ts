@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import pg from 'pg'
 import type * as client from '../src/client/index.ts'
-import type * as postgresModule from '../src/resources/postgres/index.ts'
+import type * as postgresModule from '../src/databases/postgres/index.ts'
 import { credit } from './lib/accounts.ts'
 import { built } from './lib/built.ts'
 import { drive, type Stretch } from './lib/samples.ts'

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto'
 import type * as base from '../src/base/index.ts'
 import type * as client from '../src/client/index.ts'
-import type * as transport from '../src/transport/index.ts'
-import type * as txn from '../src/txn/index.ts'
+import type * as txn from '../src/coordinator/ledger/index.ts'
+import type * as transport from '../src/protocol/wire/index.ts'
 import { built } from './lib/built.ts'
 import { drive, type Rate, rateOf } from './lib/samples.ts'
 

@@ -1,4 +1,4 @@
-import type { Coordinators } from '../src/localfleet/index.ts'
+import type { Coordinators } from '../src/demo/local-fleet/index.ts'
 import type * as decisionsLoad from './decisions-load.ts'
 import { RECORD_BYTES } from './decisions-load.ts'
 import { floorNote, measureDisk } from './lib/disk.ts'

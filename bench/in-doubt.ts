@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type postgresJs from 'postgres'
-import type { Coordinators } from '../src/localfleet/index.ts'
+import type { Coordinators } from '../src/demo/local-fleet/index.ts'
 import { openAccounts } from './lib/accounts.ts'
 import { type Load, startLoad } from './lib/load.ts'
 import { goal, ms, progress, type Report, report, table } from './lib/report.ts'

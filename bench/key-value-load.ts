@@ -1,5 +1,5 @@
 import type * as client from '../src/client/index.ts'
-import type * as kvModule from '../src/kv/client/index.ts'
+import type * as kvModule from '../src/databases/kv/client/index.ts'
 import { built } from './lib/built.ts'
 import { drive, type Rate, rateOf } from './lib/samples.ts'
 

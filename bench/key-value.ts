@@ -1,4 +1,4 @@
-import { freeAddresses, startAll, storeProcess } from '../src/localfleet/index.ts'
+import { freeAddresses, startAll, storeProcess } from '../src/demo/local-fleet/index.ts'
 import type * as keyValueLoad from './key-value-load.ts'
 import { floorNote, measureDisk } from './lib/disk.ts'
 import { COMPILE_SECONDS, startLoad } from './lib/load.ts'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { findEtcd, LocalEtcd } from '../src/localdb/index.ts'
+import { findEtcd, LocalEtcd } from '../src/demo/local-databases/index.ts'
 import { startLoadedFleet } from './decisions.ts'
 import { RECORD_BYTES } from './decisions-load.ts'
 import { killLeader } from './failover.ts'

@@ -1,5 +1,5 @@
 import type postgresJs from 'postgres'
-import type { Coordinators } from '../src/localfleet/index.ts'
+import type { Coordinators } from '../src/demo/local-fleet/index.ts'
 import { openAccountsIn } from './lib/accounts.ts'
 import { withCpu } from './lib/cpu.ts'
 import { progress, type Report } from './lib/report.ts'

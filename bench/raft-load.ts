@@ -1,4 +1,4 @@
-import type * as log from '../src/log/index.ts'
+import type * as log from '../src/consensus/replicated-log/index.ts'
 import { built } from './lib/built.ts'
 import { drive, type Rate, rateOf } from './lib/samples.ts'
 

@@ -1,5 +1,5 @@
-import { planOf } from '../src/sim/faults/plan.ts'
-import { simulate } from '../src/sim/run/simulation.ts'
+import { planOf } from '../lab/sim/faults/plan.ts'
+import { simulate } from '../lab/sim/run/simulation.ts'
 import { count, goal, progress, type Report, report, table, times } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 

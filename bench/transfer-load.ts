@@ -1,7 +1,7 @@
 import pg from 'pg'
 import postgresJs from 'postgres'
 import type * as client from '../src/client/index.ts'
-import type * as postgresModule from '../src/resources/postgres/index.ts'
+import type * as postgresModule from '../src/databases/postgres/index.ts'
 import { CREDIT, credit, DEBIT, debit, driveAccounts, nextGid } from './lib/accounts.ts'
 import { built } from './lib/built.ts'
 import { DurableFile } from './lib/disk.ts'

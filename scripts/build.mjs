@@ -23,16 +23,16 @@ await buildCommonJs(root)
 // third of the work. Programs and what applications import share their parts. Folders are named as in `dist`, so that what a module finds
 // by its own place it finds here too.
 const programs = [
-  'cli/main',
+  'operator/cli/main',
   'demo/application',
   'demo/cards',
   'demo/tickets',
   'demo/insurance',
-  'gateway/worker',
-  'metrics/worker',
+  'operator/gateway/worker',
+  'operator/metrics/worker',
 ]
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-const entries = readdirSync(join(root, 'src/entry')).map((file) => `entry/${file.replace(/\.ts$/, '')}`)
+const entries = readdirSync(join(root, 'src/exports')).map((file) => `exports/${file.replace(/\.ts$/, '')}`)
 // prom-client and the OTLP exporter need this optional peer also where the application has none, so they get a copy of their own.
 const ownTelemetry = {
   name: 'own-telemetry',
@@ -44,7 +44,7 @@ const ownTelemetry = {
 const { metafile } = await build({
   absWorkingDir: root,
   entryPoints: [
-    ...programs.map((name) => ({ in: `dist/${name}.js`, out: `bin/${name}` })),
+    ...programs.map((name) => ({ in: `dist/${name}.js`, out: `bin/${name.replace('operator/', '')}` })),
     ...entries.map((name) => ({ in: `dist/${name}.js`, out: `dist/${name}` })),
   ],
   outdir: '.',

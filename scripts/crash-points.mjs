@@ -7,4 +7,4 @@ ensureInstalled()
 const isReal = process.argv.includes('--processes')
 if (isReal) ensureBuilt()
 
-handOverTo(isReal ? 'test/crash-points/main.ts' : 'src/sim/crash-points/main.ts')
+handOverTo(isReal ? 'test/crash-points/main.ts' : 'lab/sim/crash-points/main.ts')

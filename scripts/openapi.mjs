@@ -1,8 +1,8 @@
-// `node --import tsx scripts/openapi.mjs` writes the OpenAPI documents anew, from the schemas in src/api and src/gateway.
+// `node --import tsx scripts/openapi.mjs` writes the OpenAPI documents anew, from the schemas in src/protocol/http and src/operator/gateway.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { serviceOpenApi } from '../src/api/index.ts'
-import { gatewayOpenApi } from '../src/gateway/index.ts'
+import { gatewayOpenApi } from '../src/operator/gateway/index.ts'
+import { serviceOpenApi } from '../src/protocol/http/index.ts'
 import { root, run } from './lib/prepare.mjs'
 
 const documents = { 'http-services.openapi.json': serviceOpenApi(), 'http.openapi.json': gatewayOpenApi() }

@@ -4,4 +4,4 @@ import { ensureInstalled, requireNode } from './lib/prepare.mjs'
 requireNode()
 ensureInstalled()
 
-handOverTo('src/sim/mutants/main.ts')
+handOverTo('lab/sim/mutants/main.ts')

@@ -4,4 +4,4 @@ import { ensureInstalled, requireNode } from './lib/prepare.mjs'
 requireNode()
 ensureInstalled()
 
-handOverTo('src/sim/cli/main.ts')
+handOverTo('lab/sim/cli/main.ts')

@@ -1,5 +1,5 @@
 // The tests: `npm test` installs and builds what is missing, then runs verify and every suite.
-// Arguments go to vitest: `npm test -- src/raft` runs one folder (without verify). `npm run test:long` repeats more.
+// Arguments go to vitest: `npm test -- src/consensus/raft` runs one folder (without verify). `npm run test:long` repeats more.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
@@ -24,7 +24,7 @@ if (filters.length < process.argv.length - 2) process.env.CONCORDAT_TESTS = 'lon
 if (filters.length === 0) {
   // The suite has the house rules.
   const verify = spawn(process.execPath, [join(root, 'scripts/verify.mjs'), '--no-house-rules'], { stdio: 'inherit' })
-  const [[status]] = await Promise.all([once(verify, 'exit'), stripAll(join(root, 'src'))])
+  const [[status]] = await Promise.all([once(verify, 'exit'), stripAll(join(root, 'src')), stripAll(join(root, 'lab'))])
   if (status !== 0) process.exit(status ?? 1)
 }
 await servers

@@ -1,6 +1,6 @@
 import type pg from 'pg'
 import postgresJs from 'postgres'
-import type { LocalServer } from '../../src/localdb/index.ts'
+import type { LocalServer } from '../../src/demo/local-databases/index.ts'
 import { drive, type Stretch } from './samples.ts'
 
 /** Each caller has accounts of its own, so none waits for a lock: what is measured is the way, not the luck. */

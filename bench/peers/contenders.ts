@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { LocalServer } from '../../src/localdb/index.ts'
+import type { LocalServer } from '../../src/demo/local-databases/index.ts'
 import { Application, type Command } from './application.ts'
 import type { NodeWay } from './node-application.ts'
 

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type postgresJs from 'postgres'
-import type { Coordinators } from '../../src/localfleet/index.ts'
+import type { Coordinators } from '../../src/demo/local-fleet/index.ts'
 import type { Contender, Name } from './contenders.ts'
 
 const CALLERS = 32

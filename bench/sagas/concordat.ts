@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import type * as client from '../../src/client/index.ts'
-import type * as postgresModule from '../../src/resources/postgres/index.ts'
-import type * as sagaModule from '../../src/saga/index.ts'
+import type * as postgresModule from '../../src/databases/postgres/index.ts'
+import type * as sagaModule from '../../src/workflows/saga/index.ts'
 import { built } from '../lib/built.ts'
 import { accountOf, type Contender, change, openDatabase, type Setting, type Workload } from './contender.ts'
 

@@ -1,8 +1,8 @@
 import { createServer } from 'node:http2'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { freePorts } from '../../src/localdb/index.ts'
-import { until } from '../../src/localfleet/index.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
+import { until } from '../../src/demo/local-fleet/index.ts'
 import { Processes } from '../lib/processes.ts'
 import { accountOf, type Contender, changeOnce, openDatabase, type Setting, type Workload } from './contender.ts'
 

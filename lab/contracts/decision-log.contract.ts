@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest'
-import type { DecisionLog } from './decision-log.ts'
-import { Recorder } from './recorder.support.ts'
-import { eventually } from './replica-group.support.ts'
+import type { DecisionLog } from '../../src/consensus/decision-log/decision-log.ts'
+import { Recorder } from '../support/replica/recorder.ts'
+import { eventually } from '../support/replica/replica-group.ts'
 
 /** A group of logs under test, one per node, not started yet. */
 export interface LogGroup {

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { type Disk, type DiskFile, writeAll } from './disk.ts'
-import { WalLockedError } from './errors.ts'
+import { type Disk, type DiskFile, writeAll } from '../../src/wal/disk.ts'
+import { WalLockedError } from '../../src/wal/errors.ts'
 
 /** The tests that every Disk must pass. `make` returns a disk and an existing empty directory on it. */
 export function diskContract(

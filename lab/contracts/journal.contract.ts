@@ -9,15 +9,15 @@ import {
   parseClusterId,
   systemClock,
   type Txid,
-} from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
-import type { Decision, Vote } from '../../txn/index.ts'
-import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import { ParticipantEndpoint } from '../endpoint/participant-endpoint.ts'
-import { BranchManager } from '../service/branch-manager.ts'
-import type { Journal } from '../service/journal.ts'
-import { BRANCH_MANAGER_DEFAULTS, type BranchManagerOptions } from '../service/options.ts'
-import type { JournalOwner } from './service-journal.ts'
+} from '../../src/base/index.ts'
+import type { Logger } from '../../src/client/index.ts'
+import type { Decision, Vote } from '../../src/coordinator/ledger/index.ts'
+import { type BranchKey, branchKey } from '../../src/participant/endpoint/branch-key.ts'
+import { ParticipantEndpoint } from '../../src/participant/endpoint/participant-endpoint.ts'
+import { BranchManager } from '../../src/participant/service/branch-manager.ts'
+import type { Journal } from '../../src/participant/service/journal.ts'
+import { BRANCH_MANAGER_DEFAULTS, type BranchManagerOptions } from '../../src/participant/service/options.ts'
+import type { JournalOwner } from '../../src/participant/sql-journal/service-journal.ts'
 
 export const CLUSTER = parseClusterId('trips')
 export const BRANCH = parseBranchId(1)

@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type Clock, type Logger, silentLogger, systemClock } from '../base/index.ts'
-import { Outbox, type OutboxOptions, outbox } from './index.ts'
-import { Broker, type MessagesWorld } from './messages.support.ts'
-import { OutboxTable } from './storage/outbox-table.ts'
+import { type Clock, type Logger, silentLogger, systemClock } from '../../src/base/index.ts'
+import { Outbox, type OutboxOptions, outbox } from '../../src/workflows/messages/index.ts'
+import { OutboxTable } from '../../src/workflows/messages/storage/outbox-table.ts'
+import { Broker, type MessagesWorld } from '../support/messages/messages.ts'
 
 /** Mistakes in setting an outbox up, on a real database. */
 export function mistakesContract(world: () => MessagesWorld): void {

@@ -1,12 +1,12 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { deferred, parseBranchId, parseClusterId, silentLogger } from '../../base/index.ts'
-import { VirtualClock } from '../../base/testing/virtual-clock.ts'
-import { TXIDS } from '../../base/txids.support.ts'
-import { clusterOf, JoinedTransaction, JoinedWork } from '../../client/index.ts'
-import type { Resource } from '../../resources/index.ts'
-import { outbox } from '../index.ts'
-import { Broker, type MessagesWorld } from '../messages.support.ts'
-import { OutboxTable } from '../storage/outbox-table.ts'
+import { deferred, parseBranchId, parseClusterId, silentLogger } from '../../src/base/index.ts'
+import { clusterOf, JoinedTransaction, JoinedWork } from '../../src/client/index.ts'
+import type { Resource } from '../../src/databases/sql/index.ts'
+import { outbox } from '../../src/workflows/messages/index.ts'
+import { OutboxTable } from '../../src/workflows/messages/storage/outbox-table.ts'
+import { TXIDS } from '../support/base/txids.ts'
+import { VirtualClock } from '../support/base/virtual-clock.ts'
+import { Broker, type MessagesWorld } from '../support/messages/messages.ts'
 
 /** When a message may leave, on a real database. */
 export function otherBranchesContract(driver: string, world: () => MessagesWorld): void {

@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../base/index.ts'
-import { outside } from '../../client/index.ts'
-import { outbox } from '../index.ts'
-import { Broker, type MessagesWorld } from '../messages.support.ts'
-import { OutboxTable } from './outbox-table.ts'
+import { deferred } from '../../src/base/index.ts'
+import { outside } from '../../src/client/index.ts'
+import { outbox } from '../../src/workflows/messages/index.ts'
+import { OutboxTable } from '../../src/workflows/messages/storage/outbox-table.ts'
+import { Broker, type MessagesWorld } from '../support/messages/messages.ts'
 
 /** The statements of the outbox, on a real database. */
 export function storageContract(driver: string, world: () => MessagesWorld): void {

@@ -1,14 +1,14 @@
 import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { type BranchId, makeGid, makeTxid, parseBranchId, parseClusterId } from '../base/index.ts'
+import { type BranchId, makeGid, makeTxid, parseBranchId, parseClusterId } from '../../src/base/index.ts'
 import {
   BranchAbortedError,
   BranchEndedError,
   BranchStatementRefusedError,
   ResourceUnavailableError,
-} from './errors.ts'
-import type { BranchIdentity, PreparedBranches } from './prepared-branches.ts'
-import type { BranchSession, Resource } from './resource.ts'
+} from '../../src/databases/sql/errors.ts'
+import type { BranchIdentity, PreparedBranches } from '../../src/databases/sql/prepared-branches.ts'
+import type { BranchSession, Resource } from '../../src/databases/sql/resource.ts'
 
 /** What the suite needs of an implementation. Rows are named by a key of their own, so tests don't meet. */
 export interface ContractWorld<Session> {

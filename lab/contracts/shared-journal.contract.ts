@@ -1,10 +1,10 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import type { CuttingProxy } from '../../resources/cutting-proxy.contract.ts'
+import type { SqlJournalOptions } from '../../src/participant/sql-journal/opening.ts'
+import type { ServiceJournal } from '../../src/participant/sql-journal/service-journal.ts'
+import { type Send, SqlWorld } from '../support/participant/sql-world.ts'
+import type { CuttingProxy } from './cutting-proxy.contract.ts'
 import { ContractInstance, gidOf, newTxid } from './journal.contract.ts'
-import type { SqlJournalOptions } from './opening.ts'
-import type { ServiceJournal } from './service-journal.ts'
-import { type Send, SqlWorld } from './sql-world.test-support.ts'
 
 /** A database, and the pools of its drivers. */
 export interface SharedWorld<Pool, Sql> {

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { rangeSpan } from '../locks/index.ts'
-import type { KvStore } from './store.ts'
+import type { KvStore } from '../../src/databases/kv/engine/store.ts'
+import { rangeSpan } from '../../src/databases/kv/locks/index.ts'
 
 /** Opens a kind of store, repeatedly on the same data. */
 export interface StoreMaker {

@@ -1,6 +1,6 @@
-import { type Disk, readWhole, writeWhole } from '../../wal/index.ts'
-import { OrderedMap, type Span } from '../locks/index.ts'
-import type { KvStore, StoreChange } from './store.ts'
+import type { KvStore, StoreChange } from '../../src/databases/kv/engine/store.ts'
+import { OrderedMap, type Span } from '../../src/databases/kv/locks/index.ts'
+import { type Disk, readWhole, writeWhole } from '../../src/wal/index.ts'
 
 /**
  * A store on the `Disk` seam, for tests and the simulator. Each write replaces the whole file twice: first with every

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { Prng } from '../base/index.ts'
-import { type DiskFile, writeAll } from './disk.ts'
-import { drawFrom, settle } from './fixture.support.ts'
+import { Prng } from '../../src/base/index.ts'
+import { type DiskFile, writeAll } from '../../src/wal/disk.ts'
+import { drawFrom, settle } from '../support/wal/fixture.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import type { DiskOperation, Fate, MemoryDiskOptions } from './memory-faults.ts'
 

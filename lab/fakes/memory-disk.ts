@@ -1,5 +1,5 @@
-import type { Disk, DiskFile, OpenOptions } from './disk.ts'
-import { WalLockedError } from './errors.ts'
+import type { Disk, DiskFile, OpenOptions } from '../../src/wal/disk.ts'
+import { WalLockedError } from '../../src/wal/errors.ts'
 import {
   type DiskOperation,
   type Draw,

@@ -1,5 +1,5 @@
 import { dirname } from 'node:path'
-import type { OpenOptions } from './disk.ts'
+import type { OpenOptions } from '../../src/wal/disk.ts'
 import { type Draw, posixError } from './memory-faults.ts'
 import { Inode } from './memory-file.ts'
 

@@ -1,4 +1,4 @@
-import type { DiskFile } from './disk.ts'
+import type { DiskFile } from '../../src/wal/disk.ts'
 import { type Draw, type Fate, type OperationDetails, posixError } from './memory-faults.ts'
 import { SparseBytes } from './sparse-bytes.ts'
 

@@ -1,6 +1,13 @@
-import type { Clock } from '../base/index.ts'
-import { ConnectFailedError } from './errors.ts'
-import type { ByteStream, ConnectOptions, ListenOptions, Network, NetworkListener, StreamHandlers } from './network.ts'
+import type { Clock } from '../../src/base/index.ts'
+import { ConnectFailedError } from '../../src/protocol/wire/errors.ts'
+import type {
+  ByteStream,
+  ConnectOptions,
+  ListenOptions,
+  Network,
+  NetworkListener,
+  StreamHandlers,
+} from '../../src/protocol/wire/network.ts'
 
 export interface MemoryNetworkOptions {
   /** The delay of each chunk, by `clock`. Without a clock, chunks arrive within the same turn. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { Prng } from '../base/index.ts'
-import { SerialDatabase } from './checker/histories.support.ts'
+import { Prng } from '../../src/base/index.ts'
+import { SerialDatabase } from './checker/histories.ts'
 import { readEdnHistory } from './edn/read-history.ts'
 import { ednLines } from './edn/write-history.ts'
 import type { History } from './events.ts'

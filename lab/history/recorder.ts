@@ -1,4 +1,4 @@
-import { assert } from '../base/index.ts'
+import { assert } from '../../src/base/index.ts'
 import type { EventType, History, HistoryEvent, Operation } from './events.ts'
 
 /**

@@ -1,6 +1,6 @@
-import { assert, type NodeId } from '../../base/index.ts'
-import { decodeConfiguration } from '../configuration-codec.ts'
-import { hasQuorum } from '../quorum.ts'
+import { assert, type NodeId } from '../../src/base/index.ts'
+import { decodeConfiguration } from '../../src/consensus/raft/membership/configuration-codec.ts'
+import { hasQuorum } from '../../src/consensus/raft/membership/quorum.ts'
 import {
   type Configuration,
   type Entry,
@@ -11,7 +11,7 @@ import {
   type ReadId,
   type Term,
   type WriteEffect,
-} from '../types.ts'
+} from '../../src/consensus/raft/types.ts'
 import type { ModelSnapshot } from './model-disk.ts'
 import type { NodeView } from './node-view.ts'
 

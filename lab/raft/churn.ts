@@ -1,8 +1,8 @@
-import type { NodeId, Prng } from '../../base/index.ts'
-import { isVoterIn } from '../configuration.ts'
-import { decodeConfiguration } from '../configuration-codec.ts'
-import { hasQuorum, type Voters } from '../quorum.ts'
-import { type ConfigurationTarget, EntryKind } from '../types.ts'
+import type { NodeId, Prng } from '../../src/base/index.ts'
+import { isVoterIn } from '../../src/consensus/raft/membership/configuration.ts'
+import { decodeConfiguration } from '../../src/consensus/raft/membership/configuration-codec.ts'
+import { hasQuorum, type Voters } from '../../src/consensus/raft/membership/quorum.ts'
+import { type ConfigurationTarget, EntryKind } from '../../src/consensus/raft/types.ts'
 import type { ModelGroup, ModelNode } from './model-group.ts'
 
 const NODES_MAX = 8

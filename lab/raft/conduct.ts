@@ -1,6 +1,6 @@
-import { assert, type NodeId } from '../../base/index.ts'
-import { isVoterIn } from '../configuration.ts'
-import { hasQuorum } from '../quorum.ts'
+import { assert, type NodeId } from '../../src/base/index.ts'
+import { isVoterIn } from '../../src/consensus/raft/membership/configuration.ts'
+import { hasQuorum } from '../../src/consensus/raft/membership/quorum.ts'
 import type {
   Configuration,
   Entry,
@@ -10,7 +10,7 @@ import type {
   RaftStatus,
   RequestVote,
   Term,
-} from '../types.ts'
+} from '../../src/consensus/raft/types.ts'
 
 /**
  * Checks how one run of a node behaves in elections: pre-vote, check-quorum, and protection of a live leader. A

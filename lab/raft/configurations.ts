@@ -1,7 +1,7 @@
 import fc from 'fast-check'
-import type { NodeId } from '../../base/index.ts'
-import { configurationTowards, simpleConfiguration } from '../configuration.ts'
-import type { Configuration, ConfigurationTarget } from '../types.ts'
+import type { NodeId } from '../../src/base/index.ts'
+import { configurationTowards, simpleConfiguration } from '../../src/consensus/raft/membership/configuration.ts'
+import type { Configuration, ConfigurationTarget } from '../../src/consensus/raft/types.ts'
 
 /** Node ids from numbers. */
 export function ids(...numbers: readonly number[]): NodeId[] {

@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts'
+import { assert } from '../../src/base/index.ts'
 import {
   type Configuration,
   type Entry,
@@ -11,7 +11,7 @@ import {
   type Term,
   type TermRun,
   type WriteEffect,
-} from '../types.ts'
+} from '../../src/consensus/raft/types.ts'
 
 /** A snapshot as the model has it: the state machine is the list of entries that it applied. */
 export interface ModelSnapshot {

@@ -1,6 +1,6 @@
-import { assert, type NodeId } from '../../base/index.ts'
-import { EMPTY_CONFIGURATION, isJoint, membersOf } from '../configuration.ts'
-import { Raft } from '../raft.ts'
+import { assert, type NodeId } from '../../src/base/index.ts'
+import { EMPTY_CONFIGURATION, isJoint, membersOf } from '../../src/consensus/raft/membership/configuration.ts'
+import { Raft } from '../../src/consensus/raft/raft.ts'
 import type {
   Configuration,
   Entry,
@@ -12,7 +12,7 @@ import type {
   ReadKey,
   Term,
   WriteEffect,
-} from '../types.ts'
+} from '../../src/consensus/raft/types.ts'
 import { Checks } from './checks.ts'
 import { Conduct } from './conduct.ts'
 import { ModelDisk, type ModelSnapshot } from './model-disk.ts'

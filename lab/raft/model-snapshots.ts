@@ -1,4 +1,4 @@
-import { assert, type NodeId } from '../../base/index.ts'
+import { assert, type NodeId } from '../../src/base/index.ts'
 import type {
   InstallSnapshot,
   InstallSnapshotResponse,
@@ -7,7 +7,7 @@ import type {
   SnapshotPosition,
   Term,
   WriteEffect,
-} from '../types.ts'
+} from '../../src/consensus/raft/types.ts'
 import type { ModelSnapshot } from './model-disk.ts'
 import type { NodeView } from './node-view.ts'
 

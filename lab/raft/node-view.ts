@@ -1,6 +1,6 @@
-import type { NodeId } from '../../base/index.ts'
-import type { Raft } from '../raft.ts'
-import type { Configuration, Entry, RaftEvent, RaftMessage, Term, WriteEffect } from '../types.ts'
+import type { NodeId } from '../../src/base/index.ts'
+import type { Raft } from '../../src/consensus/raft/raft.ts'
+import type { Configuration, Entry, RaftEvent, RaftMessage, Term, WriteEffect } from '../../src/consensus/raft/types.ts'
 import type { ModelDisk, ModelSnapshot } from './model-disk.ts'
 
 /** A node of the model, as its checks and its snapshots see it. See ModelNode. */

@@ -1,7 +1,7 @@
-import type { NodeId } from '../../base/index.ts'
-import { simpleConfiguration } from '../configuration.ts'
-import { Raft } from '../raft.ts'
-import { emptyRecoveredState } from '../recovered.ts'
+import type { NodeId } from '../../src/base/index.ts'
+import { simpleConfiguration } from '../../src/consensus/raft/membership/configuration.ts'
+import { Raft } from '../../src/consensus/raft/raft.ts'
+import { emptyRecoveredState } from '../../src/consensus/raft/recovered.ts'
 import {
   type AppendEntries,
   type AppendEntriesResponse,
@@ -23,7 +23,7 @@ import {
   type Term,
   type TermRun,
   type WriteEffect,
-} from '../types.ts'
+} from '../../src/consensus/raft/types.ts'
 
 export const id = (value: number) => value as NodeId
 export const term = (value: number) => value as Term

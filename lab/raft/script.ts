@@ -1,7 +1,7 @@
-import type { NodeId } from '../../base/index.ts'
-import { simpleConfiguration } from '../configuration.ts'
-import { entriesBytes } from '../positions.ts'
-import type { RaftMessage, RaftOptions } from '../types.ts'
+import type { NodeId } from '../../src/base/index.ts'
+import { entriesBytes } from '../../src/consensus/raft/log/positions.ts'
+import { simpleConfiguration } from '../../src/consensus/raft/membership/configuration.ts'
+import type { RaftMessage, RaftOptions } from '../../src/consensus/raft/types.ts'
 import { ModelGroup, type ModelNode } from './model-group.ts'
 import { id, testOptions } from './one-node.ts'
 

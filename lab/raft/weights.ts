@@ -1,5 +1,5 @@
-import type { NodeId, Prng } from '../../base/index.ts'
-import { simpleConfiguration } from '../configuration.ts'
+import type { NodeId, Prng } from '../../src/base/index.ts'
+import { simpleConfiguration } from '../../src/consensus/raft/membership/configuration.ts'
 
 /** How often each thing happens in one schedule, as weights; drawn per schedule, so that schedules differ in kind. */
 export interface Weights {

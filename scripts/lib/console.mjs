@@ -6,10 +6,10 @@ export async function buildConsole(root) {
   const { metafile } = await build({
     absWorkingDir: root,
     entryPoints: [
-      { in: 'dist/gateway/console/pages/browser.js', out: 'console' },
-      { in: 'dist/gateway/console/pages/sign-in.js', out: 'sign-in' },
-      { in: 'src/gateway/console/console.css', out: 'console' },
-      { in: 'src/gateway/console/icon.svg', out: 'icon' },
+      { in: 'dist/operator/gateway/console/pages/browser.js', out: 'console' },
+      { in: 'dist/operator/gateway/console/pages/sign-in.js', out: 'sign-in' },
+      { in: 'src/operator/gateway/console/console.css', out: 'console' },
+      { in: 'src/operator/gateway/console/icon.svg', out: 'icon' },
     ],
     outdir: 'bin/gateway',
     bundle: true,

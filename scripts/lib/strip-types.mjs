@@ -17,7 +17,7 @@ export async function load(url, context, nextLoad) {
 /** Fills the cache. Processes that start at the same time would otherwise each strip the same files. */
 export async function stripAll(folder) {
   for (const file of readdirSync(folder, { recursive: true })) {
-    if (/(?<!\.test|\.contract|support)\.ts$/.test(file)) await stripped(join(folder, file))
+    if (/(?<!\.test)\.ts$/.test(file)) await stripped(join(folder, file))
   }
 }
 

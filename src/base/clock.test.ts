@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
+import { VirtualClock } from '../../lab/support/base/virtual-clock.ts'
 import { systemClock, waitAtMost, withinTime } from './clock.ts'
-import { VirtualClock } from './testing/virtual-clock.ts'
 
 test('a delay beyond the 24 days of a Node.js timer does not end at once', async () => {
   const fired: string[] = []

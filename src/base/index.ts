@@ -1,5 +1,3 @@
-export { type Address, parseAddress } from './address.ts'
-export { assert, InvariantError, unreachable } from './assert.ts'
 export {
   BRANCH_HEADER,
   type BranchTicket,
@@ -8,16 +6,21 @@ export {
   parseBranchTicket,
   proofOfVote,
   VOTE_HEADER,
-} from './branch-ticket.ts'
-export { ByteReader, ByteWriter, CodecError } from './bytes.ts'
+} from '../protocol/branch-ticket.ts'
 export {
   type CallReport,
   formatCallReport,
   parseCallReport,
   REPORT_HEADER,
   type ReportedBranch,
-} from './call-report.ts'
-export { type CallTicket, formatCallTicket, parseCallTicket } from './call-ticket.ts'
+} from '../protocol/call-report.ts'
+export { type CallTicket, formatCallTicket, parseCallTicket } from '../protocol/call-ticket.ts'
+export { JOINED_RESOURCE_CHARACTERS_MAX, joinedName, resourceOfJoined } from '../protocol/joined-name.ts'
+export { describeSiblings, type Sibling, untilOrphanMs, type WitnessEvidence } from '../protocol/orphans.ts'
+export { withoutWitnessMark, withWitnessMark, witnessTableOf } from '../protocol/witness-mark.ts'
+export { type Address, parseAddress } from './address.ts'
+export { assert, InvariantError, unreachable } from './assert.ts'
+export { ByteReader, ByteWriter, CodecError } from './bytes.ts'
 export { ChurnMap } from './churn-map.ts'
 export { awake, type Clock, sleep, systemClock, type Timer, waitAtMost, withinTime } from './clock.ts'
 export { type Deferred, deferred } from './deferred.ts'
@@ -84,11 +87,9 @@ export {
 export { InvalidOptionsError } from './invalid-options.ts'
 export { isLoopback } from './is-loopback.ts'
 export { type IssuerId, issuerOf, issueTxid, SEQUENCE_COUNT } from './issuer.ts'
-export { JOINED_RESOURCE_CHARACTERS_MAX, joinedName, resourceOfJoined } from './joined-name.ts'
 export { JSON_DEPTH_MAX, parseJson } from './json.ts'
 export { consoleLogger, LOG_HOOKS, type Logger, silentLogger, warn } from './logger.ts'
 export * as option from './option.ts'
-export { describeSiblings, type Sibling, untilOrphanMs, type WitnessEvidence } from './orphans.ts'
 export { packed } from './packed.ts'
 export { isParticipantName, PARTICIPANT_NAME_PATTERN, PARTICIPANT_NAME_RULE } from './participant-name.ts'
 export { Prng } from './prng.ts'
@@ -98,4 +99,3 @@ export { decodeText, printable, truncate } from './text.ts'
 export { idsOf, parseTraceContext, type TraceContext, traceContextField } from './trace-context.ts'
 export { TrustedTime } from './trusted-time.ts'
 export { WaitForGraph } from './wait-for-graph.ts'
-export { withoutWitnessMark, withWitnessMark, witnessTableOf } from './witness-mark.ts'

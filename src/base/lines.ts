@@ -1,5 +1,5 @@
-import { printable } from '../base/index.ts'
 import { type Colors, stderrColors, stdoutColors } from './colors.ts'
+import { printable } from './index.ts'
 
 // Commands print strings that others chose: reasons, names in a database, a saga's errors. So everything that they print
 // is escaped here, and styles are added afterwards. A lint rule keeps `console` out of the commands.

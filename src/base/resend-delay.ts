@@ -1,4 +1,4 @@
-import type { Prng } from '../base/index.ts'
+import type { Prng } from './index.ts'
 
 /**
  * The wait before a message without an answer is sent again. It doubles from `resendMinMs` to `resendMaxMs`, and half

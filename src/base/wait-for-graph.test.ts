@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { TXIDS } from '../../lab/support/base/txids.ts'
 import { makeTxid, type Txid, txidTimeMs } from './ids.ts'
-import { TXIDS } from './txids.support.ts'
 import { WaitForGraph, youngestOf } from './wait-for-graph.ts'
 
 const [A, B, C, D] = TXIDS as [Txid, Txid, Txid, Txid]

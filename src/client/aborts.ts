@@ -1,8 +1,8 @@
 import { type Txid, toError } from '../base/index.ts'
-import type { Refusal } from '../coordinator/index.ts'
-import type { KvError } from '../kv/index.ts'
-import { isRetryable } from '../resources/index.ts'
-import type { Outcome } from '../txn/index.ts'
+import type { Refusal } from '../coordinator/commit/index.ts'
+import type { Outcome } from '../coordinator/ledger/index.ts'
+import type { KvError } from '../databases/kv/index.ts'
+import { isRetryable } from '../databases/sql/index.ts'
 import {
   CoordinatorUnavailableError,
   RequestRefusedError,

@@ -10,17 +10,19 @@ import {
   type Txid,
   toError,
 } from '../base/index.ts'
-import type { DeadlockVictim } from '../coordinator/index.ts'
-import type { KeyValueBranch, KeyValueStore } from '../kv/index.ts'
-import { Cancellation, detached, type IsolationLevel, type RawUse, type Resource } from '../resources/index.ts'
+import type { DeadlockVictim } from '../coordinator/commit/index.ts'
+import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
+import { Cancellation, detached, type IsolationLevel, type RawUse, type Resource } from '../databases/sql/index.ts'
 import { refusedAbort } from './aborts.ts'
-import type { AnswerHeaders } from './answer-headers.ts'
-import { BranchNumbers } from './branch-numbers.ts'
 import type { Branch, WorkingBranch } from './branches/branch.ts'
 import { DatabaseBranch, databasesIn } from './branches/database-branch.ts'
 import { JoinedBranch } from './branches/joined-branch.ts'
 import { type EnlistedBranch, isBranchOf, openBranch, type Participant } from './branches/open-branch.ts'
 import type { ServiceBranch } from './branches/service-branch.ts'
+import type { AnswerHeaders } from './calls/answer-headers.ts'
+import { BranchNumbers } from './calls/branch-numbers.ts'
+import { type CallOptions, OutgoingCalls } from './calls/outgoing-calls.ts'
+import type { Service } from './calls/service.ts'
 import {
   TooManyBranchesError,
   TransactionAbortedError,
@@ -29,9 +31,7 @@ import {
 } from './errors.ts'
 import type { Issuer } from './issuer.ts'
 import type { Unawaited } from './not-awaited.ts'
-import { type CallOptions, OutgoingCalls } from './outgoing-calls.ts'
 import { noteRawUse } from './raw-uses.ts'
-import type { Service } from './service.ts'
 import type { Transaction, TransactionOptions } from './transaction.ts'
 
 export interface TransactionParts {

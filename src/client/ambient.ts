@@ -8,7 +8,7 @@ import {
   type RawUse,
   type Resource,
   usualSite,
-} from '../resources/index.ts'
+} from '../databases/sql/index.ts'
 import type { ActiveTransaction } from './active-transaction.ts'
 import { NestedTransactionError, TransactionEndedError } from './errors.ts'
 import { notAwaited, type Unawaited } from './not-awaited.ts'

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { MemoryResource } from '../../lab/support/client/memory-resource.ts'
+import { refuse, ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
 import { Concordat, OutcomeUnknownError } from './index.ts'
-import { MemoryResource } from './memory-resource.support.ts'
-import { refuse, ScriptedCoordinators } from './scripted-coordinators.support.ts'
 
 let port: ScriptedCoordinators
 let concordat: Concordat

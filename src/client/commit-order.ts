@@ -1,5 +1,5 @@
 import { type ClusterId, parseTxid } from '../base/index.ts'
-import type { Resource } from '../resources/index.ts'
+import type { Resource } from '../databases/sql/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import type { Concordat } from './concordat.ts'
 import type { Transaction } from './transaction.ts'

@@ -1,4 +1,6 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { refuse, ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
+import { book, noMariadb, Trips } from '../../lab/support/client/trips.ts'
 import {
   Concordat,
   OutcomeUnknownError,
@@ -6,8 +8,6 @@ import {
   TransactionAbortedError,
   TransactionEndedError,
 } from './index.ts'
-import { refuse, ScriptedCoordinators } from './scripted-coordinators.support.ts'
-import { book, noMariadb, Trips } from './trips.support.ts'
 
 let trips: Trips
 let coordinators: ScriptedCoordinators
@@ -216,7 +216,7 @@ describe('what aborts', () => {
   })
 
   test('a database out of reach aborts the others, even if the callback goes on', async () => {
-    const { postgres } = await import('../resources/index.ts')
+    const { postgres } = await import('../databases/sql/index.ts')
     const { default: pg } = await import('pg')
     const pool = new pg.Pool({ connectionString: 'postgres://postgres@127.0.0.1:1/none' })
     const gone = postgres(pool, { name: 'gone' })

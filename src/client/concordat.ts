@@ -9,12 +9,13 @@ import {
   type Txid,
   toError,
 } from '../base/index.ts'
-import type { CoordinatorClient } from '../coordinator/index.ts'
-import type { Resource } from '../resources/index.ts'
-import { tcpNetwork } from '../transport/index.ts'
+import type { CoordinatorClient } from '../coordinator/commit/index.ts'
+import type { Resource } from '../databases/sql/index.ts'
+import { tcpNetwork } from '../protocol/wire/index.ts'
 import { refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
 import { Committer } from './committer.ts'
+import { RemoteCoordinators } from './connection/remote-coordinators.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
 import {
@@ -33,7 +34,6 @@ import {
   checkTransaction,
   type Settings,
 } from './options.ts'
-import { RemoteCoordinators } from './remote-coordinators.ts'
 import { Settler } from './settler.ts'
 import { Tracing } from './tracing.ts'
 import type { TransactionOptions } from './transaction.ts'

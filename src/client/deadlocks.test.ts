@@ -6,8 +6,8 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { parseBranchId, parseClusterId, parseTxid } from '../base/index.ts'
-import { findMariadb, LocalServers } from '../localdb/index.ts'
-import { mysql, mysqlFromUrl, postgres, postgresFromUrl, type Resource } from '../resources/index.ts'
+import { mysql, mysqlFromUrl, postgres, postgresFromUrl, type Resource } from '../databases/sql/index.ts'
+import { findMariadb, LocalServers } from '../demo/local-databases/index.ts'
 import { Concordat, type Transaction, TransactionAbortedError, type TransactionOptions } from './index.ts'
 
 // Two PostgreSQL servers and a MariaDB, each with a table of rows; nothing but the detector ends a wait within a minute.

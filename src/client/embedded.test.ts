@@ -2,8 +2,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { book, Trips } from '../../lab/support/client/trips.ts'
 import { Concordat } from './index.ts'
-import { book, Trips } from './trips.support.ts'
 
 let trips: Trips
 let folder: string

@@ -3,6 +3,7 @@ import { mkdirSync } from 'node:fs'
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type ClusterId, option, parseClusterId, parseNodeId, systemClock, toError } from '../base/index.ts'
+import { Replica } from '../consensus/replica/index.ts'
 import {
   Coordinator,
   type CoordinatorClient,
@@ -10,13 +11,12 @@ import {
   databaseHolder,
   localClient,
   Resolver,
-} from '../coordinator/index.ts'
-import { Replica } from '../replica/index.ts'
-import type { Resource } from '../resources/index.ts'
-import { databaseOf } from '../txn/index.ts'
+} from '../coordinator/commit/index.ts'
+import { databaseOf } from '../coordinator/ledger/index.ts'
+import type { Resource } from '../databases/sql/index.ts'
 import { nodeDisk } from '../wal/index.ts'
+import { UnconfiguredDatabases } from './connection/unconfigured-databases.ts'
 import { COMMON_OPTIONS, type CommonOptions, checkClusterId } from './options.ts'
-import { UnconfiguredDatabases } from './unconfigured-databases.ts'
 
 /** Options of a coordinator inside this process. */
 export interface EmbeddedOptions extends CommonOptions {

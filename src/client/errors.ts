@@ -1,6 +1,6 @@
 import { ConcordatError, type Txid } from '../base/index.ts'
-import type { Refusal, RefusalCode } from '../coordinator/index.ts'
-import type { AbortReason } from '../txn/index.ts'
+import type { Refusal, RefusalCode } from '../coordinator/commit/index.ts'
+import type { AbortReason } from '../coordinator/ledger/index.ts'
 
 export { InvalidOptionsError } from '../base/index.ts'
 

@@ -1,10 +1,10 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { LocalServers } from '../localdb/index.ts'
-import { mysql, postgres } from '../resources/index.ts'
+import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
+import { mysql, postgres } from '../databases/sql/index.ts'
+import { LocalServers } from '../demo/local-databases/index.ts'
 import { Concordat } from './index.ts'
-import { ScriptedCoordinators } from './scripted-coordinators.support.ts'
 
 // Applications that guard rows of one database with a lock in another. The two commit at different moments, and reads
 // without a lock see that.

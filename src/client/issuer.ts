@@ -8,8 +8,8 @@ import {
   txidTimeMs,
   waitAtMost,
 } from '../base/index.ts'
-import type { CoordinatorClient, Refusal } from '../coordinator/index.ts'
-import { detached } from '../resources/index.ts'
+import type { CoordinatorClient, Refusal } from '../coordinator/commit/index.ts'
+import { detached } from '../databases/sql/index.ts'
 import { DEFAULTS } from './defaults.ts'
 import { RequestRefusedError } from './errors.ts'
 
@@ -33,7 +33,7 @@ const LEAD_MS = 200
 const REPEATED: ReadonlySet<string> = new Set<Refusal['code']>(['NOT_LEADER', 'OUTCOME_PENDING', 'OVERLOADED'])
 
 /**
- * Makes txids under one issuer id, and claims them in the coordinators' log (P9, txn/ownership.ts).
+ * Makes txids under one issuer id, and claims them in the coordinators' log (P9, coordinator/ledger/ownership.ts).
  *
  * Invariants:
  * 1. The times of its txids never decrease, and no txid is made twice.

@@ -1,6 +1,6 @@
 import { type Address, type ClusterId, type Logger, option, parseAddress, silentLogger } from '../base/index.ts'
-import { ISOLATION_LEVELS, type IsolationLevel } from '../resources/index.ts'
-import type { TlsOptions } from '../transport/index.ts'
+import { ISOLATION_LEVELS, type IsolationLevel } from '../databases/sql/index.ts'
+import type { TlsOptions } from '../protocol/wire/index.ts'
 import { DEFAULTS } from './defaults.ts'
 import { InvalidOptionsError } from './errors.ts'
 import type { Tracer } from './tracing.ts'

@@ -1,5 +1,5 @@
 import type { Clock } from '../base/index.ts'
-import { atPlace, type RawUse } from '../resources/index.ts'
+import { atPlace, type RawUse } from '../databases/sql/index.ts'
 import type { Branch } from './branches/branch.ts'
 import { databasesIn } from './branches/database-branch.ts'
 

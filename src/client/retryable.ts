@@ -1,5 +1,5 @@
 import { withCauses } from '../base/index.ts'
-import { isFromDatabase, isRetryable, sayRetryable } from '../resources/index.ts'
+import { isFromDatabase, isRetryable, sayRetryable } from '../databases/sql/index.ts'
 import type { Branch } from './branches/branch.ts'
 import { databasesIn } from './branches/database-branch.ts'
 

@@ -1,11 +1,11 @@
 import { beforeEach, expect, test } from 'vitest'
+import { MemoryResource } from '../../lab/support/client/memory-resource.ts'
+import { refuse, ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
 import { deferred, parseBranchTicket } from '../base/index.ts'
-import type { ClaimReply } from '../coordinator/index.ts'
+import type { ClaimReply } from '../coordinator/commit/index.ts'
+import { service } from './calls/service.ts'
 import { Concordat } from './concordat.ts'
 import { InvalidOptionsError, TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from './errors.ts'
-import { MemoryResource } from './memory-resource.support.ts'
-import { refuse, ScriptedCoordinators } from './scripted-coordinators.support.ts'
-import { service } from './service.ts'
 import type { Transaction } from './transaction.ts'
 
 const payments = service('payments')

@@ -1,11 +1,17 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { book, noMariadb, Trips } from '../../lab/support/client/trips.ts'
 import { type NodeId, parseClusterId, silentLogger, systemClock } from '../base/index.ts'
-import { Coordinator, type CoordinatorClient, databaseHolder, localClient, Resolver } from '../coordinator/index.ts'
-import { Replica } from '../replica/index.ts'
+import { Replica } from '../consensus/replica/index.ts'
+import {
+  Coordinator,
+  type CoordinatorClient,
+  databaseHolder,
+  localClient,
+  Resolver,
+} from '../coordinator/commit/index.ts'
 import { MemoryDisk } from '../wal/index.ts'
 import { Concordat } from './index.ts'
-import { book, noMariadb, Trips } from './trips.support.ts'
 
 // A live client against an impatient resolver, over real databases: the resolver may win, but never by halves.
 

@@ -1,15 +1,15 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { type BranchId, systemClock, type Txid } from '../base/index.ts'
+import { MemoryResource } from '../../lab/support/client/memory-resource.ts'
+import { refuse, ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
 // The engine's own helpers: a participant on a disk in memory.
-import { fresh, type TestParticipant } from '../kv/engine/participant.support.ts'
-import { KeyValueStore, KV_LISTENER_LIMITS, KvBranchRegistry, KvSession, LocalChannel } from '../kv/index.ts'
+import { fresh, type TestParticipant } from '../../lab/support/kv/participant.ts'
+import { type BranchId, systemClock, type Txid } from '../base/index.ts'
+import { KeyValueStore, KV_LISTENER_LIMITS, KvBranchRegistry, KvSession, LocalChannel } from '../databases/kv/index.ts'
+import { outside } from '../databases/sql/index.ts'
 import { branchKey } from '../participant/endpoint/branch-key.ts'
 import { KvHolder } from '../participant/kv/kv-holder.ts'
-import { outside } from '../resources/index.ts'
 import { Concordat } from './concordat.ts'
 import type { TransactionAbortedError } from './errors.ts'
-import { MemoryResource } from './memory-resource.support.ts'
-import { refuse, ScriptedCoordinators } from './scripted-coordinators.support.ts'
 
 let coordinators: ScriptedCoordinators
 let concordat: Concordat

@@ -7,9 +7,9 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base'
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
+import { MemoryResource } from '../../lab/support/client/memory-resource.ts'
+import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
 import { Concordat, type Transaction } from './index.ts'
-import { MemoryResource } from './memory-resource.support.ts'
-import { ScriptedCoordinators } from './scripted-coordinators.support.ts'
 
 const exporter = new InMemorySpanExporter()
 const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })

@@ -1,10 +1,10 @@
 import type { Txid } from '../base/index.ts'
-import type { KeyValueBranch, KeyValueStore } from '../kv/index.ts'
-import type { IsolationLevel, Resource } from '../resources/index.ts'
-import type { AnswerHeaders } from './answer-headers.ts'
+import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
+import type { IsolationLevel, Resource } from '../databases/sql/index.ts'
 import type { ServiceBranch } from './branches/service-branch.ts'
-import type { CallOptions } from './outgoing-calls.ts'
-import type { Service } from './service.ts'
+import type { AnswerHeaders } from './calls/answer-headers.ts'
+import type { CallOptions } from './calls/outgoing-calls.ts'
+import type { Service } from './calls/service.ts'
 
 /** The running transaction, as the callback receives it. Use it only until the callback has ended. */
 export interface Transaction {

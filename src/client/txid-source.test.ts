@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { settle, VirtualClock } from '../../lab/support/base/virtual-clock.ts'
 import { issuerOf, parseClusterId, SEQUENCE_COUNT, silentLogger } from '../base/index.ts'
-import { settle, VirtualClock } from '../base/testing/virtual-clock.ts'
-import { type ClaimReply, type ClaimRequest, refusal } from '../coordinator/index.ts'
+import { type ClaimReply, type ClaimRequest, refusal } from '../coordinator/commit/index.ts'
 import { TxidSource } from './txid-source.ts'
 
 /** A source whose claims the test answers. */

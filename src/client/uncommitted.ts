@@ -1,6 +1,6 @@
 import type { Txid } from '../base/index.ts'
-import type { Reply } from '../coordinator/index.ts'
-import type { Resource } from '../resources/index.ts'
+import type { Reply } from '../coordinator/commit/index.ts'
+import type { Resource } from '../databases/sql/index.ts'
 import { CoordinatorUnavailableError, RequestRefusedError } from './errors.ts'
 
 /**

@@ -1,7 +1,7 @@
-import { ResourceMisconfiguredError } from './errors.ts'
 import { mysqlFromUrl } from './mysql/index.ts'
 import { postgresFromUrl } from './postgres/index.ts'
-import type { Resource } from './resource.ts'
+import { ResourceMisconfiguredError } from './sql/errors.ts'
+import type { Resource } from './sql/resource.ts'
 
 /** The configuration of a database. */
 export interface ResourceFromUrlOptions {

@@ -1,9 +1,10 @@
 import { fileURLToPath } from 'node:url'
 import type { Prng } from '../base/index.ts'
-import { ServerProcess } from '../localfleet/index.ts'
+import { packageFile } from '../base/package-files.ts'
+import { ServerProcess } from './local-fleet/index.ts'
 import type { ApplicationNews, ApplicationOrders } from './messages.ts'
 
-const PROGRAM = fileURLToPath(new URL('../demo/application.js', import.meta.url))
+const PROGRAM = fileURLToPath(packageFile('bin/demo/application.js'))
 
 /** Starts, kills and replaces the application processes. */
 export class Applications {

@@ -1,4 +1,4 @@
-import { Refused } from '../saga/index.ts'
+import { Refused } from '../workflows/saga/index.ts'
 import { hasMoney } from './participants.ts'
 
 /** Who pays for which booking. */

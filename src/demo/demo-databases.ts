@@ -1,6 +1,6 @@
 import type pg from 'pg'
-import { findMariadb, type LocalServer, LocalServers } from '../localdb/index.ts'
 import { type DatabasePlaces, type HotelsPool, openHotels, openPostgres } from './companies.ts'
+import { findMariadb, type LocalServer, LocalServers } from './local-databases/index.ts'
 
 /** Seats and rooms are created in blocks of this size, before the bookings need them. */
 const BLOCK = 20_000

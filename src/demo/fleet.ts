@@ -1,9 +1,10 @@
 import { fileURLToPath } from 'node:url'
-import { Coordinators } from '../localfleet/index.ts'
+import { packageFile } from '../base/package-files.ts'
 import { CLUSTER, type Places } from './companies.ts'
+import { Coordinators } from './local-fleet/index.ts'
 
 /** The `concordat` command. */
-export const PROGRAM = fileURLToPath(new URL('../cli/main.js', import.meta.url))
+export const PROGRAM = fileURLToPath(packageFile('bin/cli/main.js'))
 
 /**
  * The demo's three coordinators; none is started.

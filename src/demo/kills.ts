@@ -1,7 +1,7 @@
 import type { Prng } from '../base/index.ts'
-import { type Coordinators, Killer } from '../localfleet/index.ts'
-import type { NodeStatus } from '../server/index.ts'
+import type { NodeStatus } from '../coordinator/server/index.ts'
 import type { Applications } from './applications.ts'
+import { type Coordinators, Killer } from './local-fleet/index.ts'
 import { OUTAGE_BEGINS_MS, type Tally } from './tally.ts'
 import type { DemoVictim } from './victims.ts'
 

@@ -2,14 +2,15 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ConcordatError } from '../base/index.ts'
-import { type ProcessPlan, ServerProcess, type StorePlan, storeProcess } from '../localfleet/index.ts'
+import { packageFile } from '../base/package-files.ts'
 import { CLUSTER, type Companies, type Places } from './companies.ts'
 import { PROGRAM } from './fleet.ts'
+import { type ProcessPlan, ServerProcess, type StorePlan, storeProcess } from './local-fleet/index.ts'
 import { type Patience, waitFor } from './waiting.ts'
 
-const CARDS_PROGRAM = fileURLToPath(new URL('../demo/cards.js', import.meta.url))
-const TICKETS_PROGRAM = fileURLToPath(new URL('../demo/tickets.js', import.meta.url))
-const INSURANCE_PROGRAM = fileURLToPath(new URL('../demo/insurance.js', import.meta.url))
+const CARDS_PROGRAM = fileURLToPath(packageFile('bin/demo/cards.js'))
+const TICKETS_PROGRAM = fileURLToPath(packageFile('bin/demo/tickets.js'))
+const INSURANCE_PROGRAM = fileURLToPath(packageFile('bin/demo/insurance.js'))
 
 export const ACCOUNTS = 2_000
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { makeTxid } from '../base/index.ts'
 import { TransactionAbortedError } from '../client/index.ts'
-import { KvError } from '../kv/index.ts'
+import { KvError } from '../databases/kv/index.ts'
 import { rollbackReason } from './rollback-reason.ts'
 
 const kvError = (code: string) =>

@@ -1,6 +1,6 @@
-import type { LocalEtcd, LocalEtcdMember, LocalServer } from '../localdb/index.ts'
-import type { Coordinators, ServerProcess, Victim } from '../localfleet/index.ts'
 import type { DemoDatabases } from './demo-databases.ts'
+import type { LocalEtcd, LocalEtcdMember, LocalServer } from './local-databases/index.ts'
+import type { Coordinators, ServerProcess, Victim } from './local-fleet/index.ts'
 import type { Participants } from './participants.ts'
 import type { VictimKind } from './tally.ts'
 

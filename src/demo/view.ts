@@ -1,5 +1,5 @@
-import type { NodeStatus } from '../server/index.ts'
-import { stdoutColors } from '../terminal/index.ts'
+import { stdoutColors } from '../base/terminal-index.ts'
+import type { NodeStatus } from '../coordinator/server/index.ts'
 import type { Tally } from './tally.ts'
 import { count, describeKills } from './words.ts'
 

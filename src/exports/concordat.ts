@@ -50,4 +50,4 @@ export {
   type TransactionOptions,
   type TransactionOutcome,
 } from '../client/index.ts'
-export { type IsolationLevel, outside } from '../resources/index.ts'
+export { type IsolationLevel, outside } from '../databases/sql/index.ts'

@@ -11,4 +11,4 @@ export {
   type OnePhaseEnd,
   type ScanOptions,
   type ScanResult,
-} from '../kv/client/index.ts'
+} from '../databases/kv/client/index.ts'

@@ -12,4 +12,4 @@ export {
   outbox,
   type Publish,
   type WaitingMessage,
-} from '../messages/index.ts'
+} from '../workflows/messages/index.ts'

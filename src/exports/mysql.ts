@@ -8,4 +8,4 @@ export {
   mysqlFromUrl,
   /** @deprecated a part of the coordinators */
   mysqlInDoubtFromUrl,
-} from '../resources/mysql/index.ts'
+} from '../databases/mysql/index.ts'

@@ -9,4 +9,4 @@ export {
   type HealthResult,
   InjectParticipant,
   type Participants,
-} from '../nestjs/index.ts'
+} from '../client/nestjs/index.ts'

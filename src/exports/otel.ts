@@ -1,3 +1,3 @@
 /** `concordat/otel`: spans and metrics for OpenTelemetry. */
 
-export { type InstrumentOptions, instrument } from '../otel/index.ts'
+export { type InstrumentOptions, instrument } from '../client/otel/index.ts'

@@ -8,4 +8,4 @@ export {
   postgresFromUrl,
   /** @deprecated a part of the coordinators */
   postgresInDoubtFromUrl,
-} from '../resources/postgres/index.ts'
+} from '../databases/postgres/index.ts'

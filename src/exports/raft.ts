@@ -18,4 +18,4 @@ export {
   type StateMachine,
   StateMachineError,
   type Verification,
-} from '../log/index.ts'
+} from '../consensus/replicated-log/index.ts'

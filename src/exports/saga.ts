@@ -37,4 +37,4 @@ export {
   type StoppingSaga,
   type Stored,
   sagas,
-} from '../saga/index.ts'
+} from '../workflows/saga/index.ts'

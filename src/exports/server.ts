@@ -108,4 +108,4 @@ export {
   takeBackup,
   /** @deprecated a part of the `concordat` command */
   verifyBackup,
-} from '../server/index.ts'
+} from '../coordinator/server/index.ts'

@@ -1,6 +1,6 @@
 import { randomFillSync } from 'node:crypto'
 import { type Clock, systemClock } from '../base/index.ts'
-import { type Network, tcpNetwork } from '../transport/index.ts'
+import { type Network, tcpNetwork } from '../protocol/wire/index.ts'
 import { type Disk, nodeDisk } from '../wal/index.ts'
 
 /**

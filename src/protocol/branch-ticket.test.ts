@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { MalformedIdError, makeTxid, parseBranchId, parseClusterId } from '../base/ids.ts'
 import { formatBranchTicket, parseBranchTicket } from './branch-ticket.ts'
-import { MalformedIdError, makeTxid, parseBranchId, parseClusterId } from './ids.ts'
 
 const ticket = {
   cluster: parseClusterId('trips'),

@@ -1,5 +1,5 @@
-import { BRANCHES_MAX, type BranchId, type Txid } from './ids.ts'
-import { isParticipantName } from './participant-name.ts'
+import { BRANCHES_MAX, type BranchId, type Txid } from '../base/ids.ts'
+import { isParticipantName } from '../base/participant-name.ts'
 
 /** The response header in which a called service reports its branches. */
 export const REPORT_HEADER = 'concordat-joined'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { type BranchId, MalformedIdError, makeTxid, parseClusterId } from '../base/ids.ts'
 import { formatCallReport, parseCallReport } from './call-report.ts'
 import { formatCallTicket, parseCallTicket } from './call-ticket.ts'
-import { type BranchId, MalformedIdError, makeTxid, parseClusterId } from './ids.ts'
 import { joinedName, resourceOfJoined } from './joined-name.ts'
 
 const txid = makeTxid(1_750_000_000_000, new Uint8Array(10).fill(3))

@@ -6,7 +6,7 @@ import {
   parseClusterId,
   parseTxid,
   type Txid,
-} from './ids.ts'
+} from '../base/ids.ts'
 
 /** The header `concordat-tx` of a call inside a transaction, parsed. */
 export interface CallTicket {

@@ -1,4 +1,4 @@
-import { type Txid, txidTimeMs } from './ids.ts'
+import { type Txid, txidTimeMs } from '../base/ids.ts'
 
 // An orphan is a prepared branch that no reachable log can decide (P9). It keeps its locks until an operator ends it.
 

@@ -1,5 +1,5 @@
 import type { NodeId } from '../base/index.ts'
-import type { RefusalReason } from '../txn/index.ts'
+import type { RefusalReason } from '../coordinator/ledger/index.ts'
 import type { Refusal, RefusalCode } from './requests.ts'
 
 const MESSAGES: Record<RefusalCode, string> = {

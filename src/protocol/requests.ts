@@ -1,8 +1,8 @@
 import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../base/index.ts'
-import type { Resource } from '../resources/index.ts'
-import type { BlockingSession, WaitingTransaction } from '../transport/index.ts'
-import type { BranchRecord, Claim, Knowledge, OrderedBranch } from '../txn/index.ts'
-import type { DeadlockVictim } from './deadlock/index.ts'
+import type { DeadlockVictim } from '../coordinator/deadlock/index.ts'
+import type { BranchRecord, Claim, Knowledge, OrderedBranch } from '../coordinator/ledger/index.ts'
+import type { Resource } from '../databases/sql/index.ts'
+import type { BlockingSession, WaitingTransaction } from './wire/index.ts'
 
 /** Asks for a decision. Same fields as the `commit` message on the wire. */
 export interface CommitRequest {

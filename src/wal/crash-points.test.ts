@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { CRASH_STRIDE } from '../base/testing/extent.ts'
-import { DIRECTORY, drawFrom, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from './fixture.support.ts'
-import { MemoryDisk } from './memory-disk.ts'
-import type { Fate } from './memory-faults.ts'
-import { everyCrash, opened, Promised } from './storage-failures.support.ts'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import type { Fate } from '../../lab/fakes/memory-faults.ts'
+import { CRASH_STRIDE } from '../../lab/support/base/extent.ts'
+import { DIRECTORY, drawFrom, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from '../../lab/support/wal/fixture.ts'
+import { everyCrash, opened, Promised } from '../../lab/support/wal/storage-failures.ts'
 
 /** A log's whole life: its first start, several segments, removals, a clean end, a kill and starts after both. */
 async function live(disk: MemoryDisk, promised: Promised): Promise<MemoryDisk> {

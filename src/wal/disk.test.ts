@@ -1,8 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { diskContract } from './disk.contract.ts'
-import { MemoryDisk } from './memory-disk.ts'
+import { diskContract } from '../../lab/contracts/disk.contract.ts'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
 import { nodeDisk } from './node-disk.ts'
 
 diskContract("the machine's own", async () => {

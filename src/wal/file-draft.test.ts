@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import type { DiskOperation, Fate } from '../../lab/fakes/memory-faults.ts'
+import { drawFrom } from '../../lab/support/wal/fixture.ts'
 import { FileDraft, listFiles, readPieces, removeDraft, removeDurably } from './file-draft.ts'
-import { drawFrom } from './fixture.support.ts'
-import { MemoryDisk } from './memory-disk.ts'
-import type { DiskOperation, Fate } from './memory-faults.ts'
 
 const DIRECTORY = '/data/snapshots'
 const PATH = `${DIRECTORY}/one`

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { IDENTITY } from './fixture.support.ts'
+import { IDENTITY } from '../../lab/support/wal/fixture.ts'
 import {
   decodeMark,
   decodeSegmentHeader,

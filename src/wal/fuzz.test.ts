@@ -1,12 +1,12 @@
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import { DIRECTORY, IDENTITY, settle, strings, TextLog } from '../../lab/support/wal/fixture.ts'
 import { ConcordatError, Prng } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
 import { Batch } from './batch.ts'
 import { WalDamagedError } from './errors.ts'
-import { DIRECTORY, IDENTITY, settle, strings, TextLog } from './fixture.support.ts'
 import { DATA_OFFSET, encodeMark, encodeRecord, encodeSegmentHeader, type Position, storeSalt } from './format.ts'
-import { MemoryDisk } from './memory-disk.ts'
 import { setAsideDamagedLog } from './set-aside.ts'
 
 const ROUNDS = isLongRun ? 1_000 : 80

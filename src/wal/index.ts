@@ -1,3 +1,13 @@
+export { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+export {
+  type DiskOperation,
+  type Draw,
+  type Fate,
+  type MemoryDiskOptions,
+  posixError,
+} from '../../lab/fakes/memory-faults.ts'
+export { Inode } from '../../lab/fakes/memory-file.ts'
+export { MemoryFileSystem } from '../../lab/fakes/memory-file-system.ts'
 export { type Disk, type DiskFile, diskWith, isOutOfSpace, type OpenOptions, writeAll } from './disk.ts'
 export {
   type DamagePlace,
@@ -26,10 +36,6 @@ export {
 export type { Position } from './format.ts'
 export type { StoredRecord } from './log-reader.ts'
 export { type MakeLogOptions, makeLog } from './make-log.ts'
-export { MemoryDisk } from './memory-disk.ts'
-export { type DiskOperation, type Draw, type Fate, type MemoryDiskOptions, posixError } from './memory-faults.ts'
-export { Inode } from './memory-file.ts'
-export { MemoryFileSystem } from './memory-file-system.ts'
 export { nodeDisk } from './node-disk.ts'
 export { UNFINISHED } from './open-store.ts'
 export { salvageLog } from './salvage.ts'

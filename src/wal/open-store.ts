@@ -1,7 +1,7 @@
 import type { Disk } from './disk.ts'
 import { RecoveryUnfinishedError, WalDamagedError, WalNotEmptyError } from './errors.ts'
 import { DATA_OFFSET } from './format.ts'
-import { isLockFile } from './lock-file.ts'
+import { isLockFile } from './lock/lock-file.ts'
 import type { StoredRecord } from './log-reader.ts'
 import { recover } from './recovery.ts'
 import {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import type { Fate } from '../../lab/fakes/memory-faults.ts'
+import { DIRECTORY, settle, TextLog } from '../../lab/support/wal/fixture.ts'
 import type { Disk, DiskFile } from './disk.ts'
-import { DIRECTORY, settle, TextLog } from './fixture.support.ts'
-import { MemoryDisk } from './memory-disk.ts'
-import type { Fate } from './memory-faults.ts'
 
 const FIRST = `${DIRECTORY}/000000000001.wal`
 

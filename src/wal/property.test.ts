@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../base/testing/extent.ts'
-import { drawFrom, settle, TextLog } from './fixture.support.ts'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import { drawFrom, settle, TextLog } from '../../lab/support/wal/fixture.ts'
 import type { Position } from './format.ts'
-import { MemoryDisk } from './memory-disk.ts'
 
 type Step =
   | { readonly kind: 'append'; readonly sizes: readonly number[]; readonly wait: boolean }

@@ -1,7 +1,17 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import type { DiskOperation, Fate } from '../../lab/fakes/memory-faults.ts'
+import {
+  DIRECTORY,
+  diskFailingAt,
+  drawFrom,
+  SMALL_SEGMENT_BYTES,
+  settle,
+  strings,
+  TextLog,
+} from '../../lab/support/wal/fixture.ts'
 import { ConcordatError } from '../base/index.ts'
 import { WalDamagedError } from './errors.ts'
-import { DIRECTORY, diskFailingAt, drawFrom, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from './fixture.support.ts'
 import {
   DATA_OFFSET,
   decodeMark,
@@ -11,8 +21,6 @@ import {
   RECORD_HEAD_BYTES,
   storeSalt,
 } from './format.ts'
-import { MemoryDisk } from './memory-disk.ts'
-import type { DiskOperation, Fate } from './memory-faults.ts'
 
 const FIRST = `${DIRECTORY}/000000000001.wal`
 const SECOND = `${DIRECTORY}/000000000002.wal`

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import type { DiskOperation, Fate, MemoryDiskOptions } from '../../lab/fakes/memory-faults.ts'
+import { DIRECTORY, drawFrom, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from '../../lab/support/wal/fixture.ts'
 import { WalClosedError, WalFailedError, WalRemovedError } from './errors.ts'
-import { DIRECTORY, drawFrom, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from './fixture.support.ts'
 import { DATA_OFFSET, EMPTY_BATCH_BYTES, type Position, RECORD_HEAD_BYTES } from './format.ts'
-import { MemoryDisk } from './memory-disk.ts'
-import type { DiskOperation, Fate, MemoryDiskOptions } from './memory-faults.ts'
 
 const ALL = strings(12, 1300)
 /** Segments 1 to 4 hold three of these each. */

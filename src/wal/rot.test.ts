@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest'
-import { CRASH_STRIDE, isLongRun } from '../base/testing/extent.ts'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import type { DiskOperation, Fate } from '../../lab/fakes/memory-faults.ts'
+import { CRASH_STRIDE, isLongRun } from '../../lab/support/base/extent.ts'
+import { DIRECTORY, settle, strings, TextLog } from '../../lab/support/wal/fixture.ts'
+import { opened, Promised, refusalComplaint } from '../../lab/support/wal/storage-failures.ts'
 import { Batch } from './batch.ts'
-import { DIRECTORY, settle, strings, TextLog } from './fixture.support.ts'
 import {
   DATA_OFFSET,
   EMPTY_BATCH_BYTES,
@@ -10,9 +13,6 @@ import {
   SEGMENT_HEADER_BYTES,
   storeSalt,
 } from './format.ts'
-import { MemoryDisk } from './memory-disk.ts'
-import type { DiskOperation, Fate } from './memory-faults.ts'
-import { opened, Promised, refusalComplaint } from './storage-failures.support.ts'
 
 const PATH = `${DIRECTORY}/000000000001.wal`
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { DIRECTORY, diskHolding, settle, strings, TextLog } from './fixture.support.ts'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import { DIRECTORY, diskHolding, settle, strings, TextLog } from '../../lab/support/wal/fixture.ts'
 import { DATA_OFFSET, MARK_BYTES } from './format.ts'
-import { MemoryDisk } from './memory-disk.ts'
 import { salvageLog } from './salvage.ts'
 
 const ALL = strings(9, 1300)

@@ -1,10 +1,18 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import type { DiskOperation, Fate, MemoryDiskOptions } from '../../lab/fakes/memory-faults.ts'
+import {
+  DIRECTORY,
+  drawFrom,
+  IDENTITY,
+  SMALL_SEGMENT_BYTES,
+  settle,
+  strings,
+  TextLog,
+} from '../../lab/support/wal/fixture.ts'
 import { parseClusterId, parseNodeId } from '../base/index.ts'
 import { WalDamagedError, WalFailedError, WalIdentityError, WalLockedError, WalVersionError } from './errors.ts'
-import { DIRECTORY, drawFrom, IDENTITY, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from './fixture.support.ts'
 import { DATA_OFFSET, decodeSegmentHeader, encodeSegmentHeader, type Position } from './format.ts'
-import { MemoryDisk } from './memory-disk.ts'
-import type { DiskOperation, Fate, MemoryDiskOptions } from './memory-faults.ts'
 import { type SetAside, type SetAsideOptions, setAsideDamagedLog } from './set-aside.ts'
 
 const NOTE = 'the log was lost'

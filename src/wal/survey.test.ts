@@ -1,9 +1,16 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import {
+  DIRECTORY,
+  diskHolding,
+  IDENTITY,
+  SMALL_SEGMENT_BYTES,
+  strings,
+  TextLog,
+} from '../../lab/support/wal/fixture.ts'
 import { WalDamagedError } from './errors.ts'
-import { DIRECTORY, diskHolding, IDENTITY, SMALL_SEGMENT_BYTES, strings, TextLog } from './fixture.support.ts'
 import { DATA_OFFSET } from './format.ts'
 import { makeLog } from './make-log.ts'
-import { MemoryDisk } from './memory-disk.ts'
 import { surveyLog } from './survey.ts'
 
 const ALL = strings(9, 1300)

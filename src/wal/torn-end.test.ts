@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import { DIRECTORY, settle, strings, TextLog } from '../../lab/support/wal/fixture.ts'
 import { Prng } from '../base/index.ts'
-import { DIRECTORY, settle, strings, TextLog } from './fixture.support.ts'
 import { DATA_OFFSET, EMPTY_BATCH_BYTES, RECORD_HEAD_BYTES } from './format.ts'
-import { MemoryDisk } from './memory-disk.ts'
 
 const SECOND = `${DIRECTORY}/000000000002.wal`
 const SECTOR_BYTES = 512

@@ -1,4 +1,14 @@
 import { expect, test, vi } from 'vitest'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import type { DiskOperation, Fate } from '../../lab/fakes/memory-faults.ts'
+import {
+  DIRECTORY,
+  diskFailingAt,
+  SMALL_SEGMENT_BYTES,
+  settle,
+  strings,
+  TextLog,
+} from '../../lab/support/wal/fixture.ts'
 import { parseClusterId, parseNodeId } from '../base/index.ts'
 import {
   WalClosedError,
@@ -9,7 +19,6 @@ import {
   WalRecordTooLargeError,
   WalVersionError,
 } from './errors.ts'
-import { DIRECTORY, diskFailingAt, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from './fixture.support.ts'
 import {
   DATA_OFFSET,
   decodeSegmentHeader,
@@ -18,8 +27,6 @@ import {
   type Position,
   RECORD_HEAD_BYTES,
 } from './format.ts'
-import { MemoryDisk } from './memory-disk.ts'
-import type { DiskOperation, Fate } from './memory-faults.ts'
 
 test('a log gives back its records in order after a close', async () => {
   const disk = new MemoryDisk()

@@ -6,8 +6,8 @@ import promiseMysql from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { Concordat } from '../../src/client/index.ts'
-import { findMariadb, LocalServers, MARIADB_INSTALL_HINT } from '../../src/localdb/index.ts'
-import { mysql, postgres } from '../../src/resources/index.ts'
+import { mysql, postgres } from '../../src/databases/sql/index.ts'
+import { findMariadb, LocalServers, MARIADB_INSTALL_HINT } from '../../src/demo/local-databases/index.ts'
 
 export const noMariadb = findMariadb() === undefined
 if (noMariadb) console.warn(`the MariaDB stories are skipped; to run them: ${MARIADB_INSTALL_HINT}`)

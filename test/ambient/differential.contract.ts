@@ -5,8 +5,8 @@ import Cursor from 'pg-cursor'
 import QueryStream from 'pg-query-stream'
 import type postgresJs from 'postgres'
 import { describe, expect, test } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
-import { isLongRun } from '../../src/base/testing/extent.ts'
 import { type AmbientWorld, noMariadb } from './ambient.support.ts'
 
 /** One way to send a statement. It must make its call before it returns. */

@@ -1,9 +1,9 @@
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { deferred } from '../../src/base/index.ts'
 import { type Concordat, outside } from '../../src/client/index.ts'
-import { type Inbox, inbox, type Outbox, outbox } from '../../src/messages/index.ts'
-import type { Resource } from '../../src/resources/index.ts'
-import { sagas } from '../../src/saga/index.ts'
+import type { Resource } from '../../src/databases/sql/index.ts'
+import { type Inbox, inbox, type Outbox, outbox } from '../../src/workflows/messages/index.ts'
+import { sagas } from '../../src/workflows/saga/index.ts'
 import type { AmbientWorld } from './ambient.support.ts'
 
 export interface OwnTransactions {

@@ -3,7 +3,7 @@ import pg from 'pg'
 import { describe, expect, test } from 'vitest'
 import type { Bookings } from '../../examples/orm/bookings.ts'
 import type { Concordat } from '../../src/client/index.ts'
-import { refusalOf } from '../../src/saga/refusal.ts'
+import { refusalOf } from '../../src/workflows/saga/refusal.ts'
 import type { AmbientWorld } from './ambient.support.ts'
 
 /** The guests whose booking fails, with PostgreSQL's SQLSTATE, and MySQL's SQLSTATE and number. */

@@ -2,9 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import type { Pool, PoolConnection } from 'mysql2'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { newIdentity } from '../../lab/contracts/resource.contract.ts'
 import { outside, type Transaction } from '../../src/client/index.ts'
-import type { MysqlDatabase } from '../../src/resources/index.ts'
-import { newIdentity } from '../../src/resources/resource.contract.ts'
+import type { MysqlDatabase } from '../../src/databases/sql/index.ts'
 import { AmbientWorld, noMariadb } from './ambient.support.ts'
 
 let world: AmbientWorld

@@ -3,8 +3,8 @@ import { setTimeout } from 'node:timers/promises'
 import postgresJs3 from 'postgres'
 import postgresJs4 from 'postgres-4'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { postgres } from '../../src/resources/index.ts'
-import { newIdentity } from '../../src/resources/resource.contract.ts'
+import { newIdentity } from '../../lab/contracts/resource.contract.ts'
+import { postgres } from '../../src/databases/sql/index.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
-import { isLongRun } from '../../src/base/testing/extent.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { enough, runMs } from '../support/chaos.support.ts'
 import { pause, until } from '../support/waiting.support.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
-import { freePorts } from '../../src/localfleet/index.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import { freePorts } from '../../src/demo/local-fleet/index.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 
 const source = (path: string): string => JSON.stringify(new URL(`../../src/${path}/index.ts`, import.meta.url).href)
@@ -17,7 +17,7 @@ test.runIf(isLongRun)('a process does not end while a call is under way, and end
   const { lines, exitCode } = await run(`
     import { Concordat, service } from ${source('client')}
     import { joining } from ${source('participant/joining')}
-    import { kv } from ${source('kv/client')}
+    import { kv } from ${source('databases/kv/client')}
     const tell = async (name, call) => console.log(name, await call().then(() => 'done', ({ code, reason }) => reason ?? code))
     const concordat = new Concordat({ coordinators: ${coordinators}, closeTimeoutMs: 300 })
     const accounts = kv({ name: 'accounts', address: ${coordinators}, timeoutMs: 300 })

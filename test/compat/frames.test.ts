@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { ByteWriter } from '../../src/base/index.ts'
-import { decodeFrame, encodeFrame } from '../../src/transport/index.ts'
+import { decodeFrame, encodeFrame } from '../../src/protocol/wire/index.ts'
 import { framesOf, releases } from './fixture.support.ts'
 
 /** Flags that later versions added: not set in what an older one sent. */

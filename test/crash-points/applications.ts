@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url'
-import { ServerProcess } from '../../src/localfleet/index.ts'
+import { ServerProcess } from '../../src/demo/local-fleet/index.ts'
 import { javascriptOf } from '../support/javascript.support.ts'
 import { plainEnvironment } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'

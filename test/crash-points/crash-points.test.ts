@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { realVictimsOf } from '../../lab/sim/crash-points/processes.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { FAILPOINT_NAMES, FAILPOINTS, type FailpointComponent } from '../../src/base/index.ts'
-import { isLongRun } from '../../src/base/testing/extent.ts'
-import { realVictimsOf } from '../../src/sim/crash-points/processes.ts'
 import { runCampaign } from './campaign.ts'
 import { type Row, realRows } from './rows.ts'
 

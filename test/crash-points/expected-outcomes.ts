@@ -1,5 +1,5 @@
+import { requiredOf } from '../../lab/sim/crash-points/ways.ts'
 import type { RequiredOutcome } from '../../src/base/index.ts'
-import { requiredOf } from '../../src/sim/crash-points/ways.ts'
 import type { Deed, News, Told } from './messages.ts'
 import type { Taken } from './orders.ts'
 import type { Row } from './rows.ts'

@@ -1,6 +1,6 @@
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
-import { armFromEnvironment } from '../../src/cli/armed-failpoint.ts'
+import { armFromEnvironment } from '../../src/operator/cli/serve/armed-failpoint.ts'
 import { joining } from '../../src/participant/joining/index.ts'
 import { type BankUrls, openBanks } from '../support/banks.support.ts'
 

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { dieOrWait, type LastAct } from '../../src/cli/armed-failpoint.ts'
+import { dieOrWait, type LastAct } from '../../src/operator/cli/serve/armed-failpoint.ts'
 import type { BankUrls } from '../support/banks.support.ts'
 
 /**

@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util'
-import { WAYS } from '../../src/sim/crash-points/ways.ts'
+import { WAYS } from '../../lab/sim/crash-points/ways.ts'
 import { runCampaign } from './campaign.ts'
 import { nameOf, realRows } from './rows.ts'
 

@@ -1,5 +1,5 @@
+import type { RealVictim } from '../../lab/sim/crash-points/processes.ts'
 import type { FailpointName, Txid } from '../../src/base/index.ts'
-import type { RealVictim } from '../../src/sim/crash-points/processes.ts'
 import { until } from '../support/waiting.support.ts'
 import { rollBackByHand } from './hands.ts'
 import type { Deed } from './messages.ts'

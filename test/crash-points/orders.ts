@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { RealVictim } from '../../lab/sim/crash-points/processes.ts'
 import type { FailpointName } from '../../src/base/index.ts'
-import type { RealVictim } from '../../src/sim/crash-points/processes.ts'
 
 /** Where a process is that has come to its point. */
 export interface Taken {

@@ -1,6 +1,6 @@
+import { type RealVictim, realVictimsOf } from '../../lab/sim/crash-points/processes.ts'
+import { type Way, waysOf } from '../../lab/sim/crash-points/ways.ts'
 import { FAILPOINT_NAMES, FAILPOINTS, type FailpointName } from '../../src/base/index.ts'
-import { type RealVictim, realVictimsOf } from '../../src/sim/crash-points/processes.ts'
-import { type Way, waysOf } from '../../src/sim/crash-points/ways.ts'
 
 /** A real process dies at a point, in one way. */
 export interface Row {

@@ -1,17 +1,22 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import type { RealVictim } from '../../lab/sim/crash-points/processes.ts'
 import { parseGid } from '../../src/base/index.ts'
-import { type KeyValueStore, kv } from '../../src/kv/index.ts'
+import {
+  askLeader,
+  type LeaderQuestionName,
+  type LeaderQuestions,
+  type NodeStatus,
+} from '../../src/coordinator/server/index.ts'
+import { type KeyValueStore, kv } from '../../src/databases/kv/index.ts'
 import {
   type Coordinators,
   freeAddresses,
   type ServerProcess,
   startAll,
   storeStatus,
-} from '../../src/localfleet/index.ts'
+} from '../../src/demo/local-fleet/index.ts'
 import type { OpenBranchView } from '../../src/participant/index.ts'
-import { askLeader, type LeaderQuestionName, type LeaderQuestions, type NodeStatus } from '../../src/server/index.ts'
-import type { RealVictim } from '../../src/sim/crash-points/processes.ts'
 import { PurseStore } from '../participants/purse.support.ts'
 import { ACCOUNTS, Banks } from '../support/banks.support.ts'
 import { until } from '../support/waiting.support.ts'

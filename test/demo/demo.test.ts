@@ -4,7 +4,7 @@ import { chmodSync, chownSync, cpSync, mkdtempSync, readdirSync, readFileSync, r
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, onTestFailed, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import type { DemoReport } from '../../src/demo/report.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
 import { pause, until } from '../support/waiting.support.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Decisions } from '../support/decisions.support.ts'
 import { etcdObstacle, startOnEtcd } from '../support/etcd-fleet.support.ts'
 import { until } from '../support/waiting.support.ts'

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { LocalEtcd } from '../../src/localdb/index.ts'
+import { LocalEtcd } from '../../src/demo/local-databases/index.ts'
 import { operate } from '../operating/operating.support.ts'
 import { Decisions } from '../support/decisions.support.ts'
 import { etcdObstacle } from '../support/etcd-fleet.support.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Decisions } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { pause, until } from '../support/waiting.support.ts'

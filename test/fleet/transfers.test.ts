@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, onTestFailed, onTestFinished, test } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
-import { isLongRun } from '../../src/base/testing/extent.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { Banks } from '../support/banks.support.ts'
 import { Fleet } from '../support/fleet.support.ts'

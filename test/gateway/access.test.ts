@@ -1,14 +1,13 @@
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { request } from 'node:https'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { concordat, root } from '../support/program.support.ts'
+import { pemFile } from '../../lab/support/certificates/index.ts'
+import { concordat } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { gatewayFleet } from './gateway.support.ts'
 
-const file = (name: string): string => join(root, 'src/transport/fixtures', `${name}.pem`)
-const pem = (name: string): string => readFileSync(file(name), 'utf8')
+const pem = (name: string): string => readFileSync(pemFile(name), 'utf8')
 
 interface Credentials {
   readonly certificate?: string
@@ -38,7 +37,7 @@ function ask(url: string, method: string, { certificate, authorization }: Creden
 test('over HTTP, certificates and tokens have the roles that they have over the wire', async () => {
   const hash = (token: string): string => createHash('sha256').update(token).digest('hex')
   const { fleet, urls } = await gatewayFleet(1, {
-    tls: { key: file('node-key'), cert: file('node'), ca: file('authority') },
+    tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
     access: {
       operator: 'anna',
       tokens: [

@@ -4,8 +4,9 @@ import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import { pemFile } from '../../lab/support/certificates/index.ts'
 import { type BranchId, makeGid, type Txid } from '../../src/base/index.ts'
-import { isLongRun } from '../../src/base/testing/extent.ts'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
 import { testServers } from '../support/fixtures.support.ts'
 import { concordat, root } from '../support/program.support.ts'
@@ -203,15 +204,14 @@ test.skipIf(chromiumPath === undefined)('without a script the page says the same
 test.skipIf(chromiumPath === undefined || !isLongRun)(
   'a browser signs in with a token as its password, or with a link from the command line that works once',
   async () => {
-    const fixture = (name: string): string => join(root, 'src/transport/fixtures', name)
     const sha256 = createHash('sha256').update('for-the-wall').digest('hex')
     const { fleet, urls } = await gatewayFleet(1, {
-      tls: { key: fixture('node-key.pem'), cert: fixture('node.pem'), ca: fixture('authority.pem') },
+      tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
       access: { operator: 'anna', tokens: [{ name: 'wall', role: 'viewer', sha256 }] },
     })
     fleet.startAll()
     const [url = ''] = urls
-    const flags = ['--tls-ca', fixture('authority.pem')]
+    const flags = ['--tls-ca', pemFile('authority')]
     const ask = () => concordat(['console', url, ...flags, '--token', 'for-the-wall'])
     // Not with the browser: after a refused connection each of its tries interrupts the one before.
     await until('the gateway answers', async () => (await ask()).code === 0)
@@ -246,21 +246,20 @@ test.skipIf(chromiumPath === undefined || !isLongRun)(
 test.skipIf(chromiumPath === undefined)(
   'an order against the decision, given in one browser, is allowed by another operator in theirs',
   async () => {
-    const fixture = (name: string): string => join(root, 'src/transport/fixtures', name)
     const tokens = ['anna', 'ben'].map((name) => {
       return { name, role: 'operator' as const, sha256: createHash('sha256').update(`for-${name}`).digest('hex') }
     })
     const servers = testServers()
     const database = (await servers.startPostgres()).url()
     const { fleet, urls } = await gatewayFleet(1, {
-      tls: { key: fixture('node-key.pem'), cert: fixture('node.pem'), ca: fixture('authority.pem') },
+      tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
       access: { approvals: 'againstDecision', tokens },
       resources: [{ name: 'flights', kind: 'postgres', url: database }],
       resolver: { scanMs: 500, graceMs: 3_600_000 },
     })
     fleet.startAll()
     const [url = ''] = urls
-    const flags = ['--tls-ca', fixture('authority.pem')]
+    const flags = ['--tls-ca', pemFile('authority')]
     const link = async (name: string): Promise<string> => {
       const command = () => concordat(['console', url, ...flags, '--token', `for-${name}`])
       return (await until('the console lets operators in', async () => {

@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Banks } from '../support/banks.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'

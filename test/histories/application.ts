@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { Prng } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
-import { kv } from '../../src/kv/index.ts'
+import { kv } from '../../src/databases/kv/index.ts'
 import { ListAppender } from './carry-out.ts'
 import { Journal } from './journal.ts'
 import type { ApplicationNews, ApplicationOrders, Order } from './messages.ts'

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { ServerProcess } from '../../src/localfleet/index.ts'
+import { ServerProcess } from '../../src/demo/local-fleet/index.ts'
 import { javascriptOf } from '../support/javascript.support.ts'
 import { plainEnvironment } from '../support/program.support.ts'
 import { nowNs } from './journal.ts'

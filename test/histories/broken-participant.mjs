@@ -1,7 +1,7 @@
 // Breaks the participant into which Node loads this (`--import`), so that tests see the fault found: `?fault=` says how.
-import { Replay } from '../../dist/kv/engine/replay.js'
-import { KvState } from '../../dist/kv/engine/state.js'
-import { keySpan, LockManager } from '../../dist/kv/locks/index.js'
+import { Replay } from '../../dist/databases/kv/engine/replay.js'
+import { KvState } from '../../dist/databases/kv/engine/state.js'
+import { keySpan, LockManager } from '../../dist/databases/kv/locks/index.js'
 
 const FAULTS = {
   /** Reads take no locks: what was read may be overwritten before the transaction's end. */

@@ -1,6 +1,6 @@
+import type { EventType, Operation, Scalar } from '../../lab/history/index.ts'
 import type { Concordat, Transaction } from '../../src/client/index.ts'
-import type { EventType, Operation, Scalar } from '../../src/history/index.ts'
-import type { KeyValueStore } from '../../src/kv/index.ts'
+import type { KeyValueStore } from '../../src/databases/kv/index.ts'
 import { nameOf, type Plan, prefixOf, storeOf } from './plan.ts'
 
 /** With its default of 30 s, a transaction that meets a dead participant would see little of a short run. */

@@ -1,5 +1,5 @@
 import { Concordat } from '../../src/client/index.ts'
-import { kv } from '../../src/kv/index.ts'
+import { kv } from '../../src/databases/kv/index.ts'
 import { ListAppender } from './carry-out.ts'
 import { type JournalLine, nowNs } from './journal.ts'
 import { scanPlan } from './plan.ts'

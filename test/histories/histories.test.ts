@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
-import { checkHistory, ednLines, readEdnHistory, verdictText } from '../../src/history/index.ts'
+import { checkHistory, ednLines, readEdnHistory, verdictText } from '../../lab/history/index.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { type Run, type RunOptions, runWorkload } from './run.ts'
 

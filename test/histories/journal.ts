@@ -1,5 +1,5 @@
 import { openSync, readFileSync, writeSync } from 'node:fs'
-import type { EventType, Operation } from '../../src/history/index.ts'
+import type { EventType, Operation } from '../../lab/history/index.ts'
 
 /** One line of an application's journal. */
 export interface JournalLine {

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Prng } from '../../src/base/index.ts'
-import { Killer } from '../../src/localfleet/index.ts'
+import { Killer } from '../../src/demo/local-fleet/index.ts'
 import type { Applications } from './applications.ts'
 import type { HistoryProcesses } from './stage.ts'
 

@@ -12,7 +12,7 @@ import {
   readEdnHistory,
   verdictJson,
   verdictText,
-} from '../../src/history/index.ts'
+} from '../../lab/history/index.ts'
 import { root } from '../support/program.support.ts'
 import { runWorkload } from './run.ts'
 

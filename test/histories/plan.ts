@@ -1,5 +1,5 @@
+import type { Operation, Scalar } from '../../lab/history/index.ts'
 import type { Prng } from '../../src/base/index.ts'
-import type { Operation, Scalar } from '../../src/history/index.ts'
 
 /** Hot keys that are in use at a time, over both participants. Few, so that transactions meet. */
 export const KEYS = 6

@@ -1,4 +1,4 @@
-import { type History, HistoryRecorder } from '../../src/history/index.ts'
+import { type History, HistoryRecorder } from '../../lab/history/index.ts'
 import type { Life } from './applications.ts'
 import { type JournalLine, readJournal } from './journal.ts'
 

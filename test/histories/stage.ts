@@ -5,7 +5,7 @@ import {
   startAll,
   storeProcess,
   storeStatus,
-} from '../../src/localfleet/index.ts'
+} from '../../src/demo/local-fleet/index.ts'
 import { plainEnvironment, program, programInModules, quickProgram, SMALL_LOG } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 import type { StoreAddress } from './messages.ts'

@@ -6,15 +6,15 @@ import { expect, test } from 'vitest'
 const root = resolve(dirname(fileURLToPath(import.meta.url)), '../..')
 
 const SOURCES = [
-  'src/resources/access.ts',
-  'src/resources/observations.ts',
-  'src/resources/postgres/examine.ts',
-  'src/resources/postgres/examine-witness.ts',
-  'src/resources/mysql/examine.ts',
-  'src/resources/mysql/examine-witness.ts',
-  ...readdirSync(join(root, 'src/doctor'))
+  'src/databases/sql/access.ts',
+  'src/databases/sql/observations.ts',
+  'src/databases/postgres/examine.ts',
+  'src/databases/postgres/examine-witness.ts',
+  'src/databases/mysql/examine.ts',
+  'src/databases/mysql/examine-witness.ts',
+  ...readdirSync(join(root, 'src/operator/doctor'))
     .filter((name) => name.endsWith('-checks.ts'))
-    .map((name) => `src/doctor/${name}`),
+    .map((name) => `src/operator/doctor/${name}`),
 ]
 
 /** The words of warnings and errors: `error('fsyncOff', …)`, `findings.warning('clock', …)`, `what: 'noAnswer'`, `? 'refused' : 'unreachable'`. */

@@ -3,16 +3,20 @@ import { readFileSync } from 'node:fs'
 import { Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { silentLogger } from '../../src/base/index.ts'
-import { Concordat } from '../../src/entry/concordat.ts'
-import { postgres } from '../../src/entry/postgres.ts'
-import { configSchema } from '../../src/server/config.ts'
-import { CoordinatorServer } from '../../src/server/index.ts'
+import { configSchema } from '../../src/coordinator/config/config.ts'
+import { CoordinatorServer } from '../../src/coordinator/server/index.ts'
+import { Concordat } from '../../src/exports/concordat.ts'
+import { postgres } from '../../src/exports/postgres.ts'
 import { testFolder, testPool, testServers } from '../support/fixtures.support.ts'
 
 const FILES_MAX = 42
 
 /** These send the transfer's statements and its commit request. A slow transfer also causes reports, which are not on its way. */
-const SENDERS = ['resources/postgres/pg-driver.ts', 'resources/postgres/pg-session.ts', 'client/request-table.ts']
+const SENDERS = [
+  'databases/postgres/pg/driver.ts',
+  'databases/postgres/pg/session.ts',
+  'client/connection/request-table.ts',
+]
 
 /** The files of the section "From `transaction()` to the log". */
 function listedFiles(): readonly string[] {
@@ -37,13 +41,13 @@ async function traced(server: CoordinatorServer, transfer: () => Promise<void>):
   const note = (files: ReadonlySet<string>, from: string, through: readonly string[]): void => {
     if (isDecided || !files.has(from) || !through.some((file) => files.has(file))) return
     // One claim serves many transactions, but a traced transfer is slow enough to need its own.
-    for (const file of files) if (file !== 'coordinator/claim-recorder.ts') found.add(file)
+    for (const file of files) if (file !== 'coordinator/commit/claim-recorder.ts') found.add(file)
   }
   const hook = createHook({
     init(id, type) {
       callers.set(id, here())
       if (type === 'FSREQCALLBACK')
-        note(callers.get(id)!, 'server/client-session.ts', ['coordinator/proposal-queue.ts'])
+        note(callers.get(id)!, 'coordinator/server/client-session.ts', ['coordinator/commit/proposal-queue.ts'])
     },
   })
   const { write } = Socket.prototype
@@ -91,7 +95,7 @@ test('the source map names every file on the way from transaction() to the log, 
   const ways: ReadonlySet<string>[] = []
   for (let tries = 0; ways.length < 5 && tries < 200; tries++) {
     const way = await traced(server, transfer)
-    if (way.has('wal/node-disk.ts') && way.has('client/request-table.ts')) ways.push(way)
+    if (way.has('wal/node-disk.ts') && way.has('client/connection/request-table.ts')) ways.push(way)
     // Otherwise the record of its end would be written during the next one.
     await expect.poll(() => server.coordinator.isBusy).toBe(false)
   }

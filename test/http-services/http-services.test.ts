@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { OutcomeUnknownError } from '../../src/client/index.ts'
 import { crashApplication } from '../participants/booking.support.ts'
 import { failure } from '../support/fixtures.support.ts'

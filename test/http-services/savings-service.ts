@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { open, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import fastify from 'fastify'
-import { armFromEnvironment } from '../../src/cli/armed-failpoint.ts'
+import { armFromEnvironment } from '../../src/operator/cli/serve/armed-failpoint.ts'
 import { BRANCH_HEADER, ConcordatError, httpParticipant } from '../../src/participant/http/index.ts'
 
 /** What a test tells a service that keeps savings: credits, each a file, `aside` until the branch is committed. */

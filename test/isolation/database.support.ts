@@ -1,7 +1,7 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
-import type { LocalServer, LocalServers } from '../../src/localdb/index.ts'
-import { type MysqlOptions, mysql, postgres, type Resource } from '../../src/resources/index.ts'
+import { type MysqlOptions, mysql, postgres, type Resource } from '../../src/databases/sql/index.ts'
+import type { LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { Gate } from './gate.support.ts'
 
 export type Product = 'PostgreSQL' | 'MariaDB' | 'MySQL'

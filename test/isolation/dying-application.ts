@@ -2,7 +2,7 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { Concordat } from '../../src/client/index.ts'
-import { mysql, postgres } from '../../src/resources/index.ts'
+import { mysql, postgres } from '../../src/databases/sql/index.ts'
 
 export interface Order {
   readonly dataDir: string

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { ISOLATION_LEVELS, type IsolationLevel } from '../../src/resources/index.ts'
+import { ISOLATION_LEVELS, type IsolationLevel } from '../../src/databases/sql/index.ts'
 import type { Product } from './database.support.ts'
 
 // What docs/isolation.md claims.

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Concordat } from '../../src/client/index.ts'
-import type { IsolationLevel } from '../../src/resources/index.ts'
+import type { IsolationLevel } from '../../src/databases/sql/index.ts'
 import type { Database } from './database.support.ts'
 import { COMMIT } from './gate.support.ts'
 

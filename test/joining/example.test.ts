@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'

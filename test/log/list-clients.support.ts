@@ -1,5 +1,5 @@
+import { checkHistory, HistoryRecorder, type Operation, type Verdict } from '../../lab/history/index.ts'
 import { Prng } from '../../src/base/index.ts'
-import { checkHistory, HistoryRecorder, type Operation, type Verdict } from '../../src/history/index.ts'
 import { pause } from '../support/waiting.support.ts'
 import type { ListFleet } from './list-fleet.support.ts'
 

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import type { Operation } from '../../src/history/index.ts'
-import { freePorts, ServerProcess } from '../../src/localfleet/index.ts'
+import type { Operation } from '../../lab/history/index.ts'
+import { freePorts, ServerProcess } from '../../src/demo/local-fleet/index.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
 
 /** How a transaction ended. `info`: it may have happened, or may happen still. */

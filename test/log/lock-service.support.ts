@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import { freePorts } from '../../src/localdb/free-ports.ts'
-import { ServerProcess } from '../../src/localfleet/server-process.ts'
+import { freePorts } from '../../src/demo/local-databases/free-ports.ts'
+import { ServerProcess } from '../../src/demo/local-fleet/server-process.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
 
 /** What the lock service answers; `undefined` when it gave no answer that counts. */

@@ -2,12 +2,13 @@ import { createHash } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
-import type { DoctorReport } from '../../src/doctor/index.ts'
-import { freePorts } from '../../src/localfleet/index.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import { pemFile } from '../../lab/support/certificates/index.ts'
+import { freePorts } from '../../src/demo/local-fleet/index.ts'
+import type { DoctorReport } from '../../src/operator/doctor/index.ts'
 import { KvProcess } from '../participants/key-value.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { concordat, root } from '../support/program.support.ts'
+import { concordat } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 async function examine(file: string): Promise<{ readonly code: number | null; readonly found: DoctorReport }> {
@@ -25,8 +26,7 @@ const worse = ({ findings }: DoctorReport): readonly string[] =>
 test.runIf(isLongRun)(
   'the doctor examines a key-value store by its own configuration, on every address that it may listen on',
   async () => {
-    const fixture = (name: string): string => join(root, 'src/transport/fixtures', name)
-    const tls = { key: fixture('node-key.pem'), cert: fixture('node.pem'), ca: fixture('authority.pem') }
+    const tls = { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') }
     const fleet = await Fleet.prepare({ config: { tls } })
     fleet.startAll()
     const flags = ['--tls-ca', tls.ca, '--tls-cert', tls.cert, '--tls-key', tls.key]
@@ -53,9 +53,8 @@ test.runIf(isLongRun)(
 test('the doctor asks the coordinators with the token of the key-value store', async () => {
   const roles = ['participant', 'viewer', 'operator'] as const
   const tokens = roles.map((role) => ({ name: role, role, sha256: createHash('sha256').update(role).digest('hex') }))
-  const fixture = (name: string): string => join(root, 'src/transport/fixtures', name)
-  const own = { key: fixture('client-key.pem'), cert: fixture('client.pem'), ca: fixture('authority.pem') }
-  const tls = { ...own, key: fixture('node-key.pem'), cert: fixture('node.pem') }
+  const own = { key: pemFile('client-key'), cert: pemFile('client'), ca: pemFile('authority') }
+  const tls = { ...own, key: pemFile('node-key'), cert: pemFile('node') }
   const fleet = await Fleet.prepare({ config: { tls, access: { coordinator: 'node-*', tokens } } })
   fleet.startAll()
   const file = join(fleet.directory, 'stock.yaml')

@@ -1,14 +1,14 @@
 import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
-import type { DoctorReport } from '../../src/doctor/index.ts'
-import { type LocalServer, LocalServers } from '../../src/localdb/index.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import { pemFile } from '../../lab/support/certificates/index.ts'
+import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
+import type { DoctorReport } from '../../src/operator/doctor/index.ts'
 import { noMariadb } from '../support/banks.support.ts'
 import { newTxid } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { concordat, root } from '../support/program.support.ts'
+import { concordat } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 let servers: LocalServers
@@ -144,8 +144,7 @@ test('branches that the configured user may not end are an error', async () => {
 })
 
 test.runIf(isLongRun)('over mutual TLS the doctor comes with its own certificate', async () => {
-  const fixture = (name: string): string => join(root, 'src/transport/fixtures', name)
-  const tls = { key: fixture('node-key.pem'), cert: fixture('node.pem'), ca: fixture('authority.pem') }
+  const tls = { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') }
   const fleet = await Fleet.prepare({ config: { tls, resources: resources().slice(0, 1) } })
   fleet.startAll()
   await expect

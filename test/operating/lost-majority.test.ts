@@ -1,6 +1,6 @@
 import { existsSync, rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Decisions, newTxid } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat } from '../support/program.support.ts'

@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Decisions } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { addVoter, members, operate, votersAre } from './operating.support.ts'

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { armFailpoints } from '../../src/base/index.ts'
-import { armFromEnvironment, dieOrWait } from '../../src/cli/armed-failpoint.ts'
+import { armFromEnvironment, dieOrWait } from '../../src/operator/cli/serve/armed-failpoint.ts'
 import { BRANCH_HEADER, ConcordatError, participant } from '../../src/participant/index.ts'
 
 /** What a test tells an instance. */

@@ -1,6 +1,6 @@
 import { expect, onTestFailed, test } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Prng, parseGid } from '../../src/base/index.ts'
-import { isLongRun } from '../../src/base/testing/extent.ts'
 import { enough, killAtRandom } from '../support/chaos.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { root } from '../support/program.support.ts'

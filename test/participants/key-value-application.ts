@@ -1,5 +1,5 @@
 import { Concordat } from '../../src/client/index.ts'
-import { kv } from '../../src/kv/index.ts'
+import { kv } from '../../src/databases/kv/index.ts'
 
 /** What a test tells an application. */
 export interface KvApplicationOrders {

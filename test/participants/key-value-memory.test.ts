@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
-import type { KeyValueStore, KvValue } from '../../src/kv/index.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import type { KeyValueStore, KvValue } from '../../src/databases/kv/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { KvProcess } from './key-value.support.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import type { FailpointName } from '../../src/base/index.ts'
-import { isLongRun } from '../../src/base/testing/extent.ts'
 import { OutcomeUnknownError } from '../../src/client/index.ts'
 import { Orders } from '../crash-points/orders.ts'
 import { testFolder } from '../support/fixtures.support.ts'

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import pg from 'pg'
-import { armFromEnvironment } from '../../src/cli/armed-failpoint.ts'
+import { armFromEnvironment } from '../../src/operator/cli/serve/armed-failpoint.ts'
 import { BRANCH_HEADER, participant, postgresJournal } from '../../src/participant/index.ts'
 
 /** What a test tells an instance. */

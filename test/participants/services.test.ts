@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { type Concordat, TransactionAbortedError } from '../../src/client/index.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'

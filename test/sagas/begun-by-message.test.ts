@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { inbox } from '../../src/messages/index.ts'
-import { useApplication } from '../../src/saga/application.support.ts'
-import { overPg } from '../../src/saga/ledgers.support.ts'
+import { useApplication } from '../../lab/support/saga/application.ts'
+import { overPg } from '../../lab/support/saga/ledgers.ts'
+import { inbox } from '../../src/workflows/messages/index.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'orders'))
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { testFolder, testServers } from '../support/fixtures.support.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'

@@ -4,8 +4,8 @@ import { expect, test } from 'vitest'
 import { root } from '../support/program.support.ts'
 
 test.each([
-  { proof: 'a test on real servers', folders: ['test/sagas', 'test/cli', 'src/saga'] },
-  { proof: 'a scene in the simulator', folders: ['src/saga/simulated', 'src/messages/simulated'] },
+  { proof: 'a test on real servers', folders: ['test/sagas', 'test/cli', 'src/workflows/saga'] },
+  { proof: 'a scene in the simulator', folders: ['lab/sim/saga', 'lab/sim/messages'] },
 ])('each failure that docs/internals/sagas.md lists has $proof', ({ folders }) => {
   const page = readFileSync(join(root, 'docs/internals/sagas.md'), 'utf8')
   const rows = [...page.matchAll(/^\| (S\d+) \|/gm)].map(([, row]) => row)

@@ -2,8 +2,13 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { parseGid } from '../../src/base/index.ts'
 import type { Concordat } from '../../src/client/index.ts'
-import { findMariadb, type LocalServer, LocalServers, MARIADB_INSTALL_HINT } from '../../src/localdb/index.ts'
-import { mysql, postgres, type Resource } from '../../src/resources/index.ts'
+import { mysql, postgres, type Resource } from '../../src/databases/sql/index.ts'
+import {
+  findMariadb,
+  type LocalServer,
+  LocalServers,
+  MARIADB_INSTALL_HINT,
+} from '../../src/demo/local-databases/index.ts'
 
 export const noMariadb = findMariadb() === undefined
 if (noMariadb) console.warn(`the MariaDB stories are skipped; to run them: ${MARIADB_INSTALL_HINT}`)

@@ -1,7 +1,7 @@
 import { onTestFinished } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import type { Prng } from '../../src/base/index.ts'
-import { isLongRun } from '../../src/base/testing/extent.ts'
-import { Killer, type Victim } from '../../src/localfleet/index.ts'
+import { Killer, type Victim } from '../../src/demo/local-fleet/index.ts'
 import type { Fleet } from './fleet.support.ts'
 
 /** How long a test of random kills runs at least, in ms. */

@@ -1,5 +1,5 @@
-import type { Namespaces } from '../../src/localfleet/index.ts'
-import type { NodeStatus } from '../../src/server/index.ts'
+import type { NodeStatus } from '../../src/coordinator/server/index.ts'
+import type { Namespaces } from '../../src/demo/local-fleet/index.ts'
 import { newTxid } from './decisions.support.ts'
 import { testNamespaces } from './fixtures.support.ts'
 import { Fleet, type FleetOptions } from './fleet.support.ts'

@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import pg from 'pg'
 import { afterAll } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
-import { keepWorkspace } from '../../src/localdb/index.ts'
-import { neededSite } from '../../src/resources/stacks.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import { neededSite } from '../../src/databases/sql/stacks.ts'
+import { keepWorkspace } from '../../src/demo/local-databases/index.ts'
 import { runEndOfFileTasks } from './end-of-file.support.ts'
 
 keepWorkspace()

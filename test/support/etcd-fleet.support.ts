@@ -1,6 +1,6 @@
 import { onTestFinished } from 'vitest'
-import type { DoctorReport, Finding } from '../../src/doctor/index.ts'
-import { findEtcd, LocalEtcd, type LocalEtcdOptions } from '../../src/localdb/index.ts'
+import { findEtcd, LocalEtcd, type LocalEtcdOptions } from '../../src/demo/local-databases/index.ts'
+import type { DoctorReport, Finding } from '../../src/operator/doctor/index.ts'
 import { Fleet, type FleetOptions } from './fleet.support.ts'
 import { concordat } from './program.support.ts'
 

@@ -40,7 +40,7 @@ export function quickProgram(): readonly string[] {
     const { outputFiles } = buildSync({
       stdin: {
         contents: "import { runCommandLine } from './command-line.js'\nrunCommandLine()",
-        resolveDir: join(root, 'dist/cli'),
+        resolveDir: join(root, 'dist/operator/cli'),
       },
       bundle: true,
       write: false,
@@ -70,7 +70,7 @@ export const SMALL_LOG = { raft: { segmentBytes: 4 * 1024 * 1024 } } as const
 /** The same program with each module in a file of its own: what Node loads before it (`--import`) can change parts of it. */
 export function programInModules(): string {
   program()
-  return join(root, 'dist/cli/main.js')
+  return join(root, 'dist/operator/cli/main.js')
 }
 
 function builtMs(): number {
@@ -82,8 +82,7 @@ function newestMs(folder: string): number {
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
     const path = join(folder, entry.name)
     if (entry.isDirectory()) newest = Math.max(newest, newestMs(path))
-    else if (!/\.(test|contract|support|test-support)\.ts$/.test(path))
-      newest = Math.max(newest, statSync(path).mtimeMs)
+    else if (!path.endsWith('.test.ts')) newest = Math.max(newest, statSync(path).mtimeMs)
   }
   return newest
 }

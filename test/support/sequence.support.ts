@@ -1,20 +1,24 @@
 import { relative } from 'node:path'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { root } from './program.support.ts'
 
 /** Files that take far longer than their size suggests. */
 const FIRST = [
   ...(isLongRun
-    ? ['src/saga/every-crash.test.ts', 'src/raft/random-schedule.test.ts', 'src/saga/simulated/scenes.test.ts']
+    ? [
+        'src/workflows/saga/every-crash.test.ts',
+        'src/consensus/raft/random-schedule.test.ts',
+        'lab/sim/saga/scenes.test.ts',
+      ]
     : []),
-  'src/sim/crash-points/crash-points.test.ts',
+  'lab/sim/crash-points/crash-points.test.ts',
   'test/demo/demo.test.ts',
   'test/crash-points/crash-points.test.ts',
-  'src/sim/seeds/',
-  'src/sim/run/',
-  'src/sim/workload/',
-  'src/replica/decision-log.test.ts',
+  'lab/sim/seeds/',
+  'lab/sim/run/',
+  'lab/sim/workload/',
+  'src/consensus/decision-log/decision-log.test.ts',
   'src/client/guarding-locks.test.ts',
 ]
 
@@ -27,7 +31,9 @@ export class LongestFirst extends BaseSequencer {
     const sorted = await super.sort(files)
     const below = (path: string) => sorted.filter(({ moduleId }) => relative(root, moduleId).startsWith(path))
     const processes = below('test/')
-    const alternating = below('src/').flatMap((file, index) => [file, ...processes.slice(index, index + 1)])
+    const alternating = sorted
+      .filter((file) => !processes.includes(file))
+      .flatMap((file, index) => [file, ...processes.slice(index, index + 1)])
     return [...new Set([...FIRST.flatMap(below), ...alternating, ...sorted])]
   }
 }

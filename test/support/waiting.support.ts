@@ -1,2 +1,2 @@
 export { setTimeout as pause } from 'node:timers/promises'
-export { until } from '../../src/localfleet/until.ts'
+export { until } from '../../src/demo/local-fleet/until.ts'

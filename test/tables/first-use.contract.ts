@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { deferred } from '../../src/base/index.ts'
-import { isLongRun } from '../../src/base/testing/extent.ts'
-import { inbox, outbox } from '../../src/messages/index.ts'
-import { sagas } from '../../src/saga/index.ts'
+import { inbox, outbox } from '../../src/workflows/messages/index.ts'
+import { sagas } from '../../src/workflows/saga/index.ts'
 import { type Driver, isMysql, migrate, type TableServers, type TestPool } from './servers.support.ts'
 
 /** How `send`, `once` and `begin` find their tables and their transaction. */

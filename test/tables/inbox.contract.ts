@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { outside } from '../../src/client/index.ts'
-import { inbox } from '../../src/messages/index.ts'
+import { inbox } from '../../src/workflows/messages/index.ts'
 import type { Driver, TableServers } from './servers.support.ts'
 
 export function testInbox(servers: TableServers, driver: Driver): void {

@@ -5,10 +5,10 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { onTestFinished } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Concordat } from '../../src/client/index.ts'
-import { findMariadb, findMysql, type LocalServer, LocalServers } from '../../src/localdb/index.ts'
-import { mysql, postgres, type Resource } from '../../src/resources/index.ts'
+import { mysql, postgres, type Resource } from '../../src/databases/sql/index.ts'
+import { findMariadb, findMysql, type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 
 export type Driver = 'pg' | 'postgres.js' | 'MariaDB' | 'MySQL'
 

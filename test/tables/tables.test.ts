@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { testFirstUse } from './first-use.contract.ts'
 import { testHostileSessions } from './hostile-sessions.contract.ts'
 import { testInbox } from './inbox.contract.ts'

@@ -1,32 +1,24 @@
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import pg from 'pg'
 import { expect, test } from 'vitest'
+import { pemFile } from '../../lab/support/certificates/index.ts'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
-import type { ForceAnswer } from '../../src/server/index.ts'
+import type { ForceAnswer } from '../../src/coordinator/server/index.ts'
 import { asCluster, newTxid } from '../support/decisions.support.ts'
 import { testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { concordat, root } from '../support/program.support.ts'
+import { concordat } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 
-const fixture = (name: string): string => join(root, 'src/transport/fixtures', name)
-const pem = (name: string): Buffer => readFileSync(fixture(name))
+const pem = (name: string): Buffer => readFileSync(pemFile(name))
 
 test('a fleet under mutual TLS elects, decides and answers clients with a certificate of its authority, and no others', async () => {
   const fleet = await Fleet.prepare({
-    config: { tls: { key: fixture('node-key.pem'), cert: fixture('node.pem'), ca: fixture('authority.pem') } },
+    config: { tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') } },
   })
   fleet.startAll()
-  const flags = [
-    '--tls-ca',
-    fixture('authority.pem'),
-    '--tls-cert',
-    fixture('client.pem'),
-    '--tls-key',
-    fixture('client-key.pem'),
-  ]
+  const flags = ['--tls-ca', pemFile('authority'), '--tls-cert', pemFile('client'), '--tls-key', pemFile('client-key')]
   const ask = (...args: readonly string[]) => concordat([...args, '--coordinators', fleet.addresses.join(',')])
   await until('a leader answers over TLS', async () => (await ask('list', ...flags)).code === 0)
 
@@ -42,11 +34,11 @@ test('a fleet under mutual TLS elects, decides and answers clients with a certif
   const foreign = await ask(
     'status',
     '--tls-ca',
-    fixture('authority.pem'),
+    pemFile('authority'),
     '--tls-cert',
-    fixture('foreign.pem'),
+    pemFile('foreign'),
     '--tls-key',
-    fixture('foreign-key.pem'),
+    pemFile('foreign-key'),
   )
   expect(foreign.code).toBe(3)
 })
@@ -56,13 +48,13 @@ test('under mutual TLS a branch is ended by hand: the others say over TLS what t
   const database = await servers.startPostgres()
   const fleet = await Fleet.prepare({
     config: {
-      tls: { key: fixture('node-key.pem'), cert: fixture('node.pem'), ca: fixture('authority.pem') },
+      tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
       resources: [{ name: 'flights', kind: 'postgres', url: database.url() }],
       resolver: { scanMs: 500, graceMs: 3_600_000 },
     },
   })
   fleet.startAll()
-  const [ca, cert, key] = ['authority.pem', 'client.pem', 'client-key.pem'].map(fixture) as [string, string, string]
+  const [ca, cert, key] = ['authority.pem', 'client.pem', 'client-key.pem'].map(pemFile) as [string, string, string]
   const flags = ['--tls-ca', ca, '--tls-cert', cert, '--tls-key', key, '--json']
   const ask = (...args: readonly string[]) => fleet.operator(...args, ...flags)
   await until('all have joined', async () => {

@@ -1,25 +1,24 @@
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../src/base/testing/extent.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import { pemFile } from '../../lab/support/certificates/index.ts'
 import { Concordat } from '../../src/client/index.ts'
-import { type KeyValueStore, kv } from '../../src/kv/index.ts'
+import { type KeyValueStore, kv } from '../../src/databases/kv/index.ts'
 import { KvProcess } from '../participants/key-value.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
-import { concordat, root } from '../support/program.support.ts'
+import { concordat } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 
-const fixture = (name: string): string => join(root, 'src/transport/fixtures', name)
-const pem = (name: string): Buffer => readFileSync(fixture(name))
+const pem = (name: string): Buffer => readFileSync(pemFile(name))
 
 test.runIf(isLongRun)(
   'under mutual TLS a participant works for clients with a certificate of the fleet’s authority, and for no others',
   async () => {
-    const config = { tls: { key: fixture('node-key.pem'), cert: fixture('node.pem'), ca: fixture('authority.pem') } }
+    const config = { tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') } }
     const fleet = await Fleet.prepare({ config: { ...config, participants: ['accounts'] } })
     fleet.startAll()
     const flags = ['ca', 'authority', 'cert', 'client', 'key', 'client-key']
-    const signed = [0, 2, 4].flatMap((at) => [`--tls-${flags[at]}`, fixture(`${flags[at + 1]}.pem`)])
+    const signed = [0, 2, 4].flatMap((at) => [`--tls-${flags[at]}`, pemFile(`${flags[at + 1]}.pem`)])
     const accounts = await KvProcess.start(fleet, 'accounts', config, signed)
     const tls = { ca: pem('authority.pem'), cert: pem('client.pem'), key: pem('client-key.pem') }
     const coordinators = ['status', '--coordinators', fleet.addresses.join(','), ...signed]

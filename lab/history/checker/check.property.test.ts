@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { Prng } from '../../base/index.ts'
+import { Prng } from '../../../src/base/index.ts'
 import type { History } from '../events.ts'
-import { isStrictlySerializable } from './brute-force.support.ts'
+import { isStrictlySerializable } from './brute-force.ts'
 import { checkHistory } from './check.ts'
-import { mutated, SerialDatabase, type Shape, withOperations } from './histories.support.ts'
+import { mutated, SerialDatabase, type Shape, withOperations } from './histories.ts'
 
 const shapes = fc.record({
   transactions: fc.integer({ min: 1, max: 300 }),

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { verdictText } from '../report.ts'
-import { isStrictlySerializable } from './brute-force.support.ts'
+import { isStrictlySerializable } from './brute-force.ts'
 import { checkHistory } from './check.ts'
-import { planted } from './planted.support.ts'
+import { planted } from './planted.ts'
 import type { AnomalyKind } from './verdict.ts'
 
 /** Each with nothing else wrong in it, so that exactly this is found. */

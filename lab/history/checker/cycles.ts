@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts'
+import { assert } from '../../../src/base/index.ts'
 import { components } from './components.ts'
 import { Edge, type Graph } from './graph.ts'
 

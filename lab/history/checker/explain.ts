@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts'
+import { assert } from '../../../src/base/index.ts'
 import type { Scalar } from '../events.ts'
 import type { RecordedTransaction } from '../transactions.ts'
 import type { Dependencies } from './dependencies.ts'

@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts'
+import { assert } from '../../../src/base/index.ts'
 
 /** Kinds of edges, as bits of a mask. */
 export const Edge = {

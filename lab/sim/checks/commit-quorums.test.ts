@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { parseNodeId } from '../../base/index.ts'
-import { type Configuration, type LogIndex, simpleConfiguration, type Term } from '../../raft/index.ts'
+import { parseNodeId } from '../../../src/base/index.ts'
+import { type Configuration, type LogIndex, simpleConfiguration, type Term } from '../../../src/consensus/raft/index.ts'
 import { CommitQuorums } from './commit-quorums.ts'
 
 interface Answer {

@@ -1,12 +1,12 @@
-import type { NodeId } from '../../base/index.ts'
-import type { Configuration, RaftMessage } from '../../raft/index.ts'
+import type { NodeId } from '../../../src/base/index.ts'
+import type { Configuration, RaftMessage } from '../../../src/consensus/raft/index.ts'
 import type { CheckWorld } from './check-world.ts'
 
 /** What one follower told the leader of one term. */
 interface Acknowledged {
   /** The highest index that it acknowledged. */
   held: number
-  /** The value of `held` at the last answer that it gave while not in doubt (raft/doubt.ts). */
+  /** The value of `held` at the last answer that it gave while not in doubt (consensus/raft/lost-log.ts). */
   counted: number
 }
 
@@ -37,7 +37,7 @@ export class CommitQuorums {
   committed(leader: NodeId, term: number, index: number, configurations: readonly Configuration[]): void {
     const holds = (voter: NodeId) =>
       voter === leader || (this.#acknowledged.get(`${term}:${voter}`)?.counted ?? 0) >= index
-    // Not raft/quorum.ts: a mistake there must not blind this check.
+    // Not consensus/raft/membership/quorum.ts: a mistake there must not blind this check.
     const isMajority = (voters: readonly NodeId[]) => 2 * voters.filter(holds).length > voters.length
     const decides = ({ voters, votersOutgoing }: Configuration) =>
       isMajority(voters) && (votersOutgoing.length === 0 || isMajority(votersOutgoing))

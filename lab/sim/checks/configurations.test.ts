@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { parseNodeId } from '../../base/index.ts'
-import type { Configuration, LogIndex } from '../../raft/index.ts'
+import { parseNodeId } from '../../../src/base/index.ts'
+import type { Configuration, LogIndex } from '../../../src/consensus/raft/index.ts'
 import { Configurations } from './configurations.ts'
 
 function configuration(voters: readonly number[], votersOutgoing: readonly number[] = []): Configuration {

@@ -1,5 +1,11 @@
-import type { NodeId } from '../../base/index.ts'
-import { type Configuration, decodeConfiguration, type Entry, EntryKind, type RaftEffect } from '../../raft/index.ts'
+import type { NodeId } from '../../../src/base/index.ts'
+import {
+  type Configuration,
+  decodeConfiguration,
+  type Entry,
+  EntryKind,
+  type RaftEffect,
+} from '../../../src/consensus/raft/index.ts'
 import type { CheckWorld } from './check-world.ts'
 
 /** Groups of voters. Each decision needs a majority of every group. */

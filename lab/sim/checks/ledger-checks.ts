@@ -1,6 +1,6 @@
-import type { NodeId } from '../../base/index.ts'
-import type { CoordinatorServer } from '../../server/index.ts'
-import { CLAIMS_MINOR } from '../../transport/index.ts'
+import type { NodeId } from '../../../src/base/index.ts'
+import type { CoordinatorServer } from '../../../src/coordinator/server/index.ts'
+import { CLAIMS_MINOR } from '../../../src/protocol/wire/index.ts'
 import type { CheckWorld } from './check-world.ts'
 
 /** The limit of remembered digests, one for each index. A node that lags further is compared once it has caught up. */

@@ -1,4 +1,11 @@
-import { EntryKind, isJoint, isVoterIn, type Raft, type RaftEffect, type RaftMessage } from '../../raft/index.ts'
+import {
+  EntryKind,
+  isJoint,
+  isVoterIn,
+  type Raft,
+  type RaftEffect,
+  type RaftMessage,
+} from '../../../src/consensus/raft/index.ts'
 import type { Moment } from '../faults/fault.ts'
 
 /** The decisive moment that an effect of a core shows, if any. */

@@ -1,4 +1,4 @@
-import type { RecoveredState, SnapshotPosition } from '../../raft/index.ts'
+import type { RecoveredState, SnapshotPosition } from '../../../src/consensus/raft/index.ts'
 
 /** The terms of one node's log, reconstructed from the effects of its core. Each run of the node has a new one. */
 export class NodeLog {

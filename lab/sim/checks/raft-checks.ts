@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import type { NodeId } from '../../base/index.ts'
+import type { NodeId } from '../../../src/base/index.ts'
 import {
   type Entry,
   isVoterIn,
@@ -9,8 +9,8 @@ import {
   type RaftStatus,
   type RecoveredState,
   type WriteEffect,
-} from '../../raft/index.ts'
-import type { RaftTap } from '../../replica/index.ts'
+} from '../../../src/consensus/raft/index.ts'
+import type { RaftTap } from '../../../src/consensus/replica/index.ts'
 import type { Moment } from '../faults/fault.ts'
 import type { CheckWorld } from './check-world.ts'
 import { CommitQuorums } from './commit-quorums.ts'
@@ -37,7 +37,7 @@ export class RaftChecks {
   readonly #readIndexes: ReadIndexes
   readonly #leaders = new Map<number, NodeId>()
   readonly #votes = new Map<string, NodeId>()
-  /** The nodes that started in doubt, and have not ended it since (raft/doubt.ts). */
+  /** The nodes that started in doubt, and have not ended it since (consensus/raft/lost-log.ts). */
   readonly #inDoubt = new Set<NodeId>()
   /** The highest term in which each node has answered another node. */
   readonly #answeredIn = new Map<NodeId, number>()
@@ -154,7 +154,7 @@ export class RaftChecks {
   }
 
   /**
-   * Runs the core's own checks (raft/validate.ts), at elections only: they are few, and most invariants matter there.
+   * Runs the core's own checks (consensus/raft/validate.ts), at elections only: they are few, and most invariants matter there.
    */
   #validate(nodeId: NodeId, core: Raft): void {
     try {

@@ -1,4 +1,4 @@
-import { isJoint, type RaftEffect, type RaftMessage } from '../../raft/index.ts'
+import { isJoint, type RaftEffect, type RaftMessage } from '../../../src/consensus/raft/index.ts'
 import type { CheckWorld } from './check-world.ts'
 
 /** Notes which of Raft's rare branches were reached, from the effects and messages of the cores. */

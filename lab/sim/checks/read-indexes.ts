@@ -1,4 +1,4 @@
-import type { RaftMessage } from '../../raft/index.ts'
+import type { RaftMessage } from '../../../src/consensus/raft/index.ts'
 import type { CheckWorld } from './check-world.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { FAILPOINTS, type FailpointHit, type FailpointName } from '../../base/index.ts'
+import { FAILPOINTS, type FailpointHit, type FailpointName } from '../../../src/base/index.ts'
 import type { CrashableProcess, FaultContext } from '../faults/context.ts'
 import { seedOf } from '../kernel/hash.ts'
 import type { Process } from '../kernel/process.ts'

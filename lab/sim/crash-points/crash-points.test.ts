@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { FAILPOINT_NAMES, FAILPOINTS, type Failpoint, type FailpointName } from '../../base/index.ts'
-import { isLongRun } from '../../base/testing/extent.ts'
+import { FAILPOINT_NAMES, FAILPOINTS, type Failpoint, type FailpointName } from '../../../src/base/index.ts'
+import { isLongRun } from '../../support/base/extent.ts'
 import { runCrashPoint } from './crash-run.ts'
 import { faultOf, type SimulatedRow, simulatedRows } from './rows.ts'
 import { scenarioOf } from './scenarios.ts'

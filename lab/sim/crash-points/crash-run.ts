@@ -1,4 +1,4 @@
-import { armFailpoints, type FailpointName } from '../../base/index.ts'
+import { armFailpoints, type FailpointName } from '../../../src/base/index.ts'
 import type { WorkloadSize } from '../kernel/workload.ts'
 import type { Failure, Note } from '../kernel/world.ts'
 import { SimRun } from '../run/sim-run.ts'

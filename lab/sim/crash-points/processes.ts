@@ -1,4 +1,4 @@
-import type { FailpointName } from '../../base/index.ts'
+import type { FailpointName } from '../../../src/base/index.ts'
 
 /** The real processes that can be killed at crash points. */
 export const REAL_VICTIMS = {

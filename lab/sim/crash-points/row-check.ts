@@ -1,4 +1,4 @@
-import type { FailpointHit, FailpointName } from '../../base/index.ts'
+import type { FailpointHit, FailpointName } from '../../../src/base/index.ts'
 import type { SimFleet } from '../fleet/fleet.ts'
 import type { Process } from '../kernel/process.ts'
 import type { SimWorld } from '../kernel/world.ts'

@@ -1,4 +1,4 @@
-import { FAILPOINT_NAMES, FAILPOINTS, type FailpointName } from '../../base/index.ts'
+import { FAILPOINT_NAMES, FAILPOINTS, type FailpointName } from '../../../src/base/index.ts'
 import { type CrashReport, runCrashPoint } from './crash-run.ts'
 import { type CrashScenario, scenarioOf } from './scenarios.ts'
 import { type Way, waysOf } from './ways.ts'

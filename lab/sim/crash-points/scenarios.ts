@@ -1,4 +1,4 @@
-import { type FailpointName, parseTxid } from '../../base/index.ts'
+import { type FailpointName, parseTxid } from '../../../src/base/index.ts'
 import type { FaultContext } from '../faults/context.ts'
 import { addMember, transfer } from '../faults/operator-faults.ts'
 import type { SimFleetOptions } from '../fleet/fleet.ts'

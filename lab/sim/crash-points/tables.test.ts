@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { FAILPOINT_NAMES } from '../../base/index.ts'
+import { FAILPOINT_NAMES } from '../../../src/base/index.ts'
 import { crashPointTables } from './tables.ts'
 
 test('names tell component, step and moment, and nothing of a table cell breaks it', () => {

@@ -4,7 +4,7 @@ import {
   type Failpoint,
   type FailpointComponent,
   REQUIRED_OUTCOMES,
-} from '../../base/index.ts'
+} from '../../../src/base/index.ts'
 import { REAL_VICTIMS, realVictimsOf } from './processes.ts'
 import { scenarioOf } from './scenarios.ts'
 import { FOUR_WAYS, WAYS, type Way, waysOf } from './ways.ts'

@@ -1,4 +1,4 @@
-import { FAILPOINTS, type Failpoint, type FailpointName, type RequiredOutcome } from '../../base/index.ts'
+import { FAILPOINTS, type Failpoint, type FailpointName, type RequiredOutcome } from '../../../src/base/index.ts'
 
 /** What happens after the crash. */
 export const WAYS = {

@@ -1,4 +1,4 @@
-import { type Gid, toError, txidTimeMs } from '../../base/index.ts'
+import { type Gid, toError, txidTimeMs } from '../../../src/base/index.ts'
 import {
   BranchAbortedError,
   type BranchIdentity,
@@ -10,7 +10,7 @@ import {
   type StatementQueue,
   stepOf,
   type Verb,
-} from '../../resources/index.ts'
+} from '../../../src/databases/sql/index.ts'
 import type { DatabaseConnection } from './connections.ts'
 import type { EngineRules } from './engine.ts'
 import { DatabaseRefusedError } from './refusal.ts'

@@ -1,5 +1,5 @@
-import { toError } from '../../base/index.ts'
-import type { PooledSession } from '../../resources/index.ts'
+import { toError } from '../../../src/base/index.ts'
+import type { PooledSession } from '../../../src/databases/sql/index.ts'
 import type { HostProcess } from './host.ts'
 import { ConnectionLostError } from './refusal.ts'
 import type { DatabaseRequest, RequestResults } from './requests.ts'

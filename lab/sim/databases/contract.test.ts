@@ -1,6 +1,6 @@
-import { type ContractWorld, resourceContract } from '../../resources/resource.contract.ts'
+import { type ContractWorld, resourceContract } from '../../contracts/resource.contract.ts'
 import { type Engine, SimDatabase, type SimSession, simResource } from './index.ts'
-import { Loopback } from './loopback.support.ts'
+import { Loopback } from './loopback.ts'
 
 async function makeWorld(engine: Engine, witness: boolean): Promise<ContractWorld<SimSession>> {
   const net = new Loopback()

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { makeGid, parseBranchId, parseClusterId, parseTxid } from '../../base/index.ts'
+import { makeGid, parseBranchId, parseClusterId, parseTxid } from '../../../src/base/index.ts'
 import { ConnectionPool, type DatabaseConnection } from './connections.ts'
 import type { ServerFaults } from './host.ts'
 import { type Engine, SimDatabase } from './index.ts'
-import { loopbackOfTest } from './loopback.support.ts'
+import { loopbackOfTest } from './loopback.ts'
 import type { DatabaseRequest } from './requests.ts'
 import type { SimDatabaseOptions } from './server.ts'
 

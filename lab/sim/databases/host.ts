@@ -1,4 +1,4 @@
-import type { Clock, Prng } from '../../base/index.ts'
+import type { Clock, Prng } from '../../../src/base/index.ts'
 import type { Channels } from '../kernel/types.ts'
 
 /** The part of a `Process` that a simulated server or driver uses. */

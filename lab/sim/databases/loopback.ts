@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest'
-import { type Clock, Prng, systemClock, type Timer } from '../../base/index.ts'
+import { type Clock, Prng, systemClock, type Timer } from '../../../src/base/index.ts'
 import type { Channel, Channels } from '../kernel/types.ts'
 import type { HostProcess } from './host.ts'
 

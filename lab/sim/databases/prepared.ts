@@ -1,5 +1,5 @@
-import type { Gid } from '../../base/index.ts'
-import type { SettleResult, Verb } from '../../resources/index.ts'
+import type { Gid } from '../../../src/base/index.ts'
+import type { SettleResult, Verb } from '../../../src/databases/sql/index.ts'
 import type { EngineRules } from './engine.ts'
 import type { DatabaseObserver, MarkCallback } from './host.ts'
 import { DatabaseRefusedError } from './refusal.ts'

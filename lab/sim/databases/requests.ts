@@ -1,5 +1,5 @@
-import type { Gid } from '../../base/index.ts'
-import type { Evidence, SettleResult, Verb } from '../../resources/index.ts'
+import type { Gid } from '../../../src/base/index.ts'
+import type { Evidence, SettleResult, Verb } from '../../../src/databases/sql/index.ts'
 import type { Row } from './store/index.ts'
 
 /** Requests of applications. */

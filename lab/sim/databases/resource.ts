@@ -1,4 +1,4 @@
-import { makeGid, parseGid } from '../../base/index.ts'
+import { makeGid, parseGid } from '../../../src/base/index.ts'
 import {
   type Access,
   type BranchIdentity,
@@ -14,7 +14,7 @@ import {
   type SettleResult,
   StatementQueue,
   type Verb,
-} from '../../resources/index.ts'
+} from '../../../src/databases/sql/index.ts'
 import { SimSteps, settleIn } from './branch-steps.ts'
 import { ConnectionPool, type DatabaseConnection } from './connections.ts'
 import { ENGINES, type Engine } from './engine.ts'

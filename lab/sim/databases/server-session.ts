@@ -1,4 +1,4 @@
-import { type Clock, sleep, type Timer } from '../../base/index.ts'
+import { type Clock, sleep, type Timer } from '../../../src/base/index.ts'
 import type { Channel } from '../kernel/types.ts'
 import type { HostProcess, MarkCallback, ServerFaults } from './host.ts'
 import type { DatabaseRequest } from './requests.ts'

@@ -1,5 +1,5 @@
-import { type Gid, parseGid, txidTimeMs } from '../../base/index.ts'
-import type { Evidence, Verb } from '../../resources/index.ts'
+import { type Gid, parseGid, txidTimeMs } from '../../../src/base/index.ts'
+import type { Evidence, Verb } from '../../../src/databases/sql/index.ts'
 import type { Channel } from '../kernel/types.ts'
 import { ENGINES, type Engine, type EngineRules } from './engine.ts'
 import {

@@ -1,5 +1,5 @@
-import type { Gid } from '../../base/index.ts'
-import type { Evidence, Verb } from '../../resources/index.ts'
+import type { Gid } from '../../../src/base/index.ts'
+import type { Evidence, Verb } from '../../../src/databases/sql/index.ts'
 import type { EngineRules } from './engine.ts'
 import type { PreparedTransactions } from './prepared.ts'
 import { DatabaseRefusedError, type Reason } from './refusal.ts'

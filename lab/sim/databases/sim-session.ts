@@ -1,4 +1,4 @@
-import type { StatementQueue } from '../../resources/index.ts'
+import type { StatementQueue } from '../../../src/databases/sql/index.ts'
 import type { DatabaseConnection } from './connections.ts'
 import type { RequestResults, Statement } from './requests.ts'
 import type { Row } from './store/index.ts'

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../base/index.ts'
+import type { Clock, Timer } from '../../../src/base/index.ts'
 import type { Channel } from '../kernel/types.ts'
 import type { HostProcess } from './host.ts'
 import { ConnectionLostError, DatabaseRefusedError, type Reason } from './refusal.ts'

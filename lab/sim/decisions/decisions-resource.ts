@@ -1,5 +1,11 @@
-import { type ClusterId, makeGid } from '../../base/index.ts'
-import type { BranchIdentity, Evidence, PreparedBranch, Resource, SettleResult } from '../../resources/index.ts'
+import { type ClusterId, makeGid } from '../../../src/base/index.ts'
+import type {
+  BranchIdentity,
+  Evidence,
+  PreparedBranch,
+  Resource,
+  SettleResult,
+} from '../../../src/databases/sql/index.ts'
 import { BRANCHES, type DecisionRecord } from './record.ts'
 
 /**

@@ -1,5 +1,5 @@
-import type { Txid } from '../../base/index.ts'
-import type { Resource } from '../../resources/index.ts'
+import type { Txid } from '../../../src/base/index.ts'
+import type { Resource } from '../../../src/databases/sql/index.ts'
 import { Workload } from '../workload/workload.ts'
 import { DecisionsApplication } from './decisions-application.ts'
 import { decisionsResource } from './decisions-resource.ts'

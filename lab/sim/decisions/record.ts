@@ -1,4 +1,4 @@
-import { parseBranchId, type Txid } from '../../base/index.ts'
+import { parseBranchId, type Txid } from '../../../src/base/index.ts'
 
 /** The outcome of one transaction, as applications were told. It survives the application. */
 export interface DecisionRecord {

@@ -1,4 +1,4 @@
-import type { DiskOperation as MemoryOperation } from '../../wal/index.ts'
+import type { DiskOperation as MemoryOperation } from '../../../src/wal/index.ts'
 
 /** How a disk behaves. */
 export interface DiskConditions {

@@ -1,4 +1,4 @@
-import { Prng } from '../../base/index.ts'
+import { Prng } from '../../../src/base/index.ts'
 import type { SimDisk } from './sim-disk.ts'
 
 /**

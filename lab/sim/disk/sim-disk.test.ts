@@ -1,5 +1,5 @@
-import { Prng } from '../../base/index.ts'
-import { diskContract } from '../../wal/disk.contract.ts'
+import { Prng } from '../../../src/base/index.ts'
+import { diskContract } from '../../contracts/disk.contract.ts'
 import type { Process } from '../kernel/process.ts'
 import { SimDisk } from './sim-disk.ts'
 

@@ -1,5 +1,5 @@
 import { dirname } from 'node:path'
-import type { Prng } from '../../base/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
 import {
   type Disk,
   type DiskFile,
@@ -8,7 +8,7 @@ import {
   type OpenOptions,
   posixError,
   WalLockedError,
-} from '../../wal/index.ts'
+} from '../../../src/wal/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Death } from '../kernel/types.ts'
 import { type DiskConditions, type DiskOperation, type DiskOperationKind, HEALTHY } from './conditions.ts'

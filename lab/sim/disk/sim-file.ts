@@ -1,4 +1,4 @@
-import { type DiskFile, type Inode, posixError } from '../../wal/index.ts'
+import { type DiskFile, type Inode, posixError } from '../../../src/wal/index.ts'
 import type { DiskOperationKind } from './conditions.ts'
 
 /** What a file needs of its disk; see SimDisk. */

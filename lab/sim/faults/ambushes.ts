@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/index.ts'
+import type { NodeId } from '../../../src/base/index.ts'
 import type { FaultContext, MomentNodes } from './context.ts'
 import type { Ambush, Fault, Moment } from './fault.ts'
 

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/index.ts'
+import type { NodeId } from '../../../src/base/index.ts'
 import type { Majorities } from '../checks/configurations.ts'
 import type { SimNode } from '../fleet/node.ts'
 

@@ -1,4 +1,4 @@
-import type { Prng } from '../../base/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
 import type { ProcessCounts } from './draw-faults.ts'
 import type { Fault, FaultAction } from './fault.ts'
 import { crashOf, type Scene } from './scenes.ts'

@@ -1,4 +1,4 @@
-import type { Prng } from '../../base/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
 import type { Fault, FaultAction, FaultTarget } from './fault.ts'
 
 /** The number of processes of each kind in a run. */

@@ -1,4 +1,4 @@
-import type { Prng } from '../../base/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
 import { drawFaults, FLEET_FAULTS, type ProcessCounts } from './draw-faults.ts'
 import type { Fault, FaultAction } from './fault.ts'
 

@@ -1,4 +1,4 @@
-import { unreachable } from '../../base/index.ts'
+import { unreachable } from '../../../src/base/index.ts'
 import { HEALTHY } from '../disk/conditions.ts'
 import { Ambushes } from './ambushes.ts'
 import type { FaultContext } from './context.ts'

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/index.ts'
+import type { NodeId } from '../../../src/base/index.ts'
 import { CALM } from '../network/conditions.ts'
 import type { FaultContext } from './context.ts'
 import type { ActionOf } from './fault.ts'

@@ -1,4 +1,4 @@
-import type { Prng } from '../../base/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
 import { anyDeath, type FaultMenu, type ProcessCounts, wallJumpOf } from './draw-faults.ts'
 import type { FaultTarget } from './fault.ts'
 

@@ -1,5 +1,5 @@
-import { Prng } from '../../base/index.ts'
-import { CLAIMS_MINOR, PROTOCOL_MINOR } from '../../transport/index.ts'
+import { Prng } from '../../../src/base/index.ts'
+import { CLAIMS_MINOR, PROTOCOL_MINOR } from '../../../src/protocol/wire/index.ts'
 import type { SimFleetOptions } from '../fleet/fleet.ts'
 import { seedOf } from '../kernel/hash.ts'
 import type { WorkloadSize } from '../kernel/workload.ts'

@@ -1,4 +1,4 @@
-import type { Prng } from '../../base/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
 import type { ProcessCounts } from './draw-faults.ts'
 import type { Ambush, Fault, FaultAction, FaultTarget, Moment } from './fault.ts'
 

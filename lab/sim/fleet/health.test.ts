@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest'
-import type { Resource } from '../../resources/index.ts'
+import type { Resource } from '../../../src/databases/sql/index.ts'
 import type { Process } from '../kernel/process.ts'
 import { SimWorld } from '../kernel/world.ts'
 import { SimFleet } from './fleet.ts'

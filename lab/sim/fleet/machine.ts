@@ -1,4 +1,4 @@
-import { type Prng, toError } from '../../base/index.ts'
+import { type Prng, toError } from '../../../src/base/index.ts'
 import { SimDisk } from '../disk/sim-disk.ts'
 import type { Process, SpawnOptions } from '../kernel/process.ts'
 import type { Death } from '../kernel/types.ts'

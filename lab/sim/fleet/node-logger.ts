@@ -1,4 +1,4 @@
-import type { Logger } from '../../base/index.ts'
+import type { Logger } from '../../../src/base/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { SimWorld } from '../kernel/world.ts'
 

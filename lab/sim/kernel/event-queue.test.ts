@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Prng } from '../../base/index.ts'
+import { Prng } from '../../../src/base/index.ts'
 import { EventQueue } from './event-queue.ts'
 
 function drain(queue: EventQueue<string>, untilMs = Number.POSITIVE_INFINITY): string[] {

@@ -1,4 +1,4 @@
-import { toError } from '../../base/index.ts'
+import { toError } from '../../../src/base/index.ts'
 import { LeakGuard } from './guard.ts'
 
 /** Node's own function, saved before a guard replaces it. */

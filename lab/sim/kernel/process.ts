@@ -1,5 +1,5 @@
-import { type Clock, type Prng, type Timer, toError } from '../../base/index.ts'
-import type { Network } from '../../transport/index.ts'
+import { type Clock, type Prng, type Timer, toError } from '../../../src/base/index.ts'
+import type { Network } from '../../../src/protocol/wire/index.ts'
 import type { QueuedEvent } from './event-queue.ts'
 import type { HostClock } from './host-clock.ts'
 import type { Channels, Death } from './types.ts'

@@ -1,8 +1,8 @@
-import type { ClusterId, NodeId } from '../../base/index.ts'
-import type { ParticipantClient } from '../../coordinator/index.ts'
-import type { Resource } from '../../resources/index.ts'
-import type { HttpExchange, HttpPlace, ServerConfig } from '../../server/index.ts'
-import type { TransactionView } from '../../txn/index.ts'
+import type { ClusterId, NodeId } from '../../../src/base/index.ts'
+import type { ParticipantClient } from '../../../src/coordinator/commit/index.ts'
+import type { TransactionView } from '../../../src/coordinator/ledger/index.ts'
+import type { HttpExchange, HttpPlace, ServerConfig } from '../../../src/coordinator/server/index.ts'
+import type { Resource } from '../../../src/databases/sql/index.ts'
 import type { SimDisk } from '../disk/sim-disk.ts'
 import type { Process } from './process.ts'
 

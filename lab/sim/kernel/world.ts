@@ -1,4 +1,4 @@
-import { Prng, toError } from '../../base/index.ts'
+import { Prng, toError } from '../../../src/base/index.ts'
 import { SimNetwork } from '../network/network.ts'
 import { EventQueue, type QueuedEvent } from './event-queue.ts'
 import { seedOf, TraceHash } from './hash.ts'

@@ -1,4 +1,4 @@
-import type { BranchIdentity, Resource } from '../../resources/index.ts'
+import type { BranchIdentity, Resource } from '../../../src/databases/sql/index.ts'
 import type { SimFleet } from '../fleet/fleet.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Victim, WorkloadSize } from '../kernel/workload.ts'

@@ -1,5 +1,5 @@
-import { silentLogger, sleep, type Txid } from '../../base/index.ts'
-import { Concordat, OutcomeUnknownError, type Transaction, TransactionAbortedError } from '../../client/index.ts'
+import { silentLogger, sleep, type Txid } from '../../../src/base/index.ts'
+import { Concordat, OutcomeUnknownError, type Transaction, TransactionAbortedError } from '../../../src/client/index.ts'
 import type { Process } from '../kernel/process.ts'
 import { SwitchedNetwork } from '../network/subnets.ts'
 import { Application } from '../workload/application.ts'

@@ -1,4 +1,4 @@
-import { parseGid } from '../../base/index.ts'
+import { parseGid } from '../../../src/base/index.ts'
 import { timeOf } from '../oracle/index.ts'
 import type { SharedState } from './shared.ts'
 import type { SimLog } from './sim-log.ts'

@@ -1,5 +1,5 @@
-import { EntryKind } from '../../raft/index.ts'
-import { type Claim, decodeCommands } from '../../txn/index.ts'
+import { EntryKind } from '../../../src/consensus/raft/index.ts'
+import { type Claim, decodeCommands } from '../../../src/coordinator/ledger/index.ts'
 import type { SimFleet } from '../fleet/fleet.ts'
 import type { SimNode } from '../fleet/node.ts'
 import type { LogChecks, LogHistory } from '../oracle/index.ts'

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import { armFailpoints, sleep } from '../../base/index.ts'
-import { isLongRun } from '../../base/testing/extent.ts'
-import type { Process } from '../../sim/kernel/process.ts'
-import { ShopWorld } from './world.support.ts'
+import { armFailpoints, sleep } from '../../../src/base/index.ts'
+import { isLongRun } from '../../support/base/extent.ts'
+import type { Process } from '../kernel/process.ts'
+import { ShopWorld } from './world.ts'
 
 const dies = (played: ShopWorld, process: Process): void => played.kill(process, 20_000)
 const diesWithDatabase = (played: ShopWorld, process: Process): void => {

@@ -1,13 +1,13 @@
-import { currentTransaction, type Transaction } from '../../client/index.ts'
-import type { SimSession } from '../../sim/databases/index.ts'
-import { MISSED_MS, type Send } from '../../tables/index.ts'
-import type { SimApplication } from '../../tables/simulated-world.support.ts'
-import { InboxTable } from '../inbox-table.ts'
-import type { WaitingMessage } from '../message.ts'
-import { MessageMarks } from '../storage/message-marks.ts'
-import { OutboxMeta } from '../storage/outbox-meta.ts'
-import { OutboxTable } from '../storage/outbox-table.ts'
-import type { Selection, WaitingRow } from '../storage/rows.ts'
+import { currentTransaction, type Transaction } from '../../../src/client/index.ts'
+import { InboxTable } from '../../../src/workflows/messages/inbox-table.ts'
+import type { WaitingMessage } from '../../../src/workflows/messages/message.ts'
+import { MessageMarks } from '../../../src/workflows/messages/storage/message-marks.ts'
+import { OutboxMeta } from '../../../src/workflows/messages/storage/outbox-meta.ts'
+import { OutboxTable } from '../../../src/workflows/messages/storage/outbox-table.ts'
+import type { Selection, WaitingRow } from '../../../src/workflows/messages/storage/rows.ts'
+import { MISSED_MS, type Send } from '../../../src/workflows/sql-tables/index.ts'
+import type { SimSession } from '../databases/index.ts'
+import type { SimApplication } from '../sql-tables/world.ts'
 
 /** The tables of outbox and inbox in a simulated database, which knows no SQL. Each method does to rows what its statement does. */
 export function simTables({ concordat, resources }: SimApplication, nowMs: () => number, nextNumber: () => number) {

@@ -1,11 +1,11 @@
-import { silentLogger, sleep } from '../../base/index.ts'
-import { currentTransaction } from '../../client/index.ts'
-import type { Process } from '../../sim/kernel/process.ts'
-import { ApplicationWorld, insist, type SimApplication } from '../../tables/simulated-world.support.ts'
-import { Inbox } from '../inbox.ts'
-import type { WaitingMessage } from '../message.ts'
-import { Outbox } from '../outbox.ts'
-import { simTables } from './tables.support.ts'
+import { silentLogger, sleep } from '../../../src/base/index.ts'
+import { currentTransaction } from '../../../src/client/index.ts'
+import { Inbox } from '../../../src/workflows/messages/inbox.ts'
+import type { WaitingMessage } from '../../../src/workflows/messages/message.ts'
+import { Outbox } from '../../../src/workflows/messages/outbox.ts'
+import type { Process } from '../kernel/process.ts'
+import { ApplicationWorld, insist, type SimApplication } from '../sql-tables/world.ts'
+import { simTables } from './tables.ts'
 
 const ORDERS = ['1', '2', '3']
 

@@ -1,7 +1,7 @@
 import { edit, type Mutant, mutant, variantOf } from './mutant.ts'
 
-const RECORDER = 'src/coordinator/claim-recorder.ts'
-const OWNERSHIP = 'src/txn/ownership.ts'
+const RECORDER = 'src/coordinator/commit/claim-recorder.ts'
+const OWNERSHIP = 'src/coordinator/ledger/ownership.ts'
 const ISSUER = 'src/client/issuer.ts'
 
 /** Mistakes in the identity of a log and in claims, after which a log owns the wrong txids (P7, P9). */
@@ -124,7 +124,7 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
   mutant(
     'deposed-leader-refuses-foreign',
     'a leader refuses a txid as foreign without confirming that it still leads',
-    'src/coordinator/leading-coordinator.ts',
+    'src/coordinator/commit/leading-coordinator.ts',
     '    const deposed = (): void =>',
     "    if (!this.#over) return refusal('TXN_FOREIGN')\n    const deposed = (): void =>",
   ),
@@ -143,7 +143,7 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
     ...mutant(
       'orphans-not-reported',
       'the resolver does not count the branches that belong to another log',
-      'src/coordinator/in-doubt-scanner.ts',
+      'src/coordinator/resolver/in-doubt-scanner.ts',
       'cluster !== clusterId || coordinator.needsOperator(txid))',
       'cluster !== clusterId)',
     ),

@@ -1,7 +1,7 @@
 import { edit, type Mutant, variantOf } from './mutant.ts'
 
-const LEADER = 'src/coordinator/leading-coordinator.ts'
-const APPLY = 'src/txn/apply.ts'
+const LEADER = 'src/coordinator/commit/leading-coordinator.ts'
+const APPLY = 'src/coordinator/ledger/apply.ts'
 
 /** Mistakes that end a transaction although another outcome may exist. Leader and ledger both check the watermark. */
 export const FINALITY_MUTANTS: readonly Mutant[] = [
@@ -10,7 +10,7 @@ export const FINALITY_MUTANTS: readonly Mutant[] = [
     'logs',
     'a client takes the refusal of its last attempt for final, although an earlier attempt got no answer (P8)',
     edit(
-      'src/client/request-table.ts',
+      'src/client/connection/request-table.ts',
       "if (reply.kind !== 'refused' || !mayTakeEffect) {",
       "if (reply.kind !== 'refused' || reply.code !== 'OUTCOME_PENDING' || !mayTakeEffect) {",
     ),

@@ -31,7 +31,7 @@ interface CampaignReport {
   readonly failures: readonly SeedFailure[]
 }
 
-const COPIED = ['src', 'package.json', 'tsconfig.json'] as const
+const COPIED = ['src', 'lab', 'package.json', 'tsconfig.json'] as const
 /** The simulator without a mutant, and with one. Two levels deep, because the server reads `../../package.json`. */
 const ORIGINAL = 'bundles/original'
 const MUTATED = 'bundles/mutated'
@@ -99,7 +99,7 @@ export class MutantRunner {
   #bundle(outdir: string): void {
     buildSync({
       absWorkingDir: this.#directory,
-      entryPoints: { main: 'src/sim/cli/main.ts', worker: 'src/sim/campaign/worker.ts' },
+      entryPoints: { main: 'lab/sim/cli/main.ts', worker: 'lab/sim/campaign/worker.ts' },
       outdir,
       bundle: true,
       packages: 'external',

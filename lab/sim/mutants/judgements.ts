@@ -3,8 +3,8 @@ import { type Edit, edit, type Mutant, variantOf } from './mutant.ts'
 // A log must not judge a txid that is foreign, guarded, or in the span of a lifted guard. There are four ways to judge
 // one: to presume abort, to accept a commit or an abort request, and to answer "forgotten".
 
-const LEADER = 'src/coordinator/leading-coordinator.ts'
-const LEDGER = 'src/txn/ledger.ts'
+const LEADER = 'src/coordinator/commit/leading-coordinator.ts'
+const LEDGER = 'src/coordinator/ledger/ledger.ts'
 
 const MAY_PRESUME = ': !isLost && !isForeign && !running.has(txid)'
 const MAY_ABORT = 'if (this.#claims.isForeign(txid) || this.#parts.ledger.isLost(txid))'
@@ -20,7 +20,7 @@ function skipLeaderGuard(nextLine: string): Edit {
 /** The ledger checks the guard again. This check is found by the line before it. */
 function skipLedgerGuard(fields: string): Edit {
   const line = `  const { ${fields} } = command\n`
-  return edit('src/txn/apply.ts', `${line}${LEDGER_GUARD}`, line)
+  return edit('src/coordinator/ledger/apply.ts', `${line}${LEDGER_GUARD}`, line)
 }
 
 const LEDGER_ABORTS_GUARDED = skipLedgerGuard('txid, reason, participant, branches')
@@ -76,7 +76,7 @@ export const JUDGEMENT_MUTANTS: readonly Mutant[] = [
     'forgotten-guarded',
     'logs',
     'a restored log takes a guarded transaction for forgotten when the watermark has passed it',
-    edit('src/txn/knowledge.ts', "  if (isGuarded(state, txid)) return { kind: 'unknown' }\n", ''),
+    edit('src/coordinator/ledger/knowledge.ts', "  if (isGuarded(state, txid)) return { kind: 'unknown' }\n", ''),
   ),
   variantOf(
     'presume-lifted',

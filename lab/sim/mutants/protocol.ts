@@ -7,7 +7,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     mutant(
       'told-at-append',
       'the caller gets "committed" when the leader has appended the decision, not when it is committed and applied',
-      'src/coordinator/leading-coordinator.ts',
+      'src/coordinator/commit/leading-coordinator.ts',
       '    this.#queue.add({ command: this.#firstRecord(proposer, boundedMs, branches), proposer, reserve: false })\n',
       "    const first = this.#firstRecord(proposer, boundedMs, branches)\n    this.#queue.add({ command: first, proposer, reserve: false })\n    if (first.kind === 'commit') this.#answerAll(proposer, { kind: 'outcome', outcome: { kind: 'committed' } })\n",
     ),
@@ -17,7 +17,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     mutant(
       'abort-from-stale-state',
       'an unknown transaction is called aborted without the record that forbids its commit (presumed abort, P5)',
-      'src/coordinator/leading-coordinator.ts',
+      'src/coordinator/commit/leading-coordinator.ts',
       '    return this.#abortUnknown(tombstone, reply)\n',
       "    return { kind: 'outcome', outcome: { kind: 'aborted', reason: 'presumed', participant: undefined } }\n",
     ),
@@ -25,7 +25,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   mutant(
     'commits-before-every-vote',
     'the coordinator decides to commit at the first vote',
-    'src/coordinator/vote-round.ts',
+    'src/coordinator/commit/vote-round.ts',
     '    this.#branches.set(branch, { ...record, vote, evidence })\n    if (this.#missing.size === 0)',
     '    this.#branches.set(branch, { ...record, vote, evidence })\n    if (this.#missing.size >= 0)',
   ),
@@ -34,7 +34,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     mutant(
       'forgets-before-every-ack',
       'a transaction is completed when the first branch has acknowledged',
-      'src/coordinator/decision-delivery.ts',
+      'src/coordinator/commit/decision-delivery.ts',
       '    if (delivery.branches.length > 0) return\n    this.#undelivered.delete(txid)',
       '    this.#undelivered.delete(txid)',
     ),
@@ -42,7 +42,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   mutant(
     'decisions-not-told-again',
     'a new leader does not tell the decisions that its predecessor left undelivered (P7)',
-    'src/coordinator/leading-coordinator.ts',
+    'src/coordinator/commit/leading-coordinator.ts',
     "if (effect.kind === 'decided') this.delivery.start(effect.txid, effect.outcome, effect.branches)\n      else this.carryOut(effect)",
     "if (effect.kind !== 'decided') this.carryOut(effect)",
   ),
@@ -54,13 +54,13 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     mistake: 'an abort is written while a commit is under way, and the later record overturns the first (P2)',
     edits: [
       {
-        file: 'src/txn/apply.ts',
+        file: 'src/coordinator/ledger/apply.ts',
         find: '  if (isAnswered(state, open, txid, undefined, effects)) return\n  // P5: also for an unknown txid.',
         replace:
           '  if (open === undefined && isAnswered(state, open, txid, undefined, effects)) return\n  if (open !== undefined) state.open.delete(txid)\n  // P5: also for an unknown txid.',
       },
       {
-        file: 'src/coordinator/leading-coordinator.ts',
+        file: 'src/coordinator/commit/leading-coordinator.ts',
         find: 'if (open !== undefined) {\n      open.wait(this.#telling(',
         replace: 'if (open?.round !== undefined) {\n      open.wait(this.#telling(',
       },
@@ -70,7 +70,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     'watermark-not-checked',
     'a commit that is older than the watermark is taken although its abort may have been forgotten',
     // Both the ledger and the coordinator's check of a request use this function.
-    'src/txn/knowledge.ts',
+    'src/coordinator/ledger/knowledge.ts',
     'return state.watermarkMs > 0 && txidTimeMs(txid) < state.watermarkMs',
     'return state.watermarkMs > 0 && txidTimeMs(txid) < 0',
   ),
@@ -94,14 +94,14 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   mutant(
     'resolver-presumes-without-asking',
     'the resolver rolls back the branch of a transaction that it has not heard of',
-    'src/coordinator/branch-settler.ts',
+    'src/coordinator/resolver/branch-settler.ts',
     "    case 'preparing':\n    case 'unknown':\n      return undefined\n    default:",
     "    case 'preparing':\n      return undefined\n    case 'unknown':\n      return 'abort'\n    default:",
   ),
   mutant(
     'resolver-takes-absence-for-success',
     'a committed branch that is not listed any more is acknowledged without evidence',
-    'src/coordinator/branch-settler.ts',
+    'src/coordinator/resolver/branch-settler.ts',
     "return decision === 'commit' ? evidence === 'committed' : evidence !== 'committed'",
     'return true',
   ),
@@ -117,7 +117,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
         replace: '      void objection\n',
       },
       {
-        file: 'src/resources/branch-life.ts',
+        file: 'src/databases/sql/branch-life.ts',
         find: 'const spoilt = this.poisonedBy ?? held?.lost',
         replace: 'const spoilt = held?.lost',
       },
@@ -128,7 +128,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...mutant(
       'wall-clock-deadline',
       'deadlines and re-sends follow the wall clock, which jumps',
-      'src/coordinator/leading-coordinator.ts',
+      'src/coordinator/commit/leading-coordinator.ts',
       '    const shared = { clock, participants, prng, options }\n',
       // As in a timing wheel, the time does not go back: after a jump backwards it stops.
       `    let latestMs = 0

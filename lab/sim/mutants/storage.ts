@@ -44,14 +44,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   mutant(
     'snapshot-without-decisions',
     'a restored state lacks the transactions that have finished',
-    'src/txn/ledger-restore.ts',
+    'src/coordinator/ledger/ledger-restore.ts',
     '    this.#install(this.#state)\n',
     '    Object.assign(this.#state, { finished: emptyLedgerState().finished })\n    this.#install(this.#state)\n',
   ),
   mutant(
     'snapshot-without-open-transactions',
     'a restored state lacks the transactions that are not finished: their locks leak',
-    'src/txn/ledger-restore.ts',
+    'src/coordinator/ledger/ledger-restore.ts',
     '    this.#install(this.#state)\n',
     '    this.#state.open.clear()\n    this.#state.preparingCount = 0\n    this.#install(this.#state)\n',
   ),

@@ -1,7 +1,7 @@
-import type { Prng } from '../../base/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
 import type { FrameChaos } from './conditions.ts'
 
-/** A frame's header: a u32 length, which counts the kind byte and the body, and the kind (transport/frame.ts). */
+/** A frame's header: a u32 length, which counts the kind byte and the body, and the kind (protocol/wire/frame.ts). */
 const LENGTH_BYTES = 4
 /** The high four bits of the frame kinds that Raft uses. */
 const RAFT_GROUP = 1

@@ -1,4 +1,4 @@
-import type { Prng } from '../../base/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
 import {
   type ByteStream,
   ConnectFailedError,
@@ -6,7 +6,7 @@ import {
   type ListenOptions,
   type Network,
   type NetworkListener,
-} from '../../transport/index.ts'
+} from '../../../src/protocol/wire/index.ts'
 import type { Process, ProcessNets } from '../kernel/process.ts'
 import type { Channel, Channels, Death } from '../kernel/types.ts'
 import { SimChannel } from './channel.ts'

@@ -1,4 +1,4 @@
-import type { Prng } from '../../base/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
 import type { NetworkConditions } from './conditions.ts'
 
 /** The part of the world that a route uses. */

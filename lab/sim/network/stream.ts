@@ -1,4 +1,4 @@
-import type { ByteStream, StreamHandlers } from '../../transport/index.ts'
+import type { ByteStream, StreamHandlers } from '../../../src/protocol/wire/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { FrameShuffler } from './frame-shuffler.ts'
 import type { Flow } from './route.ts'

@@ -1,4 +1,9 @@
-import { type ByteStream, ConnectFailedError, type ConnectOptions, type Network } from '../../transport/index.ts'
+import {
+  type ByteStream,
+  ConnectFailedError,
+  type ConnectOptions,
+  type Network,
+} from '../../../src/protocol/wire/index.ts'
 
 // Every fleet of a run is configured with the same addresses, 127.0.x.y, as in separate namespaces of one cluster. The
 // machines of fleet n really are at 127.n.x.y.

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Heard } from './answers.ts'
 import type { Oracle } from './oracle.ts'
-import { checksFailedBy } from './planted.support.ts'
+import { checksFailedBy } from './planted.ts'
 
 /** `a` gets the first answer at 100. Then `b` gets the second one, for which it asked at `askedMs`. */
 function heard(first: Heard, second: Heard, askedMs = 101): readonly string[] {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { BranchChecks } from './branches.ts'
-import { checksFailedBy } from './planted.support.ts'
+import { checksFailedBy } from './planted.ts'
 
 /** An application asks to commit a transaction with two prepared branches. Then `rest` happens. */
 function afterPrepare(rest: (branches: BranchChecks) => void): readonly string[] {

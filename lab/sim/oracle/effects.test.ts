@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { FoundAccount, FoundEffect, FoundState } from './effects.ts'
-import { checksFailedBy } from './planted.support.ts'
+import { checksFailedBy } from './planted.ts'
 
 const OPENING = 100
 

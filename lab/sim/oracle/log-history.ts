@@ -1,4 +1,4 @@
-import type { LedgerCommand } from '../../txn/index.ts'
+import type { LedgerCommand } from '../../../src/coordinator/ledger/index.ts'
 import type { Ended } from './branches.ts'
 import { ClaimSet, timeOf } from './claim-set.ts'
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { type IssuerId, issueTxid, makeTxid } from '../../base/index.ts'
-import type { LedgerCommand } from '../../txn/index.ts'
+import { type IssuerId, issueTxid, makeTxid } from '../../../src/base/index.ts'
+import type { LedgerCommand } from '../../../src/coordinator/ledger/index.ts'
 import { LogHistory } from './log-history.ts'
 import type { LogChecks } from './logs.ts'
-import { checksFailedBy } from './planted.support.ts'
+import { checksFailedBy } from './planted.ts'
 
 const ISSUER = 7 as IssuerId
 const TXID = issueTxid(1_000, ISSUER, 0)

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { checksFailedBy } from './planted.support.ts'
+import { checksFailedBy } from './planted.ts'
 import type { GivenVote, VoteChecks } from './votes.ts'
 
 /** A commit request for two branches with these votes. Then `rest` happens. */

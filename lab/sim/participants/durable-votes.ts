@@ -1,4 +1,4 @@
-import { type Txid, txidToBytes } from '../../base/index.ts'
+import { type Txid, txidToBytes } from '../../../src/base/index.ts'
 import type { SimDisk } from '../disk/sim-disk.ts'
 import type { SimWorld } from '../kernel/world.ts'
 

@@ -1,7 +1,7 @@
-import type { ClusterId } from '../../base/index.ts'
-import { DiskStore, type Rule } from '../../kv/index.ts'
-import { keyValueParticipant } from '../../participant/index.ts'
-import type { Disk } from '../../wal/index.ts'
+import type { ClusterId } from '../../../src/base/index.ts'
+import { DiskStore, type Rule } from '../../../src/databases/kv/index.ts'
+import { keyValueParticipant } from '../../../src/participant/index.ts'
+import type { Disk } from '../../../src/wal/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { SimWorld } from '../kernel/world.ts'
 import { DurableVotes } from './durable-votes.ts'
@@ -27,7 +27,7 @@ export interface KvMachineOptions {
 const PORT = 7500
 const DATA = '/kv'
 /**
- * The types of log records that contain a vote to commit: `prepared`, `inDoubt`, `committed` (kv/engine/records.ts).
+ * The types of log records that contain a vote to commit: `prepared`, `inDoubt`, `committed` (databases/kv/engine/records.ts).
  */
 const VOTES = [2, 3, 4]
 

@@ -1,4 +1,4 @@
-import type { Disk } from '../../wal/index.ts'
+import type { Disk } from '../../../src/wal/index.ts'
 import { codeOf } from '../checks/fatal-errors.ts'
 import { Machine } from '../fleet/machine.ts'
 import type { Process } from '../kernel/process.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { systemClock } from '../../base/index.ts'
+import { systemClock } from '../../../src/base/index.ts'
 import { Oracle } from '../oracle/index.ts'
 import { type HandlerBranch, ServiceDatabase } from './service-database.ts'
 

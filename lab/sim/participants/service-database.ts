@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../base/index.ts'
+import { type Clock, sleep } from '../../../src/base/index.ts'
 import type { FoundState, Oracle } from '../oracle/index.ts'
 
 /** The work of one call to a service: a change of an account's balance, or (amount 0) a read. */

@@ -1,5 +1,5 @@
 import { beforeAll, expect, test } from 'vitest'
-import { isLongRun } from '../../base/testing/extent.ts'
+import { isLongRun } from '../../support/base/extent.ts'
 import { WorkerPool } from '../campaign/worker-pool.ts'
 import { planOf } from '../faults/plan.ts'
 import { simulate } from './simulation.ts'

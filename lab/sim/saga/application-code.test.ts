@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { armFailpoints, sleep } from '../../base/index.ts'
-import { Refused, type Saga } from '../index.ts'
-import { never } from '../signal.ts'
-import { type Code, CodeWorld, type CodeWorldOptions, play } from './code-world.support.ts'
+import { armFailpoints, sleep } from '../../../src/base/index.ts'
+import { Refused, type Saga } from '../../../src/workflows/saga/index.ts'
+import { never } from '../../../src/workflows/saga/signal.ts'
+import { type Code, CodeWorld, type CodeWorldOptions, play } from './code-world.ts'
 
 test.each<[string, (saga: Saga) => Promise<unknown>]>([
   ['a call', (saga) => saga.call('card', () => {}, { attempts: 1 })],

@@ -1,11 +1,17 @@
 import { expect } from 'vitest'
-import { sleep } from '../../base/index.ts'
-import type { Transaction } from '../../client/index.ts'
-import type { SimSession } from '../../sim/databases/index.ts'
-import { ApplicationWorld, insist, type SimApplication } from '../../tables/simulated-world.support.ts'
-import { quiet } from '../application.support.ts'
-import { type Saga, type SagaDefinition, type SagaOptions, Sagas, type SagasOptions } from '../index.ts'
-import { SimJournal } from './journal.support.ts'
+import { sleep } from '../../../src/base/index.ts'
+import type { Transaction } from '../../../src/client/index.ts'
+import {
+  type Saga,
+  type SagaDefinition,
+  type SagaOptions,
+  Sagas,
+  type SagasOptions,
+} from '../../../src/workflows/saga/index.ts'
+import { quiet } from '../../support/saga/application.ts'
+import type { SimSession } from '../databases/index.ts'
+import { ApplicationWorld, insist, type SimApplication } from '../sql-tables/world.ts'
+import { SimJournal } from './journal.ts'
 
 export interface CodeApplication extends SimApplication {
   readonly sagas: Sagas

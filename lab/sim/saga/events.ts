@@ -1,11 +1,11 @@
-import type { Row } from '../../sim/databases/index.ts'
-import type { Send } from '../../tables/index.ts'
-import { NotWritten } from '../errors.ts'
-import { EventTable } from '../journal/event-table.ts'
-import type { Note } from '../journal/notes.ts'
-import type { EventRow, EventState, Owned } from '../journal/saga-rows.ts'
-import { sagaTables, WAKE } from '../journal/tables.ts'
-import { type Carrier, keyOf } from './journal.support.ts'
+import { NotWritten } from '../../../src/workflows/saga/errors.ts'
+import { EventTable } from '../../../src/workflows/saga/journal/event-table.ts'
+import type { Note } from '../../../src/workflows/saga/journal/notes.ts'
+import type { EventRow, EventState, Owned } from '../../../src/workflows/saga/journal/saga-rows.ts'
+import { sagaTables, WAKE } from '../../../src/workflows/saga/journal/tables.ts'
+import type { Send } from '../../../src/workflows/sql-tables/index.ts'
+import type { Row } from '../databases/index.ts'
+import { type Carrier, keyOf } from './journal.ts'
 
 /** What sagas in a simulated database wait for, and what they were told. */
 export class SimEvents extends EventTable {

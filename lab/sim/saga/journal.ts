@@ -1,10 +1,8 @@
-import type { Concordat, Transaction } from '../../client/index.ts'
-import type { Resource } from '../../resources/index.ts'
-import type { Row, SimDatabase, SimSession } from '../../sim/databases/index.ts'
-import type { Send } from '../../tables/index.ts'
-import { NotWritten } from '../errors.ts'
-import { VERSION_NOTE } from '../journal/notes.ts'
-import { RECHECK_MS, SagaJournal } from '../journal/saga-journal.ts'
+import type { Concordat, Transaction } from '../../../src/client/index.ts'
+import type { Resource } from '../../../src/databases/sql/index.ts'
+import { NotWritten } from '../../../src/workflows/saga/errors.ts'
+import { VERSION_NOTE } from '../../../src/workflows/saga/journal/notes.ts'
+import { RECHECK_MS, SagaJournal } from '../../../src/workflows/saga/journal/saga-journal.ts'
 import {
   DIVERGED,
   type Owned,
@@ -15,9 +13,11 @@ import {
   type StepState,
   sagaOf,
   type UNCONFIRMED,
-} from '../journal/saga-rows.ts'
-import { WAKE } from '../journal/tables.ts'
-import { SimEvents } from './events.support.ts'
+} from '../../../src/workflows/saga/journal/saga-rows.ts'
+import { WAKE } from '../../../src/workflows/saga/journal/tables.ts'
+import type { Send } from '../../../src/workflows/sql-tables/index.ts'
+import type { Row, SimDatabase, SimSession } from '../databases/index.ts'
+import { SimEvents } from './events.ts'
 
 /** A statement can't be sent to a simulated database. So `send` only carries the session that the journal uses. */
 export type Carrier = Send & { readonly session: SimSession }

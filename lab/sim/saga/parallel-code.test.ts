@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { sleep } from '../../base/index.ts'
-import { Refused, type Saga } from '../index.ts'
-import { type Code, play } from './code-world.support.ts'
+import { sleep } from '../../../src/base/index.ts'
+import { Refused, type Saga } from '../../../src/workflows/saga/index.ts'
+import { type Code, play } from './code-world.ts'
 
 test('parallel branches that use one name get their own results in every run', async () => {
   const results = new Set<string>()

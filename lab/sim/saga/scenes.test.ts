@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { armFailpoints, type FailpointName, Prng, sleep } from '../../base/index.ts'
-import { isLongRun } from '../../base/testing/extent.ts'
-import { drawPlan, eventsOf, type Part, type Plan } from '../generated-plan.support.ts'
-import { Refused } from '../index.ts'
-import { SagaWorld } from './world.support.ts'
+import { armFailpoints, type FailpointName, Prng, sleep } from '../../../src/base/index.ts'
+import { Refused } from '../../../src/workflows/saga/index.ts'
+import { isLongRun } from '../../support/base/extent.ts'
+import { drawPlan, eventsOf, type Part, type Plan } from '../../support/saga/generated-plan.ts'
+import { SagaWorld } from './world.ts'
 
 const part = (kind: Part['kind'], name: string, places: readonly number[]): readonly Part[] => [
   { kind, name, places, undo: true, stumbles: false },

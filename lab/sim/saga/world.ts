@@ -1,19 +1,14 @@
-import { sleep } from '../../base/index.ts'
-import type { Transaction } from '../../client/index.ts'
-import type { SimSession } from '../../sim/databases/index.ts'
-import type { Process } from '../../sim/kernel/process.ts'
-import {
-  ApplicationWorld,
-  insist,
-  type SimApplication,
-  type WorldOptions,
-} from '../../tables/simulated-world.support.ts'
-import { quiet } from '../application.support.ts'
-import { type Effect, type Plan, problemsOf } from '../generated-plan.support.ts'
-import { type Effects, GeneratedSagas } from '../generated-sagas.support.ts'
-import { type SagaDefinition, Sagas } from '../index.ts'
-import type { SagaPoint } from '../saga-run-parts.ts'
-import { SimJournal } from './journal.support.ts'
+import { sleep } from '../../../src/base/index.ts'
+import type { Transaction } from '../../../src/client/index.ts'
+import { type SagaDefinition, Sagas } from '../../../src/workflows/saga/index.ts'
+import type { SagaPoint } from '../../../src/workflows/saga/saga-run-parts.ts'
+import { quiet } from '../../support/saga/application.ts'
+import { type Effect, type Plan, problemsOf } from '../../support/saga/generated-plan.ts'
+import { type Effects, GeneratedSagas } from '../../support/saga/generated-sagas.ts'
+import type { SimSession } from '../databases/index.ts'
+import type { Process } from '../kernel/process.ts'
+import { ApplicationWorld, insist, type SimApplication, type WorldOptions } from '../sql-tables/world.ts'
+import { SimJournal } from './journal.ts'
 
 const NAME = 'generated'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../base/testing/extent.ts'
+import { isLongRun } from '../../support/base/extent.ts'
 import { planOf } from '../faults/plan.ts'
 import { simulate } from '../run/simulation.ts'
 import { replayCommand } from '../shrink/story.ts'

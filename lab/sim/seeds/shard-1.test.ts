@@ -1,3 +1,3 @@
-import { testShard } from './shard.support.ts'
+import { testShard } from './shard.ts'
 
 testShard(1)

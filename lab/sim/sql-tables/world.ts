@@ -1,11 +1,11 @@
-import { silentLogger, sleep } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { Concordat, RemoteCoordinators } from '../client/index.ts'
-import type { Resource } from '../resources/index.ts'
-import { SimDatabase, type SimSession, simResource } from '../sim/databases/index.ts'
-import { SimFleet } from '../sim/fleet/fleet.ts'
-import type { Process } from '../sim/kernel/process.ts'
-import { type Note, SimWorld } from '../sim/kernel/world.ts'
+import { silentLogger, sleep } from '../../../src/base/index.ts'
+import { Concordat, RemoteCoordinators } from '../../../src/client/index.ts'
+import type { Resource } from '../../../src/databases/sql/index.ts'
+import { isLongRun } from '../../support/base/extent.ts'
+import { SimDatabase, type SimSession, simResource } from '../databases/index.ts'
+import { SimFleet } from '../fleet/fleet.ts'
+import type { Process } from '../kernel/process.ts'
+import { type Note, SimWorld } from '../kernel/world.ts'
 
 /** The first one has Concordat's tables. */
 const DATABASES = ['flights', 'hotels']

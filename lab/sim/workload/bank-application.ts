@@ -1,5 +1,5 @@
-import { type Prng, sleep } from '../../base/index.ts'
-import { Concordat, OutcomeUnknownError, type Transaction, TransactionAbortedError } from '../../client/index.ts'
+import { type Prng, sleep } from '../../../src/base/index.ts'
+import { Concordat, OutcomeUnknownError, type Transaction, TransactionAbortedError } from '../../../src/client/index.ts'
 import type { Process } from '../kernel/process.ts'
 import { Application } from './application.ts'
 import { isMistake } from './client-errors.ts'

@@ -1,5 +1,5 @@
-import { type ClusterId, type Prng, parseGid } from '../../base/index.ts'
-import type { Resource } from '../../resources/index.ts'
+import { type ClusterId, type Prng, parseGid } from '../../../src/base/index.ts'
+import type { Resource } from '../../../src/databases/sql/index.ts'
 import { type DatabaseObserver, type Engine, SimDatabase, type SimSession, simResource } from '../databases/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Victim } from '../kernel/workload.ts'

@@ -1,4 +1,4 @@
-import type { HttpPlace, ServerConfig } from '../../server/index.ts'
+import type { HttpPlace, ServerConfig } from '../../../src/coordinator/server/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { FoundState } from '../oracle/index.ts'
 import { HTTP_CALM, SERVICE_CREDENTIALS, SimHttpExchange } from '../participants/http-world.ts'

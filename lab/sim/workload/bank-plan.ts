@@ -1,5 +1,5 @@
-import type { Prng } from '../../base/index.ts'
-import type { Rule } from '../../kv/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
+import type { Rule } from '../../../src/databases/kv/index.ts'
 import { noFaults, type ServerFaults } from '../databases/index.ts'
 import { HTTP_CALM, type HttpChaos } from '../participants/http-world.ts'
 import type { BankDatabaseOptions } from './bank-database.ts'

@@ -1,5 +1,5 @@
-import { silentLogger, type Txid } from '../../base/index.ts'
-import { type RemoteCoordinators, TxidSource } from '../../client/index.ts'
+import { silentLogger, type Txid } from '../../../src/base/index.ts'
+import { type RemoteCoordinators, TxidSource } from '../../../src/client/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Workload } from './workload.ts'
 

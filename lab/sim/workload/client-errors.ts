@@ -1,4 +1,4 @@
-import { InvariantError } from '../../base/index.ts'
+import { InvariantError } from '../../../src/base/index.ts'
 
 /** Whether the error shows a bug in the product, and is not one of its documented errors. */
 export function isMistake(thrown: unknown): thrown is Error {

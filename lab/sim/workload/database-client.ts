@@ -1,5 +1,5 @@
-import type { Transaction } from '../../client/index.ts'
-import type { Resource } from '../../resources/index.ts'
+import type { Transaction } from '../../../src/client/index.ts'
+import type { Resource } from '../../../src/databases/sql/index.ts'
 import type { SimSession } from '../databases/index.ts'
 import type { OperationAttempt } from '../oracle/index.ts'
 import type { FailingStatements, Leg, PlaceClient } from './place.ts'

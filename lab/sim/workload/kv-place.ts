@@ -1,5 +1,5 @@
-import type { Transaction } from '../../client/index.ts'
-import { type KeyValueStore, kv } from '../../kv/index.ts'
+import type { Transaction } from '../../../src/client/index.ts'
+import { type KeyValueStore, kv } from '../../../src/databases/kv/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { FoundState, OperationAttempt } from '../oracle/index.ts'
 import type { KvMachine } from '../participants/kv-machine.ts'

@@ -1,4 +1,4 @@
-import type { Prng } from '../../base/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
 import type { Engine } from '../databases/index.ts'
 import { HTTP_CALM } from '../participants/http-world.ts'
 import { type BankPlan, type ServicePlan, type StorePlan, skipDraw } from './bank-plan.ts'

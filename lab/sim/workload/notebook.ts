@@ -1,4 +1,4 @@
-import type { Txid } from '../../base/index.ts'
+import type { Txid } from '../../../src/base/index.ts'
 import type { OperationAttempt } from '../oracle/index.ts'
 import type { BankOperation } from './operation.ts'
 

@@ -1,5 +1,5 @@
-import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
-import type { RemoteCoordinators } from '../../client/index.ts'
+import type { BranchId, ClusterId, Txid } from '../../../src/base/index.ts'
+import type { RemoteCoordinators } from '../../../src/client/index.ts'
 import type {
   AbortRequest,
   ClaimReply,
@@ -8,7 +8,7 @@ import type {
   CoordinatorClient,
   InquireRequest,
   Reply,
-} from '../../coordinator/index.ts'
+} from '../../../src/coordinator/commit/index.ts'
 import type { Oracle } from '../oracle/index.ts'
 import { branchPlaceOf } from './bank-database.ts'
 

@@ -1,4 +1,4 @@
-import type { Prng } from '../../base/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
 import type { Leg, Place } from './place.ts'
 
 /**

@@ -1,5 +1,5 @@
-import type { Gid } from '../../base/index.ts'
-import type { ParticipantClient, ParticipantMessage } from '../../coordinator/index.ts'
+import type { Gid } from '../../../src/base/index.ts'
+import type { ParticipantClient, ParticipantMessage } from '../../../src/coordinator/commit/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Channel } from '../kernel/types.ts'
 

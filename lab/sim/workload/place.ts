@@ -1,4 +1,4 @@
-import type { Transaction } from '../../client/index.ts'
+import type { Transaction } from '../../../src/client/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Channels } from '../kernel/types.ts'
 import type { OperationAttempt } from '../oracle/index.ts'

@@ -1,4 +1,4 @@
-import { type ClusterId, type NodeId, parseAddress } from '../../base/index.ts'
+import { type ClusterId, type NodeId, parseAddress } from '../../../src/base/index.ts'
 import {
   type Connection,
   type LeaderHint,
@@ -8,7 +8,7 @@ import {
   PROTOCOL_MINOR,
   type ServerMessage,
   type Welcome,
-} from '../../transport/index.ts'
+} from '../../../src/protocol/wire/index.ts'
 import type { Process } from '../kernel/process.ts'
 
 /** The options of RawLines. */

@@ -1,4 +1,4 @@
-import type { ParticipantClient } from '../../coordinator/index.ts'
+import type { ParticipantClient } from '../../../src/coordinator/commit/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Victim } from '../kernel/workload.ts'
 import { ParticipantChannels } from './participant-channels.ts'

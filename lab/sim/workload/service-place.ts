@@ -1,5 +1,5 @@
-import type { Prng } from '../../base/index.ts'
-import { type ServiceBranch, service, type Transaction } from '../../client/index.ts'
+import type { Prng } from '../../../src/base/index.ts'
+import { type ServiceBranch, service, type Transaction } from '../../../src/client/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Channels } from '../kernel/types.ts'
 import type { OperationAttempt } from '../oracle/index.ts'

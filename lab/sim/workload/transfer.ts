@@ -1,5 +1,5 @@
-import { type Clock, sleep } from '../../base/index.ts'
-import type { Transaction } from '../../client/index.ts'
+import { type Clock, sleep } from '../../../src/base/index.ts'
+import type { Transaction } from '../../../src/client/index.ts'
 import type { OperationAttempt } from '../oracle/index.ts'
 import type { BankOperation, Misbehaviour } from './operation.ts'
 import type { Leg, Place, PlaceClient } from './place.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { isLongRun } from '../../base/testing/extent.ts'
+import { isLongRun } from '../../support/base/extent.ts'
 import { planOf } from '../faults/plan.ts'
 import { SimRun } from '../run/sim-run.ts'
 import { type RunReport, simulate } from '../run/simulation.ts'

@@ -1,4 +1,4 @@
-import type { Resource } from '../../resources/index.ts'
+import type { Resource } from '../../../src/databases/sql/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { FleetView, Surroundings, Victim, WorkloadSize } from '../kernel/workload.ts'
 import type { SimWorld } from '../kernel/world.ts'

@@ -1,5 +1,5 @@
 import { performance } from 'node:perf_hooks'
-import type { Prng } from '../prng.ts'
+import type { Prng } from '../../../src/base/prng.ts'
 
 // What all fuzz tests of readers share: ways to harm bytes, and a guard over time and memory.
 

@@ -1,4 +1,4 @@
-import { makeTxid, type Txid } from './ids.ts'
+import { makeTxid, type Txid } from '../../../src/base/ids.ts'
 
 /** The txid number `age`; a greater number is younger. @internal */
 export function txidOf(age: number): Txid {

@@ -1,4 +1,11 @@
-import { type ClusterId, type NodeId, parseClusterId, parseNodeId, systemClock, type Txid } from '../base/index.ts'
+import {
+  type ClusterId,
+  type NodeId,
+  parseClusterId,
+  parseNodeId,
+  systemClock,
+  type Txid,
+} from '../../../src/base/index.ts'
 import {
   type Connection,
   type LeaderHint,
@@ -9,7 +16,7 @@ import {
   PROTOCOL_MINOR,
   type ServerMessage,
   tcpNetwork,
-} from '../transport/index.ts'
+} from '../../../src/protocol/wire/index.ts'
 
 type Request = Extract<Message, { kind: 'commit' | 'abort' | 'inquire' }>
 /** Undefined: say nothing. */

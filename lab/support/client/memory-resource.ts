@@ -1,4 +1,4 @@
-import { type Gid, makeGid } from '../base/index.ts'
+import { type Gid, makeGid } from '../../../src/base/index.ts'
 import type {
   BranchIdentity,
   BranchSession,
@@ -6,7 +6,7 @@ import type {
   PrepareResult,
   Resource,
   SettleResult,
-} from '../resources/index.ts'
+} from '../../../src/databases/sql/index.ts'
 
 /** A database that can be told to behave as no real one does on demand. Only for stories that need exactly that. */
 export class MemoryResource implements Resource<MemoryBranch> {

@@ -1,4 +1,4 @@
-import { type BranchId, type ClusterId, parseClusterId, type Txid } from '../base/index.ts'
+import { type BranchId, type ClusterId, parseClusterId, type Txid } from '../../../src/base/index.ts'
 import type {
   AbortRequest,
   CommitRequest,
@@ -7,8 +7,8 @@ import type {
   Refusal,
   RefusalCode,
   Reply,
-} from '../coordinator/index.ts'
-import type { Outcome } from '../txn/index.ts'
+} from '../../../src/coordinator/commit/index.ts'
+import type { Outcome } from '../../../src/coordinator/ledger/index.ts'
 
 /** What a test may put in the way of a commit request. `decide` is what the coordinators would do. */
 export type CommitScript = (request: CommitRequest, decide: () => Reply) => Reply | Promise<Reply>

@@ -1,7 +1,12 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
-import { findMariadb, type LocalServer, LocalServers, MARIADB_INSTALL_HINT } from '../localdb/index.ts'
-import { mysql, postgres, type Resource } from '../resources/index.ts'
+import { mysql, postgres, type Resource } from '../../../src/databases/sql/index.ts'
+import {
+  findMariadb,
+  type LocalServer,
+  LocalServers,
+  MARIADB_INSTALL_HINT,
+} from '../../../src/demo/local-databases/index.ts'
 
 /** Real databases with one table each: `bookings (who text)`. */
 export class Trips {

@@ -1,11 +1,11 @@
-import { type BranchId, makeTxid, parseClusterId, type Txid } from '../base/index.ts'
-import { settle, VirtualClock } from '../base/testing/virtual-clock.ts'
-import type { BranchKind, BranchRecord } from '../txn/index.ts'
-import { Coordinator, type CoordinatorParts } from './coordinator.ts'
-import { MemoryLog } from './memory-log.test-support.ts'
-import type { CoordinatorOptions } from './options.ts'
-import type { ParticipantClient, ParticipantMessage } from './participant-client.ts'
-import type { AbortRequest, CommitRequest, InquireRequest, Reply } from './requests.ts'
+import { type BranchId, makeTxid, parseClusterId, type Txid } from '../../../src/base/index.ts'
+import { Coordinator, type CoordinatorParts } from '../../../src/coordinator/commit/coordinator.ts'
+import type { CoordinatorOptions } from '../../../src/coordinator/commit/options.ts'
+import type { ParticipantClient, ParticipantMessage } from '../../../src/coordinator/commit/participant-client.ts'
+import type { BranchKind, BranchRecord } from '../../../src/coordinator/ledger/index.ts'
+import type { AbortRequest, CommitRequest, InquireRequest, Reply } from '../../../src/protocol/requests.ts'
+import { settle, VirtualClock } from '../base/virtual-clock.ts'
+import { MemoryLog } from './memory-log.ts'
 
 export const CLUSTER = parseClusterId('test')
 

@@ -1,7 +1,13 @@
-import { type BranchId, type ClusterId, type Gid, makeGid, type Txid } from '../base/index.ts'
-import type { BranchIdentity, Evidence, PreparedBranch, PreparedBranches, SettleResult } from '../resources/index.ts'
-import { ResourceUnavailableError } from '../resources/index.ts'
-import { CLUSTER } from './coordinator.test-support.ts'
+import { type BranchId, type ClusterId, type Gid, makeGid, type Txid } from '../../../src/base/index.ts'
+import type {
+  BranchIdentity,
+  Evidence,
+  PreparedBranch,
+  PreparedBranches,
+  SettleResult,
+} from '../../../src/databases/sql/index.ts'
+import { ResourceUnavailableError } from '../../../src/databases/sql/index.ts'
+import { CLUSTER } from './coordinator.ts'
 
 /** A database whose lists, answers and evidence the test determines. */
 export class FakeDatabase implements PreparedBranches {

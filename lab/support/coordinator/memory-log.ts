@@ -1,13 +1,13 @@
-import { ByteWriter, type NodeId } from '../base/index.ts'
-import { type LogIndex, NO_INDEX, simpleConfiguration, type Term } from '../raft/index.ts'
+import { ByteWriter, type NodeId } from '../../../src/base/index.ts'
+import { type LogIndex, NO_INDEX, simpleConfiguration, type Term } from '../../../src/consensus/raft/index.ts'
 import type {
   DecisionLog,
   DecisionLogHandler,
   DecisionLogStatus,
   ProposeOptions,
   ProposeResult,
-} from '../replica/index.ts'
-import { decodeCommands, encodeCommands, type LedgerCommand } from '../txn/index.ts'
+} from '../../../src/consensus/replica/index.ts'
+import { decodeCommands, encodeCommands, type LedgerCommand } from '../../../src/coordinator/ledger/index.ts'
 
 export const NODE = 1 as NodeId
 export const OTHER_NODE = 2 as NodeId

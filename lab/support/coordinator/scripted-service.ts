@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer, type ServerOptions } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
-import { type DecisionRequest, SERVICE_PATHS } from '../../api/index.ts'
+import { type DecisionRequest, SERVICE_PATHS } from '../../../src/protocol/http/index.ts'
 
 /** A recorded request. */
 export interface Asked {

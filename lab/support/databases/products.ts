@@ -1,5 +1,4 @@
 import { describe } from 'vitest'
-import { isLongRun } from '../../base/testing/extent.ts'
 import {
   findMariadb,
   findMysql,
@@ -8,7 +7,8 @@ import {
   type LocalServers,
   MARIADB_INSTALL_HINT,
   MYSQL_INSTALL_HINT,
-} from '../../localdb/index.ts'
+} from '../../../src/demo/local-databases/index.ts'
+import { isLongRun } from '../base/extent.ts'
 
 /** One of the two products behind `concordat/mysql`, as its suites see it. */
 export interface Product {

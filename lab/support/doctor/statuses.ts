@@ -1,6 +1,6 @@
-import type { NodeStatus } from '../server/index.ts'
-import type { CoordinatorAnswer } from './coordinator-answer.ts'
-import type { Finding } from './finding.ts'
+import type { NodeStatus } from '../../../src/coordinator/server/index.ts'
+import type { CoordinatorAnswer } from '../../../src/operator/doctor/coordinator-answer.ts'
+import type { Finding } from '../../../src/operator/doctor/finding.ts'
 
 /** The time at which these tests ask the coordinators. */
 export const NOW_MS = 1_800_000_000_000

@@ -1,10 +1,10 @@
 import { randomFillSync } from 'node:crypto'
 import { onTestFinished } from 'vitest'
-import { type ClusterId, type Logger, type NodeId, systemClock } from '../base/index.ts'
-import { findEtcd, LocalEtcd } from '../localdb/index.ts'
-import { EtcdClient, type EtcdPlace } from './client.ts'
-import { EtcdLog } from './etcd-log.ts'
-import type { EtcdLogOptions } from './options.ts'
+import { type ClusterId, type Logger, type NodeId, systemClock } from '../../../src/base/index.ts'
+import { EtcdClient, type EtcdPlace } from '../../../src/consensus/etcd/client/client.ts'
+import { EtcdLog } from '../../../src/consensus/etcd/etcd-log.ts'
+import type { EtcdLogOptions } from '../../../src/consensus/etcd/options.ts'
+import { findEtcd, LocalEtcd } from '../../../src/demo/local-databases/index.ts'
 
 /** Why tests with a real etcd can't run here; undefined when they can. */
 export const etcdObstacle = findEtcd() === undefined ? 'etcd is not installed (apt-get install etcd-server)' : undefined

@@ -2,9 +2,9 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished } from 'vitest'
-import { systemClock } from '../base/index.ts'
-import { findEtcd, freePorts } from '../localdb/index.ts'
-import { EtcdClient } from './client.ts'
+import { systemClock } from '../../../src/base/index.ts'
+import { EtcdClient } from '../../../src/consensus/etcd/client/client.ts'
+import { findEtcd, freePorts } from '../../../src/demo/local-databases/index.ts'
 
 /** A TCP proxy in front of a member of etcd. */
 export interface SlowLink {

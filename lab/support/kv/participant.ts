@@ -1,9 +1,9 @@
-import { parseClusterId, parseNodeId } from '../../base/index.ts'
-import { VirtualClock } from '../../base/testing/virtual-clock.ts'
-import { MemoryDisk, type MemoryDiskOptions } from '../../wal/index.ts'
-import { DiskStore } from './disk-store.ts'
-import { KvParticipant } from './kv-participant.ts'
-import type { KvOptions } from './options.ts'
+import { parseClusterId, parseNodeId } from '../../../src/base/index.ts'
+import { KvParticipant } from '../../../src/databases/kv/engine/kv-participant.ts'
+import type { KvOptions } from '../../../src/databases/kv/engine/options.ts'
+import { MemoryDisk, type MemoryDiskOptions } from '../../../src/wal/index.ts'
+import { DiskStore } from '../../fakes/disk-store.ts'
+import { VirtualClock } from '../base/virtual-clock.ts'
 
 /** A participant on a simulated disk. @internal */
 export interface TestParticipant {

@@ -1,5 +1,5 @@
-import type { Txid } from '../../base/index.ts'
-import type { LockMode } from './lock-request.ts'
+import type { Txid } from '../../../src/base/index.ts'
+import type { LockMode } from '../../../src/databases/kv/locks/lock-request.ts'
 
 /** A lock request over a small set of keys. It lists every key that it covers. @internal */
 export interface ReferenceRequest {

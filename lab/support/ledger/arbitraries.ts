@@ -1,9 +1,9 @@
 import fc from 'fast-check'
-import type { BranchId, IssuerId, Txid } from '../base/index.ts'
-import { START_MS, txidOf } from './fixtures.test-support.ts'
-import { BUCKET_SPAN_MS } from './outcome-table.ts'
-import { ABORT_REASONS } from './outcome-word.ts'
-import type { BranchRecord, LedgerCommand } from './types.ts'
+import type { BranchId, IssuerId, Txid } from '../../../src/base/index.ts'
+import { BUCKET_SPAN_MS } from '../../../src/coordinator/ledger/outcome-table.ts'
+import { ABORT_REASONS } from '../../../src/coordinator/ledger/outcome-word.ts'
+import type { BranchRecord, LedgerCommand } from '../../../src/coordinator/ledger/types.ts'
+import { START_MS, txidOf } from './fixtures.ts'
 
 /**
  * Only a few, so that records collide. They are spread over several spans of the outcome table, so that watermarks fall

@@ -1,6 +1,6 @@
-import { type BranchId, makeTxid, type Txid } from '../base/index.ts'
-import { Ledger } from './ledger.ts'
-import type { BranchKind, BranchRecord, LedgerCommand, LedgerEffect } from './types.ts'
+import { type BranchId, makeTxid, type Txid } from '../../../src/base/index.ts'
+import { Ledger } from '../../../src/coordinator/ledger/ledger.ts'
+import type { BranchKind, BranchRecord, LedgerCommand, LedgerEffect } from '../../../src/coordinator/ledger/types.ts'
 
 /** A wall-clock time on a bucket's boundary, because it is a multiple of 2^13. */
 export const START_MS = 2 ** 13 * 213_623_046

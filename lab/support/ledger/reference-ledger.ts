@@ -1,6 +1,12 @@
-import { type Txid, txidTimeMs } from '../base/index.ts'
-import { BUCKET_SPAN_MS } from './outcome-table.ts'
-import type { BranchRecord, CommandOf, Knowledge, LedgerCommand, Outcome } from './types.ts'
+import { type Txid, txidTimeMs } from '../../../src/base/index.ts'
+import { BUCKET_SPAN_MS } from '../../../src/coordinator/ledger/outcome-table.ts'
+import type {
+  BranchRecord,
+  CommandOf,
+  Knowledge,
+  LedgerCommand,
+  Outcome,
+} from '../../../src/coordinator/ledger/types.ts'
 
 interface ReferenceSettlement {
   readonly txid: Txid

@@ -1,5 +1,5 @@
-import { Ledger } from './ledger.ts'
-import type { LedgerSnapshot } from './ledger-snapshot.ts'
+import { Ledger } from '../../../src/coordinator/ledger/ledger.ts'
+import type { LedgerSnapshot } from '../../../src/coordinator/ledger/ledger-snapshot.ts'
 
 /** The remaining pieces of a snapshot, joined. */
 export function drain(snapshot: LedgerSnapshot): Buffer {

@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
-import type { Concordat } from '../client/index.ts'
-import type { Resource } from '../resources/index.ts'
-import type { Outbox, OutboxOptions, WaitingMessage } from './index.ts'
+import type { Concordat } from '../../../src/client/index.ts'
+import type { Resource } from '../../../src/databases/sql/index.ts'
+import type { Outbox, OutboxOptions, WaitingMessage } from '../../../src/workflows/messages/index.ts'
 
 /** A database with a table of words, over one driver. */
 export interface Words {

@@ -1,9 +1,9 @@
 import { onTestFinished, vi } from 'vitest'
-import { silentLogger } from '../../base/index.ts'
-import { VirtualClock } from '../../base/testing/virtual-clock.ts'
-import type { WaitingMessage } from '../message.ts'
-import type { RowHead, Selection, WaitingRow } from '../storage/rows.ts'
-import { Publisher } from './publisher.ts'
+import { silentLogger } from '../../../src/base/index.ts'
+import type { WaitingMessage } from '../../../src/workflows/messages/message.ts'
+import { Publisher } from '../../../src/workflows/messages/publishing/publisher.ts'
+import type { RowHead, Selection, WaitingRow } from '../../../src/workflows/messages/storage/rows.ts'
+import { VirtualClock } from '../base/virtual-clock.ts'
 
 interface Stored {
   readonly topic?: string

@@ -7,21 +7,21 @@ import {
   parseBranchTicket,
   parseClusterId,
   type Txid,
-} from '../../base/index.ts'
-import { VirtualClock } from '../../base/testing/virtual-clock.ts'
-import type { InquireRequest, Reply } from '../../coordinator/index.ts'
-import type { Decision, Knowledge, Vote } from '../../txn/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
-import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import { Inquirer } from '../endpoint/inquirer.ts'
-import { ENDPOINT_DEFAULTS, type EndpointOptions } from '../endpoint/options.ts'
-import { type DecisionAnswer, ParticipantEndpoint } from '../endpoint/participant-endpoint.ts'
-import { BranchManager } from './branch-manager.ts'
-import type { ServiceHandlers } from './handlers.ts'
-import type { Journal } from './journal.ts'
-import { LocalJournal } from './local-journal.ts'
-import { BRANCH_MANAGER_DEFAULTS, type BranchManagerOptions } from './options.ts'
-import { WalJournal } from './wal-journal.ts'
+} from '../../../src/base/index.ts'
+import type { InquireRequest, Reply } from '../../../src/coordinator/commit/index.ts'
+import type { Decision, Knowledge, Vote } from '../../../src/coordinator/ledger/index.ts'
+import { type BranchKey, branchKey } from '../../../src/participant/endpoint/branch-key.ts'
+import { Inquirer } from '../../../src/participant/endpoint/inquirer.ts'
+import { ENDPOINT_DEFAULTS, type EndpointOptions } from '../../../src/participant/endpoint/options.ts'
+import { type DecisionAnswer, ParticipantEndpoint } from '../../../src/participant/endpoint/participant-endpoint.ts'
+import { BranchManager } from '../../../src/participant/service/branch-manager.ts'
+import type { ServiceHandlers } from '../../../src/participant/service/handlers.ts'
+import type { Journal } from '../../../src/participant/service/journal.ts'
+import { LocalJournal } from '../../../src/participant/service/local-journal.ts'
+import { BRANCH_MANAGER_DEFAULTS, type BranchManagerOptions } from '../../../src/participant/service/options.ts'
+import { WalJournal } from '../../../src/participant/service/wal-journal.ts'
+import { MemoryDisk } from '../../../src/wal/index.ts'
+import { VirtualClock } from '../base/virtual-clock.ts'
 
 export const CLUSTER = parseClusterId('trips')
 export const BRANCH = parseBranchId(1)

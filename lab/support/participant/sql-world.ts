@@ -1,5 +1,5 @@
-import type { Effect, JournalWorld } from './journal.contract.ts'
-import type { ServiceJournal } from './service-journal.ts'
+import type { ServiceJournal } from '../../../src/participant/sql-journal/service-journal.ts'
+import type { Effect, JournalWorld } from '../../contracts/journal.contract.ts'
 
 /** Sends a statement through any driver, with `?` for each value. */
 export type Send = (text: string, ...values: readonly string[]) => Promise<readonly Record<string, unknown>[]>

@@ -1,5 +1,5 @@
-import { FileDraft, MemoryDisk } from '../../wal/index.ts'
-import type { Replica } from '../replica.ts'
+import type { Replica } from '../../../src/consensus/replica/replica.ts'
+import { FileDraft, MemoryDisk } from '../../../src/wal/index.ts'
 
 /** Where `backUp` leaves the backup. */
 export const BACKUP_FILE = '/backups/monday'

@@ -1,6 +1,6 @@
-import { CRASH_STRIDE } from '../../base/testing/extent.ts'
-import type { MemoryDisk } from '../../wal/index.ts'
-import { eventually } from '../replica-group.support.ts'
+import type { MemoryDisk } from '../../../src/wal/index.ts'
+import { CRASH_STRIDE } from '../base/extent.ts'
+import { eventually } from './replica-group.ts'
 
 export interface CrashOptions {
   /** The number of operations from one crash to the next. */

@@ -1,5 +1,5 @@
-import type { ReplicaTuning } from './options.ts'
-import { eventually, type TestNode } from './replica-group.support.ts'
+import type { ReplicaTuning } from '../../../src/consensus/replica/options.ts'
+import { eventually, type TestNode } from './replica-group.ts'
 
 /** Frequent snapshots and a short log, so that a node that was away for a moment needs a snapshot. */
 export const SHORT_LOG: Partial<ReplicaTuning> = {

@@ -1,5 +1,5 @@
-import { CodecError, type NodeId } from '../base/index.ts'
-import type { DecisionLogHandler, FrozenState, StateRestore } from './decision-log.ts'
+import { CodecError, type NodeId } from '../../../src/base/index.ts'
+import type { DecisionLogHandler, FrozenState, StateRestore } from '../../../src/consensus/decision-log/decision-log.ts'
 
 /** A state machine that records all calls. */
 export class Recorder implements DecisionLogHandler {

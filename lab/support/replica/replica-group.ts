@@ -1,4 +1,8 @@
-import { type ClusterId, type NodeId, parseClusterId, parseNodeId, systemClock } from '../base/index.ts'
+import { type ClusterId, type NodeId, parseClusterId, parseNodeId, systemClock } from '../../../src/base/index.ts'
+import type { MembersRequest } from '../../../src/consensus/decision-log/members-request.ts'
+import type { ChangeOptions } from '../../../src/consensus/replica/members/member-changes.ts'
+import type { Member, ReplicaOptions, ReplicaTuning } from '../../../src/consensus/replica/options.ts'
+import { Replica } from '../../../src/consensus/replica/replica.ts'
 import {
   type Hello,
   type Listener,
@@ -8,13 +12,9 @@ import {
   PROTOCOL_MAJOR,
   type Rejected,
   type Welcome,
-} from '../transport/index.ts'
-import { type Disk, type Draw, MemoryDisk, type MemoryDiskOptions } from '../wal/index.ts'
-import type { ChangeOptions } from './member-changes.ts'
-import type { MembersRequest } from './members-request.ts'
-import type { Member, ReplicaOptions, ReplicaTuning } from './options.ts'
-import { Recorder } from './recorder.support.ts'
-import { Replica } from './replica.ts'
+} from '../../../src/protocol/wire/index.ts'
+import { type Disk, type Draw, MemoryDisk, type MemoryDiskOptions } from '../../../src/wal/index.ts'
+import { Recorder } from './recorder.ts'
 
 export const CLUSTER: ClusterId = parseClusterId('trips')
 

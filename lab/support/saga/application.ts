@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, onTestFinished } from 'vitest'
-import { Concordat, type Logger } from '../client/index.ts'
-import { LocalServers } from '../localdb/index.ts'
-import { Sagas } from './index.ts'
-import type { Ledger } from './ledgers.support.ts'
-import type { SagaSeams } from './sagas.ts'
+import { Concordat, type Logger } from '../../../src/client/index.ts'
+import { LocalServers } from '../../../src/demo/local-databases/index.ts'
+import { Sagas } from '../../../src/workflows/saga/index.ts'
+import type { SagaSeams } from '../../../src/workflows/saga/sagas.ts'
+import type { Ledger } from './ledgers.ts'
 
 export const quiet: Logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
 

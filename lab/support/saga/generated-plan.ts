@@ -1,5 +1,5 @@
-import type { Prng } from '../base/index.ts'
-import type { CrashedSaga } from './index.ts'
+import type { Prng } from '../../../src/base/index.ts'
+import type { CrashedSaga } from '../../../src/workflows/saga/index.ts'
 
 /**
  * - `step`: in a transaction. Without `undo` it has no compensation.

@@ -1,6 +1,6 @@
-import type { Transaction } from '../client/index.ts'
-import type { Effect, Part, Plan } from './generated-plan.support.ts'
-import { Refused, type Saga } from './index.ts'
+import type { Transaction } from '../../../src/client/index.ts'
+import { Refused, type Saga } from '../../../src/workflows/saga/index.ts'
+import type { Effect, Part, Plan } from './generated-plan.ts'
 
 /** What generated sagas do to their databases and to a bank. */
 export interface Effects {

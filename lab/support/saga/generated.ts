@@ -1,6 +1,6 @@
-import { type Effect, type Plan, problemsOf } from './generated-plan.support.ts'
-import { type EffectRow, GeneratedSagas } from './generated-sagas.support.ts'
-import type { CrashedSaga, Saga } from './index.ts'
+import type { CrashedSaga, Saga } from '../../../src/workflows/saga/index.ts'
+import { type Effect, type Plan, problemsOf } from './generated-plan.ts'
+import { type EffectRow, GeneratedSagas } from './generated-sagas.ts'
 
 /** A database over the driver `pg`. */
 interface Database {

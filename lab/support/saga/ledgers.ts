@@ -2,9 +2,9 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll } from 'vitest'
-import { isLongRun } from '../base/testing/extent.ts'
-import { findMariadb, findMysql, type LocalServers } from '../localdb/index.ts'
-import { mysql, postgres, type Resource } from '../resources/index.ts'
+import { mysql, postgres, type Resource } from '../../../src/databases/sql/index.ts'
+import { findMariadb, findMysql, type LocalServers } from '../../../src/demo/local-databases/index.ts'
+import { isLongRun } from '../base/extent.ts'
 
 /** A database with a table of what was done, over one driver. */
 export interface Ledger {

@@ -4,8 +4,8 @@ import { createServer as createTlsServer, type ServerOptions } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { onTestFinished } from 'vitest'
-import { checkCredentials, type ServiceCredentials } from '../api/index.ts'
-import { BRANCH_HEADER, parseBranchTicket, parseClusterId, parseGid } from '../base/index.ts'
+import { BRANCH_HEADER, parseBranchTicket, parseClusterId, parseGid } from '../../../src/base/index.ts'
+import { checkCredentials, type ServiceCredentials } from '../../../src/protocol/http/index.ts'
 
 export const WALLET = { name: 'wallet', clusterId: parseClusterId('check'), timeoutMs: 60_000 } as const
 export const CREDENTIALS: ServiceCredentials = { secret: 'a secret of this test' }

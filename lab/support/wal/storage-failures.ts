@@ -1,9 +1,9 @@
-import { ConcordatError } from '../base/index.ts'
-import { WalDamagedError } from './errors.ts'
-import { DIRECTORY, TextLog } from './fixture.support.ts'
-import type { Position } from './format.ts'
-import type { MemoryDisk } from './memory-disk.ts'
-import type { Draw } from './memory-faults.ts'
+import { ConcordatError } from '../../../src/base/index.ts'
+import { WalDamagedError } from '../../../src/wal/errors.ts'
+import type { Position } from '../../../src/wal/format.ts'
+import type { MemoryDisk } from '../../fakes/memory-disk.ts'
+import type { Draw } from '../../fakes/memory-faults.ts'
+import { DIRECTORY, TextLog } from './fixture.ts'
 
 /** Shared by the tests of storage failures. @internal */
 

@@ -6,10 +6,17 @@ import {
   makeTxid,
   type NodeId,
   parseTraceContext,
-} from '../../base/index.ts'
-import type { AppendEntries, Entry, InstallSnapshot, LogIndex, ReadKey, Term } from '../../raft/index.ts'
-import type { BranchRecord } from '../../txn/index.ts'
-import type { Hello, Message } from '../messages.ts'
+} from '../../../src/base/index.ts'
+import type {
+  AppendEntries,
+  Entry,
+  InstallSnapshot,
+  LogIndex,
+  ReadKey,
+  Term,
+} from '../../../src/consensus/raft/index.ts'
+import type { BranchRecord } from '../../../src/coordinator/ledger/index.ts'
+import type { Hello, Message } from '../../../src/protocol/wire/messages.ts'
 
 // Every message that the types allow, for property tests.
 

@@ -1,12 +1,19 @@
 import { readFileSync } from 'node:fs'
 import net from 'node:net'
-import type { NodeId } from '../../base/index.ts'
-import { type Clock, parseClusterId, systemClock } from '../../base/index.ts'
-import type { Connection } from '../connection.ts'
-import { type DialOptions, dial } from '../dial.ts'
-import { type Listener, type ListenerOptions, listen } from '../listener.ts'
-import { type Hello, type Message, PROTOCOL_MAJOR, PROTOCOL_MINOR, type Welcome } from '../messages.ts'
-import { tcpNetwork } from '../tcp-network.ts'
+import type { NodeId } from '../../../src/base/index.ts'
+import { type Clock, parseClusterId, systemClock } from '../../../src/base/index.ts'
+import type { Connection } from '../../../src/protocol/wire/connection.ts'
+import { type DialOptions, dial } from '../../../src/protocol/wire/dial.ts'
+import { type Listener, type ListenerOptions, listen } from '../../../src/protocol/wire/listener.ts'
+import {
+  type Hello,
+  type Message,
+  PROTOCOL_MAJOR,
+  PROTOCOL_MINOR,
+  type Welcome,
+} from '../../../src/protocol/wire/messages.ts'
+import { tcpNetwork } from '../../../src/protocol/wire/tcp-network.ts'
+import { pemFile } from '../certificates/index.ts'
 
 // What the tests of connections share: a listener and dialers over the real network, and a record of what they said.
 
@@ -128,5 +135,5 @@ export async function until(condition: () => boolean): Promise<void> {
 
 /** A file of the test certificates. */
 export function certificate(name: string): Buffer {
-  return readFileSync(new URL(`../fixtures/${name}`, import.meta.url))
+  return readFileSync(pemFile(name))
 }

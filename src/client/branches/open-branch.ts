@@ -1,5 +1,5 @@
 import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
-import type { KeyValueStore } from '../../kv/index.ts'
+import type { KeyValueStore } from '../../databases/kv/index.ts'
 import {
   type BranchIdentity,
   type Cancellation,
@@ -7,9 +7,9 @@ import {
   type IsolationLevel,
   LazyBeginOptions,
   type Resource,
-} from '../../resources/index.ts'
+} from '../../databases/sql/index.ts'
+import type { Service } from '../calls/service.ts'
 import { TransactionEndedError } from '../errors.ts'
-import type { Service } from '../service.ts'
 import type { Branch } from './branch.ts'
 import { DatabaseBranch } from './database-branch.ts'
 import { ServiceBranch } from './service-branch.ts'

@@ -8,8 +8,8 @@ import {
   type Txid,
   VOTE_HEADER,
 } from '../../base/index.ts'
-import type { BranchRecord } from '../../txn/index.ts'
-import { type AnswerHeaders, headerIn } from '../answer-headers.ts'
+import type { BranchRecord } from '../../coordinator/ledger/index.ts'
+import { type AnswerHeaders, headerIn } from '../calls/answer-headers.ts'
 import type { Branch } from './branch.ts'
 
 /** The parts of a transaction that this file uses. */

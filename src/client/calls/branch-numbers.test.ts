@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { BranchId } from '../base/index.ts'
+import type { BranchId } from '../../base/index.ts'
 import { BranchNumbers } from './branch-numbers.ts'
 
 test('own branches are numbered from 0, and there are 64', () => {

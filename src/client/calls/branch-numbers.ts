@@ -1,4 +1,4 @@
-import { BRANCHES_MAX, type BranchId } from '../base/index.ts'
+import { BRANCHES_MAX, type BranchId } from '../../base/index.ts'
 
 /** Maximum numbers for a call that sets no `branches`. */
 const SHARE_MAX = 8

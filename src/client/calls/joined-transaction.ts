@@ -6,16 +6,16 @@ import {
   type ReportedBranch,
   type Timer,
   type Txid,
-} from '../base/index.ts'
-import { calledWithin } from '../resources/index.ts'
-import type { BranchRecord, Decision, Vote } from '../txn/index.ts'
-import { ActiveTransaction } from './active-transaction.ts'
-import { Ambient } from './ambient.ts'
-import type { WorkingBranch } from './branches/branch.ts'
-import { type DatabaseBranch, databasesIn } from './branches/database-branch.ts'
+} from '../../base/index.ts'
+import type { BranchRecord, Decision, Vote } from '../../coordinator/ledger/index.ts'
+import { calledWithin } from '../../databases/sql/index.ts'
+import { ActiveTransaction } from '../active-transaction.ts'
+import { Ambient } from '../ambient.ts'
+import type { WorkingBranch } from '../branches/branch.ts'
+import { type DatabaseBranch, databasesIn } from '../branches/database-branch.ts'
+import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
+import type { Transaction } from '../transaction.ts'
 import type { JoinedResource, JoinedWork } from './joined-work.ts'
-import { type Unawaited, whatWasLeft } from './not-awaited.ts'
-import type { Transaction } from './transaction.ts'
 
 export interface JoinedParts {
   readonly ticket: CallTicket

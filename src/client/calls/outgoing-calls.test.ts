@@ -5,6 +5,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { beforeEach, describe, expect, test } from 'vitest'
+import { MemoryResource } from '../../../lab/support/client/memory-resource.ts'
+import { ScriptedCoordinators } from '../../../lab/support/client/scripted-coordinators.ts'
 import {
   formatCallReport,
   joinedName,
@@ -12,12 +14,10 @@ import {
   REPORT_HEADER,
   type ReportedBranch,
   systemClock,
-} from '../base/index.ts'
-import { Concordat } from './concordat.ts'
-import { InvalidOptionsError, TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from './errors.ts'
-import { MemoryResource } from './memory-resource.support.ts'
-import { ScriptedCoordinators } from './scripted-coordinators.support.ts'
-import type { Transaction } from './transaction.ts'
+} from '../../base/index.ts'
+import { Concordat } from '../concordat.ts'
+import { InvalidOptionsError, TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from '../errors.ts'
+import type { Transaction } from '../transaction.ts'
 
 // What a caller does with answers, told by a server that says exactly what the test wants. The whole is in test/joining.
 

@@ -8,13 +8,13 @@ import {
   REPORT_HEADER,
   type ReportedBranch,
   type Txid,
-} from '../base/index.ts'
-import { atPlace, callSite } from '../resources/index.ts'
+} from '../../base/index.ts'
+import { atPlace, callSite } from '../../databases/sql/index.ts'
+import { InvalidOptionsError, TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from '../errors.ts'
+import { followSignal } from '../follow-signal.ts'
+import { notAwaited } from '../not-awaited.ts'
 import { type AnswerHeaders, headerIn } from './answer-headers.ts'
 import type { BranchNumbers } from './branch-numbers.ts'
-import { InvalidOptionsError, TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from './errors.ts'
-import { followSignal } from './follow-signal.ts'
-import { notAwaited } from './not-awaited.ts'
 
 /** Options of a call to a service that joins the transaction. */
 export interface CallOptions {

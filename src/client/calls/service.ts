@@ -1,5 +1,5 @@
-import { isParticipantName, PARTICIPANT_NAME_RULE } from '../base/index.ts'
-import { InvalidOptionsError } from './errors.ts'
+import { isParticipantName, PARTICIPANT_NAME_RULE } from '../../base/index.ts'
+import { InvalidOptionsError } from '../errors.ts'
 
 /** A service that takes part in transactions. `name` is the one under which the coordinators know it. */
 export interface Service {

@@ -1,5 +1,5 @@
-import { type BranchId, type Clock, type SeamPoints, type Txid, withPoints } from '../base/index.ts'
-import type { ClientMessage, Connection } from '../transport/index.ts'
+import { type BranchId, type Clock, type SeamPoints, type Txid, withPoints } from '../../base/index.ts'
+import type { ClientMessage, Connection } from '../../protocol/wire/index.ts'
 
 type Ack = Extract<ClientMessage, { kind: 'ack' }>
 

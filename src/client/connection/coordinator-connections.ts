@@ -6,8 +6,8 @@ import {
   type NodeId,
   parseAddress,
   warn,
-} from '../base/index.ts'
-import type { WaitListener } from '../coordinator/index.ts'
+} from '../../base/index.ts'
+import type { WaitListener } from '../../coordinator/commit/index.ts'
 import {
   type Connection,
   HandshakeRejectedError,
@@ -24,7 +24,7 @@ import {
   type ServerMessage,
   type TlsOptions,
   type Welcome,
-} from '../transport/index.ts'
+} from '../../protocol/wire/index.ts'
 import { UnconfiguredDatabases } from './unconfigured-databases.ts'
 
 export interface CoordinatorConnectionsOptions {

@@ -1,7 +1,7 @@
-import { type Clock, systemClock } from '../base/index.ts'
-import { type Network, tcpNetwork } from '../transport/index.ts'
+import { type Clock, systemClock } from '../../base/index.ts'
+import { type Network, tcpNetwork } from '../../protocol/wire/index.ts'
+import { type ConcordatOptions, checkFleet } from '../options.ts'
 import type { CoordinatorEvents } from './coordinator-connections.ts'
-import { type ConcordatOptions, checkFleet } from './options.ts'
 import { RemoteCoordinators } from './remote-coordinators.ts'
 
 /** The seams that the simulator replaces. @internal */

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { type BranchId, makeTxid, parseBranchId, parseClusterId, silentLogger, systemClock } from '../base/index.ts'
-import type { CommitRequest, Reply } from '../coordinator/index.ts'
-import { tcpNetwork } from '../transport/index.ts'
-import type { BranchRecord } from '../txn/index.ts'
-import { FakeFleet, refused } from './fake-coordinators.support.ts'
+import { FakeFleet, refused } from '../../../lab/support/client/fake-coordinators.ts'
+import { type BranchId, makeTxid, parseBranchId, parseClusterId, silentLogger, systemClock } from '../../base/index.ts'
+import type { CommitRequest, Reply } from '../../coordinator/commit/index.ts'
+import type { BranchRecord } from '../../coordinator/ledger/index.ts'
+import { tcpNetwork } from '../../protocol/wire/index.ts'
 import { RemoteCoordinators } from './remote-coordinators.ts'
 
 const BRANCH: BranchRecord = {

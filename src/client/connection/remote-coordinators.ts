@@ -1,4 +1,4 @@
-import type { BranchId, ClusterId, Timer, Txid } from '../base/index.ts'
+import type { BranchId, ClusterId, Timer, Txid } from '../../base/index.ts'
 import type {
   AbortRequest,
   ClaimReply,
@@ -8,15 +8,15 @@ import type {
   InquireRequest,
   Reply,
   WaitListener,
-} from '../coordinator/index.ts'
-import type { Connection, TransactionWait, WaitingTransaction } from '../transport/index.ts'
+} from '../../coordinator/commit/index.ts'
+import type { Connection, TransactionWait, WaitingTransaction } from '../../protocol/wire/index.ts'
+import { ConcordatClosedError, CoordinatorUnavailableError, RequestRefusedError } from '../errors.ts'
 import { AckQueue } from './ack-queue.ts'
 import {
   CoordinatorConnections,
   type CoordinatorConnectionsOptions,
   type CoordinatorEvents,
 } from './coordinator-connections.ts'
-import { ConcordatClosedError, CoordinatorUnavailableError, RequestRefusedError } from './errors.ts'
 import { RequestTable } from './request-table.ts'
 
 /** How often the client retries waiting ACKs and, while a caller waits, dials missing coordinators. */

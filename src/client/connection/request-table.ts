@@ -1,7 +1,7 @@
-import { ChurnMap, type Clock, hit, type Timer } from '../base/index.ts'
-import type { ClaimReply, Refusal, RefusalCode, Reply } from '../coordinator/index.ts'
-import { CLAIMS_MINOR, type ClientMessage, type Connection, type ServerMessage } from '../transport/index.ts'
-import { backoffMs } from './defaults.ts'
+import { ChurnMap, type Clock, hit, type Timer } from '../../base/index.ts'
+import type { ClaimReply, Refusal, RefusalCode, Reply } from '../../coordinator/commit/index.ts'
+import { CLAIMS_MINOR, type ClientMessage, type Connection, type ServerMessage } from '../../protocol/wire/index.ts'
+import { backoffMs } from '../defaults.ts'
 
 /** Messages to which the coordinators reply. */
 export type RequestMessage = Extract<ClientMessage, { kind: 'commit' | 'abort' | 'inquire' }>

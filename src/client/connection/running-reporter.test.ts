@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { Txid } from '../base/index.ts'
-import { TXIDS } from '../base/txids.support.ts'
+import { TXIDS } from '../../../lab/support/base/txids.ts'
+import type { Txid } from '../../base/index.ts'
 import { RunningReporter } from './running-reporter.ts'
 
 /** A reporter whose looks a test makes. */

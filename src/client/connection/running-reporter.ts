@@ -1,6 +1,6 @@
-import type { Clock, Timer, Txid } from '../base/index.ts'
-import type { CoordinatorClient } from '../coordinator/index.ts'
-import { RUNNING_MAX } from '../transport/index.ts'
+import type { Clock, Timer, Txid } from '../../base/index.ts'
+import type { CoordinatorClient } from '../../coordinator/commit/index.ts'
+import { RUNNING_MAX } from '../../protocol/wire/index.ts'
 
 export interface RunningReporterParts {
   readonly coordinators: Pick<CoordinatorClient, 'running'>

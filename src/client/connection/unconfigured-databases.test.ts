@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { silentLogger } from '../base/index.ts'
+import { silentLogger } from '../../base/index.ts'
 import { UnconfiguredDatabases } from './unconfigured-databases.ts'
 
 test('each database that the coordinators do not know is named once, with those that they know and what to do', () => {

@@ -1,4 +1,4 @@
-import { type Logger, warn } from '../base/index.ts'
+import { type Logger, warn } from '../../base/index.ts'
 
 /** Maximum number of databases to warn about. */
 const NAMED_MAX = 100

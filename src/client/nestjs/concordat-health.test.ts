@@ -1,8 +1,8 @@
 import 'reflect-metadata'
 import { Test } from '@nestjs/testing'
 import { expect, onTestFinished, test } from 'vitest'
-import { Concordat } from '../client/index.ts'
-import { ScriptedCoordinators } from '../client/scripted-coordinators.support.ts'
+import { ScriptedCoordinators } from '../../../lab/support/client/scripted-coordinators.ts'
+import { Concordat } from '../index.ts'
 import { ConcordatHealth, ConcordatModule } from './index.ts'
 
 test('the health indicator is up while the coordinators can decide, and changes nothing', async () => {

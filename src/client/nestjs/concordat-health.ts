@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common'
-import { toError } from '../base/index.ts'
-import { Concordat } from '../client/index.ts'
+import { toError } from '../../base/index.ts'
+import { Concordat } from '../index.ts'
 
 /** As `@nestjs/terminus` has it. */
 export type HealthResult = Readonly<Record<string, { readonly status: 'up' | 'down'; readonly message?: string }>>

@@ -6,7 +6,7 @@ import {
   type OnApplicationShutdown,
   type Provider,
 } from '@nestjs/common'
-import { Concordat, type ConcordatOptions } from '../client/index.ts'
+import { Concordat, type ConcordatOptions } from '../index.ts'
 import { ConcordatHealth } from './concordat-health.ts'
 
 /** Databases and other participants, by the names under which classes ask for them. */

@@ -1,6 +1,6 @@
 import { Inject } from '@nestjs/common'
-import { Concordat, currentTransaction, type TransactionOptions } from '../client/index.ts'
-import { outside } from '../resources/index.ts'
+import { outside } from '../../databases/sql/index.ts'
+import { Concordat, currentTransaction, type TransactionOptions } from '../index.ts'
 
 export interface GlobalTransactionOptions extends TransactionOptions {
   /**

@@ -8,8 +8,8 @@ import {
   type TracerProvider,
   trace,
 } from '@opentelemetry/api'
-import { idsOf } from '../base/index.ts'
-import { observeSteps, type Step } from '../client/index.ts'
+import { idsOf } from '../../base/index.ts'
+import { observeSteps, type Step } from '../index.ts'
 
 /** The SDK's own buckets are meant for milliseconds. */
 const SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30]

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
-import { parseNodeId, systemClock } from '../base/index.ts'
+import { Recorder } from '../../../lab/support/replica/recorder.ts'
+import { parseNodeId, systemClock } from '../../base/index.ts'
 import {
   type Entry,
   EntryKind,
@@ -10,7 +11,6 @@ import {
 } from '../raft/index.ts'
 import { Applier } from './applier.ts'
 import { MemberList } from './member-list.ts'
-import { Recorder } from './recorder.support.ts'
 
 const at = (index: number, term: number): SnapshotPosition => ({ index: index as LogIndex, term: term as Term })
 

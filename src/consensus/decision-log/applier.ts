@@ -1,4 +1,4 @@
-import { assert, type Clock, type NodeId, toError, withPoints } from '../base/index.ts'
+import { assert, type Clock, type NodeId, toError, withPoints } from '../../base/index.ts'
 import {
   type ConfigurationData,
   decodeConfiguration,

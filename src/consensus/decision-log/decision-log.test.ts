@@ -1,13 +1,13 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Clock, systemClock } from '../base/index.ts'
-import { freePorts } from '../localdb/index.ts'
-import { memoryNetwork, type Network, tcpNetwork } from '../transport/index.ts'
-import { type Disk, MemoryDisk, nodeDisk } from '../wal/index.ts'
-import { decisionLogContract, type LogGroup } from './decision-log.contract.ts'
-import type { Member } from './options.ts'
-import { membersOn, TestNode } from './replica-group.support.ts'
+import { decisionLogContract, type LogGroup } from '../../../lab/contracts/decision-log.contract.ts'
+import { membersOn, TestNode } from '../../../lab/support/replica/replica-group.ts'
+import { type Clock, systemClock } from '../../base/index.ts'
+import { freePorts } from '../../demo/local-databases/index.ts'
+import { memoryNetwork, type Network, tcpNetwork } from '../../protocol/wire/index.ts'
+import { type Disk, MemoryDisk, nodeDisk } from '../../wal/index.ts'
+import type { Member } from '../replica/options.ts'
 
 interface World {
   readonly network: Network

@@ -1,4 +1,4 @@
-import type { NodeId } from '../base/index.ts'
+import type { NodeId } from '../../base/index.ts'
 import type { RaftStatus } from '../raft/index.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { ConcordatError, type NodeId } from '../base/index.ts'
+import { ConcordatError, type NodeId } from '../../base/index.ts'
 
 /** The call needs the leader, and this node does not lead, or stopped leading during the call. */
 export class NotLeaderError extends ConcordatError {

@@ -10,8 +10,8 @@ import {
   record,
   text,
   u16,
-} from '../base/index.ts'
-import type { Endpoint } from '../transport/index.ts'
+} from '../../base/index.ts'
+import type { Endpoint } from '../../protocol/wire/index.ts'
 import { ReplicaLogMalformedError } from './errors.ts'
 
 /** The replica's data about a member, stored in the configuration. */
@@ -27,7 +27,7 @@ export interface MemberContext {
   readonly forcedBecause: string | undefined
 }
 
-// The context of a configuration (raft/configuration-codec.ts). Big-endian; strings have a u16 length:
+// The context of a configuration (consensus/raft/membership/configuration-codec.ts). Big-endian; strings have a u16 length:
 //
 //   version u8 = 1
 //   count u16, then for each member: node id u16 | host text | port u16 | store id text, empty when it is not known

@@ -1,4 +1,4 @@
-import { ConcordatError, type NodeId } from '../base/index.ts'
+import { ConcordatError, type NodeId } from '../../base/index.ts'
 import type { ConfigurationRefusal } from '../raft/index.ts'
 
 /** Why the members cannot be changed: Raft's reasons, and additional ones of the replica. */

@@ -1,4 +1,5 @@
-import type { NodeId } from '../base/index.ts'
+import type { NodeId } from '../../base/index.ts'
+import type { Endpoint } from '../../protocol/wire/index.ts'
 import {
   type Configuration,
   type ConfigurationData,
@@ -9,9 +10,8 @@ import {
   NO_INDEX,
   simpleConfiguration,
 } from '../raft/index.ts'
-import type { Endpoint } from '../transport/index.ts'
+import type { Member } from '../replica/options.ts'
 import { decodeMemberContext, encodeMemberContext, type MemberContext, type MemberDetails } from './member-context.ts'
-import type { Member } from './options.ts'
 
 /** A configuration that took effect, as the core reports it. */
 export interface ConfigurationInForce extends ConfigurationData {

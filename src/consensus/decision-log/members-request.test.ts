@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest'
-import { parseNodeId } from '../base/index.ts'
+import { parseNodeId } from '../../base/index.ts'
 import { EMPTY_CONFIGURATION, type LogIndex, simpleConfiguration } from '../raft/index.ts'
+import type { Member } from '../replica/options.ts'
 import { decodeMemberContext, encodeMemberContext } from './member-context.ts'
 import { MemberList } from './member-list.ts'
 import { planMembers } from './members-request.ts'
-import type { Member } from './options.ts'
 
 const id = parseNodeId
 const member = (number: number, port = 7000 + number): Member => ({

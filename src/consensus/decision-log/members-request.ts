@@ -1,9 +1,9 @@
-import type { NodeId } from '../base/index.ts'
+import type { NodeId } from '../../base/index.ts'
 import { type ConfigurationTarget, targetOf } from '../raft/index.ts'
+import type { Member } from '../replica/options.ts'
 import type { MemberDetails } from './member-context.ts'
 import { MembersRefusedError } from './member-errors.ts'
 import { formatEndpoint, isSameEndpoint, type MemberList } from './member-list.ts'
-import type { Member } from './options.ts'
 
 /** An operator's request to change the members. */
 export type MembersRequest =

@@ -1,4 +1,4 @@
-import { hit, type SeamPoints } from '../base/index.ts'
+import { hit, type SeamPoints } from '../../base/index.ts'
 import { EntryKind, type RaftMessage, type WriteEffect } from '../raft/index.ts'
 import type { DecisionLogHandler } from './decision-log.ts'
 

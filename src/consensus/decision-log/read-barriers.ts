@@ -1,4 +1,4 @@
-import { type Deferred, deferred, type NodeId } from '../base/index.ts'
+import { type Deferred, deferred, type NodeId } from '../../base/index.ts'
 import type { ReadId } from '../raft/index.ts'
 import { NotLeaderError } from './errors.ts'
 

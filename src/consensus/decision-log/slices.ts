@@ -1,4 +1,4 @@
-import type { Clock } from '../base/index.ts'
+import type { Clock } from '../../base/index.ts'
 
 /** How long background work may occupy the event loop without a pause. */
 const SLICE_MS = 2

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { ByteReader, ByteWriter, type ClusterId, CodecError } from '../base/index.ts'
+import { ByteReader, ByteWriter, type ClusterId, CodecError } from '../../base/index.ts'
 import {
   type ConfigurationData,
   decodeConfiguration,

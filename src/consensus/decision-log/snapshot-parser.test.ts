@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { Prng, parseClusterId, parseNodeId } from '../base/index.ts'
-import { cutAnywhere, FuzzGuard, harmed, randomBytes } from '../base/testing/fuzz.ts'
+import { cutAnywhere, FuzzGuard, harmed, randomBytes } from '../../../lab/support/base/fuzz.ts'
+import { Prng, parseClusterId, parseNodeId } from '../../base/index.ts'
 import { type LogIndex, simpleConfiguration, type Term } from '../raft/index.ts'
 import {
   CHUNK_BYTES_MAX,

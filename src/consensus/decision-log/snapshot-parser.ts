@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { assert, CodecError } from '../base/index.ts'
+import { assert, CodecError } from '../../base/index.ts'
 import {
   CHUNK_BYTES_MAX,
   CHUNK_HEAD_BYTES,

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { parseClusterId, systemClock } from '../base/index.ts'
+import { parseClusterId, systemClock } from '../../base/index.ts'
 import type { FrozenState } from './decision-log.ts'
 import { MemberList } from './member-list.ts'
 import { BEFORE_ALL } from './snapshot-format.ts'

@@ -1,4 +1,4 @@
-import { type Clock, type ClusterId, toError } from '../base/index.ts'
+import { type Clock, type ClusterId, toError } from '../../base/index.ts'
 import type { FrozenAt } from './applier.ts'
 import type { FrozenState } from './decision-log.ts'
 import { Slices } from './slices.ts'

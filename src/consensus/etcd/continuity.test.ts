@@ -1,12 +1,6 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { deferred } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { eventually } from '../replica/replica-group.support.ts'
-import { EtcdClient } from './client.ts'
-import { etcdObstacle } from './etcd-group.support.ts'
-import { GrpcError, GrpcStatus } from './grpc-error.ts'
-import type { Transaction } from './messages.ts'
-import type { EtcdLogOptions } from './options.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { etcdObstacle } from '../../../lab/support/etcd/etcd-group.ts'
 import {
   appendAsOldRelease,
   type CopyableEtcd,
@@ -16,7 +10,13 @@ import {
   startEtcd,
   startProxy,
   TestNode,
-} from './restored-etcd.support.ts'
+} from '../../../lab/support/etcd/restored-etcd.ts'
+import { eventually } from '../../../lab/support/replica/replica-group.ts'
+import { deferred } from '../../base/index.ts'
+import { EtcdClient } from './client/client.ts'
+import { GrpcError, GrpcStatus } from './client/grpc-error.ts'
+import type { Transaction } from './client/messages.ts'
+import type { EtcdLogOptions } from './options.ts'
 
 const DAMAGED = { code: 'ETCD_LOG_DAMAGED' }
 const FOREIGN = { code: 'ETCD_LOG_FOREIGN' }

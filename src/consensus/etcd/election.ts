@@ -1,4 +1,4 @@
-import type { EtcdClient } from './client.ts'
+import type { EtcdClient } from './client/client.ts'
 import type { Keys } from './keys.ts'
 import type { Candidate } from './values.ts'
 

@@ -1,4 +1,4 @@
-import { ConcordatError } from '../base/index.ts'
+import { ConcordatError } from '../../base/index.ts'
 
 /** The keys under the configured prefix belong to another fleet, to another log, or to a newer release. */
 export class EtcdLogForeignError extends ConcordatError {

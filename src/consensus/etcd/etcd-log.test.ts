@@ -1,12 +1,12 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
-import { type Clock, type NodeId, systemClock } from '../base/index.ts'
-import { decisionLogContract, type LogGroup } from '../replica/decision-log.contract.ts'
-import { Recorder } from '../replica/recorder.support.ts'
-import { eventually } from '../replica/replica-group.support.ts'
-import { PROTOCOL_MINOR } from '../transport/index.ts'
-import { etcdObstacle, openClient, openLog, SHORT_LEASE, SharedEtcd } from './etcd-group.support.ts'
+import { decisionLogContract, type LogGroup } from '../../../lab/contracts/decision-log.contract.ts'
+import { etcdObstacle, openClient, openLog, SHORT_LEASE, SharedEtcd } from '../../../lab/support/etcd/etcd-group.ts'
+import { Recorder } from '../../../lab/support/replica/recorder.ts'
+import { eventually } from '../../../lab/support/replica/replica-group.ts'
+import { type Clock, type NodeId, systemClock } from '../../base/index.ts'
+import { PROTOCOL_MINOR } from '../../protocol/wire/index.ts'
+import type { Operation } from './client/messages.ts'
 import { Keys } from './keys.ts'
-import type { Operation } from './messages.ts'
 
 const etcd = new SharedEtcd()
 afterAll(() => etcd.stop())

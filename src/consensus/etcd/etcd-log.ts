@@ -1,4 +1,11 @@
-import { assert, CodecError, type NodeId, sleep, toError } from '../base/index.ts'
+import { assert, CodecError, type NodeId, sleep, toError } from '../../base/index.ts'
+import {
+  type Connection,
+  type Hello,
+  type NodeIdentity,
+  PROTOCOL_MINOR,
+  type Rejected,
+} from '../../protocol/wire/index.ts'
 import type { LogIndex, Term } from '../raft/index.ts'
 import {
   Applier,
@@ -18,12 +25,11 @@ import {
   type StopReason,
   TransferFailedError,
 } from '../replica/index.ts'
-import { type Connection, type Hello, type NodeIdentity, PROTOCOL_MINOR, type Rejected } from '../transport/index.ts'
-import { EtcdClient } from './client.ts'
+import { EtcdClient } from './client/client.ts'
+import { GrpcError } from './client/grpc-error.ts'
 import { Continuity } from './continuity.ts'
 import { removeLeader, runForLeader } from './election.ts'
 import { EtcdLogDamagedError, EtcdLogUnsupportedError } from './errors.ts'
-import { GrpcError } from './grpc-error.ts'
 import { awaitSuccessor } from './handover.ts'
 import { Keys } from './keys.ts'
 import { LeaderLink } from './leader-link.ts'

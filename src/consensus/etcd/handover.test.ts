@@ -1,8 +1,8 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
-import { type Clock, systemClock } from '../base/index.ts'
-import { Recorder } from '../replica/recorder.support.ts'
-import { etcdObstacle, openClient, openLog, SharedEtcd } from './etcd-group.support.ts'
-import { startSlowLink } from './faulty-members.support.ts'
+import { etcdObstacle, openClient, openLog, SharedEtcd } from '../../../lab/support/etcd/etcd-group.ts'
+import { startSlowLink } from '../../../lab/support/etcd/faulty-members.ts'
+import { Recorder } from '../../../lab/support/replica/recorder.ts'
+import { type Clock, systemClock } from '../../base/index.ts'
 import { Keys } from './keys.ts'
 
 const etcd = new SharedEtcd()

@@ -1,4 +1,4 @@
-import { type Clock, type NodeId, sleep } from '../base/index.ts'
+import { type Clock, type NodeId, sleep } from '../../base/index.ts'
 import { TransferFailedError } from '../replica/index.ts'
 
 const POLL_MS = 10

@@ -1,4 +1,4 @@
-import { CodecError } from '../base/index.ts'
+import { CodecError } from '../../base/index.ts'
 import { readJson } from './values.ts'
 
 // A term is a revision of etcd, and a restored etcd uses its revisions again. So each leadership also has a random id.

@@ -1,5 +1,5 @@
-import type { ClusterId } from '../base/index.ts'
-import type { EtcdClient } from './client.ts'
+import type { ClusterId } from '../../base/index.ts'
+import type { EtcdClient } from './client/client.ts'
 import { EtcdLogForeignError } from './errors.ts'
 import type { Keys } from './keys.ts'
 import { FORMAT, newIdentity, readIdentity } from './values.ts'

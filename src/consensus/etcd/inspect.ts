@@ -1,9 +1,9 @@
-import type { Clock } from '../base/index.ts'
-import type { TlsOptions } from '../transport/index.ts'
-import { EtcdClient } from './client.ts'
-import { type FailureReason, failedWith, GrpcError } from './grpc-error.ts'
+import type { Clock } from '../../base/index.ts'
+import type { TlsOptions } from '../../protocol/wire/index.ts'
+import { EtcdClient } from './client/client.ts'
+import { type FailureReason, failedWith, GrpcError } from './client/grpc-error.ts'
+import type { MemberStatus } from './client/messages.ts'
 import { Keys } from './keys.ts'
-import type { MemberStatus } from './messages.ts'
 
 /** What one member of etcd told a coordinator's user. */
 export type EtcdMember = {

@@ -1,4 +1,4 @@
-import { type Clock, type ClusterId, parseAddress } from '../base/index.ts'
+import { type Clock, type ClusterId, parseAddress } from '../../base/index.ts'
 import {
   ConnectFailedError,
   helloOf,
@@ -6,7 +6,7 @@ import {
   type Network,
   type NodeIdentity,
   type TlsOptions,
-} from '../transport/index.ts'
+} from '../../protocol/wire/index.ts'
 import type { KnownLeader } from './values.ts'
 
 interface LeaderLinkParts {

@@ -1,8 +1,8 @@
-import { type Clock, deferred, sleep } from '../base/index.ts'
-import type { EtcdClient } from './client.ts'
-import { GrpcError } from './grpc-error.ts'
+import { type Clock, deferred, sleep } from '../../base/index.ts'
+import type { EtcdClient } from './client/client.ts'
+import { GrpcError } from './client/grpc-error.ts'
+import type { Compare, KeyValue, Operation, Transaction, TransactionResult } from './client/messages.ts'
 import type { Keys } from './keys.ts'
-import type { Compare, KeyValue, Operation, Transaction, TransactionResult } from './messages.ts'
 import type { Candidate } from './values.ts'
 
 /** The pause before a write without an answer is repeated. */

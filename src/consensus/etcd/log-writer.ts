@@ -1,10 +1,10 @@
-import { sleep, toError } from '../base/index.ts'
+import { sleep, toError } from '../../base/index.ts'
 import { type Entry, EntryKind, type LogIndex, type Term } from '../raft/index.ts'
-import { failedWith } from './grpc-error.ts'
+import { failedWith } from './client/grpc-error.ts'
+import type { Operation } from './client/messages.ts'
 import { extendHistory, type History } from './history.ts'
 import type { Keys } from './keys.ts'
 import { type Leadership, LeadershipOverError } from './leadership.ts'
-import type { Operation } from './messages.ts'
 import type { EtcdLogOptions } from './options.ts'
 import { encodeBatch, type Head, PAYLOAD_OVERHEAD_BYTES } from './values.ts'
 

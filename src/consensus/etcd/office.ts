@@ -1,5 +1,5 @@
 import type { Applier } from '../replica/index.ts'
-import type { EtcdClient } from './client.ts'
+import type { EtcdClient } from './client/client.ts'
 import type { Keys } from './keys.ts'
 import type { Leadership } from './leadership.ts'
 import type { LogReader, LogView } from './log-reader.ts'

@@ -1,7 +1,7 @@
-import type { Clock, ClusterId, Logger, NodeId } from '../base/index.ts'
+import type { Clock, ClusterId, Logger, NodeId } from '../../base/index.ts'
+import type { Network, TlsOptions } from '../../protocol/wire/index.ts'
 import type { Member } from '../replica/index.ts'
-import type { Network, TlsOptions } from '../transport/index.ts'
-import type { EtcdPlace } from './client.ts'
+import type { EtcdPlace } from './client/client.ts'
 
 export interface EtcdLogOptions extends EtcdPlace {
   /** All keys of the log begin with it. Ends with a slash. */

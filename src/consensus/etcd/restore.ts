@@ -1,11 +1,11 @@
 import { readSync } from 'node:fs'
-import type { Clock, ClusterId } from '../base/index.ts'
+import type { Clock, ClusterId } from '../../base/index.ts'
 import { randomName } from '../replica/index.ts'
-import { EtcdClient, type EtcdPlace } from './client.ts'
+import { EtcdClient, type EtcdPlace } from './client/client.ts'
+import { GrpcError } from './client/grpc-error.ts'
+import type { Transaction, TransactionResult } from './client/messages.ts'
 import { EtcdLogForeignError } from './errors.ts'
-import { GrpcError } from './grpc-error.ts'
 import { Keys } from './keys.ts'
-import type { Transaction, TransactionResult } from './messages.ts'
 import { encodeBatch, newIdentity, type SnapshotPlace } from './values.ts'
 
 /** How much of the file one key takes. */

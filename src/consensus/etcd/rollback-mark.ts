@@ -1,6 +1,6 @@
-import type { EtcdClient } from './client.ts'
+import type { EtcdClient } from './client/client.ts'
+import type { KeyValue, Operation } from './client/messages.ts'
 import type { Keys } from './keys.ts'
-import type { KeyValue, Operation } from './messages.ts'
 import { readValue } from './values.ts'
 
 /** The value of the key `rollback`: the last rollback of the log that a coordinator noticed. */

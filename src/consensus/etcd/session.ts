@@ -1,8 +1,8 @@
-import { type Clock, type NodeId, sleep, type Timer } from '../base/index.ts'
-import type { EtcdClient } from './client.ts'
+import { type Clock, type NodeId, sleep, type Timer } from '../../base/index.ts'
+import type { EtcdClient } from './client/client.ts'
+import type { KeyValue } from './client/messages.ts'
 import type { Continuity } from './continuity.ts'
 import type { Keys } from './keys.ts'
-import type { KeyValue } from './messages.ts'
 import { type RunningNode, readNode } from './values.ts'
 
 /** The session renews its lease this many times within the lease's time to live. */

@@ -1,7 +1,7 @@
-import { CodecError } from '../base/index.ts'
+import { CodecError } from '../../base/index.ts'
 import { SnapshotParser } from '../replica/index.ts'
+import type { KeyValue } from './client/messages.ts'
 import type { Keys } from './keys.ts'
-import type { KeyValue } from './messages.ts'
 import type { SnapshotPlace } from './values.ts'
 
 /** Pieces read in one request; each has at most a few hundred KiB. */

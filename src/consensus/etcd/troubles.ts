@@ -1,4 +1,4 @@
-import type { FailureReason, GrpcError } from './grpc-error.ts'
+import type { FailureReason, GrpcError } from './client/grpc-error.ts'
 import type { EtcdLogOptions } from './options.ts'
 
 type TroublesParts = Pick<EtcdLogOptions, 'logger' | 'prefix' | 'leaseSeconds'>

@@ -1,4 +1,4 @@
-import type { NodeId } from '../base/index.ts'
+import type { NodeId } from '../../base/index.ts'
 import { type Configuration, type LogIndex, type RaftStatus, simpleConfiguration, type Term } from '../raft/index.ts'
 import { formatEndpoint, type Member, type MembersView } from '../replica/index.ts'
 import type { RunningNode } from './values.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { ids } from './testing/configurations.ts'
-import { appendsOf, appliedOf, id, OneNode } from './testing/one-node.ts'
+import { ids } from '../../../lab/raft/configurations.ts'
+import { appendsOf, appliedOf, id, OneNode } from '../../../lab/raft/one-node.ts'
 import type { RaftEffect } from './types.ts'
 
 /** The entries that each follower is sent, as `follower: indexes`. */

@@ -1,6 +1,4 @@
 import { expect, test } from 'vitest'
-import { simpleConfiguration } from './configuration.ts'
-import { encodeConfiguration } from './configuration-codec.ts'
 import {
   append,
   appliedOf,
@@ -14,7 +12,9 @@ import {
   term,
   voteRequest,
   writesOf,
-} from './testing/one-node.ts'
+} from '../../../lab/raft/one-node.ts'
+import { simpleConfiguration } from './membership/configuration.ts'
+import { encodeConfiguration } from './membership/configuration-codec.ts'
 import { type Entry, EntryKind } from './types.ts'
 
 const CONFIGURATION = encodeConfiguration({

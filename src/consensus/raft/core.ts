@@ -1,12 +1,12 @@
-import { assert, type NodeId, Prng } from '../base/index.ts'
-import { assertConfiguration, isVoterIn, membersOf } from './configuration.ts'
-import { Durability } from './durability.ts'
-import { ForwardedReads } from './forwarded-reads.ts'
+import { assert, type NodeId, Prng } from '../../base/index.ts'
+import { Outbox } from './effects.ts'
 import type { Leadership } from './leadership.ts'
-import { Log } from './log.ts'
-import { Outbox } from './outbox.ts'
-import { higher, lower } from './positions.ts'
+import { Durability } from './log/durability.ts'
+import { Log } from './log/log.ts'
+import { higher, lower } from './log/positions.ts'
+import { assertConfiguration, isVoterIn, membersOf } from './membership/configuration.ts'
 import type { PendingLoad } from './progress.ts'
+import { ForwardedReads } from './reads/forwarded-reads.ts'
 import {
   type Configuration,
   type LogIndex,

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { Prng } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { ENTRY_OVERHEAD_BYTES, entriesBytes } from './positions.ts'
-import { appendsOf, at, entriesOf, id, OneNode, only, recoveredLog } from './testing/one-node.ts'
-import { Script } from './testing/script.ts'
+import { appendsOf, at, entriesOf, id, OneNode, only, recoveredLog } from '../../../lab/raft/one-node.ts'
+import { Script } from '../../../lab/raft/script.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { Prng } from '../../base/index.ts'
+import { ENTRY_OVERHEAD_BYTES, entriesBytes } from './log/positions.ts'
 import type { RaftMessage, RaftOptions } from './types.ts'
 
 // A follower whose disk is full, or whose state machine lags, takes no entries: its shell removes them, so that it

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { id, OneNode, sentOf } from './testing/one-node.ts'
+import { id, OneNode, sentOf } from '../../../lab/raft/one-node.ts'
 
 /** Ticks without a word of any leader until this node asks for pre-votes. */
 function ticksToCampaign(defersCampaign: boolean): number {

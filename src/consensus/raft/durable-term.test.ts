@@ -12,7 +12,7 @@ import {
   term,
   unlocksOf,
   voteRequest,
-} from './testing/one-node.ts'
+} from '../../../lab/raft/one-node.ts'
 
 /** Node 1 with entries 1 and 2 of term 1 on disk, just told by node 2 of term 3. */
 function inNewTerm() {

@@ -1,5 +1,5 @@
-import { assert } from '../base/index.ts'
-import { lower, offset } from './positions.ts'
+import { assert } from '../../base/index.ts'
+import { lower, offset } from './log/positions.ts'
 import {
   type Entry,
   EntryKind,

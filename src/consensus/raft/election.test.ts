@@ -1,6 +1,4 @@
 import { expect, test } from 'vitest'
-import type { NodeId } from '../base/index.ts'
-import { simpleConfiguration } from './configuration.ts'
 import {
   append,
   appendsOf,
@@ -16,8 +14,10 @@ import {
   voteRequest,
   voteResponse,
   writesOf,
-} from './testing/one-node.ts'
-import { Script } from './testing/script.ts'
+} from '../../../lab/raft/one-node.ts'
+import { Script } from '../../../lab/raft/script.ts'
+import type { NodeId } from '../../base/index.ts'
+import { simpleConfiguration } from './membership/configuration.ts'
 import type { RequestVote, Role } from './types.ts'
 
 test('Raft §5.1: a node that hears of a higher term enters it and becomes a follower', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Script } from './testing/script.ts'
+import { Script } from '../../../lab/raft/script.ts'
 import type { RaftMessage } from './types.ts'
 
 /** One entry a message, as in the figure; each leader's first entry is its no-op. */

@@ -1,7 +1,7 @@
-import { assert } from '../base/index.ts'
+import { assert } from '../../base/index.ts'
 import { commitTo } from './commit.ts'
 import type { Core } from './core.ts'
-import { higher, lower, offset } from './positions.ts'
+import { higher, lower, offset } from './log/positions.ts'
 import { followLeader } from './roles.ts'
 import {
   type AppendEntries,

@@ -1,4 +1,4 @@
-import { assert } from '../base/index.ts'
+import { assert } from '../../base/index.ts'
 import type { LogIndex } from './types.ts'
 
 /**

@@ -1,3 +1,5 @@
+export { ENTRY_OVERHEAD_BYTES, entriesBytes, entryBytes } from './log/positions.ts'
+export { TermRuns } from './log/term-runs.ts'
 export {
   configurationFault,
   EMPTY_CONFIGURATION,
@@ -7,12 +9,10 @@ export {
   simpleConfiguration,
   targetOf,
   votersOf,
-} from './configuration.ts'
-export { type ConfigurationData, decodeConfiguration, encodeConfiguration } from './configuration-codec.ts'
-export { isConfirmation } from './configuration-in-force.ts'
-export { ENTRY_OVERHEAD_BYTES, entriesBytes, entryBytes } from './positions.ts'
-export { hasQuorum } from './quorum.ts'
+} from './membership/configuration.ts'
+export { type ConfigurationData, decodeConfiguration, encodeConfiguration } from './membership/configuration-codec.ts'
+export { isConfirmation } from './membership/configuration-in-force.ts'
+export { hasQuorum } from './membership/quorum.ts'
 export { Raft } from './raft.ts'
 export { emptyRecoveredState } from './recovered.ts'
-export { TermRuns } from './term-runs.ts'
 export * from './types.ts'

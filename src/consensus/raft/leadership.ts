@@ -1,7 +1,7 @@
-import type { NodeId } from '../base/index.ts'
-import { offset } from './positions.ts'
+import type { NodeId } from '../../base/index.ts'
+import { offset } from './log/positions.ts'
 import { Progress } from './progress.ts'
-import { Reads } from './reads.ts'
+import { Reads } from './reads/reads.ts'
 import type { LogIndex, RaftOptions } from './types.ts'
 
 /** A transfer of the leadership in progress; see transfer.ts. */

@@ -1,8 +1,5 @@
 import { expect, test } from 'vitest'
-import type { NodeId } from '../base/index.ts'
-import { simpleConfiguration } from './configuration.ts'
-import { decodeConfiguration, encodeConfiguration } from './configuration-codec.ts'
-import { ids } from './testing/configurations.ts'
+import { ids } from '../../../lab/raft/configurations.ts'
 import {
   append,
   appendResponse,
@@ -19,7 +16,10 @@ import {
   term,
   voteRequest,
   writesOf,
-} from './testing/one-node.ts'
+} from '../../../lab/raft/one-node.ts'
+import type { NodeId } from '../../base/index.ts'
+import { simpleConfiguration } from './membership/configuration.ts'
+import { decodeConfiguration, encodeConfiguration } from './membership/configuration-codec.ts'
 import { type Configuration, type Entry, EntryKind, type RaftEffect, type ReadKey } from './types.ts'
 
 const THREE = simpleConfiguration(ids(1, 2, 3))

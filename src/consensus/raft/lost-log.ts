@@ -1,6 +1,6 @@
-import { assert } from '../base/index.ts'
-import { isVoterIn } from './configuration.ts'
+import { assert } from '../../base/index.ts'
 import type { Core } from './core.ts'
+import { isVoterIn } from './membership/configuration.ts'
 import type { Configuration, LogIndex, ReadIndexResponse } from './types.ts'
 
 // A doubtful node D lost a part of its log, or its votes, to damage. It must not contradict acknowledgements and votes

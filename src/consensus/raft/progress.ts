@@ -1,6 +1,6 @@
-import { assert } from '../base/index.ts'
+import { assert } from '../../base/index.ts'
 import { InFlight } from './in-flight.ts'
-import { higher, offset } from './positions.ts'
+import { higher, offset } from './log/positions.ts'
 import { type LoadId, type LogIndex, NO_INDEX, type RaftOptions } from './types.ts'
 
 /**

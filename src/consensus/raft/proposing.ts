@@ -1,5 +1,5 @@
 import type { Core } from './core.ts'
-import { entriesBytes, offset } from './positions.ts'
+import { entriesBytes, offset } from './log/positions.ts'
 import { broadcastAppend } from './replication.ts'
 import { type Entry, EntryKind, type ProposalRefusal } from './types.ts'
 

@@ -1,9 +1,6 @@
-import { assert, unreachable } from '../base/index.ts'
+import { assert, unreachable } from '../../base/index.ts'
 import { applyCommitted, onLoadedForApply } from './commit.ts'
-import { onCompact } from './compaction.ts'
-import { advanceConfiguration, onChangeConfiguration } from './configuration-change.ts'
 import { Core } from './core.ts'
-import { onDoubtForgotten, tickDoubt } from './doubt.ts'
 import {
   onHardStateDurable,
   onHigherTerm,
@@ -15,10 +12,13 @@ import {
   tickElection,
 } from './election.ts'
 import { onAppendEntries, onFollowerDurable } from './following.ts'
+import { onCompact } from './log/compaction.ts'
+import { onDoubtForgotten, tickDoubt } from './lost-log.ts'
+import { advanceConfiguration, onChangeConfiguration } from './membership/configuration-change.ts'
 import { onPropose } from './proposing.ts'
 import { quietTicksOf } from './quiet-ticks.ts'
-import { onReadIndexResponse, tickForwardedReads } from './read-forwarding.ts'
-import { onRead, onReadIndexRequest } from './read-index.ts'
+import { onReadIndexResponse, tickForwardedReads } from './reads/read-forwarding.ts'
+import { onRead, onReadIndexRequest } from './reads/read-index.ts'
 import {
   onAppendEntriesResponse,
   onLeaderDurable,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../base/testing/extent.ts'
-import { RandomSchedule } from './testing/random-schedule.ts'
+import { RandomSchedule } from '../../../lab/raft/random-schedule.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
 
 /** In one test. The long run has five batches, because 20,000 schedules take longer than one test may on a busy machine. */
 const SCHEDULES = isLongRun ? 4_000 : 40

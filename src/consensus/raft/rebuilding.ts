@@ -1,8 +1,13 @@
-import type { NodeId } from '../base/index.ts'
-import { configurationToPromote, configurationToRebuild, isVoterIn } from './configuration.ts'
-import { confirmConfiguration, hasCaughtUp, isChangePossible, proposeByItself } from './configuration-change.ts'
+import type { NodeId } from '../../base/index.ts'
 import type { Core } from './core.ts'
 import type { Leadership } from './leadership.ts'
+import { configurationToPromote, configurationToRebuild, isVoterIn } from './membership/configuration.ts'
+import {
+  confirmConfiguration,
+  hasCaughtUp,
+  isChangePossible,
+  proposeByItself,
+} from './membership/configuration-change.ts'
 
 /**
  * Brings nodes in doubt (doubt.ts) back, one at a time, at each successful check of the quorum. Success shows that the

@@ -1,7 +1,5 @@
 import { expect, test } from 'vitest'
-import { simpleConfiguration } from './configuration.ts'
-import { encodeConfiguration } from './configuration-codec.ts'
-import { ids } from './testing/configurations.ts'
+import { ids } from '../../../lab/raft/configurations.ts'
 import {
   append,
   appendsOf,
@@ -14,7 +12,9 @@ import {
   sentOf,
   term,
   voteResponse,
-} from './testing/one-node.ts'
+} from '../../../lab/raft/one-node.ts'
+import { simpleConfiguration } from './membership/configuration.ts'
+import { encodeConfiguration } from './membership/configuration-codec.ts'
 import { type Entry, EntryKind, type RaftEffect } from './types.ts'
 
 function change(node: OneNode, ...voters: readonly number[]): RaftEffect[] {

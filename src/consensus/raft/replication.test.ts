@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { ENTRY_OVERHEAD_BYTES } from './positions.ts'
 import {
   append,
   appendsOf,
@@ -14,8 +13,9 @@ import {
   term,
   unlocksOf,
   writesOf,
-} from './testing/one-node.ts'
-import { Script } from './testing/script.ts'
+} from '../../../lab/raft/one-node.ts'
+import { Script } from '../../../lab/raft/script.ts'
+import { ENTRY_OVERHEAD_BYTES } from './log/positions.ts'
 
 /** Follower 1 of leader 2 in `currentTerm`, with these terms on disk. */
 function follower(terms: readonly number[], currentTerm: number): OneNode {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { append, appendsOf, id, OneNode, only, sentOf } from '../../../lab/raft/one-node.ts'
 import { REST_AFTER, REST_HEARTBEATS } from './resting.ts'
-import { append, appendsOf, id, OneNode, only, sentOf } from './testing/one-node.ts'
 import type { RaftEffect } from './types.ts'
 
 /** Ticks a leader whose followers answer every heartbeat. */

@@ -1,15 +1,15 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { Scenario } from './testing/scenario.ts'
+import { Scenario } from '../../../lab/raft/scenario.ts'
 
 // Stories of the protocol whose traces are reviewed as text (etcd-io/raft: testdata/). The language is in
 // testdata/README.md. After a change that is meant, write the traces anew and read the diff:
 //
-//   UPDATE_TRACES=1 npx vitest run src/raft/scenarios.test.ts
+//   UPDATE_TRACES=1 npx vitest run src/consensus/raft/scenarios.test.ts
 
-const folder = join(dirname(fileURLToPath(import.meta.url)), 'testdata')
+const folder = fileURLToPath(new URL('../../../lab/raft/testdata', import.meta.url))
 const files = readdirSync(folder).filter((name) => name.endsWith('.txt'))
 
 /** The same script, with the traces that it has now. */

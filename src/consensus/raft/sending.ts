@@ -1,6 +1,6 @@
-import { assert, type NodeId } from '../base/index.ts'
+import { assert, type NodeId } from '../../base/index.ts'
 import type { Core } from './core.ts'
-import { higher, offset } from './positions.ts'
+import { higher, offset } from './log/positions.ts'
 import type { Progress } from './progress.ts'
 import { endRest } from './resting.ts'
 import { type Entry, NO_INDEX } from './types.ts'

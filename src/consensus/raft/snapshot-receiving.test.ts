@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { simpleConfiguration } from './configuration.ts'
 import {
   append,
   appliedOf,
@@ -16,7 +15,8 @@ import {
   unlocksOf,
   voteRequest,
   writesOf,
-} from './testing/one-node.ts'
+} from '../../../lab/raft/one-node.ts'
+import { simpleConfiguration } from './membership/configuration.ts'
 import type { RaftEffect } from './types.ts'
 
 const SNAPSHOT = snapshotAt(10, 2)

@@ -1,8 +1,8 @@
-import { assert, type NodeId } from '../base/index.ts'
+import { assert, type NodeId } from '../../base/index.ts'
 import { applyCommitted, commitTo } from './commit.ts'
-import { installConfiguration } from './configuration-in-force.ts'
 import type { Core } from './core.ts'
-import { higher } from './positions.ts'
+import { higher } from './log/positions.ts'
+import { installConfiguration } from './membership/configuration-in-force.ts'
 import { followLeader } from './roles.ts'
 import type {
   Configuration,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { appendsOf, at, id, OneNode, only, snapshotAt, snapshotResponse } from './testing/one-node.ts'
+import { appendsOf, at, id, OneNode, only, snapshotAt, snapshotResponse } from '../../../lab/raft/one-node.ts'
 
 /** A leader whose log begins after entry 3 of 4, and whose follower 3 has nothing: the effects of its refusal. */
 function needy(): { node: OneNode; effects: ReturnType<OneNode['step']> } {

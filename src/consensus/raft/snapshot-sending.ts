@@ -1,4 +1,4 @@
-import type { NodeId } from '../base/index.ts'
+import type { NodeId } from '../../base/index.ts'
 import type { Core } from './core.ts'
 import type { Progress } from './progress.ts'
 import { noteMatch } from './replication.ts'

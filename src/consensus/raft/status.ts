@@ -1,5 +1,5 @@
-import { isChangePending } from './configuration-change.ts'
 import type { Core } from './core.ts'
+import { isChangePending } from './membership/configuration-change.ts'
 import type { Progress } from './progress.ts'
 import type { RaftStatus } from './types.ts'
 

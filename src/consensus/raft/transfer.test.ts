@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { simpleConfiguration } from './configuration.ts'
 import {
   append,
   appendResponse,
@@ -14,8 +13,9 @@ import {
   unlocksOf,
   voteRequest,
   writesOf,
-} from './testing/one-node.ts'
-import { Script } from './testing/script.ts'
+} from '../../../lab/raft/one-node.ts'
+import { Script } from '../../../lab/raft/script.ts'
+import { simpleConfiguration } from './membership/configuration.ts'
 import type { RaftEffect } from './types.ts'
 
 function transfer(node: OneNode, to?: number): RaftEffect[] {

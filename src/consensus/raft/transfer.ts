@@ -1,7 +1,7 @@
-import type { NodeId } from '../base/index.ts'
-import { isVoterIn } from './configuration.ts'
+import type { NodeId } from '../../base/index.ts'
 import type { Core } from './core.ts'
 import type { Leadership } from './leadership.ts'
+import { isVoterIn } from './membership/configuration.ts'
 import type { LogIndex } from './types.ts'
 
 // Leadership transfer (thesis §3.10). The leader takes no more proposals, sends the target the rest of the log, and

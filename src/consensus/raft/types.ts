@@ -1,4 +1,4 @@
-import type { Brand, NodeId } from '../base/index.ts'
+import type { Brand, NodeId } from '../../base/index.ts'
 
 /** A Raft term (§5.1). 0 before the first election; below 2^53. */
 export type Term = Brand<number, 'Term'>

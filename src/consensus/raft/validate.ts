@@ -1,9 +1,9 @@
-import { assert } from '../base/index.ts'
+import { assert } from '../../base/index.ts'
 import { countedBytes } from './commit.ts'
-import { assertConfiguration } from './configuration.ts'
 import type { Core } from './core.ts'
 import type { Leadership } from './leadership.ts'
-import { offset } from './positions.ts'
+import { offset } from './log/positions.ts'
+import { assertConfiguration } from './membership/configuration.ts'
 import { EntryKind, type LogIndex } from './types.ts'
 
 /**

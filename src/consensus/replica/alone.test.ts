@@ -1,13 +1,13 @@
 import { afterEach, expect, test } from 'vitest'
-import { parseNodeId } from '../base/index.ts'
-import { memoryNetwork } from '../transport/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { BACKUP_FILE, backUp } from './offline/back-up.support.ts'
+import { BACKUP_FILE, backUp } from '../../../lab/support/replica/back-up.ts'
+import { Recorder } from '../../../lab/support/replica/recorder.ts'
+import { eventually, membersOn, replicaOptions } from '../../../lab/support/replica/replica-group.ts'
+import { parseNodeId } from '../../base/index.ts'
+import { memoryNetwork } from '../../protocol/wire/index.ts'
+import { MemoryDisk } from '../../wal/index.ts'
 import { forceNewCluster } from './offline/force-new-cluster.ts'
 import { restoreBackup } from './offline/restore-backup.ts'
-import { Recorder } from './recorder.support.ts'
 import { Replica } from './replica.ts'
-import { eventually, membersOn, replicaOptions } from './replica-group.support.ts'
 
 // A node that is all of its group, and has no network, is not even woken by a timer: it leads by what it does at its start.
 

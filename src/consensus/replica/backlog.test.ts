@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
-import { isLongRun } from '../base/testing/extent.ts'
-import { eventually, ReplicaGroup, type TestNode } from './replica-group.support.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { eventually, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
 
 const ENTRY_BYTES = 64 * 1024
 const MIB = 1024 * 1024

@@ -1,10 +1,10 @@
 import { afterEach, expect, test } from 'vitest'
-import type { NodeId } from '../base/index.ts'
-import { memoryNetwork } from '../transport/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { Recorder } from './recorder.support.ts'
+import { Recorder } from '../../../lab/support/replica/recorder.ts'
+import { eventually, membersOn, ReplicaGroup, replicaOptions } from '../../../lab/support/replica/replica-group.ts'
+import type { NodeId } from '../../base/index.ts'
+import { memoryNetwork } from '../../protocol/wire/index.ts'
+import { MemoryDisk } from '../../wal/index.ts'
 import { Replica } from './replica.ts'
-import { eventually, membersOn, ReplicaGroup, replicaOptions } from './replica-group.support.ts'
 
 let fleet: ReplicaGroup | undefined
 let release: (() => void) | undefined

@@ -1,9 +1,9 @@
 import { afterEach, expect, test } from 'vitest'
-import type { NodeId } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { eventually, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
+import type { NodeId } from '../../base/index.ts'
+import { MemoryDisk } from '../../wal/index.ts'
 import type { AppendEntries, RaftMessage } from '../raft/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { eventually, ReplicaGroup, type TestNode } from './replica-group.support.ts'
 
 const SEGMENT_BYTES = 32 * 1024
 

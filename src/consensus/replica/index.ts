@@ -1,4 +1,4 @@
-export { Applier } from './applier.ts'
+export { Applier } from '../decision-log/applier.ts'
 export type {
   DecisionLog,
   DecisionLogHandler,
@@ -7,7 +7,7 @@ export type {
   ProposeOptions,
   ProposeResult,
   StateRestore,
-} from './decision-log.ts'
+} from '../decision-log/decision-log.ts'
 export {
   ApplyFailedError,
   FreezeFailedError,
@@ -17,11 +17,8 @@ export {
   NotLeaderError,
   ProposalTooLargeError,
   ReplicaLogMalformedError,
-} from './errors.ts'
-export type { FleetLog } from './fleet-log.ts'
-export type { MemberProblem } from './health/index.ts'
-export { isHandedOver } from './leadership-transfer.ts'
-export type { ChangeOptions } from './member-changes.ts'
+} from '../decision-log/errors.ts'
+export type { FleetLog } from '../decision-log/fleet-log.ts'
 export {
   type MemberRefusal,
   MembersOutcomeUnknownError,
@@ -29,10 +26,18 @@ export {
   NodeRemovedError,
   NodeRunsTwiceError,
   TransferFailedError,
-} from './member-errors.ts'
-export { formatEndpoint, MemberList } from './member-list.ts'
-export type { MembersRequest } from './members-request.ts'
-export type { MemberRole, MembersView, MemberView } from './members-view.ts'
+} from '../decision-log/member-errors.ts'
+export { formatEndpoint, MemberList } from '../decision-log/member-list.ts'
+export type { MembersRequest } from '../decision-log/members-request.ts'
+export { randomBytes, randomName } from '../decision-log/randomness.ts'
+export { ReadBarriers } from '../decision-log/read-barriers.ts'
+export { SnapshotParser } from '../decision-log/snapshot-parser.ts'
+export { SnapshotStream } from '../decision-log/snapshot-stream.ts'
+export type { MemberProblem } from './health/index.ts'
+export type { StopReason } from './health/safe-stop.ts'
+export { isHandedOver } from './leadership-transfer.ts'
+export type { ChangeOptions } from './members/member-changes.ts'
+export type { MemberRole, MembersView, MemberView } from './members/members-view.ts'
 export {
   BackupDamagedError,
   BackupReading,
@@ -48,9 +53,4 @@ export {
   restoreBackup,
 } from './offline/index.ts'
 export type { Member, Outside, RaftTap, ReplicaOptions, ReplicaTuning } from './options.ts'
-export { randomBytes, randomName } from './randomness.ts'
-export { ReadBarriers } from './read-barriers.ts'
 export { Replica } from './replica.ts'
-export type { StopReason } from './safe-stop.ts'
-export { SnapshotParser } from './snapshot-parser.ts'
-export { SnapshotStream } from './snapshot-stream.ts'

@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from 'vitest'
-import { type NodeId, Prng } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { load, loadUntilCut, SHORT_LOG } from './load-until-cut.support.ts'
-import { eventually, ReplicaGroup, type TestNode } from './replica-group.support.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { load, loadUntilCut, SHORT_LOG } from '../../../lab/support/replica/load-until-cut.ts'
+import { eventually, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
+import { type NodeId, Prng } from '../../base/index.ts'
 
 // Whole nodes: a follower that is far behind dies at each operation on its disk while it gets a snapshot, installs it,
 // goes on with entries, and takes snapshots of its own. So does a leader that sends and takes them.

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type Clock, type NodeId, parseNodeId } from '../base/index.ts'
+import { type Clock, type NodeId, parseNodeId } from '../../base/index.ts'
 import { type RaftEvent, type RaftStatus, simpleConfiguration, type Term } from '../raft/index.ts'
 import { LeadershipTransfer } from './leadership-transfer.ts'
 

@@ -1,11 +1,11 @@
-import { type Clock, type Deferred, deferred, type NodeId, type Timer, waitAtMost } from '../base/index.ts'
+import { type Clock, type Deferred, deferred, type NodeId, type Timer, waitAtMost } from '../../base/index.ts'
+import { NotLeaderError } from '../decision-log/errors.ts'
+import { TransferFailedError } from '../decision-log/member-errors.ts'
 import type { RaftEffect } from '../raft/index.ts'
-import { NotLeaderError } from './errors.ts'
-import type { FleetHealth } from './fleet-health.ts'
-import { successorsOf } from './fleet-health.ts'
-import { TransferFailedError } from './member-errors.ts'
+import type { FleetHealth } from './health/fleet-health.ts'
+import { successorsOf } from './health/fleet-health.ts'
+import type { PeerLinks } from './members/peer-links.ts'
 import type { NodeContext } from './node-context.ts'
-import type { PeerLinks } from './peer-links.ts'
 
 export interface LeadershipTransferOptions extends Pick<NodeContext, 'nodeId' | 'clock' | 'status' | 'enqueue'> {
   /** How long a former leader waits for a message of the new leader. */

@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest'
-import { Prng, parseNodeId, systemClock } from '../base/index.ts'
-import { CRASH_STRIDE } from '../base/testing/extent.ts'
+import { CRASH_STRIDE } from '../../../lab/support/base/extent.ts'
+import { CLUSTER } from '../../../lab/support/replica/replica-group.ts'
+import { Prng, parseNodeId, systemClock } from '../../base/index.ts'
+import { MemoryDisk, type MemoryDiskOptions } from '../../wal/index.ts'
+import type { FrozenState } from '../decision-log/decision-log.ts'
 import {
   type Entry,
   EntryKind,
@@ -10,10 +13,7 @@ import {
   type Term,
   type WriteId,
 } from '../raft/index.ts'
-import { MemoryDisk, type MemoryDiskOptions } from '../wal/index.ts'
-import type { FrozenState } from './decision-log.ts'
-import { RaftStorage } from './raft-storage.ts'
-import { CLUSTER } from './replica-group.support.ts'
+import { RaftStorage } from './storage/raft-storage.ts'
 
 // A node that finds damage has forgotten promises. Whatever happens while it finds out, it must never start again as one
 // that has forgotten nothing.

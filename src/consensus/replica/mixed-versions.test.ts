@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
-import { type NodeId, parseNodeId } from '../base/index.ts'
-import { eventually, membersUpTo, ReplicaGroup, type TestNode } from './replica-group.support.ts'
+import { eventually, membersUpTo, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
+import { type NodeId, parseNodeId } from '../../base/index.ts'
 
 // Releases of protocol 1.0 know no transfer, no forwarded reads, no changes of members and no snapshots. Nodes that
 // speak it here are of today's release and hold themselves back; test/compat has what a real one left on disk.

@@ -1,4 +1,4 @@
-import type { Clock, Logger, NodeId } from '../base/index.ts'
+import type { Clock, Logger, NodeId } from '../../base/index.ts'
 import type { RaftEvent, RaftStatus } from '../raft/index.ts'
 
 /** What the parts of a running replica share. */

@@ -1,4 +1,7 @@
-import type { Clock, ClusterId, Logger, NodeId } from '../base/index.ts'
+import type { Clock, ClusterId, Logger, NodeId } from '../../base/index.ts'
+import type { Network, TlsOptions } from '../../protocol/wire/index.ts'
+import type { Disk } from '../../wal/index.ts'
+import { randomName } from '../decision-log/randomness.ts'
 import type {
   Configuration,
   Raft,
@@ -8,10 +11,7 @@ import type {
   ReadKey,
   RecoveredState,
 } from '../raft/index.ts'
-import type { Network, TlsOptions } from '../transport/index.ts'
-import type { Disk } from '../wal/index.ts'
 import type { HealthFacts } from './health/index.ts'
-import { randomName } from './randomness.ts'
 
 /** A coordinator of the fleet and its address for the other coordinators. */
 export interface Member {
@@ -37,7 +37,7 @@ export interface ReplicaTuning {
   /** Bytes of entries kept in memory for followers that lag. Default 16 MiB. */
   readonly cacheBytesMax: number
   /**
-   * Followers that commits do not wait for get their entries in batches (raft/batching.ts). Turn it off where callers wait for a
+   * Followers that commits do not wait for get their entries in batches (consensus/raft/batching.ts). Turn it off where callers wait for a
    * follower's state machine. Default true.
    */
   readonly batchesSpareFollowers: boolean
@@ -99,7 +99,7 @@ export interface ReplicaOptions {
    */
   readonly outside?: (() => Outside) | undefined
   /**
-   * Whether anything waits for a leader. Otherwise a leader without work sends fewer heartbeats (raft/resting.ts), and a
+   * Whether anything waits for a leader. Otherwise a leader without work sends fewer heartbeats (consensus/raft/resting.ts), and a
    * leader whose machine vanishes is missed later.
    */
   readonly isBusy?: (() => boolean) | undefined

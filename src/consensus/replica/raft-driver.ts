@@ -1,4 +1,7 @@
-import { assert, hit, isArmed, packed, toError, unreachable, withPoints } from '../base/index.ts'
+import { assert, hit, isArmed, packed, toError, unreachable, withPoints } from '../../base/index.ts'
+import type { Applier } from '../decision-log/applier.ts'
+import { hitWrites, MESSAGE_POINTS } from '../decision-log/raft-points.ts'
+import type { ReadBarriers } from '../decision-log/read-barriers.ts'
 import {
   ENTRY_OVERHEAD_BYTES,
   type Entry,
@@ -9,13 +12,10 @@ import {
   type RaftMessage,
   type WriteEffect,
 } from '../raft/index.ts'
-import type { Applier } from './applier.ts'
 import type { RaftTap } from './options.ts'
-import { hitWrites, MESSAGE_POINTS } from './raft-points.ts'
-import type { RaftStorage } from './raft-storage.ts'
-import type { ReadBarriers } from './read-barriers.ts'
-import type { PeerRecord } from './records.ts'
-import type { SnapshotEffect } from './snapshots.ts'
+import type { SnapshotEffect } from './snapshots/snapshots.ts'
+import type { RaftStorage } from './storage/raft-storage.ts'
+import type { PeerRecord } from './storage/records.ts'
 import type { Ticker } from './ticker.ts'
 
 type LoadEffect = Extract<RaftEffect, { kind: 'load' }>
@@ -210,7 +210,7 @@ export class RaftDriver {
   /**
    * A follower whose state machine lags far behind takes no more entries. AppendEntries without entries is a heartbeat,
    * so the leader returns to the last acknowledged entry and offers one entry per heartbeat until the follower takes it
-   * (raft/progress.ts). Nothing else would limit this node's memory, because it acknowledges entries that are on disk,
+   * (consensus/raft/progress.ts). Nothing else would limit this node's memory, because it acknowledges entries that are on disk,
    * not applied. The same happens when the reserve of its disk is used up: the other nodes decide without it, its votes
    * still find space, and it continues when there is space again.
    *

@@ -1,8 +1,14 @@
 import { afterEach, expect, test } from 'vitest'
-import { type NodeId, parseClusterId, parseNodeId } from '../base/index.ts'
-import { type Hello, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../transport/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { CLUSTER, eventually, type FleetOptions, ReplicaGroup, type TestNode } from './replica-group.support.ts'
+import {
+  CLUSTER,
+  eventually,
+  type FleetOptions,
+  ReplicaGroup,
+  type TestNode,
+} from '../../../lab/support/replica/replica-group.ts'
+import { type NodeId, parseClusterId, parseNodeId } from '../../base/index.ts'
+import { type Hello, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../protocol/wire/index.ts'
+import { MemoryDisk } from '../../wal/index.ts'
 
 let fleet: ReplicaGroup
 

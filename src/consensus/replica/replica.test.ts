@@ -1,11 +1,11 @@
 import { afterEach, expect, test } from 'vitest'
-import { InvariantError } from '../base/index.ts'
-import { memoryNetwork } from '../transport/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
+import { Recorder } from '../../../lab/support/replica/recorder.ts'
+import { eventually, membersOn, replicaOptions } from '../../../lab/support/replica/replica-group.ts'
+import { InvariantError } from '../../base/index.ts'
+import { memoryNetwork } from '../../protocol/wire/index.ts'
+import { MemoryDisk } from '../../wal/index.ts'
 import type { ReplicaTuning } from './options.ts'
-import { Recorder } from './recorder.support.ts'
 import { Replica } from './replica.ts'
-import { eventually, membersOn, replicaOptions } from './replica-group.support.ts'
 
 // A group of one: everything that needs no peers.
 

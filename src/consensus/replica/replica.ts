@@ -1,26 +1,31 @@
-import { assert, hit, InvariantError, type Logger, type NodeId } from '../base/index.ts'
-import { Raft, type RaftEffect } from '../raft/index.ts'
-import type { Connection, Hello, NodeIdentity, Rejected } from '../transport/index.ts'
-import { rejectionOf } from '../transport/index.ts'
-import { Applier } from './applier.ts'
+import { assert, hit, InvariantError, type Logger, type NodeId } from '../../base/index.ts'
+import type { Connection, Hello, NodeIdentity, Rejected } from '../../protocol/wire/index.ts'
+import { rejectionOf } from '../../protocol/wire/index.ts'
+import { Applier } from '../decision-log/applier.ts'
 import type {
   DecisionLog,
   DecisionLogHandler,
   DecisionLogStatus,
   ProposeOptions,
   ProposeResult,
-} from './decision-log.ts'
-import { DiskMonitor } from './disk-monitor.ts'
-import { NotLeaderError, ProposalTooLargeError } from './errors.ts'
-import { FleetHealth } from './fleet-health.ts'
+} from '../decision-log/decision-log.ts'
+import { NotLeaderError, ProposalTooLargeError } from '../decision-log/errors.ts'
+import { NodeRemovedError } from '../decision-log/member-errors.ts'
+import type { MembersRequest } from '../decision-log/members-request.ts'
+import { randomBytes } from '../decision-log/randomness.ts'
+import { ReadBarriers } from '../decision-log/read-barriers.ts'
+import { SnapshotStream } from '../decision-log/snapshot-stream.ts'
+import { Raft, type RaftEffect } from '../raft/index.ts'
+import { DiskMonitor } from './health/disk-monitor.ts'
+import { FleetHealth } from './health/fleet-health.ts'
 import type { HealthFacts } from './health/index.ts'
+import { SafeStop, type StopReason } from './health/safe-stop.ts'
 import { isHandedOver, LeadershipTransfer } from './leadership-transfer.ts'
-import type { ChangeOptions } from './member-changes.ts'
-import { NodeRemovedError } from './member-errors.ts'
-import type { MembersRequest } from './members-request.ts'
-import type { MembersView } from './members-view.ts'
-import { viewMembers } from './members-view.ts'
-import { bootstrapMembers, Membership } from './membership.ts'
+import type { ChangeOptions } from './members/member-changes.ts'
+import type { MembersView } from './members/members-view.ts'
+import { viewMembers } from './members/members-view.ts'
+import { bootstrapMembers, Membership } from './members/membership.ts'
+import type { PeerLinks } from './members/peer-links.ts'
 import type { NodeContext } from './node-context.ts'
 import {
   completeTuning,
@@ -31,14 +36,9 @@ import {
   raftOptionsOf,
   tickMsOf,
 } from './options.ts'
-import type { PeerLinks } from './peer-links.ts'
 import { RaftDriver } from './raft-driver.ts'
-import { RaftStorage } from './raft-storage.ts'
-import { randomBytes } from './randomness.ts'
-import { ReadBarriers } from './read-barriers.ts'
-import { SafeStop, type StopReason } from './safe-stop.ts'
-import { SnapshotStream } from './snapshot-stream.ts'
-import { Snapshots } from './snapshots.ts'
+import { Snapshots } from './snapshots/snapshots.ts'
+import { RaftStorage } from './storage/raft-storage.ts'
 import { Ticker } from './ticker.ts'
 
 /** After this time, a leader with an unfinished write transfers the leadership. In election timeouts. */
@@ -402,7 +402,7 @@ export class Replica implements DecisionLog {
 
   /**
    * A group of one can campaign at once, but only after it has applied everything that it knows to be committed
-   * (raft/election.ts). Only then does it know the members for certain.
+   * (consensus/raft/election.ts). Only then does it know the members for certain.
    */
   #leadAlone(): void {
     if (this.#role === 'follower' && this.#membership.isAlone && !this.#membership.isAloneAmongUnknownPeers)

@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from 'vitest'
-import { type NodeId, parseNodeId } from '../base/index.ts'
-import type { MemoryDisk } from '../wal/index.ts'
+import { eventually, membersUpTo, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
+import { type NodeId, parseNodeId } from '../../base/index.ts'
+import type { MemoryDisk } from '../../wal/index.ts'
 import type { ReplicaTuning } from './options.ts'
-import { eventually, membersUpTo, ReplicaGroup, type TestNode } from './replica-group.support.ts'
 
 let fleet: ReplicaGroup
 

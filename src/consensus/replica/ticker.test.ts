@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Clock } from '../base/index.ts'
+import type { Clock } from '../../base/index.ts'
 import { Ticker } from './ticker.ts'
 
 const TICK_MS = 10

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../base/index.ts'
+import type { Clock, Timer } from '../../base/index.ts'
 
 /**
  * Counts Raft's ticks by the monotonic clock, and wakes the node when the core has something to do. So an idle node

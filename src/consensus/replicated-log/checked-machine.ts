@@ -1,5 +1,5 @@
 import { types } from 'node:util'
-import { type Clock, type Logger, toError, withinTime } from '../base/index.ts'
+import { type Clock, type Logger, toError, withinTime } from '../../base/index.ts'
 import { StateMachineError } from './errors.ts'
 import { decodeState, digestOf, encodeState } from './state/index.ts'
 import type { StateMachine } from './state-machine.ts'

@@ -1,4 +1,4 @@
-import { ConcordatError, type Logger } from '../base/index.ts'
+import { ConcordatError, type Logger } from '../../base/index.ts'
 
 /** The logger of a log without one: a node's troubles must not be silent. The messages say everything. */
 export const consoleLog: Logger = {

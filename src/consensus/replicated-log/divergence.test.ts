@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import { silentLogger } from '../base/index.ts'
-import { freePorts } from '../localdb/free-ports.ts'
+import { silentLogger } from '../../base/index.ts'
+import { freePorts } from '../../demo/local-databases/free-ports.ts'
 import { type LogOptions, ReplicatedLog, type StateMachine } from './index.ts'
 
 /** The means to start the nodes of one log. `lines` has their warnings and errors. */

@@ -1,4 +1,4 @@
-import { ConcordatError } from '../base/index.ts'
+import { ConcordatError } from '../../base/index.ts'
 
 /**
  * No leader took the command in time. It was not applied, and never will be: propose it again whenever you like. For a

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import type { Logger } from '../base/index.ts'
-import { type Disk, listFiles, readWhole, writeWhole } from '../wal/index.ts'
+import type { Logger } from '../../base/index.ts'
+import { type Disk, listFiles, readWhole, writeWhole } from '../../wal/index.ts'
 import type { CheckedMachine } from './checked-machine.ts'
 import { StateMachineError } from './errors.ts'
 import { decodeState, digestOf } from './state/index.ts'

@@ -1,4 +1,4 @@
-import { type Clock, type ClusterId, ConcordatError, type NodeId, parseAddress, type Timer } from '../base/index.ts'
+import { type Clock, type ClusterId, ConcordatError, type NodeId, parseAddress, type Timer } from '../../base/index.ts'
 import {
   type Connection,
   ConnectionClosedError,
@@ -8,7 +8,7 @@ import {
   type Message,
   type Network,
   type TlsOptions,
-} from '../transport/index.ts'
+} from '../../protocol/wire/index.ts'
 import { LOG_NODE_PREFIX } from './log-port.ts'
 import type { Route } from './proposer.ts'
 

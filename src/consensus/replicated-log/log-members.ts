@@ -1,4 +1,4 @@
-import { type Clock, type NodeId, parseJson, sleep, toError } from '../base/index.ts'
+import { type Clock, type NodeId, parseJson, sleep, toError } from '../../base/index.ts'
 import { type Member, type MembersRequest, type Replica, TransferFailedError } from '../replica/index.ts'
 import { LogMembersError } from './errors.ts'
 

@@ -1,5 +1,4 @@
-import { type Clock, type ClusterId, CodecError, type Logger, toError } from '../base/index.ts'
-import { ProposalTooLargeError, type Replica } from '../replica/index.ts'
+import { type Clock, type ClusterId, CodecError, type Logger, toError } from '../../base/index.ts'
 import {
   type Connection,
   type Endpoint,
@@ -13,14 +12,15 @@ import {
   type TlsOptions,
   type Welcome,
   welcomeOf,
-} from '../transport/index.ts'
+} from '../../protocol/wire/index.ts'
+import { ProposalTooLargeError, type Replica } from '../replica/index.ts'
 import type { Refusal } from './log-members.ts'
 import { decodeEntry } from './proposals/index.ts'
 
 /** The name in the hello of a node that has commands for the leader. */
 export const LOG_NODE_PREFIX = 'log-node-'
 
-/** The name in the hello of a leader that checks a member's new address (replica/moved-members.ts). */
+/** The name in the hello of a leader that checks a member's new address (consensus/replica/members/moved-members.ts). */
 const ADDRESS_CHECK = /^node-\d+$/
 
 export interface LogPortOptions {

@@ -8,9 +8,9 @@ import {
   option,
   parseAddress,
   parseClusterId,
-} from '../base/index.ts'
+} from '../../base/index.ts'
+import { logReloads, TlsMaterial, type TlsOptions } from '../../protocol/wire/index.ts'
 import type { Member } from '../replica/index.ts'
-import { logReloads, TlsMaterial, type TlsOptions } from '../transport/index.ts'
 import { consoleLog } from './console-log.ts'
 import type { StateMachine } from './state-machine.ts'
 

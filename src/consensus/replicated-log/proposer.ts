@@ -1,4 +1,4 @@
-import { type Clock, type Timer, toError } from '../base/index.ts'
+import { type Clock, type Timer, toError } from '../../base/index.ts'
 import { LogOutcomeUnknownError, LogUnavailableError, LogValueError } from './errors.ts'
 import { type LogEntry, type Proposal, Proposals } from './proposals/index.ts'
 

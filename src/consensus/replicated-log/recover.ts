@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
-import { InvalidOptionsError } from '../base/index.ts'
+import { InvalidOptionsError } from '../../base/index.ts'
+import { nodeDisk } from '../../wal/index.ts'
 import { type DirectoryReport, forceNewCluster, inspectDirectory } from '../replica/index.ts'
-import { nodeDisk } from '../wal/index.ts'
 
 export interface RecoverOptions {
   /** The directory of the node that goes on. It must not run. */

@@ -2,9 +2,10 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
-import { awake, InvalidOptionsError, parseNodeId, silentLogger, systemClock, waitAtMost } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { freePorts } from '../localdb/free-ports.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { pemFile } from '../../../lab/support/certificates/index.ts'
+import { awake, InvalidOptionsError, parseNodeId, silentLogger, systemClock, waitAtMost } from '../../base/index.ts'
+import { freePorts } from '../../demo/local-databases/free-ports.ts'
 import { TransferFailedError } from '../replica/index.ts'
 import { LogMembersError, type LogOptions, LogStoppedError, LogUnavailableError, ReplicatedLog } from './index.ts'
 import { LogMembers } from './log-members.ts'
@@ -267,8 +268,7 @@ test('a machine that throws stops its node, also after a restart, until it is co
 test.runIf(isLongRun)(
   'under mutual TLS the nodes work together, and one with a foreign certificate stays outside',
   async () => {
-    const file = (name: string): string => join(import.meta.dirname, '../transport/fixtures', `${name}.pem`)
-    const tls = (name: string) => ({ key: file(`${name}-key`), cert: file(name), ca: file('authority') })
+    const tls = (name: string) => ({ key: pemFile(`${name}-key`), cert: pemFile(name), ca: pemFile('authority') })
     const ports = await freePorts(3)
     members = Object.fromEntries(ports.map((port, at) => [at + 1, `127.0.0.1:${port}`]))
     const [first, , foreign] = await Promise.all(

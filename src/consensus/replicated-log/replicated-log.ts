@@ -1,4 +1,4 @@
-import { awake, ConcordatError, type NodeId, sleep, systemClock, toError, withinTime } from '../base/index.ts'
+import { awake, ConcordatError, type NodeId, sleep, systemClock, toError, withinTime } from '../../base/index.ts'
 import { NotLeaderError } from '../replica/index.ts'
 import { CheckedMachine } from './checked-machine.ts'
 import { LogStoppedError, LogUnavailableError, LogValueError, StateMachineError } from './errors.ts'

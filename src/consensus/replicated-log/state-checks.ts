@@ -1,4 +1,4 @@
-import type { Clock, Logger } from '../base/index.ts'
+import type { Clock, Logger } from '../../base/index.ts'
 import type { Replica } from '../replica/index.ts'
 import type { CheckedMachine } from './checked-machine.ts'
 import { LogOutcomeUnknownError, LogUnavailableError } from './errors.ts'

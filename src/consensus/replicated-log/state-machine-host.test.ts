@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { CodecError, silentLogger, systemClock } from '../base/index.ts'
+import { CodecError, silentLogger, systemClock } from '../../base/index.ts'
 import { CheckedMachine } from './checked-machine.ts'
 import { encodeEntry, type LogEntry } from './proposals/index.ts'
 import type { StateMachine } from './state-machine.ts'

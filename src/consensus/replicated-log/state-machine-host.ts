@@ -1,4 +1,4 @@
-import { type NodeId, toError } from '../base/index.ts'
+import { type NodeId, toError } from '../../base/index.ts'
 import { type DecisionLogHandler, FreezeFailedError, type FrozenState, type StateRestore } from '../replica/index.ts'
 import type { CheckedMachine } from './checked-machine.ts'
 import { decodeEntry, type LogEntry } from './proposals/index.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { CodecError } from '../base/index.ts'
+import { CodecError } from '../../base/index.ts'
 import { decodeValue, encodeValue } from './value.ts'
 
 test.each([

@@ -1,4 +1,4 @@
-import { CodecError } from '../base/index.ts'
+import { CodecError } from '../../base/index.ts'
 
 // A command, as bytes. Every node applies what it decodes from them, including the node that proposed it.
 //

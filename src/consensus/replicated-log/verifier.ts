@@ -1,4 +1,4 @@
-import { type Clock, deferred, type Logger, type Timer, toError } from '../base/index.ts'
+import { type Clock, deferred, type Logger, type Timer, toError } from '../../base/index.ts'
 import { LogDivergedError, LogUnavailableError, StateMachineError } from './errors.ts'
 import { decodeValue, encodeValue } from './value.ts'
 

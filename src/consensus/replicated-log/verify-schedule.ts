@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../base/index.ts'
+import type { Clock, Timer } from '../../base/index.ts'
 
 /** The shortest pause between two automatic comparisons. */
 const PAUSE_MS_MIN = 1_000

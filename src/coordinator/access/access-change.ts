@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
-import { type AccessConfig, type CallerRole, checkAccess, isReserved, ROLES } from './access-config.ts'
-import type { ServerConfig } from './config.ts'
-import { ConfigError } from './config-error.ts'
-import { checkGateway } from './gateway-config.ts'
+import { type AccessConfig, type CallerRole, checkAccess, isReserved, ROLES } from '../config/access-config.ts'
+import type { ServerConfig } from '../config/config.ts'
+import { ConfigError } from '../config/config-error.ts'
+import { checkGateway } from '../config/gateway-config.ts'
 
 export interface AccessChange {
   readonly access: AccessConfig | undefined

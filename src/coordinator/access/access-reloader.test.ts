@@ -2,9 +2,9 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import type { Clock } from '../base/index.ts'
+import type { Clock } from '../../base/index.ts'
+import { loadConfig } from '../config/config-file.ts'
 import { AccessReloader } from './access-reloader.ts'
-import { loadConfig } from './config-file.ts'
 
 const PLAIN = 'cluster: trips\nnode: 1\ndata: /data\nmembers: [{ id: 1, address: "127.0.0.1:7400" }]\n'
 const BASE = `${PLAIN}tls: { key: /k, cert: /c, ca: /a }\n`

@@ -1,10 +1,10 @@
 import { statSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, type Logger, toError } from '../base/index.ts'
+import { type Clock, type Logger, toError } from '../../base/index.ts'
+import type { AccessConfig } from '../config/access-config.ts'
+import type { ServerConfig } from '../config/config.ts'
 import { accessDigest, changeAccess } from './access-change.ts'
-import type { AccessConfig } from './access-config.ts'
-import type { ServerConfig } from './config.ts'
 
 const POLL_MS = 2_000
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
-import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { sleep, systemClock } from '../base/index.ts'
+import { pemFile } from '../../../lab/support/certificates/index.ts'
+import { sleep, systemClock } from '../../base/index.ts'
 import {
   type Connection,
   dial,
@@ -9,21 +9,20 @@ import {
   PROTOCOL_MINOR,
   type TlsOptions,
   tcpNetwork,
-} from '../transport/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { type CallerRole, ROLES } from './access-config.ts'
-import { AdminRefusedError, type AskOptions, answerOf, askLeader, connect } from './admin-client.ts'
-import { configSchema } from './config.ts'
-import { type Caller, InboundAccess } from './inbound-access.ts'
-import { CoordinatorServer } from './server.ts'
+} from '../../protocol/wire/index.ts'
+import { MemoryDisk } from '../../wal/index.ts'
+import { AdminRefusedError, type AskOptions, answerOf, askLeader, connect } from '../admin-api/admin-client.ts'
+import { type CallerRole, ROLES } from '../config/access-config.ts'
+import { configSchema } from '../config/config.ts'
+import { CoordinatorServer } from '../server/server.ts'
+import { type Caller, InboundAccess } from './authorization.ts'
 import { tlsOptionsOf } from './tls-options.ts'
 
-const pem = (name: string): string => fileURLToPath(new URL(`../transport/fixtures/${name}.pem`, import.meta.url))
 const TOKEN = 'a-token-for-dashboards'
 const sha256 = createHash('sha256').update(TOKEN).digest('hex')
-const ca = pem('authority')
-const application = { ca, cert: pem('client'), key: pem('client-key') }
-const node = { ca, cert: pem('node'), key: pem('node-key') }
+const ca = pemFile('authority')
+const application = { ca, cert: pemFile('client'), key: pemFile('client-key') }
+const node = { ca, cert: pemFile('node'), key: pemFile('node-key') }
 
 const lines: string[] = []
 const say = (_: object, message: string): void => void lines.push(message)
@@ -36,7 +35,7 @@ beforeAll(async () => {
     data: '/data',
     members: [{ id: 1, address: '127.0.0.1:7400' }],
     listen: '127.0.0.1:0',
-    tls: { key: pem('node-key'), cert: pem('node'), ca },
+    tls: { key: pemFile('node-key'), cert: pemFile('node'), ca },
     access: { operator: 'node-*', tokens: [{ name: 'grafana', role: 'viewer', sha256 }] },
   })
   server = await CoordinatorServer.start(config, logger, { disk: new MemoryDisk() })
@@ -132,7 +131,7 @@ async function connectAs(tls: TlsOptions): Promise<Connection> {
 
 test('a coordinator that its own configuration would keep out does not start', () => {
   const config = {
-    tls: { key: pem('node-key'), cert: pem('node'), ca },
+    tls: { key: pemFile('node-key'), cert: pemFile('node'), ca },
     access: { coordinator: ['node2'], tokens: [] },
   }
   expect(() => tlsOptionsOf(config, logger)).toThrow(/own certificate \(node-1, localhost\)/)

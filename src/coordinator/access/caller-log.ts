@@ -1,6 +1,6 @@
-import { type Clock, type Logger, RecentMap, truncate } from '../base/index.ts'
-import type { AdminAnswer } from './admin-answer.ts'
-import type { Caller } from './inbound-access.ts'
+import { type Clock, type Logger, RecentMap, truncate } from '../../base/index.ts'
+import type { AdminAnswer } from '../admin-api/admin-answer.ts'
+import type { Caller } from './authorization.ts'
 
 /** Methods that change the fleet or copy its state. A backup is logged once, at its beginning. */
 const COMMANDS = /^(members\.(?!list)|transfer$|backup\.begin$|guard\.lift$|settle\.(force|acknowledge)$|approve$)/

@@ -1,9 +1,9 @@
 import { X509Certificate } from 'node:crypto'
 import { accessSync, constants } from 'node:fs'
-import { type Logger, toError } from '../base/index.ts'
-import { logReloads, TlsMaterial, type TlsOptions } from '../transport/index.ts'
-import type { ServerConfig } from './config.ts'
-import { ConfigError } from './config-error.ts'
+import { type Logger, toError } from '../../base/index.ts'
+import { logReloads, TlsMaterial, type TlsOptions } from '../../protocol/wire/index.ts'
+import type { ServerConfig } from '../config/config.ts'
+import { ConfigError } from '../config/config-error.ts'
 import { credentialsOf, matches } from './credentials.ts'
 
 /**

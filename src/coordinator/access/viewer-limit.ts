@@ -1,5 +1,5 @@
-import { type Rejected, RejectionCode, rejectionOf } from '../transport/index.ts'
-import type { Caller } from './inbound-access.ts'
+import { type Rejected, RejectionCode, rejectionOf } from '../../protocol/wire/index.ts'
+import type { Caller } from './authorization.ts'
 
 /** All callers share the port's limit of connections, and one that only reads must not lock the others out. */
 const VIEWER_CONNECTIONS_MAX = 64

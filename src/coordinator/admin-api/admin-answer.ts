@@ -1,4 +1,4 @@
-import type { NodeId } from '../base/index.ts'
+import type { NodeId } from '../../base/index.ts'
 
 /** The answer to a request of the command line. */
 export type AdminAnswer =

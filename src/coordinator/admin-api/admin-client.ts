@@ -1,5 +1,5 @@
-import { type Clock, ConcordatError, systemClock, toError, withinTime } from '../base/index.ts'
-import type { MembersView } from '../replica/index.ts'
+import { type Clock, ConcordatError, systemClock, toError, withinTime } from '../../base/index.ts'
+import type { MembersView } from '../../consensus/replica/index.ts'
 import {
   type Connection,
   dial,
@@ -8,9 +8,9 @@ import {
   type ServerMessage,
   type TlsOptions,
   tcpNetwork,
-} from '../transport/index.ts'
-import { parseAddress } from './address.ts'
-import type { Credentials } from './credentials.ts'
+} from '../../protocol/wire/index.ts'
+import type { Credentials } from '../access/credentials.ts'
+import { parseAddress } from '../config/address.ts'
 import type { InDoubtAnswer } from './in-doubt-view.ts'
 import type { LeaderQuestionName, LeaderQuestions } from './leader-questions.ts'
 import type { NodeStatus } from './status.ts'

@@ -1,14 +1,14 @@
 import { randomBytes } from 'node:crypto'
 import { expect, test } from 'vitest'
-import { type BranchId, type ClusterId, makeGid, makeTxid, systemClock, type Txid } from '../base/index.ts'
-import { databaseHolder } from '../coordinator/index.ts'
-import { NotLeaderError } from '../replica/index.ts'
-import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, type Resource } from '../resources/index.ts'
-import type { Knowledge } from '../txn/index.ts'
+import { type BranchId, type ClusterId, makeGid, makeTxid, systemClock, type Txid } from '../../base/index.ts'
+import { NotLeaderError } from '../../consensus/replica/index.ts'
+import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, type Resource } from '../../databases/sql/index.ts'
+import { InDoubtSurvey } from '../admin/in-doubt-survey.ts'
+import { databaseHolder } from '../commit/index.ts'
+import type { Knowledge } from '../ledger/index.ts'
+import { inspectedPlace } from '../participants/inspected.ts'
 import { QUESTIONS } from './admin-questions.ts'
-import { InDoubtSurvey } from './in-doubt-survey.ts'
 import type { InDoubtAnswer } from './in-doubt-view.ts'
-import { inspectedPlace } from './inspected.ts'
 
 const CLUSTER = 'trips' as ClusterId
 const BRANCH = 0 as BranchId

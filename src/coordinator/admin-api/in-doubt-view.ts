@@ -1,7 +1,7 @@
-import { describeSiblings, type Gid, type Sibling, type Txid } from '../base/index.ts'
-import type { Blocked, BranchInDoubt, InDoubtReport } from '../resources/index.ts'
-import type { Guard, Knowledge, Settlement, TransactionView } from '../txn/index.ts'
-import type { Inspected } from './inspected.ts'
+import { describeSiblings, type Gid, type Sibling, type Txid } from '../../base/index.ts'
+import type { Blocked, BranchInDoubt, InDoubtReport } from '../../databases/sql/index.ts'
+import type { Guard, Knowledge, Settlement, TransactionView } from '../ledger/index.ts'
+import type { Inspected } from '../participants/inspected.ts'
 
 /** The answer to `in-doubt`: every branch in doubt in databases, services and key-value stores. */
 export interface InDoubtAnswer {

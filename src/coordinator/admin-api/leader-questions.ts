@@ -1,11 +1,11 @@
 import type * as z from 'zod'
-import type { MembersView } from '../replica/index.ts'
-import type { Knowledge, TransactionView } from '../txn/index.ts'
+import type { MembersView } from '../../consensus/replica/index.ts'
+import type { ApprovalsAnswer } from '../admin/approvals.ts'
+import type { GuardAnswer } from '../admin/guard-handler.ts'
+import type { TransferAnswer } from '../admin/members-handler.ts'
+import type { Knowledge, TransactionView } from '../ledger/index.ts'
 import type { AdminMethod, QUESTIONS } from './admin-questions.ts'
-import type { ApprovalsAnswer } from './approvals.ts'
-import type { GuardAnswer } from './guard-handler.ts'
 import type { InDoubtAnswer } from './in-doubt-view.ts'
-import type { TransferAnswer } from './members-handler.ts'
 import type { ForceAnswer, SettleAnswer, SettlementsAnswer } from './settle-view.ts'
 
 /** The answers to the requests that `askLeader` sends. */

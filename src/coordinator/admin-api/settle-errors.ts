@@ -1,4 +1,4 @@
-import { ConcordatError } from '../base/index.ts'
+import { ConcordatError } from '../../base/index.ts'
 
 /** Votes are still missing; the transaction is decided at its deadline at the latest. Nothing was changed. */
 export class SettleTooEarlyError extends ConcordatError {

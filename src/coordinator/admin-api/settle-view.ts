@@ -1,7 +1,7 @@
-import type { Evidence } from '../resources/index.ts'
-import type { Decision, Knowledge, Settlement, TransactionView } from '../txn/index.ts'
+import type { Evidence } from '../../databases/sql/index.ts'
+import type { TransactionTimesView } from '../admin/transaction-times.ts'
+import type { Decision, Knowledge, Settlement, TransactionView } from '../ledger/index.ts'
 import type { InDoubtBranch } from './in-doubt-view.ts'
-import type { TransactionTimesView } from './transaction-times.ts'
 
 /** How an order for a branch compares to the transaction's decision. */
 export type ForceStanding =

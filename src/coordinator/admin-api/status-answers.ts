@@ -1,4 +1,4 @@
-import { toError } from '../base/index.ts'
+import { toError } from '../../base/index.ts'
 import { AdminRefusedError, type AskOptions, askStatus } from './admin-client.ts'
 import type { MemberStatus, NodeStatus } from './status.ts'
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { silentLogger, systemClock } from '../base/index.ts'
+import { silentLogger, systemClock } from '../../base/index.ts'
+import { type Caller, InboundAccess } from '../access/authorization.ts'
+import { CallerLog } from '../access/caller-log.ts'
 import { AdminHandler } from './admin-handler.ts'
-import { CallerLog } from './caller-log.ts'
-import { type Caller, InboundAccess } from './inbound-access.ts'
-import { receiveOrder } from './order-giver.ts'
+import { receiveOrder } from './order-author.ts'
 
 function ask(method: string, json: string) {
   const access = new InboundAccess({})

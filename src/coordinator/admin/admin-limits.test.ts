@@ -1,10 +1,17 @@
 import { createHash } from 'node:crypto'
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../base/index.ts'
-import { type Connection, dial, helloOf, type Message, type ServerMessage, tcpNetwork } from '../transport/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { configSchema } from './config.ts'
-import { CoordinatorServer } from './server.ts'
+import { systemClock } from '../../base/index.ts'
+import {
+  type Connection,
+  dial,
+  helloOf,
+  type Message,
+  type ServerMessage,
+  tcpNetwork,
+} from '../../protocol/wire/index.ts'
+import { MemoryDisk } from '../../wal/index.ts'
+import { configSchema } from '../config/config.ts'
+import { CoordinatorServer } from '../server/server.ts'
 
 const lines: string[] = []
 const write = (fields: object, message: string): void => void lines.push(JSON.stringify({ ...fields, message }))

@@ -1,6 +1,6 @@
 import { randomFillSync } from 'node:crypto'
 import { expect, test } from 'vitest'
-import type { Clock } from '../base/index.ts'
+import type { Clock } from '../../base/index.ts'
 import { Approvals } from './approvals.ts'
 
 const ORDER = {

@@ -1,5 +1,5 @@
-import type { Coordinator } from '../coordinator/index.ts'
-import { NotLeaderError } from '../replica/index.ts'
+import { NotLeaderError } from '../../consensus/replica/index.ts'
+import type { Coordinator } from '../commit/index.ts'
 
 /** @throws NotLeaderError that names the leader, on a follower */
 export function assertLeading(coordinator: Pick<Coordinator, 'status'>): void {

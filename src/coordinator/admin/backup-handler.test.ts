@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { VirtualClock } from '../base/testing/virtual-clock.ts'
-import type { SnapshotStream } from '../replica/index.ts'
+import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
+import type { SnapshotStream } from '../../consensus/replica/index.ts'
 import { BackupHandler } from './backup-handler.ts'
 
 /** Gives these pieces, and notes that it was closed. */

@@ -1,22 +1,22 @@
-import { type BranchId, parseGid, type Txid, toError } from '../base/index.ts'
-import type { BranchIdentity, Evidence, Resource, SettleResult } from '../resources/index.ts'
-import { type BranchRecord, type Decision, databaseOf, type Settlement } from '../txn/index.ts'
-import type { Asked } from './admin-questions.ts'
-import type { SecondPerson } from './approvals.ts'
-import { assertLeading } from './assert-leading.ts'
-import type { InDoubtBranch } from './in-doubt-view.ts'
-import type { OrderGiver } from './order-giver.ts'
+import { type BranchId, parseGid, type Txid, toError } from '../../base/index.ts'
+import type { BranchIdentity, Evidence, Resource, SettleResult } from '../../databases/sql/index.ts'
+import type { Asked } from '../admin-api/admin-questions.ts'
+import type { InDoubtBranch } from '../admin-api/in-doubt-view.ts'
 import {
   SettleBusyError,
   SettleNotPreparedError,
   SettleNotRecordedError,
   SettleUnfinishedError,
   SettleUnseenError,
-} from './settle-errors.ts'
+} from '../admin-api/settle-errors.ts'
+import { assertMeant, type KnownDecision, standingOf } from '../admin-api/settle-rules.ts'
+import type { ForceAnswer, SettleAnswer } from '../admin-api/settle-view.ts'
+import { type BranchRecord, type Decision, databaseOf, type Settlement } from '../ledger/index.ts'
+import type { SecondPerson } from './approvals.ts'
+import { assertLeading } from './assert-leading.ts'
+import type { OrderGiver } from './order-author.ts'
 import { evidenceText, nameIn } from './settle-evidence.ts'
 import { lost, SettleLog, type SettleParts } from './settle-log.ts'
-import { assertMeant, type KnownDecision, standingOf } from './settle-rules.ts'
-import type { ForceAnswer, SettleAnswer } from './settle-view.ts'
 import { withTimeout } from './with-timeout.ts'
 
 /** An operator's order for one branch. */

@@ -1,13 +1,13 @@
 import { createHash } from 'node:crypto'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type * as z from 'zod'
-import { makeTxid, silentLogger, systemClock } from '../base/index.ts'
-import { freePorts } from '../localdb/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { answerOf, connect } from './admin-client.ts'
-import type { AdminMethod, QUESTIONS } from './admin-questions.ts'
-import { configSchema } from './config.ts'
-import { CoordinatorServer } from './server.ts'
+import { makeTxid, silentLogger, systemClock } from '../../base/index.ts'
+import { freePorts } from '../../demo/local-databases/index.ts'
+import { MemoryDisk } from '../../wal/index.ts'
+import { answerOf, connect } from '../admin-api/admin-client.ts'
+import type { AdminMethod, QUESTIONS } from '../admin-api/admin-questions.ts'
+import { configSchema } from '../config/config.ts'
+import { CoordinatorServer } from '../server/server.ts'
 
 const members = (await freePorts(3)).map((port, index) => ({ id: index + 1, address: `127.0.0.1:${port}` }))
 const tokens = ['anna', 'ben'].map((name) => {

@@ -1,7 +1,7 @@
-import { ConcordatError } from '../base/index.ts'
-import type { Coordinator } from '../coordinator/index.ts'
-import type { DecisionLog } from '../replica/index.ts'
-import type { Guard } from '../txn/index.ts'
+import { ConcordatError } from '../../base/index.ts'
+import type { DecisionLog } from '../../consensus/replica/index.ts'
+import type { Coordinator } from '../commit/index.ts'
+import type { Guard } from '../ledger/index.ts'
 import { assertLeading } from './assert-leading.ts'
 
 /** The guarded span of txids; null without a guard. */

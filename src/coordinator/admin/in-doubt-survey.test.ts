@@ -1,13 +1,13 @@
 import { beforeEach, expect, test } from 'vitest'
-import type { BranchId } from '../base/index.ts'
-import { branch, CLUSTER, newTxid, settle, TestCoordinator } from '../coordinator/coordinator.test-support.ts'
-import { FakeDatabase } from '../coordinator/fake-database.test-support.ts'
-import { databaseHolder } from '../coordinator/index.ts'
-import type { HeldBranch } from '../transport/index.ts'
-import { connectedParticipants } from './connected-participants.ts'
+import { branch, CLUSTER, newTxid, settle, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
+import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
+import type { BranchId } from '../../base/index.ts'
+import type { HeldBranch } from '../../protocol/wire/index.ts'
+import { databaseHolder } from '../commit/index.ts'
+import { connectedParticipants } from '../participants/connected-participants.ts'
+import { bareBranch, inspectedPlace, reportOf } from '../participants/inspected.ts'
+import { type Instance, ParticipantRegistry } from '../participants/participant-registry.ts'
 import { InDoubtSurvey } from './in-doubt-survey.ts'
-import { bareBranch, inspectedPlace, reportOf } from './inspected.ts'
-import { type Instance, ParticipantRegistry } from './participant-registry.ts'
 
 let bench: TestCoordinator
 let flights: FakeDatabase

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { branch, newTxid, settle, TestCoordinator } from '../coordinator/coordinator.test-support.ts'
+import { branch, newTxid, settle, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
 import { lateDecisions } from './late-decisions.ts'
 
 test('decisions that a participant has not acknowledged for more than a second are counted, at the leader', async () => {

@@ -1,5 +1,5 @@
-import type { Coordinator } from '../coordinator/index.ts'
-import { databaseOf } from '../txn/index.ts'
+import type { Coordinator } from '../commit/index.ts'
+import { databaseOf } from '../ledger/index.ts'
 
 /** Overdue acknowledgements of one participant. */
 export interface LateDecisions {

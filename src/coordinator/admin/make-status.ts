@@ -1,16 +1,14 @@
-import { readFileSync } from 'node:fs'
-import type { CoordinatorStatus, DeadlockStatus, ResolverStatus } from '../coordinator/index.ts'
-import type { MembersView, MemberView } from '../replica/index.ts'
-import type { ServerConfig } from './config.ts'
-import { databasePlaceOf } from './database-url.ts'
+import { packageVersion } from '../../base/package-files.ts'
+import type { MembersView, MemberView } from '../../consensus/replica/index.ts'
+import { SETTLEMENTS } from '../admin-api/feature-probe.ts'
+import type { MemberStatus, NodeStatus, ParticipantStatus } from '../admin-api/status.ts'
+import type { CoordinatorStatus, DeadlockStatus, ResolverStatus } from '../commit/index.ts'
+import type { ServerConfig } from '../config/config.ts'
+import { databasePlaceOf } from '../config/database-url.ts'
 import type { LateDecisions } from './late-decisions.ts'
 import type { DecisionRates } from './recent-decisions.ts'
-import { SETTLEMENTS } from './releases.ts'
-import type { MemberStatus, NodeStatus, ParticipantStatus } from './status.ts'
 
-const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as {
-  version: string
-}
+const version = packageVersion()
 
 interface StatusSources {
   readonly coordinator: CoordinatorStatus

@@ -1,13 +1,13 @@
-import { ConcordatError, type NodeId } from '../base/index.ts'
+import { ConcordatError, type NodeId } from '../../base/index.ts'
 import {
   type ChangeOptions,
   type FleetLog,
   type MembersRequest,
   type MembersView,
   NotLeaderError,
-} from '../replica/index.ts'
-import type { Asked } from './admin-questions.ts'
-import type { OrderGiver } from './order-giver.ts'
+} from '../../consensus/replica/index.ts'
+import type { Asked } from '../admin-api/admin-questions.ts'
+import type { OrderGiver } from './order-author.ts'
 
 export type MemberLog = Pick<FleetLog, 'members' | 'changeMembers' | 'transferLeadership'>
 

@@ -1,8 +1,8 @@
 import * as z from 'zod'
-import type { AccessConfig } from './access-config.ts'
+import { actionOf, type Caller, type Denial, type InboundAccess } from '../access/authorization.ts'
+import type { Credentials } from '../access/credentials.ts'
+import type { AccessConfig } from '../config/access-config.ts'
 import type { Approvals, SecondPerson } from './approvals.ts'
-import type { Credentials } from './credentials.ts'
-import { actionOf, type Caller, type Denial, type InboundAccess } from './inbound-access.ts'
 
 const credentials = z.object({
   certificate: z.object({ names: z.array(z.string()), serial: z.string() }).optional(),

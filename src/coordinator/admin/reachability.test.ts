@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { type Clock, parseNodeId } from '../base/index.ts'
-import { OutsideView } from './outside.ts'
+import { type Clock, parseNodeId } from '../../base/index.ts'
+import { OutsideView } from './reachability.ts'
 
 test('services age from when they were connected last, and complaints of applications are forgotten after a minute', () => {
   let nowMs = 0

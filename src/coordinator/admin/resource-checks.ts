@@ -1,9 +1,9 @@
-import { type Clock, type Logger, type Timer, toError } from '../base/index.ts'
-import type { Resource, SetupProblem } from '../resources/index.ts'
+import { type Clock, type Logger, type Timer, toError } from '../../base/index.ts'
+import type { Resource, SetupProblem } from '../../databases/sql/index.ts'
 
 /**
  * One small query for each database, so that changed settings are noticed soon. The members compare when each database
- * last answered; their limit (replica/health/diagnosis.ts) must stay above this.
+ * last answered; their limit (consensus/replica/health/diagnosis.ts) must stay above this.
  */
 const CHECK_EVERY_MS = 3_000
 

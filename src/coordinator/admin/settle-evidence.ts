@@ -1,5 +1,5 @@
-import type { Knowledge, TransactionView } from '../txn/index.ts'
-import type { InDoubtBranch } from './in-doubt-view.ts'
+import type { InDoubtBranch } from '../admin-api/in-doubt-view.ts'
+import type { Knowledge, TransactionView } from '../ledger/index.ts'
 
 /** Limit of the text in a record. */
 const CHARACTERS_MAX = 4_000
@@ -29,7 +29,7 @@ export function evidenceText({ node, mean, decision, guarded, otherCluster, view
     decision,
     guarded,
     otherCluster,
-    // The ledger finds the place of an order by these two keys, in this order (txn/settlements.ts).
+    // The ledger finds the place of an order by these two keys, in this order (coordinator/ledger/settlements.ts).
     resource: found.resource,
     ageMs: found.ageMs,
     ageIsBound: found.ageIsBound,

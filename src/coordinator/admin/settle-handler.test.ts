@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { type BranchId, type IssuerId, issueTxid, makeGid, type Txid } from '../base/index.ts'
 import {
   branch,
   CLUSTER,
@@ -8,15 +7,16 @@ import {
   newTxid,
   settle,
   TestCoordinator,
-} from '../coordinator/coordinator.test-support.ts'
-import { FakeDatabase } from '../coordinator/fake-database.test-support.ts'
-import { databaseHolder } from '../coordinator/index.ts'
-import type { Resource } from '../resources/index.ts'
-import { QUESTIONS } from './admin-questions.ts'
+} from '../../../lab/support/coordinator/coordinator.ts'
+import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
+import { type BranchId, type IssuerId, issueTxid, makeGid, type Txid } from '../../base/index.ts'
+import type { Resource } from '../../databases/sql/index.ts'
+import { QUESTIONS } from '../admin-api/admin-questions.ts'
+import type { Release } from '../admin-api/feature-probe.ts'
+import { databaseHolder } from '../commit/index.ts'
+import { inspectedPlace } from '../participants/inspected.ts'
 import { BranchForcer } from './branch-forcer.ts'
 import { InDoubtSurvey } from './in-doubt-survey.ts'
-import { inspectedPlace } from './inspected.ts'
-import type { Release } from './releases.ts'
 import { SettleHandler } from './settle-handler.ts'
 
 /** A leader with two databases, and its handler. */

@@ -1,12 +1,12 @@
-import { type ClusterId, ConcordatError, type Txid } from '../base/index.ts'
-import { databaseOf } from '../txn/index.ts'
-import type { Asked } from './admin-questions.ts'
+import { type ClusterId, ConcordatError, type Txid } from '../../base/index.ts'
+import type { Asked } from '../admin-api/admin-questions.ts'
+import type { InDoubtBranch } from '../admin-api/in-doubt-view.ts'
+import { NothingToAcknowledgeError } from '../admin-api/settle-errors.ts'
+import { standingOf } from '../admin-api/settle-rules.ts'
+import type { EndedBranch, SettleAnswer, SettlementsAnswer } from '../admin-api/settle-view.ts'
+import { databaseOf } from '../ledger/index.ts'
 import { assertLeading } from './assert-leading.ts'
-import type { InDoubtBranch } from './in-doubt-view.ts'
-import { NothingToAcknowledgeError } from './settle-errors.ts'
 import { SettleLog, type SettleParts } from './settle-log.ts'
-import { standingOf } from './settle-rules.ts'
-import type { EndedBranch, SettleAnswer, SettlementsAnswer } from './settle-view.ts'
 
 /** Shows, lists and acknowledges settlements by hand. BranchForcer makes them. */
 export class SettleHandler {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { BranchId, Clock } from '../base/index.ts'
-import type { Outcome } from '../txn/index.ts'
+import type { BranchId, Clock } from '../../base/index.ts'
+import type { Outcome } from '../ledger/index.ts'
 import { RecentDecisions } from './recent-decisions.ts'
 import { TransactionTimes } from './transaction-times.ts'
 

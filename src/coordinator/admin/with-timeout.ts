@@ -1,4 +1,4 @@
-import { type Clock, withinTime } from '../base/index.ts'
+import { type Clock, withinTime } from '../../base/index.ts'
 
 /** Waits up to `ms` for `call`. @throws Error that names `who` on a timeout, and the errors of `call` */
 export function withTimeout<T>(clock: Clock, ms: number, who: string, call: Promise<T>): Promise<T> {

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { type IssuerId, issueTxid } from '../base/index.ts'
-import { CLUSTER, LOCAL, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
+import { CLUSTER, LOCAL, newTxid, settle, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
+import { LOG_ID, MemoryLog, payload } from '../../../lab/support/coordinator/memory-log.ts'
+import { type IssuerId, issueTxid } from '../../base/index.ts'
+import type { ClaimReply } from '../../protocol/requests.ts'
 import { localClient } from './local-client.ts'
-import { LOG_ID, MemoryLog, payload } from './memory-log.test-support.ts'
-import type { ClaimReply } from './requests.ts'
 
 const ISSUER = 7 as IssuerId
 

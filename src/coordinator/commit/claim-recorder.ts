@@ -1,11 +1,11 @@
-import type { Clock, IssuerId, Logger, NodeId, Txid } from '../base/index.ts'
-import type { DecisionLog } from '../replica/index.ts'
-import { CLAIMS_MINOR } from '../transport/index.ts'
-import type { Claim, Ledger, LogIdentity } from '../txn/index.ts'
+import type { Clock, IssuerId, Logger, NodeId, Txid } from '../../base/index.ts'
+import type { DecisionLog } from '../../consensus/replica/index.ts'
+import { refusal } from '../../protocol/refusals.ts'
+import type { ClaimReply, ClaimRequest } from '../../protocol/requests.ts'
+import { CLAIMS_MINOR } from '../../protocol/wire/index.ts'
+import type { Claim, Ledger, LogIdentity } from '../ledger/index.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { Proposal } from './proposal-queue.ts'
-import { refusal } from './refusals.ts'
-import type { ClaimReply, ClaimRequest } from './requests.ts'
 
 export interface ClaimRecorderParts {
   readonly log: Pick<DecisionLog, 'memberMinors'>
@@ -26,7 +26,7 @@ interface Waiter {
 }
 
 /**
- * A leader's part in P9 (txn/ownership.ts): it gives the log an identity, and records the claims of issuers.
+ * A leader's part in P9 (coordinator/ledger/ownership.ts): it gives the log an identity, and records the claims of issuers.
  *
  * Invariants:
  * 1. A claim is confirmed only after its record was applied.

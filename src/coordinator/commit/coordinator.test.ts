@@ -1,7 +1,14 @@
 import { expect, test } from 'vitest'
-import { BRANCHES_MAX, parseClusterId } from '../base/index.ts'
-import { branch, CLUSTER, LOCAL, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
-import { OTHER_NODE } from './memory-log.test-support.ts'
+import {
+  branch,
+  CLUSTER,
+  LOCAL,
+  newTxid,
+  settle,
+  TestCoordinator,
+} from '../../../lab/support/coordinator/coordinator.ts'
+import { OTHER_NODE } from '../../../lab/support/coordinator/memory-log.ts'
+import { BRANCHES_MAX, parseClusterId } from '../../base/index.ts'
 
 test('a commit with every vote is one log entry, and its caller hears committed', async () => {
   const bench = await TestCoordinator.leading()

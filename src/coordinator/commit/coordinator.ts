@@ -13,8 +13,18 @@ import {
   type Txid,
   txidTimeMs,
   withPoints,
-} from '../base/index.ts'
-import type { DecisionLog, StateRestore } from '../replica/index.ts'
+} from '../../base/index.ts'
+import type { DecisionLog, StateRestore } from '../../consensus/replica/index.ts'
+import { refusal } from '../../protocol/refusals.ts'
+import type {
+  AbortRequest,
+  ClaimReply,
+  ClaimRequest,
+  CommitRequest,
+  InquireRequest,
+  Refusal,
+  Reply,
+} from '../../protocol/requests.ts'
 import {
   type BranchRecord,
   type Decision,
@@ -30,7 +40,7 @@ import {
   type TransactionView,
   type Vote,
   type WitnessedBranch,
-} from '../txn/index.ts'
+} from '../ledger/index.ts'
 import type { CoordinatorStatus } from './coordinator-status.ts'
 import type { OverdueBranch, UndeliveredDecision } from './decision-delivery.ts'
 import { LeadingCoordinator } from './leading-coordinator.ts'
@@ -41,16 +51,6 @@ import { noParticipants, type ParticipantClient } from './participant-client.ts'
 import type { ReplyTo } from './pending-decision.ts'
 import type { Schedule } from './proposal-queue.ts'
 import { hitRecord, type RecordMoment } from './record-points.ts'
-import { refusal } from './refusals.ts'
-import type {
-  AbortRequest,
-  ClaimReply,
-  ClaimRequest,
-  CommitRequest,
-  InquireRequest,
-  Refusal,
-  Reply,
-} from './requests.ts'
 import { RunningTransactions } from './running-transactions.ts'
 import { LEADER_POINTS, PARTICIPANT_POINTS } from './seam-points.ts'
 

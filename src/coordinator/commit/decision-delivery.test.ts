@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
+import { newTxid, settle, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
 
 /** A committed transaction, and a caller that waits up to 2 s for its branch 1. */
 async function waiting() {

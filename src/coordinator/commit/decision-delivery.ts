@@ -1,9 +1,9 @@
-import { type BranchId, ChurnMap, type Clock, type Prng, type Timer, type Txid } from '../base/index.ts'
-import type { BranchRecord, Decision, Outcome } from '../txn/index.ts'
+import { type BranchId, ChurnMap, type Clock, type Prng, type Timer, type Txid } from '../../base/index.ts'
+import { resendDelayMs } from '../../base/resend-delay.ts'
+import type { BranchRecord, Decision, Outcome } from '../ledger/index.ts'
 import type { CoordinatorObserver } from './observer.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
-import { resendDelayMs } from './resend-delay.ts'
 
 /** A decided transaction with branches that have not acknowledged the decision. */
 export interface UndeliveredDecision {

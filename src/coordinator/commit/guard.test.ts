@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { settle } from '../base/testing/virtual-clock.ts'
-import type { LedgerCommand } from '../txn/index.ts'
-import { CLUSTER, LOCAL, MIXED, newTxid, TestCoordinator } from './coordinator.test-support.ts'
-import { FakeDatabase } from './fake-database.test-support.ts'
+import { settle } from '../../../lab/support/base/virtual-clock.ts'
+import { CLUSTER, LOCAL, MIXED, newTxid, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
+import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
+import { MemoryLog, payload } from '../../../lab/support/coordinator/memory-log.ts'
+import type { LedgerCommand } from '../ledger/index.ts'
+import { Resolver } from '../resolver/resolver.ts'
 import { databaseHolder } from './holder.ts'
-import { MemoryLog, payload } from './memory-log.test-support.ts'
-import { Resolver } from './resolver.ts'
 
 const GAP_MS = 1_750_000_000_001
 

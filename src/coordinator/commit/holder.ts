@@ -1,6 +1,12 @@
-import type { ClusterId, Gid, TraceContext } from '../base/index.ts'
-import type { BranchIdentity, Evidence, PreparedBranch, PreparedBranches, SettleResult } from '../resources/index.ts'
-import type { Decision, Vote } from '../txn/index.ts'
+import type { ClusterId, Gid, TraceContext } from '../../base/index.ts'
+import type {
+  BranchIdentity,
+  Evidence,
+  PreparedBranch,
+  PreparedBranches,
+  SettleResult,
+} from '../../databases/sql/index.ts'
+import type { Decision, Vote } from '../ledger/index.ts'
 
 /** A holder's answer to a decision. `endedOtherwise`: the branch had already ended against it, or in an unknown way (`none`). */
 export type HolderAnswer = SettleResult | { readonly kind: 'endedOtherwise'; readonly found: Evidence }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { branch, LOCAL, MIXED, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
+import { branch, LOCAL, MIXED, newTxid, settle, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
 
 test('P8: a request that the log never took is refused as NOT_LEADER when the leadership is lost', async () => {
   const bench = await TestCoordinator.leading()

@@ -11,18 +11,9 @@ import {
   type Txid,
   txidTimeMs,
   unreachable,
-} from '../base/index.ts'
-import type { DecisionLog } from '../replica/index.ts'
-import type { BranchRecord, Knowledge, Ledger, LedgerCommand, LedgerEffect, Outcome, Vote } from '../txn/index.ts'
-import { ClaimRecorder } from './claim-recorder.ts'
-import { DecisionDelivery, isRemote } from './decision-delivery.ts'
-import type { CoordinatorObserver } from './observer.ts'
-import type { CoordinatorOptions } from './options.ts'
-import type { ParticipantClient } from './participant-client.ts'
-import { type OnDropped, PendingDecision, type ReplyTo } from './pending-decision.ts'
-import { ProposalQueue, type Schedule } from './proposal-queue.ts'
-import { guardedRefusal, ledgerRefusal, refusal } from './refusals.ts'
-import { causeName, checkAbortBranches, checkCommitBranches, nameSameBranches } from './request-checks.ts'
+} from '../../base/index.ts'
+import type { DecisionLog } from '../../consensus/replica/index.ts'
+import { guardedRefusal, ledgerRefusal, refusal } from '../../protocol/refusals.ts'
 import type {
   AbortRequest,
   ClaimReply,
@@ -31,7 +22,16 @@ import type {
   InquireRequest,
   Refusal,
   Reply,
-} from './requests.ts'
+} from '../../protocol/requests.ts'
+import type { BranchRecord, Knowledge, Ledger, LedgerCommand, LedgerEffect, Outcome, Vote } from '../ledger/index.ts'
+import { ClaimRecorder } from './claim-recorder.ts'
+import { DecisionDelivery, isRemote } from './decision-delivery.ts'
+import type { CoordinatorObserver } from './observer.ts'
+import type { CoordinatorOptions } from './options.ts'
+import type { ParticipantClient } from './participant-client.ts'
+import { type OnDropped, PendingDecision, type ReplyTo } from './pending-decision.ts'
+import { ProposalQueue, type Schedule } from './proposal-queue.ts'
+import { causeName, checkAbortBranches, checkCommitBranches, nameSameBranches } from './request-checks.ts'
 import type { RunningTransactions } from './running-transactions.ts'
 import { TxidTimes } from './txid-times.ts'
 import { type VoteResult, VoteRound, type VoteRoundParts } from './vote-round.ts'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { CLUSTER, LOCAL, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
+import { CLUSTER, LOCAL, newTxid, settle, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
+import type { Reply } from '../../protocol/requests.ts'
 import { localClient } from './local-client.ts'
-import type { Reply } from './requests.ts'
 
 const request = (timeoutMs = 5_000) => ({ clusterId: CLUSTER, txid: newTxid(), timeoutMs, branches: LOCAL })
 

@@ -1,8 +1,8 @@
-import { type Clock, deferred, waitAtMost } from '../base/index.ts'
+import { type Clock, deferred, waitAtMost } from '../../base/index.ts'
+import { refusal } from '../../protocol/refusals.ts'
+import type { ClaimReply, CoordinatorClient, Refusal, Reply, WaitListener } from '../../protocol/requests.ts'
+import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
 import type { Coordinator } from './coordinator.ts'
-import type { DeadlockDetector, WaitSource } from './deadlock/index.ts'
-import { refusal } from './refusals.ts'
-import type { ClaimReply, CoordinatorClient, Refusal, Reply, WaitListener } from './requests.ts'
 
 /**
  * The client of a coordinator in the same process (`Concordat.embedded`, tests). A fleet's client follows the leader.

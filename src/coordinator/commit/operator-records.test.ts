@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { BranchId } from '../base/index.ts'
-import { LOCAL, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
+import { LOCAL, newTxid, settle, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
+import type { BranchId } from '../../base/index.ts'
 import type { OperatorRecord } from './operator-records.ts'
 
 function order(txid = newTxid()): OperatorRecord {

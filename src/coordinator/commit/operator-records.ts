@@ -1,5 +1,5 @@
-import type { BranchId, Txid } from '../base/index.ts'
-import type { LedgerCommand, Settlement } from '../txn/index.ts'
+import type { BranchId, Txid } from '../../base/index.ts'
+import type { LedgerCommand, Settlement } from '../ledger/index.ts'
 
 /** The records of operators. They change no decision. */
 export type OperatorRecord = Extract<LedgerCommand, { kind: 'settle' | 'settled' | 'acknowledged' | 'guard' }>

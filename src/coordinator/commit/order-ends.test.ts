@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import type { BranchId, Txid } from '../base/index.ts'
-import type { Decision } from '../txn/index.ts'
-import { LOCAL, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
-import { FakeDatabase } from './fake-database.test-support.ts'
+import { LOCAL, newTxid, settle, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
+import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
+import type { BranchId, Txid } from '../../base/index.ts'
+import type { Decision } from '../ledger/index.ts'
+import { Resolver } from '../resolver/resolver.ts'
 import { databaseHolder } from './holder.ts'
-import { Resolver } from './resolver.ts'
 
 /** A leader with a resolver that may not end anything yet. */
 async function world() {

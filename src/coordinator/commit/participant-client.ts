@@ -1,5 +1,5 @@
-import type { Gid } from '../base/index.ts'
-import type { ServerMessage } from '../transport/index.ts'
+import type { Gid } from '../../base/index.ts'
+import type { ServerMessage } from '../../protocol/wire/index.ts'
 
 /** PREPARE or GLOBAL-COMMIT/GLOBAL-ABORT: the messages that a coordinator sends to participants by itself. */
 export type ParticipantMessage = Extract<ServerMessage, { kind: 'prepare' | 'decision' }>

@@ -1,7 +1,7 @@
-import type { Txid } from '../base/index.ts'
-import type { BranchRecord } from '../txn/index.ts'
+import type { Txid } from '../../base/index.ts'
+import type { Reply } from '../../protocol/requests.ts'
+import type { BranchRecord } from '../ledger/index.ts'
 import type { Proposer } from './proposal-queue.ts'
-import type { Reply } from './requests.ts'
 import type { VoteRound } from './vote-round.ts'
 
 /** Takes a caller's answer. The coordinator calls it once and synchronously, so it must be quick. */

@@ -1,6 +1,6 @@
-import { ByteWriter, type Clock, isArmed, type NodeId, type Timer } from '../base/index.ts'
-import type { DecisionLog, ProposeResult } from '../replica/index.ts'
-import { encodeCommands, type LedgerCommand } from '../txn/index.ts'
+import { ByteWriter, type Clock, isArmed, type NodeId, type Timer } from '../../base/index.ts'
+import type { DecisionLog, ProposeResult } from '../../consensus/replica/index.ts'
+import { encodeCommands, type LedgerCommand } from '../ledger/index.ts'
 import type { CoordinatorOptions } from './options.ts'
 import { hitRecord } from './record-points.ts'
 

@@ -1,7 +1,15 @@
 import { expect, test } from 'vitest'
-import { Prng, type Txid } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { branch, LOCAL, MIXED, newTxid, type Replies, settle, TestCoordinator } from './coordinator.test-support.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import {
+  branch,
+  LOCAL,
+  MIXED,
+  newTxid,
+  type Replies,
+  settle,
+  TestCoordinator,
+} from '../../../lab/support/coordinator/coordinator.ts'
+import { Prng, type Txid } from '../../base/index.ts'
 
 /** A request and the answers to it, over all leaders. */
 type Asked = { readonly txid: Txid; readonly answer: Replies }

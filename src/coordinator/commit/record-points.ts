@@ -1,5 +1,5 @@
-import { type FailpointName, hit } from '../base/index.ts'
-import type { LedgerCommand } from '../txn/index.ts'
+import { type FailpointName, hit } from '../../base/index.ts'
+import type { LedgerCommand } from '../ledger/index.ts'
 
 /** The steps of a record from the leader into the ledger. */
 export type RecordMoment = 'before-propose' | 'proposed' | 'before-apply' | 'applied'

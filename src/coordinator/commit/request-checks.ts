@@ -1,7 +1,7 @@
-import { BRANCHES_MAX, joinedName, resourceOfJoined } from '../base/index.ts'
-import type { BranchRecord } from '../txn/index.ts'
-import { refusal } from './refusals.ts'
-import type { Refusal } from './requests.ts'
+import { BRANCHES_MAX, joinedName, resourceOfJoined } from '../../base/index.ts'
+import { refusal } from '../../protocol/refusals.ts'
+import type { Refusal } from '../../protocol/requests.ts'
+import type { BranchRecord } from '../ledger/index.ts'
 
 /** The limits of a participant's name and its evidence in the log, in characters. */
 const PARTICIPANT_CHARACTERS_MAX = 255
@@ -53,7 +53,7 @@ export function nameSameBranches(a: readonly BranchRecord[], b: readonly BranchR
 
 /**
  * The name to record as the cause of an abort. A joined participant's name is new after each start, and the ledger has
- * room for few names (txn/outcome-word.ts). So all its runs are recorded as one.
+ * room for few names (coordinator/ledger/outcome-word.ts). So all its runs are recorded as one.
  */
 export function causeName(participant: string | undefined): string | undefined {
   if (participant === undefined) return undefined

@@ -2,9 +2,9 @@ import { randomBytes } from 'node:crypto'
 import promiseMysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { type BranchId, makeTxid, type NodeId, silentLogger, systemClock, type Txid } from '../base/index.ts'
-import { findMariadb, type LocalServer, LocalServers, MARIADB_INSTALL_HINT } from '../localdb/index.ts'
-import { Replica } from '../replica/index.ts'
+import { CLUSTER } from '../../../lab/support/coordinator/coordinator.ts'
+import { type BranchId, makeTxid, type NodeId, silentLogger, systemClock, type Txid } from '../../base/index.ts'
+import { Replica } from '../../consensus/replica/index.ts'
 import {
   type BranchSession,
   mysql,
@@ -13,15 +13,15 @@ import {
   postgres,
   postgresInDoubtFromUrl,
   type Resource,
-} from '../resources/index.ts'
-import type { BranchRecord } from '../txn/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { CLUSTER } from './coordinator.test-support.ts'
+} from '../../databases/sql/index.ts'
+import { findMariadb, type LocalServer, LocalServers, MARIADB_INSTALL_HINT } from '../../demo/local-databases/index.ts'
+import type { CoordinatorClient } from '../../protocol/requests.ts'
+import { MemoryDisk } from '../../wal/index.ts'
+import type { BranchRecord } from '../ledger/index.ts'
+import { Resolver } from '../resolver/resolver.ts'
 import { Coordinator } from './coordinator.ts'
 import { databaseHolder } from './holder.ts'
 import { localClient } from './local-client.ts'
-import type { CoordinatorClient } from './requests.ts'
-import { Resolver } from './resolver.ts'
 
 // These tests use a coordinator with its own log (a group of one), the resolver, and a real database.
 

@@ -1,4 +1,4 @@
-import type { Txid } from '../base/index.ts'
+import type { Txid } from '../../base/index.ts'
 
 /**
  * The transactions that connected applications report as running: undecided, and unknown to the log.

@@ -1,8 +1,8 @@
-import type { CallPoints, SeamPoints, Txid } from '../base/index.ts'
+import type { CallPoints, SeamPoints, Txid } from '../../base/index.ts'
+import type { Reply } from '../../protocol/requests.ts'
 import type { Holder } from './holder.ts'
 import type { LeadingCoordinator } from './leading-coordinator.ts'
 import type { ParticipantClient } from './participant-client.ts'
-import type { Reply } from './requests.ts'
 
 /** The crash points of the messages that a leader receives, and of its answers. */
 export const LEADER_POINTS: SeamPoints<LeadingCoordinator> = {

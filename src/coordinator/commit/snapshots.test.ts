@@ -1,8 +1,16 @@
 import { expect, test } from 'vitest'
-import { InvariantError, Prng } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { branch, LOCAL, MIXED, newTxid, type Replies, settle, TestCoordinator } from './coordinator.test-support.ts'
-import { MemoryLog } from './memory-log.test-support.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import {
+  branch,
+  LOCAL,
+  MIXED,
+  newTxid,
+  type Replies,
+  settle,
+  TestCoordinator,
+} from '../../../lab/support/coordinator/coordinator.ts'
+import { MemoryLog } from '../../../lab/support/coordinator/memory-log.ts'
+import { InvariantError, Prng } from '../../base/index.ts'
 
 /** A follower of the same group that started from `other`'s snapshot. */
 async function beganAtSnapshotOf(other: TestCoordinator): Promise<TestCoordinator> {

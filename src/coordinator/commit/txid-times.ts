@@ -1,8 +1,8 @@
-import { type Clock, type TrustedTime, type Txid, txidTimeMs } from '../base/index.ts'
-import type { Ledger } from '../txn/index.ts'
+import { type Clock, type TrustedTime, type Txid, txidTimeMs } from '../../base/index.ts'
+import { refusal } from '../../protocol/refusals.ts'
+import type { Refusal } from '../../protocol/requests.ts'
+import type { Ledger } from '../ledger/index.ts'
 import type { CoordinatorOptions } from './options.ts'
-import { refusal } from './refusals.ts'
-import type { Refusal } from './requests.ts'
 
 export interface TxidTimesParts {
   readonly clock: Clock

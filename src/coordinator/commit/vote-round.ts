@@ -1,8 +1,8 @@
-import { type BranchId, type Clock, hit, type Prng, type Timer, type Txid } from '../base/index.ts'
-import type { AbortReason, BranchRecord, Vote } from '../txn/index.ts'
+import { type BranchId, type Clock, hit, type Prng, type Timer, type Txid } from '../../base/index.ts'
+import { resendDelayMs } from '../../base/resend-delay.ts'
+import type { AbortReason, BranchRecord, Vote } from '../ledger/index.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
-import { resendDelayMs } from './resend-delay.ts'
 
 /** The result of a vote round. */
 export type VoteResult =

@@ -1,6 +1,13 @@
 import { expect, test } from 'vitest'
-import { type BranchId, joinedName } from '../base/index.ts'
-import { branch, CLUSTER, MIXED, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
+import {
+  branch,
+  CLUSTER,
+  MIXED,
+  newTxid,
+  settle,
+  TestCoordinator,
+} from '../../../lab/support/coordinator/coordinator.ts'
+import { type BranchId, joinedName } from '../../base/index.ts'
 
 test('PREPARE goes out in the moment in which `prepared` is proposed, only to branches without a vote', async () => {
   const bench = await TestCoordinator.leading()

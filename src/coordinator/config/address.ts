@@ -1,4 +1,4 @@
-import type { Endpoint } from '../transport/index.ts'
+import type { Endpoint } from '../../protocol/wire/index.ts'
 import { ConfigError } from './config-error.ts'
 
 /**

@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import { isLoopback } from '../../base/index.ts'
-import type { Mistake } from '../config-parts.ts'
+import type { Mistake } from './config-parts.ts'
 
 /** A service's URL: scheme, host, port and path only. */
 export const serviceUrl = z.string().transform((text, context): string => {

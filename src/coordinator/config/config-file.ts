@@ -1,7 +1,7 @@
 import { closeSync, openSync, readSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import type * as z from 'zod'
-import { decodeText, toError } from '../base/index.ts'
+import { decodeText, toError } from '../../base/index.ts'
 import { configSchema, type ServerConfig } from './config.ts'
 import { ConfigError } from './config-error.ts'
 import { type ConfigIssue, ConfigSource, type Override } from './config-source.ts'

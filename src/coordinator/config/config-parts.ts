@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { MalformedIdError } from '../base/index.ts'
+import { MalformedIdError } from '../../base/index.ts'
 
 /** `host:port`, with IPv6 hosts in brackets. A mistake ends the checks, because later ones parse the address. */
 export const address = z

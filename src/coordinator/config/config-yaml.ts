@@ -1,5 +1,5 @@
 import { type Document, isAlias, isScalar, type LineCounter, parseDocument, visit, type YAMLError } from 'yaml'
-import { toError, truncate } from '../base/index.ts'
+import { toError, truncate } from '../../base/index.ts'
 import { ConfigError } from './config-error.ts'
 
 interface YamlMistake {

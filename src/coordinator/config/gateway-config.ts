@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { isLoopback } from '../base/index.ts'
+import { isLoopback } from '../../base/index.ts'
 import type { AccessKeys } from './access-config.ts'
 import { parseAddress } from './address.ts'
 import { address, type Mistake, oneOrMore } from './config-parts.ts'

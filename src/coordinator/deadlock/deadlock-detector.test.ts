@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest'
+import { TXIDS } from '../../../lab/support/base/txids.ts'
+import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
 import { parseBranchId, silentLogger, type Txid } from '../../base/index.ts'
-import { VirtualClock } from '../../base/testing/virtual-clock.ts'
-import { TXIDS } from '../../base/txids.support.ts'
-import type { LockWait } from '../../resources/index.ts'
-import type { BlockingSession, WaitingTransaction } from '../../transport/index.ts'
+import type { LockWait } from '../../databases/sql/index.ts'
+import type { BlockingSession, WaitingTransaction } from '../../protocol/wire/index.ts'
 import { cyclesOf, edgesOf, type WaitEdge } from './cycles.ts'
 import { DeadlockDetector, type DeadlockVictim } from './index.ts'
 

@@ -4,7 +4,7 @@ import {
   type TransactionWait,
   WAITS_MAX,
   type WaitingTransaction,
-} from '../../transport/index.ts'
+} from '../../protocol/wire/index.ts'
 import { type Cycle, cyclesOf, describeCycle, edgesOf, unownedBlockers, type WaitSnapshot } from './cycles.ts'
 import { LockWaitClient, type LockWaitClientParts } from './lock-wait-client.ts'
 import { type ReportedTransaction, WaitRegistry, type WaitSource } from './wait-registry.ts'

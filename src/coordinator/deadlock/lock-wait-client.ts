@@ -1,5 +1,5 @@
 import { type Clock, type Logger, type Txid, toError } from '../../base/index.ts'
-import type { LockWait, LockWaitSource } from '../../resources/index.ts'
+import type { LockWait, LockWaitSource } from '../../databases/sql/index.ts'
 import type { ReportedTransaction } from './wait-registry.ts'
 
 export interface LockWaitClientParts {

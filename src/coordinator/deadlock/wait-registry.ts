@@ -1,5 +1,5 @@
 import type { Txid } from '../../base/index.ts'
-import { type TransactionWait, WAITS_MAX, type WaitingTransaction } from '../../transport/index.ts'
+import { type TransactionWait, WAITS_MAX, type WaitingTransaction } from '../../protocol/wire/index.ts'
 
 /** One connection of an application that reports waits. */
 export interface WaitSource {

@@ -1,4 +1,4 @@
-import { assert, type Txid, unreachable } from '../base/index.ts'
+import { assert, type Txid, unreachable } from '../../base/index.ts'
 import { branchesDigest, phaseTwoBranches, sameBranches, unionOfBranches, withLaterVotes } from './branches.ts'
 import { applyGuard } from './guard.ts'
 import { addFinding, withFinding } from './heuristics.ts'

@@ -1,4 +1,4 @@
-import { ByteReader, CodecError } from '../base/index.ts'
+import { ByteReader, CodecError } from '../../base/index.ts'
 import { BLOCK_HEAD_BYTES, PAYLOAD_BYTES_MAX } from './snapshot-format.ts'
 
 const BUFFER_BYTES_MIN = 1024

@@ -1,4 +1,4 @@
-import { resourceOfJoined } from '../base/index.ts'
+import { resourceOfJoined } from '../../base/index.ts'
 import { fold32, hashText, mix32 } from './hash.ts'
 import type { BranchKind, BranchRecord } from './types.ts'
 

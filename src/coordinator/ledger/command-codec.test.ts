@@ -1,8 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { type BranchId, ByteWriter, CodecError, type Txid } from '../base/index.ts'
-import { log } from './arbitraries.test-support.ts'
-import { decodeCommands, encodeCommands } from './command-codec.ts'
+import { log } from '../../../lab/support/ledger/arbitraries.ts'
 import {
   aborted,
   acknowledged,
@@ -16,7 +14,9 @@ import {
   settled,
   txidOf,
   watermark,
-} from './fixtures.test-support.ts'
+} from '../../../lab/support/ledger/fixtures.ts'
+import { type BranchId, ByteWriter, CodecError, type Txid } from '../../base/index.ts'
+import { decodeCommands, encodeCommands } from './command-codec.ts'
 import type { LedgerCommand } from './types.ts'
 
 const txid = txidOf(1)

@@ -10,7 +10,7 @@ import {
   txidField,
   u32,
   variants,
-} from '../base/index.ts'
+} from '../../base/index.ts'
 import { abortReason, branches, claimLayout, found, identityLayout, optionalText, ordered, wholeMs } from './fields.ts'
 import type { CommandOf, LedgerCommand } from './types.ts'
 

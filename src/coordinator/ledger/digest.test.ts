@@ -12,7 +12,7 @@ import {
   settled,
   txidOf,
   watermark,
-} from './fixtures.test-support.ts'
+} from '../../../lab/support/ledger/fixtures.ts'
 import type { BranchRecord, LedgerCommand } from './types.ts'
 
 const txid = txidOf(1)

@@ -12,7 +12,7 @@ import {
   u8,
   u53,
   word,
-} from '../base/index.ts'
+} from '../../base/index.ts'
 import { BRANCH_KINDS, branchesAreDistinct } from './branches.ts'
 import { ABORT_REASONS } from './outcome-word.ts'
 import type { BranchRecord, Claim, Decision, LogIdentity } from './types.ts'

@@ -12,7 +12,7 @@ import {
   prepared,
   txidOf,
   watermark,
-} from './fixtures.test-support.ts'
+} from '../../../lab/support/ledger/fixtures.ts'
 import { Ledger } from './ledger.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
 

@@ -1,4 +1,4 @@
-import type { Txid } from '../base/index.ts'
+import type { Txid } from '../../base/index.ts'
 import { isBehindWatermark } from './knowledge.ts'
 import type { HeuristicOutcome, LedgerState, NotedTransaction } from './state.ts'
 import type { Outcome } from './types.ts'

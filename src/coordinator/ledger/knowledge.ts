@@ -1,4 +1,4 @@
-import { type Txid, txidTimeMs } from '../base/index.ts'
+import { type Txid, txidTimeMs } from '../../base/index.ts'
 import { owns } from './ownership.ts'
 import type { LedgerState } from './state.ts'
 import type { Knowledge, LogIdentity, Outcome } from './types.ts'

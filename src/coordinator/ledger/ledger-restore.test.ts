@@ -1,8 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { ByteWriter, CodecError, Prng } from '../base/index.ts'
-import { cutAnywhere, FuzzGuard, flipped, harmed, randomBytes } from '../base/testing/fuzz.ts'
-import { log } from './arbitraries.test-support.ts'
+import { cutAnywhere, FuzzGuard, flipped, harmed, randomBytes } from '../../../lab/support/base/fuzz.ts'
+import { log } from '../../../lab/support/ledger/arbitraries.ts'
 import {
   aborted,
   BOTH,
@@ -14,11 +13,12 @@ import {
   prepared,
   txidOf,
   watermark,
-} from './fixtures.test-support.ts'
+} from '../../../lab/support/ledger/fixtures.ts'
+import { drain, restored } from '../../../lab/support/ledger/snapshots.ts'
+import { ByteWriter, CodecError, Prng } from '../../base/index.ts'
 import { Ledger } from './ledger.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
 import { BLOCK_HEAD_BYTES, BlockType, notedTransaction, openTransaction, PAYLOAD_BYTES_MAX } from './snapshot-format.ts'
-import { drain, restored } from './snapshots.test-support.ts'
 import type { NotedTransaction, OpenTransaction } from './state.ts'
 
 const guard = new FuzzGuard()

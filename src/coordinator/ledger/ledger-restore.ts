@@ -1,4 +1,4 @@
-import { assert, type ByteReader, CodecError } from '../base/index.ts'
+import { assert, type ByteReader, CodecError } from '../../base/index.ts'
 import { BlockReader } from './block-reader.ts'
 import { phaseTwoBranches } from './branches.ts'
 import { digestOfParts, partsOf, TransactionSums } from './digest.ts'

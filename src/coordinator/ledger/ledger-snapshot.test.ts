@@ -1,9 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { type BranchId, CodecError, InvariantError, makeTxid, Prng, type Txid } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { cutAnywhere } from '../base/testing/fuzz.ts'
-import { log, TXIDS } from './arbitraries.test-support.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { cutAnywhere } from '../../../lab/support/base/fuzz.ts'
+import { log, TXIDS } from '../../../lab/support/ledger/arbitraries.ts'
 import {
   aborted,
   BOTH,
@@ -18,11 +17,12 @@ import {
   START_MS,
   txidOf,
   watermark,
-} from './fixtures.test-support.ts'
+} from '../../../lab/support/ledger/fixtures.ts'
+import { drain, restored } from '../../../lab/support/ledger/snapshots.ts'
+import { type BranchId, CodecError, InvariantError, makeTxid, Prng, type Txid } from '../../base/index.ts'
 import { Ledger } from './ledger.ts'
 import { BUCKET_SPAN_MS, BUCKETS_MAX } from './outcome-table.ts'
 import { NAMES_MAX } from './outcome-word.ts'
-import { drain, restored } from './snapshots.test-support.ts'
 import type { LedgerCommand, LedgerEffect } from './types.ts'
 
 const RUNS = { numRuns: isLongRun ? 6_000 : 100 }

@@ -1,4 +1,4 @@
-import { assert, ByteWriter } from '../base/index.ts'
+import { assert, ByteWriter } from '../../base/index.ts'
 import { type DigestedParts, digestOfParts, partsOf, TransactionSums } from './digest.ts'
 import { type FrozenSlots, OUTCOME_AT, SLOT_WORDS } from './outcome-slots.ts'
 import {

@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { ByteWriter, type Txid } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { log, settlementLog, TXIDS } from './arbitraries.test-support.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { log, settlementLog, TXIDS } from '../../../lab/support/ledger/arbitraries.ts'
+import { names, ReferenceLedger, words } from '../../../lab/support/ledger/reference-ledger.ts'
+import { ByteWriter, type Txid } from '../../base/index.ts'
 import { decodeCommands, encodeCommands } from './command-codec.ts'
 import { Ledger } from './ledger.ts'
-import { names, ReferenceLedger, words } from './reference-ledger.test-support.ts'
 import type { LedgerCommand, LedgerEffect } from './types.ts'
 
 // fast-check prints the seed and the shortest failing log.

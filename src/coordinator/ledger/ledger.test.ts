@@ -14,7 +14,7 @@ import {
   prepared,
   txidOf,
   watermark,
-} from './fixtures.test-support.ts'
+} from '../../../lab/support/ledger/fixtures.ts'
 import { Ledger } from './ledger.ts'
 
 const txid = txidOf(1)

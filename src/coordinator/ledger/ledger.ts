@@ -1,4 +1,4 @@
-import type { Txid } from '../base/index.ts'
+import type { Txid } from '../../base/index.ts'
 import { applyCommand } from './apply.ts'
 import { phaseTwoBranches } from './branches.ts'
 import { digestOf } from './digest.ts'

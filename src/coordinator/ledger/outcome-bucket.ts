@@ -1,4 +1,4 @@
-import { assert, type Txid } from '../base/index.ts'
+import { assert, type Txid } from '../../base/index.ts'
 import { Hasher, mix32 } from './hash.ts'
 import { type FrozenSlots, OutcomeSlots } from './outcome-slots.ts'
 import { TxidKey } from './txid-key.ts'

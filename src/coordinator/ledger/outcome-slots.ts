@@ -1,4 +1,4 @@
-import { assert } from '../base/index.ts'
+import { assert } from '../../base/index.ts'
 import { hashWords, type TxidKey } from './txid-key.ts'
 
 /**

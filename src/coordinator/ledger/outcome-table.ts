@@ -1,4 +1,4 @@
-import { assert, type Txid } from '../base/index.ts'
+import { assert, type Txid } from '../../base/index.ts'
 import { type FinishedEntry, OutcomeBucket } from './outcome-bucket.ts'
 import type { FrozenSlots } from './outcome-slots.ts'
 import { TxidKey, txidOfKey } from './txid-key.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type BranchId, type IssuerId, issuerOf, issueTxid, makeTxid, parseTxid, txidTimeMs } from '../base/index.ts'
+import { type BranchId, type IssuerId, issuerOf, issueTxid, makeTxid, parseTxid, txidTimeMs } from '../../base/index.ts'
 import { Ledger } from './ledger.ts'
 import { CLAIMS_MAX } from './ownership.ts'
 import type { LedgerCommand } from './types.ts'

@@ -1,4 +1,4 @@
-import { issuerOf, type Txid, txidTimeMs } from '../base/index.ts'
+import { issuerOf, type Txid, txidTimeMs } from '../../base/index.ts'
 import { Hasher } from './hash.ts'
 import type { LedgerState } from './state.ts'
 import type { Claim, CommandOf, LogIdentity } from './types.ts'

@@ -15,11 +15,11 @@ import {
   settled,
   txidOf,
   watermark,
-} from './fixtures.test-support.ts'
+} from '../../../lab/support/ledger/fixtures.ts'
+import { drain, restored } from '../../../lab/support/ledger/snapshots.ts'
 import { Ledger } from './ledger.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
 import { SETTLEMENTS_KEPT } from './settlements.ts'
-import { drain, restored } from './snapshots.test-support.ts'
 
 const txid = txidOf(1)
 

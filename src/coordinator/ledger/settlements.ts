@@ -1,4 +1,4 @@
-import type { BranchId, Txid } from '../base/index.ts'
+import type { BranchId, Txid } from '../../base/index.ts'
 import { addFinding } from './heuristics.ts'
 import { knowledgeOf } from './knowledge.ts'
 import { COMMITTED } from './outcome-word.ts'

@@ -12,7 +12,7 @@ import {
   u8,
   u53,
   word,
-} from '../base/index.ts'
+} from '../../base/index.ts'
 import { branchesAreDistinct } from './branches.ts'
 import { action, branches, claimLayout, found, foundOrNot, identityLayout, optionalText, wholeMs } from './fields.ts'
 import { ABORT_REASONS, COMMITTED, NAME_UNITS_MAX, NAMES_MAX } from './outcome-word.ts'

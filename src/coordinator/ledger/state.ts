@@ -1,4 +1,4 @@
-import { type BranchId, ChurnMap, type IssuerId, type Txid } from '../base/index.ts'
+import { type BranchId, ChurnMap, type IssuerId, type Txid } from '../../base/index.ts'
 import { OutcomeTable } from './outcome-table.ts'
 import { OutcomeWords } from './outcome-word.ts'
 import type { BranchRecord, Claim, Guard, LogIdentity, Outcome, Settlement } from './types.ts'

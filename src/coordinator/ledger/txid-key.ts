@@ -1,4 +1,4 @@
-import type { Txid } from '../base/index.ts'
+import type { Txid } from '../../base/index.ts'
 import { fold32, mix32 } from './hash.ts'
 
 /** The value of each hexadecimal digit by its character code. A txid is canonical, so only `0-9a-f` are looked up. */

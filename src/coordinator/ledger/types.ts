@@ -1,4 +1,4 @@
-import type { BranchId, IssuerId, Txid } from '../base/index.ts'
+import type { BranchId, IssuerId, Txid } from '../../base/index.ts'
 
 /** How a transaction was decided. It has at most one decision (P2). */
 export type Decision = 'commit' | 'abort'

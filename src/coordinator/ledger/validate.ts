@@ -1,4 +1,4 @@
-import { assert, BRANCHES_MAX } from '../base/index.ts'
+import { assert, BRANCHES_MAX } from '../../base/index.ts'
 import { branchesAreDistinct, phaseTwoBranches } from './branches.ts'
 import { isBehindWatermark } from './knowledge.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'

@@ -1,4 +1,4 @@
-import type { Txid } from '../base/index.ts'
+import type { Txid } from '../../base/index.ts'
 import { isMixed } from './heuristics.ts'
 import type { LedgerState, NotedTransaction, OpenTransaction } from './state.ts'
 import type { Outcome, TransactionView } from './types.ts'

@@ -13,7 +13,7 @@ import {
   START_MS,
   txidOf,
   watermark,
-} from './fixtures.test-support.ts'
+} from '../../../lab/support/ledger/fixtures.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
 
 const txid = txidOf(1)

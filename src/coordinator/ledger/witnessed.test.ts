@@ -1,9 +1,17 @@
 import { expect, test } from 'vitest'
-import { withWitnessMark } from '../base/index.ts'
-import { BOTH, branchOf, commit, completed, ledgerAfter, txidOf, watermark } from './fixtures.test-support.ts'
+import {
+  BOTH,
+  branchOf,
+  commit,
+  completed,
+  ledgerAfter,
+  txidOf,
+  watermark,
+} from '../../../lab/support/ledger/fixtures.ts'
+import { drain, restored } from '../../../lab/support/ledger/snapshots.ts'
+import { withWitnessMark } from '../../base/index.ts'
 import type { Ledger } from './ledger.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
-import { drain, restored } from './snapshots.test-support.ts'
 import { type WitnessedBranch, witnessList } from './witnessed.ts'
 
 const evidence = withWitnessMark('7')

@@ -1,4 +1,4 @@
-import { type BranchId, type Txid, txidTimeMs, witnessTableOf } from '../base/index.ts'
+import { type BranchId, type Txid, txidTimeMs, witnessTableOf } from '../../base/index.ts'
 import { databaseOf } from './branches.ts'
 import { COMMITTED, NAME_UNITS_MAX } from './outcome-word.ts'
 import type { LedgerState } from './state.ts'

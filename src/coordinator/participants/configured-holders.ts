@@ -1,11 +1,11 @@
-import { databaseHolder, type Holder } from '../coordinator/index.ts'
-import type { Resource } from '../resources/index.ts'
+import type { Resource } from '../../databases/sql/index.ts'
+import { databaseHolder, type Holder } from '../commit/index.ts'
 import { databaseParticipant } from './database-participants.ts'
 import { HolderInstance, type HolderInstanceParts } from './holder-instance.ts'
+import type { OpenedService } from './http/http-services.ts'
+import { serviceHolder } from './http/service-holder.ts'
 import { type Inspected, inspectedPlace } from './inspected.ts'
 import type { ParticipantRegistry } from './participant-registry.ts'
-import type { OpenedService } from './services/http-services.ts'
-import { serviceHolder } from './services/service-holder.ts'
 
 /** Calls to one database at the same time. The resolver needs sessions of the same pool. */
 const DATABASE_CALLS_MAX = 4

@@ -1,8 +1,8 @@
-import { type ClusterId, resourceOfJoined } from '../base/index.ts'
-import type { InDoubtReport } from '../resources/index.ts'
+import { type ClusterId, resourceOfJoined } from '../../base/index.ts'
+import type { InDoubtReport } from '../../databases/sql/index.ts'
+import type { HeldBranches } from '../server/participant-session.ts'
 import { bareBranch, type Inspected, reportOf } from './inspected.ts'
 import type { Instance, ParticipantRegistry } from './participant-registry.ts'
-import type { HeldBranches } from './participant-session.ts'
 
 /**
  * The participants that connect to the coordinators (services and key-value stores), so that `in-doubt` can ask

@@ -1,12 +1,12 @@
-import { type BranchId, type ClusterId, makeGid, type Txid } from '../base/index.ts'
-import type { Holder } from '../coordinator/index.ts'
+import { type BranchId, type ClusterId, makeGid, type Txid } from '../../base/index.ts'
 import {
   type BranchInDoubt,
   type DatabaseInspector,
   type InDoubtReport,
   NOTHING_BLOCKED,
   type ResourceKind,
-} from '../resources/index.ts'
+} from '../../databases/sql/index.ts'
+import type { Holder } from '../commit/index.ts'
 
 /** A place that may hold branches in doubt: a database, a service with a URL, or a connected participant. */
 export interface Inspected {

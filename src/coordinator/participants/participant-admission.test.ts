@@ -1,15 +1,14 @@
 import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
-import { sleep, systemClock } from '../base/index.ts'
-import { silentLogger } from '../coordinator/index.ts'
-import { type Connection, dial, PROTOCOL_MAJOR, PROTOCOL_MINOR, tcpNetwork } from '../transport/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { configSchema } from './config.ts'
-import { CoordinatorServer } from './server.ts'
+import { pemFile } from '../../../lab/support/certificates/index.ts'
+import { sleep, systemClock } from '../../base/index.ts'
+import { type Connection, dial, PROTOCOL_MAJOR, PROTOCOL_MINOR, tcpNetwork } from '../../protocol/wire/index.ts'
+import { MemoryDisk } from '../../wal/index.ts'
+import { silentLogger } from '../commit/index.ts'
+import { configSchema } from '../config/config.ts'
+import { CoordinatorServer } from '../server/server.ts'
 
-const pem = (name: string): string => fileURLToPath(new URL(`../transport/fixtures/${name}.pem`, import.meta.url))
-const text = (name: string): string => readFileSync(pem(name), 'utf8')
+const text = (name: string): string => readFileSync(pemFile(name), 'utf8')
 
 test('a name is spoken for by those certificates that the configuration gives it to', async () => {
   const config = configSchema.parse({
@@ -18,7 +17,7 @@ test('a name is spoken for by those certificates that the configuration gives it
     data: '/data',
     members: [{ id: 1, address: '127.0.0.1:7400' }],
     listen: '127.0.0.1:0',
-    tls: { key: pem('node-key'), cert: pem('node'), ca: pem('authority') },
+    tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
     participants: [
       { name: 'payments', certificateNames: 'payments-1' },
       { name: 'mail', certificateNames: ['mail-1', 'app-1'] },

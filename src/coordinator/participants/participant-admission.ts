@@ -1,6 +1,6 @@
-import { isParticipantName } from '../base/index.ts'
-import type { Rejected, RemoteParty } from '../transport/index.ts'
-import type { ServerConfig } from './config.ts'
+import { isParticipantName } from '../../base/index.ts'
+import type { Rejected, RemoteParty } from '../../protocol/wire/index.ts'
+import type { ServerConfig } from '../config/config.ts'
 import { isDatabaseParticipant } from './database-participants.ts'
 
 /**

@@ -1,9 +1,9 @@
-import { type BranchId, type Gid, RecentMap, resourceOfJoined, type Txid } from '../base/index.ts'
-import type { ParticipantClient, ParticipantMessage } from '../coordinator/index.ts'
+import { type BranchId, type Gid, RecentMap, resourceOfJoined, type Txid } from '../../base/index.ts'
+import type { ParticipantStatus } from '../admin-api/status.ts'
+import type { ParticipantClient, ParticipantMessage } from '../commit/index.ts'
+import type { HeldBranches, InstanceRegistry } from '../server/participant-session.ts'
+import type { ServerSeams } from '../server/seams.ts'
 import { isDatabaseParticipant } from './database-participants.ts'
-import type { HeldBranches, InstanceRegistry } from './participant-session.ts'
-import type { ServerSeams } from './seams.ts'
-import type { ParticipantStatus } from './status.ts'
 
 /** One process of a participant: a connection (`ParticipantSession`), or a holder that the coordinators call (`HolderInstance`). */
 export interface Instance {

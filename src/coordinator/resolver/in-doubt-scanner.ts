@@ -9,17 +9,17 @@ import {
   type Timer,
   toError,
   withinTime,
-} from '../base/index.ts'
-import { type PreparedBranch, ResourceUnavailableError } from '../resources/index.ts'
-import { databaseOf } from '../txn/index.ts'
+} from '../../base/index.ts'
+import { resendDelayMs } from '../../base/resend-delay.ts'
+import { type PreparedBranch, ResourceUnavailableError } from '../../databases/sql/index.ts'
+import type { OverdueBranch } from '../commit/decision-delivery.ts'
+import type { Holder } from '../commit/holder.ts'
+import { databaseOf } from '../ledger/index.ts'
 import { forEachLimited } from './bounded-work.ts'
 import { BranchSettler, type ResolverCoordinator } from './branch-settler.ts'
-import type { OverdueBranch } from './decision-delivery.ts'
-import type { Holder } from './holder.ts'
 import { LostBranches } from './lost-branches.ts'
 import type { Orphans } from './orphans.ts'
 import { RecentDoubts } from './recent-doubts.ts'
-import { resendDelayMs } from './resend-delay.ts'
 import type { ResolverOptions } from './resolver-options.ts'
 import type { ResolverResourceStatus } from './resolver-status.ts'
 

@@ -3,10 +3,10 @@ import { setTimeout as pause } from 'node:timers/promises'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
-import { type BranchId, makeTxid, type NodeId, silentLogger, systemClock, type Txid } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { findMariadb, findMysql, type LocalServer, LocalServers, standbyOf } from '../localdb/index.ts'
-import { Replica } from '../replica/index.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { CLUSTER } from '../../../lab/support/coordinator/coordinator.ts'
+import { type BranchId, makeTxid, type NodeId, silentLogger, systemClock, type Txid } from '../../base/index.ts'
+import { Replica } from '../../consensus/replica/index.ts'
 import {
   type BranchSession,
   mysql,
@@ -14,12 +14,12 @@ import {
   postgres,
   postgresFromUrl,
   type Resource,
-} from '../resources/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { CLUSTER } from './coordinator.test-support.ts'
-import { Coordinator } from './coordinator.ts'
-import { databaseHolder } from './holder.ts'
-import { localClient } from './local-client.ts'
+} from '../../databases/sql/index.ts'
+import { findMariadb, findMysql, type LocalServer, LocalServers, standbyOf } from '../../demo/local-databases/index.ts'
+import { MemoryDisk } from '../../wal/index.ts'
+import { Coordinator } from '../commit/coordinator.ts'
+import { databaseHolder } from '../commit/holder.ts'
+import { localClient } from '../commit/local-client.ts'
 import { Resolver } from './resolver.ts'
 
 const POLL = { timeout: 240_000 }

@@ -1,7 +1,7 @@
-import type { Logger } from '../base/index.ts'
-import { type ClusterId, type Gid, makeGid, toError, txidTimeMs } from '../base/index.ts'
-import type { WitnessRows } from '../resources/index.ts'
-import type { WitnessedBranch } from '../txn/index.ts'
+import type { Logger } from '../../base/index.ts'
+import { type ClusterId, type Gid, makeGid, toError, txidTimeMs } from '../../base/index.ts'
+import type { WitnessRows } from '../../databases/sql/index.ts'
+import type { WitnessedBranch } from '../ledger/index.ts'
 import type { ResolverCoordinator } from './branch-settler.ts'
 
 export interface LostBranchesParts {

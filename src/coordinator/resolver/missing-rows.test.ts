@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { type BranchId, makeGid, makeTxid, silentLogger, type Txid } from '../base/index.ts'
-import type { WitnessRows } from '../resources/index.ts'
-import { CLUSTER } from './coordinator.test-support.ts'
+import { CLUSTER } from '../../../lab/support/coordinator/coordinator.ts'
+import { type BranchId, makeGid, makeTxid, silentLogger, type Txid } from '../../base/index.ts'
+import type { WitnessRows } from '../../databases/sql/index.ts'
 import { LostBranches, type LostBranchesParts } from './lost-branches.ts'
 
 const BRANCH = 0 as BranchId

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { type BranchId, type IssuerId, issueTxid, makeGid, parseClusterId, silentLogger } from '../base/index.ts'
-import { CLUSTER, newTxid, TestCoordinator } from './coordinator.test-support.ts'
-import { FakeDatabase } from './fake-database.test-support.ts'
-import { databaseHolder } from './holder.ts'
+import { CLUSTER, newTxid, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
+import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
+import { type BranchId, type IssuerId, issueTxid, makeGid, parseClusterId, silentLogger } from '../../base/index.ts'
+import { databaseHolder } from '../commit/holder.ts'
 import { Resolver } from './resolver.ts'
 
 const OTHER = parseClusterId('other')

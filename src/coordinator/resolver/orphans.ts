@@ -10,9 +10,9 @@ import {
   txidTimeMs,
   untilOrphanMs,
   warn,
-} from '../base/index.ts'
-import { committedSiblings } from '../resources/index.ts'
-import type { Holder } from './holder.ts'
+} from '../../base/index.ts'
+import { committedSiblings } from '../../databases/sql/index.ts'
+import type { Holder } from '../commit/holder.ts'
 
 export interface OrphansParts {
   readonly holders: readonly Holder[]

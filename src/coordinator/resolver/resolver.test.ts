@@ -1,8 +1,16 @@
 import { expect, test } from 'vitest'
-import { type BranchId, makeGid } from '../base/index.ts'
-import { branch, CLUSTER, LOCAL, MIXED, newTxid, settle, TestCoordinator } from './coordinator.test-support.ts'
-import { FakeDatabase } from './fake-database.test-support.ts'
-import { databaseHolder } from './holder.ts'
+import {
+  branch,
+  CLUSTER,
+  LOCAL,
+  MIXED,
+  newTxid,
+  settle,
+  TestCoordinator,
+} from '../../../lab/support/coordinator/coordinator.ts'
+import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
+import { type BranchId, makeGid } from '../../base/index.ts'
+import { databaseHolder } from '../commit/holder.ts'
 import { Resolver } from './resolver.ts'
 import type { ResolverOptions } from './resolver-options.ts'
 

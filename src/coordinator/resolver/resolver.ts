@@ -1,12 +1,12 @@
-import { type Clock, type ClusterId, type Logger, Prng, silentLogger, type Txid, withPoints } from '../base/index.ts'
-import { databaseOf } from '../txn/index.ts'
+import { type Clock, type ClusterId, type Logger, Prng, silentLogger, type Txid, withPoints } from '../../base/index.ts'
+import type { Holder } from '../commit/holder.ts'
+import { RESOLVER_POINTS } from '../commit/seam-points.ts'
+import { databaseOf } from '../ledger/index.ts'
 import type { ResolverCoordinator } from './branch-settler.ts'
-import type { Holder } from './holder.ts'
 import { InDoubtScanner } from './in-doubt-scanner.ts'
 import { Orphans } from './orphans.ts'
 import { RESOLVER_DEFAULTS, type ResolverOptions } from './resolver-options.ts'
 import type { ResolverStatus } from './resolver-status.ts'
-import { RESOLVER_POINTS } from './seam-points.ts'
 
 export interface ResolverParts {
   readonly coordinator: ResolverCoordinator

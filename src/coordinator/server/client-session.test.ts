@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { parseBranchId, parseClusterId } from '../base/index.ts'
-import { TXIDS } from '../base/txids.support.ts'
-import type { ReplyTo } from '../coordinator/index.ts'
-import type { Connection, Message } from '../transport/index.ts'
+import { TXIDS } from '../../../lab/support/base/txids.ts'
+import { parseBranchId, parseClusterId } from '../../base/index.ts'
+import type { Connection, Message } from '../../protocol/wire/index.ts'
+import type { ReplyTo } from '../commit/index.ts'
 import { ClientSession, type SessionServices } from './client-session.ts'
 
 /** A session that knows the database "flights", and what it sends. */

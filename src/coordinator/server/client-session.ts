@@ -1,4 +1,8 @@
-import { makeGid } from '../base/index.ts'
+import { makeGid } from '../../base/index.ts'
+import { type Connection, type Message, UNCONFIGURED_MAX } from '../../protocol/wire/index.ts'
+import type { Caller, Denial, InboundAccess } from '../access/authorization.ts'
+import { type ClientLimits, ClientQuota } from '../access/client-quota.ts'
+import type { AdminHandler } from '../admin/admin-handler.ts'
 import {
   type ClaimReply,
   type Coordinator,
@@ -7,13 +11,9 @@ import {
   type ParticipantClient,
   refusal,
   type WaitSource,
-} from '../coordinator/index.ts'
-import { type Connection, type Message, UNCONFIGURED_MAX } from '../transport/index.ts'
-import { type BranchRecord, databaseOf } from '../txn/index.ts'
-import type { AdminHandler } from './admin-handler.ts'
-import { type ClientLimits, ClientQuota } from './client-quota.ts'
-import { whenDatabasesEnded } from './database-participants.ts'
-import type { Caller, Denial, InboundAccess } from './inbound-access.ts'
+} from '../commit/index.ts'
+import { type BranchRecord, databaseOf } from '../ledger/index.ts'
+import { whenDatabasesEnded } from '../participants/database-participants.ts'
 import { type HintOf, Session } from './session.ts'
 
 /** Commands send one request at a time. Thousands in one packet would keep this thread from sending heartbeats. */

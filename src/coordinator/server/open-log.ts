@@ -1,9 +1,9 @@
-import { ByteWriter } from '../base/index.ts'
-import type { EtcdLogOptions } from '../etcd/index.ts'
-import { type FleetLog, Replica, type ReplicaOptions, type ReplicaTuning } from '../replica/index.ts'
-import { encodeCommands } from '../txn/index.ts'
-import { parseAddress } from './address.ts'
-import type { ServerConfig } from './config.ts'
+import { ByteWriter } from '../../base/index.ts'
+import type { EtcdLogOptions } from '../../consensus/etcd/index.ts'
+import { type FleetLog, Replica, type ReplicaOptions, type ReplicaTuning } from '../../consensus/replica/index.ts'
+import { parseAddress } from '../config/address.ts'
+import type { ServerConfig } from '../config/config.ts'
+import { encodeCommands } from '../ledger/index.ts'
 import { type ChosenSeams, drawSeed } from './seams.ts'
 
 type Given = Pick<ReplicaOptions, 'tls' | 'outside' | 'isBusy' | 'logger' | 'onFatal'>
@@ -19,7 +19,7 @@ export async function openLog(config: ServerConfig, seams: ChosenSeams, given: G
   const members = config.members.map(({ id, address }) => ({ nodeId: id, ...parseAddress(address) }))
   const shared = { nodeId: config.node, clusterId: config.cluster, members, clock: seams.clock, later: seams.later }
   if (config.log.kind === 'etcd') {
-    const { EtcdLog } = await import('../etcd/index.ts')
+    const { EtcdLog } = await import('../../consensus/etcd/index.ts')
     return new EtcdLog({
       ...shared,
       ...etcdPlaceOf(config.log),

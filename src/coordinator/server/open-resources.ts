@@ -1,6 +1,6 @@
-import { type Resource, resourceFromUrl } from '../resources/index.ts'
-import type { ServerConfig } from './config.ts'
-import { ConfigError } from './config-error.ts'
+import { type Resource, resourceFromUrl } from '../../databases/sql/index.ts'
+import type { ServerConfig } from '../config/config.ts'
+import { ConfigError } from '../config/config-error.ts'
 
 /**
  * Creates the configured databases for the resolver, without connecting to them.

@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { makeTxid, parseBranchId, parseClusterId, sleep, systemClock, type Txid } from '../base/index.ts'
-import type { Coordinator, Reply } from '../coordinator/index.ts'
+import { makeTxid, parseBranchId, parseClusterId, sleep, systemClock, type Txid } from '../../base/index.ts'
 import {
   type Connection,
   dial,
@@ -9,11 +8,12 @@ import {
   PROTOCOL_MAJOR,
   PROTOCOL_MINOR,
   type ServerMessage,
-} from '../transport/index.ts'
-import type { BranchRecord } from '../txn/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { configSchema } from './config.ts'
-import type { InDoubtAnswer } from './in-doubt-view.ts'
+} from '../../protocol/wire/index.ts'
+import { MemoryDisk } from '../../wal/index.ts'
+import type { InDoubtAnswer } from '../admin-api/in-doubt-view.ts'
+import type { Coordinator, Reply } from '../commit/index.ts'
+import { configSchema } from '../config/config.ts'
+import type { BranchRecord } from '../ledger/index.ts'
 import { ParticipantSession } from './participant-session.ts'
 import { CoordinatorServer } from './server.ts'
 

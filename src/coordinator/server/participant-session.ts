@@ -1,4 +1,5 @@
-import { type BranchId, type Deferred, deferred, resourceOfJoined, type Txid } from '../base/index.ts'
+import { type BranchId, type Deferred, deferred, resourceOfJoined, type Txid } from '../../base/index.ts'
+import type { Connection, HeldBranch, Hello, Message } from '../../protocol/wire/index.ts'
 import type {
   Coordinator,
   DeadlockDetector,
@@ -7,9 +8,8 @@ import type {
   Reply,
   Resolver,
   WaitSource,
-} from '../coordinator/index.ts'
-import type { Connection, HeldBranch, Hello, Message } from '../transport/index.ts'
-import type { BranchRecord } from '../txn/index.ts'
+} from '../commit/index.ts'
+import type { BranchRecord } from '../ledger/index.ts'
 import { type HintOf, Session } from './session.ts'
 
 /** With more bytes queued for one instance, messages go to another one or wait until the coordinator resends them. */

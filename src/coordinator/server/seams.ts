@@ -1,16 +1,11 @@
 import { randomFillSync } from 'node:crypto'
-import { type Clock, systemClock } from '../base/index.ts'
-import type {
-  CoordinatorObserver,
-  CoordinatorOptions,
-  ParticipantClient,
-  ParticipantMessage,
-} from '../coordinator/index.ts'
-import type { RaftTap, ReplicaTuning } from '../replica/index.ts'
-import type { Resource } from '../resources/index.ts'
-import { type Network, type TlsOptions, tcpNetwork } from '../transport/index.ts'
-import { type Disk, nodeDisk } from '../wal/index.ts'
-import type { HttpExchange, HttpPlace } from './services/http-exchange.ts'
+import { type Clock, systemClock } from '../../base/index.ts'
+import type { RaftTap, ReplicaTuning } from '../../consensus/replica/index.ts'
+import type { Resource } from '../../databases/sql/index.ts'
+import { type Network, type TlsOptions, tcpNetwork } from '../../protocol/wire/index.ts'
+import { type Disk, nodeDisk } from '../../wal/index.ts'
+import type { CoordinatorObserver, CoordinatorOptions, ParticipantClient, ParticipantMessage } from '../commit/index.ts'
+import type { HttpExchange, HttpPlace } from '../participants/http/http-exchange.ts'
 
 /**
  * Everything that a coordinator takes from its machine. Production uses the defaults. The simulator replaces all of it,

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { parseBranchId } from '../base/index.ts'
-import { TXIDS } from '../base/txids.support.ts'
-import type { Connection, Message } from '../transport/index.ts'
+import { TXIDS } from '../../../lab/support/base/txids.ts'
+import { parseBranchId } from '../../base/index.ts'
+import type { Connection, Message } from '../../protocol/wire/index.ts'
+import { InboundAccess } from '../access/authorization.ts'
 import { ClientSession, type SessionServices } from './client-session.ts'
-import { InboundAccess } from './inbound-access.ts'
 import { type ParticipantServices, ParticipantSession } from './participant-session.ts'
 import { ConnectedOwners } from './session-owners.ts'
 

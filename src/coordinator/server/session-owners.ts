@@ -1,6 +1,6 @@
-import { resourceOfJoined } from '../base/index.ts'
-import type { DeadlockVictim, SessionOwners } from '../coordinator/index.ts'
-import type { BlockingSession } from '../transport/index.ts'
+import { resourceOfJoined } from '../../base/index.ts'
+import type { BlockingSession } from '../../protocol/wire/index.ts'
+import type { DeadlockVictim, SessionOwners } from '../commit/index.ts'
 import { ClientSession } from './client-session.ts'
 import type { ParticipantSession } from './participant-session.ts'
 

@@ -1,9 +1,9 @@
 import { type Clock, type Gid, toError } from '../../base/index.ts'
-import type { ErrorReading, PooledSession } from '../access.ts'
-import type { StatementRules } from '../branch-work.ts'
-import { BranchAbortedError, BranchEscapedError, ResourceUnavailableError } from '../errors.ts'
-import { StatementQueue } from '../statement-queue.ts'
-import { withinCallTime } from '../waiting.ts'
+import type { ErrorReading, PooledSession } from '../sql/access.ts'
+import type { StatementRules } from '../sql/branch-work.ts'
+import { BranchAbortedError, BranchEscapedError, ResourceUnavailableError } from '../sql/errors.ts'
+import { StatementQueue } from '../sql/statement-queue.ts'
+import { withinCallTime } from '../sql/waiting.ts'
 
 export type Rows = readonly Readonly<Record<string, unknown>>[]
 

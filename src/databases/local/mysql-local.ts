@@ -1,9 +1,9 @@
 import type { Gid } from '../../base/index.ts'
-import { BranchEscapedError } from '../errors.ts'
 import { isMariadb } from '../mysql/check.ts'
 import type { MysqlDriver, MysqlPooledSession } from '../mysql/driver.ts'
 import { errnoOf, MYSQL_ERRORS, provesNoCommit } from '../mysql/errors.ts'
-import { LEADING } from '../statement-head.ts'
+import { BranchEscapedError } from '../sql/errors.ts'
+import { LEADING } from '../sql/statement-head.ts'
 import type { LocalDriver, LocalSession, Rows } from './local-database.ts'
 
 /** Lock wait timeout, deadlock, NOWAIT, and MariaDB's limit of a statement's time. */

@@ -1,5 +1,5 @@
-import { type Blocked, type BlockedSession, blocked, type LockedTable } from '../inspection.ts'
-import { statementHead } from '../statement-head.ts'
+import { type Blocked, type BlockedSession, blocked, type LockedTable } from '../sql/inspection.ts'
+import { statementHead } from '../sql/statement-head.ts'
 import type { Row, Run } from './driver.ts'
 import { errnoOf } from './errors.ts'
 

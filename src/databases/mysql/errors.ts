@@ -1,7 +1,7 @@
 import { toError } from '../../base/index.ts'
-import type { ErrorReading } from '../access.ts'
-import { ResourceMisconfiguredError, ResourceUnavailableError } from '../errors.ts'
-import { isRetryable } from '../retryable.ts'
+import type { ErrorReading } from '../sql/access.ts'
+import { ResourceMisconfiguredError, ResourceUnavailableError } from '../sql/errors.ts'
+import { isRetryable } from '../sql/retryable.ts'
 
 /** The server's error numbers that Concordat interprets. */
 export const Errno = {

@@ -1,11 +1,11 @@
 import mysql2 from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { eachProduct } from '../../../lab/support/databases/products.ts'
 import { systemClock } from '../../base/index.ts'
-import { type LocalServer, LocalServers } from '../../localdb/index.ts'
-import type { Observation } from '../inspection.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
+import type { Observation } from '../sql/inspection.ts'
 import { examineMysql } from './examine.ts'
 import { mysqlFromUrl } from './index.ts'
-import { eachProduct } from './products.support.ts'
 
 const worse = (found: readonly Observation[]) =>
   found.filter(({ level }) => level !== 'ok').map(({ level, what }) => `${level} ${what}`)

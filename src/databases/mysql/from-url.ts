@@ -1,6 +1,6 @@
-import { DriverMissingError } from '../errors.ts'
-import type { PreparedBranches } from '../prepared-branches.ts'
-import type { Resource } from '../resource.ts'
+import { DriverMissingError } from '../sql/errors.ts'
+import type { PreparedBranches } from '../sql/prepared-branches.ts'
+import type { Resource } from '../sql/resource.ts'
 import { mysqlDriver } from './driver.ts'
 import { type MysqlOptions, MysqlResource } from './mysql.ts'
 

@@ -1,5 +1,5 @@
 import { type ClusterId, type Gid, makeGid } from '../../base/index.ts'
-import { type Access, callIn } from '../access.ts'
+import { type Access, callIn } from '../sql/access.ts'
 import type {
   BranchIdentity,
   Evidence,
@@ -7,9 +7,9 @@ import type {
   PreparedBranches,
   SettleResult,
   WitnessRows,
-} from '../prepared-branches.ts'
-import { decisive } from '../statement-points.ts'
-import { CALL_MS_MAX } from '../waiting.ts'
+} from '../sql/prepared-branches.ts'
+import { decisive } from '../sql/statement-points.ts'
+import { CALL_MS_MAX } from '../sql/waiting.ts'
 import type { MysqlPooledSession, Run } from './driver.ts'
 import { settlePrepared, xaRecover } from './settle.ts'
 import type { Witness } from './witness.ts'

@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto'
 import mysql2, { type Connection, type RowDataPacket } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { eachProduct } from '../../../lab/support/databases/products.ts'
 import { type Gid, makeGid, makeTxid, parseBranchId, parseClusterId } from '../../base/index.ts'
-import { type LocalServer, LocalServers } from '../../localdb/index.ts'
-import type { InDoubtReport } from '../inspection.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
+import type { InDoubtReport } from '../sql/inspection.ts'
 import { innodbBlocking, preparedInStatus } from './blocking.ts'
 import { mysqlFromUrl } from './index.ts'
 import { inspectMysql } from './inspect.ts'
-import { eachProduct } from './products.support.ts'
 import { xidLiteral } from './xid.ts'
 
 const CLUSTER = parseClusterId('looks')

@@ -1,19 +1,24 @@
 import mysql2, { type Pool, type PoolConnection } from 'mysql2'
 import promiseMysql, { type PoolConnection as PromiseConnection, type Pool as PromisePool } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { CuttingProxy } from '../../../lab/contracts/cutting-proxy.contract.ts'
+import {
+  CONTRACT_CLUSTER,
+  type ContractWorld,
+  newIdentity,
+  resourceContract,
+} from '../../../lab/contracts/resource.contract.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { eachProduct } from '../../../lab/support/databases/products.ts'
 import { parseBranchId, parseClusterId, systemClock } from '../../base/index.ts'
-import { isLongRun } from '../../base/testing/extent.ts'
-import { type LocalServer, LocalServers } from '../../localdb/index.ts'
-import { CuttingProxy } from '../cutting-proxy.contract.ts'
-import { ResourceMisconfiguredError, ResourceUnavailableError } from '../errors.ts'
-import { CONTRACT_CLUSTER, type ContractWorld, newIdentity, resourceContract } from '../resource.contract.ts'
-import type { Resource } from '../resource.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
+import { ResourceMisconfiguredError, ResourceUnavailableError } from '../sql/errors.ts'
+import type { Resource } from '../sql/resource.ts'
 import { versionFindings } from './check.ts'
 import { mysqlDriver } from './driver.ts'
 import { MYSQL_ERRORS } from './errors.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
 import { mysql, mysqlInDoubtFromUrl } from './index.ts'
-import { eachProduct } from './products.support.ts'
 
 eachProduct((product) => {
   const servers = new LocalServers()

@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events'
-import { announceUse, type PoolWatch } from '../ambient/pool-watch.ts'
-import { track, trackerOf } from '../ambient/transaction-tracker.ts'
+import { announceUse, type PoolWatch } from '../sql/ambient/pool-watch.ts'
+import { track, trackerOf } from '../sql/ambient/transaction-tracker.ts'
 
 /** Reports the transactions in the sessions of mysql2's callback pool. */
 export function observeMysqlPool(pool: object, watch: PoolWatch): void {

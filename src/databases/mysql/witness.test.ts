@@ -1,10 +1,10 @@
 import promiseMysql, { type Pool } from 'mysql2/promise'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { CONTRACT_CLUSTER, newIdentity } from '../../../lab/contracts/resource.contract.ts'
+import { eachProduct } from '../../../lab/support/databases/products.ts'
 import { makeGid, systemClock } from '../../base/index.ts'
-import { type LocalServer, LocalServers } from '../../localdb/index.ts'
-import { CONTRACT_CLUSTER, newIdentity } from '../resource.contract.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { mysql, mysqlFromUrl } from './index.ts'
-import { eachProduct } from './products.support.ts'
 
 eachProduct(
   (product) => {

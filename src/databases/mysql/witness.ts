@@ -1,6 +1,6 @@
 import { type Clock, type ClusterId, type Gid, withoutWitnessMark, withWitnessMark } from '../../base/index.ts'
-import type { BranchIdentity, WitnessRows } from '../prepared-branches.ts'
-import type { SetupProblem } from '../resource.ts'
+import type { BranchIdentity, WitnessRows } from '../sql/prepared-branches.ts'
+import type { SetupProblem } from '../sql/resource.ts'
 import type { Run } from './driver.ts'
 import { isOutOfReach, isReadOnly, isRefusal } from './errors.ts'
 import { serverRun } from './server-run.ts'

@@ -1,5 +1,5 @@
-import type { PooledSession } from '../access.ts'
-import type { StatementQueue } from '../statement-queue.ts'
+import type { PooledSession } from '../sql/access.ts'
+import type { StatementQueue } from '../sql/statement-queue.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 

@@ -1,11 +1,11 @@
 import { type Gid, toError } from '../../base/index.ts'
-import type { ErrorReading } from '../access.ts'
+import type { ErrorReading } from '../sql/access.ts'
 import {
   BranchNotPreparableError,
   ResourceExhaustedError,
   ResourceMisconfiguredError,
   ResourceUnavailableError,
-} from '../errors.ts'
+} from '../sql/errors.ts'
 
 /** The SQLSTATE of an error that the server sent. Undefined means that the connection failed. */
 export function sqlStateOf(error: unknown): string | undefined {

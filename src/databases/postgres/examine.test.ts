@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { type Clock, makeGid, makeTxid, parseBranchId, parseClusterId, systemClock } from '../../base/index.ts'
-import { type LocalServer, LocalServers } from '../../localdb/index.ts'
-import type { Observation } from '../inspection.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
+import type { Observation } from '../sql/inspection.ts'
 import { postgresFromUrl } from './index.ts'
 
 const servers = new LocalServers()

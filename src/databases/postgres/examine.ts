@@ -1,10 +1,10 @@
 import type { Clock } from '../../base/index.ts'
-import type { Observation } from '../inspection.ts'
-import { clockObservation, error, ok, warning } from '../observations.ts'
+import type { Observation } from '../sql/inspection.ts'
+import { clockObservation, error, ok, warning } from '../sql/observations.ts'
 import { surveyPostgres } from './check.ts'
 import type { Row, Run } from './driver.ts'
+import { mayActAs } from './privileges.ts'
 import { elementsOf } from './reading.ts'
-import { mayActAs } from './rights.ts'
 
 const SERVER = `SELECT current_setting('server_version') AS version,
   current_setting('max_prepared_transactions')::int AS slots, current_setting('max_connections')::int AS connections,

@@ -1,13 +1,13 @@
-import { DriverMissingError } from '../errors.ts'
-import type { PreparedBranches } from '../prepared-branches.ts'
-import type { Resource } from '../resource.ts'
+import { DriverMissingError } from '../sql/errors.ts'
+import type { PreparedBranches } from '../sql/prepared-branches.ts'
+import type { Resource } from '../sql/resource.ts'
 import type { PostgresDriver } from './driver.ts'
-import { postgresJsDriver } from './js-driver.ts'
-import type { JsSqlShape } from './js-shapes.ts'
-import { pgDriver } from './pg-driver.ts'
-import type { PgPoolShape } from './pg-shapes.ts'
+import { pgDriver } from './pg/driver.ts'
+import type { PgPoolShape } from './pg/shapes.ts'
 import { type PostgresOptions, PostgresResource } from './postgres.ts'
-import { APPLICATION_NAME } from './rights.ts'
+import { postgresJsDriver } from './postgres-js/driver.ts'
+import type { JsSqlShape } from './postgres-js/shapes.ts'
+import { APPLICATION_NAME } from './privileges.ts'
 
 /** Enough for a resolver. Applications can't use up its sessions, because the pool is its own. */
 const SESSIONS_MAX = 2

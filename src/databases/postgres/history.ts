@@ -1,5 +1,5 @@
 import type { Run } from './driver.ts'
-import { firstRowIfAllowed } from './rights.ts'
+import { firstRowIfAllowed } from './privileges.ts'
 
 // A transaction number is evidence only on the server that assigned it. After a failover to a standby that lacked the
 // last transactions, or in a restored backup, the same number is assigned again, and pg_xact_status answers for another

@@ -1,6 +1,6 @@
 import { type ClusterId, type Gid, makeGid, parseGid, withoutWitnessMark } from '../../base/index.ts'
-import { type Access, callIn } from '../access.ts'
-import type { Verb } from '../branch-life.ts'
+import { type Access, callIn } from '../sql/access.ts'
+import type { Verb } from '../sql/branch-life.ts'
 import type {
   BranchIdentity,
   Evidence,
@@ -8,13 +8,13 @@ import type {
   PreparedBranches,
   SettleResult,
   WitnessRows,
-} from '../prepared-branches.ts'
-import { decisive } from '../statement-points.ts'
-import { CALL_MS_MAX } from '../waiting.ts'
+} from '../sql/prepared-branches.ts'
+import { decisive } from '../sql/statement-points.ts'
+import { CALL_MS_MAX } from '../sql/waiting.ts'
 import type { DriverSession, Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 import { isOfThisServer, WITH_PLACE, WITH_RUN } from './history.ts'
-import { firstRowIfAllowed } from './rights.ts'
+import { firstRowIfAllowed } from './privileges.ts'
 import { settlePrepared } from './settle.ts'
 import type { PostgresWitness } from './witness.ts'
 

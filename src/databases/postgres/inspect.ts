@@ -1,6 +1,6 @@
 import { type ClusterId, type Gid, parseGid } from '../../base/index.ts'
-import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED } from '../inspection.ts'
-import { statementHead } from '../statement-head.ts'
+import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED } from '../sql/inspection.ts'
+import { statementHead } from '../sql/statement-head.ts'
 import { blockedBy, type PreparedLock, type Waiter } from './blocking.ts'
 import type { Row, Run } from './driver.ts'
 import { elementsOf } from './reading.ts'

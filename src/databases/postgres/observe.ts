@@ -1,8 +1,8 @@
 import type { EventEmitter } from 'node:events'
-import type { Method } from '../ambient/facade.ts'
-import { announceUse, type PoolWatch } from '../ambient/pool-watch.ts'
-import { inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from '../ambient/transaction-tracker.ts'
-import { isQuery } from './js-query.ts'
+import type { Method } from '../sql/ambient/facade.ts'
+import { announceUse, type PoolWatch } from '../sql/ambient/pool-watch.ts'
+import { inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from '../sql/ambient/transaction-tracker.ts'
+import { isQuery } from './postgres-js/query.ts'
 
 const UTF8 = /^(?:utf-?8|unicode)$/i
 

@@ -1,7 +1,7 @@
 import pg from 'pg'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
-import { LocalServers } from '../../localdb/index.ts'
-import { newIdentity } from '../resource.contract.ts'
+import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
+import { LocalServers } from '../../demo/local-databases/index.ts'
 import { postgres } from './index.ts'
 
 const servers = new LocalServers()

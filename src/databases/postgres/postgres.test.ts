@@ -2,22 +2,27 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import postgresJs4 from 'postgres-4'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { CuttingProxy } from '../../../lab/contracts/cutting-proxy.contract.ts'
+import {
+  CONTRACT_CLUSTER,
+  type ContractWorld,
+  newIdentity,
+  resourceContract,
+} from '../../../lab/contracts/resource.contract.ts'
 import { makeGid, parseBranchId, parseClusterId, systemClock } from '../../base/index.ts'
-import { type LocalServer, LocalServers } from '../../localdb/index.ts'
-import { CuttingProxy } from '../cutting-proxy.contract.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import {
   BranchOutcomeUnknownError,
   BranchStatementRefusedError,
   ResourceMisconfiguredError,
   ResourceUnavailableError,
-} from '../errors.ts'
-import { CONTRACT_CLUSTER, type ContractWorld, newIdentity, resourceContract } from '../resource.contract.ts'
-import type { Resource } from '../resource.ts'
+} from '../sql/errors.ts'
+import type { Resource } from '../sql/resource.ts'
 import { POSTGRES_ERRORS } from './errors.ts'
 import { findPrepared, PostgresInDoubt, widen } from './in-doubt.ts'
 import { postgres, postgresInDoubtFromUrl } from './index.ts'
-import { pgDriver } from './pg-driver.ts'
-import type { PgPoolShape } from './pg-shapes.ts'
+import { pgDriver } from './pg/driver.ts'
+import type { PgPoolShape } from './pg/shapes.ts'
 
 const servers = new LocalServers()
 let server: LocalServer

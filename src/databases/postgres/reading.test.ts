@@ -1,8 +1,8 @@
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { type LocalServer, LocalServers } from '../../localdb/index.ts'
-import { CONTRACT_CLUSTER, newIdentity } from '../resource.contract.ts'
+import { CONTRACT_CLUSTER, newIdentity } from '../../../lab/contracts/resource.contract.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { type PostgresPool, postgres } from './index.ts'
 import { postgresDriver } from './postgres.ts'
 

@@ -1,10 +1,10 @@
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
 import { makeGid, parseClusterId } from '../../base/index.ts'
-import { type LocalServer, LocalServers } from '../../localdb/index.ts'
-import { newIdentity } from '../resource.contract.ts'
-import type { Resource } from '../resource.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
+import type { Resource } from '../sql/resource.ts'
 import { type PostgresSession, postgres, postgresFromUrl } from './index.ts'
 
 const servers = new LocalServers()

@@ -1,7 +1,7 @@
 import type { Gid } from '../../base/index.ts'
-import type { Verb } from '../branch-life.ts'
-import type { SettleResult } from '../prepared-branches.ts'
-import { decisive, stepOf } from '../statement-points.ts'
+import type { Verb } from '../sql/branch-life.ts'
+import type { SettleResult } from '../sql/prepared-branches.ts'
+import { decisive, stepOf } from '../sql/statement-points.ts'
 import type { Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 

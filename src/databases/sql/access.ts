@@ -1,4 +1,4 @@
-import type { Clock, Txid } from '../base/index.ts'
+import type { Clock, Txid } from '../../base/index.ts'
 import { surroundingTxid } from './ambient/context.ts'
 import { type Cancellable, withSignal } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
-import { deferred, type Gid } from '../base/index.ts'
-import { settle, VirtualClock } from '../base/testing/virtual-clock.ts'
+import { settle, VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
+import { deferred, type Gid } from '../../base/index.ts'
 import type { PooledSession } from './access.ts'
 import { BranchLife, type BranchSteps } from './branch-life.ts'
 import { StatementQueue } from './statement-queue.ts'

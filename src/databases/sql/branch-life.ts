@@ -1,4 +1,4 @@
-import { type Gid, toError, waitAtMost, withinTime } from '../base/index.ts'
+import { type Gid, toError, waitAtMost, withinTime } from '../../base/index.ts'
 import { type Access, callIn, type PooledSession } from './access.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError } from './errors.ts'
 import type { SettleResult } from './prepared-branches.ts'

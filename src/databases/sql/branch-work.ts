@@ -1,4 +1,4 @@
-import { toError } from '../base/index.ts'
+import { toError } from '../../base/index.ts'
 import { BranchStatementRefusedError } from './errors.ts'
 import { sayRetryable } from './retryable.ts'
 import { BLANK } from './statement-head.ts'

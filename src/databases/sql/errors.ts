@@ -1,4 +1,4 @@
-import { ConcordatError, type Gid } from '../base/index.ts'
+import { ConcordatError, type Gid } from '../../base/index.ts'
 
 /** The database or service can't be reached, or refuses for now. This call decided nothing; try again. */
 export class ResourceUnavailableError extends ConcordatError {

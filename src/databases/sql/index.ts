@@ -1,4 +1,34 @@
 /** Databases that take part in transactions: the seam, its errors, and the adapters. */
+
+export { type ResourceFromUrlOptions, resourceFromUrl } from '../from-url.ts'
+export { NO_GUARD } from '../mysql/branch-locks.ts'
+export {
+  type MysqlDatabase,
+  type MysqlOptions,
+  type MysqlPool,
+  type MysqlSession,
+  mysql,
+  mysqlFromUrl,
+  mysqlInDoubtFromUrl,
+} from '../mysql/index.ts'
+export { ownValue as mysqlValue } from '../mysql/reading.ts'
+export {
+  NO_LIMIT,
+  overridesFor,
+  type SessionOverrides,
+  SHOW_SETTINGS,
+  WITHOUT_SAFE_UPDATES,
+} from '../mysql/session-overrides.ts'
+export {
+  type PostgresDatabase,
+  type PostgresOptions,
+  type PostgresPool,
+  type PostgresSession,
+  postgres,
+  postgresFromUrl,
+  postgresInDoubtFromUrl,
+} from '../postgres/index.ts'
+export { OWN_TYPES, postgresValue } from '../postgres/reading.ts'
 export { type Access, beginIn, callIn, type ErrorReading, type PooledSession } from './access.ts'
 export {
   type AmbientTransaction,
@@ -40,7 +70,6 @@ export {
   ResourceMisconfiguredError,
   ResourceUnavailableError,
 } from './errors.ts'
-export { type ResourceFromUrlOptions, resourceFromUrl } from './from-url.ts'
 export type {
   Blocked,
   BlockedSession,
@@ -53,34 +82,6 @@ export type {
 } from './inspection.ts'
 export { NOTHING_BLOCKED } from './inspection.ts'
 export type { LockWait, LockWaitSource } from './lock-waits.ts'
-export { NO_GUARD } from './mysql/branch-locks.ts'
-export {
-  type MysqlDatabase,
-  type MysqlOptions,
-  type MysqlPool,
-  type MysqlSession,
-  mysql,
-  mysqlFromUrl,
-  mysqlInDoubtFromUrl,
-} from './mysql/index.ts'
-export { ownValue as mysqlValue } from './mysql/reading.ts'
-export {
-  NO_LIMIT,
-  overridesFor,
-  type SessionOverrides,
-  SHOW_SETTINGS,
-  WITHOUT_SAFE_UPDATES,
-} from './mysql/session-overrides.ts'
-export {
-  type PostgresDatabase,
-  type PostgresOptions,
-  type PostgresPool,
-  type PostgresSession,
-  postgres,
-  postgresFromUrl,
-  postgresInDoubtFromUrl,
-} from './postgres/index.ts'
-export { OWN_TYPES, postgresValue } from './postgres/reading.ts'
 export type {
   BranchIdentity,
   Evidence,

@@ -1,4 +1,4 @@
-import type { ClusterId } from '../base/index.ts'
+import type { ClusterId } from '../../base/index.ts'
 import type { PreparedBranch } from './prepared-branches.ts'
 
 /** What operators ask a database. Read-only: nothing here changes a row, a lock or a setting. */

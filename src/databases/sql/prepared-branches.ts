@@ -1,4 +1,4 @@
-import type { BranchId, ClusterId, Gid, Txid } from '../base/index.ts'
+import type { BranchId, ClusterId, Gid, Txid } from '../../base/index.ts'
 
 /** Which branch of which transaction; a database adapter makes its gid or XA xid from it. */
 export interface BranchIdentity {

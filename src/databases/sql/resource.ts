@@ -1,4 +1,4 @@
-import type { Gid } from '../base/index.ts'
+import type { Gid } from '../../base/index.ts'
 import type { DatabaseInspector } from './inspection.ts'
 import type { LockWaitSource } from './lock-waits.ts'
 import type { BranchIdentity, PreparedBranches, SettleResult } from './prepared-branches.ts'

@@ -1,4 +1,4 @@
-import { ConcordatError, withCauses } from '../base/index.ts'
+import { ConcordatError, withCauses } from '../../base/index.ts'
 
 /**
  * SQLSTATEs after which the same transaction may succeed, and whole classes of them. It met another one, its time was over, or

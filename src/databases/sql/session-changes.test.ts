@@ -2,10 +2,10 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { findMariadb, type LocalServer, LocalServers } from '../localdb/index.ts'
+import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
+import { findMariadb, type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { changesSession } from './branch-work.ts'
 import { mysql, postgres } from './index.ts'
-import { newIdentity } from './resource.contract.ts'
 import type { BranchSession } from './resource.ts'
 
 test.each([

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { makeTxid, Prng, parseTxid, type Txid } from '../base/index.ts'
+import { makeTxid, Prng, parseTxid, type Txid } from '../../base/index.ts'
 import { SessionShares, type SharedPool } from './session-shares.ts'
 
 /** Takes a session, and returns what gives it back. */

@@ -1,4 +1,4 @@
-import { ChurnMap, type Txid } from '../base/index.ts'
+import { ChurnMap, type Txid } from '../../base/index.ts'
 import type { Cancellable } from './cancellation.ts'
 import { ResourceUnavailableError } from './errors.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { VirtualClock } from '../base/testing/virtual-clock.ts'
+import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
 import { limitOf, SlotGate, type Slots } from './slot-gate.ts'
 
 const OPTIONS = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }

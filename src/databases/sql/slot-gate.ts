@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../base/index.ts'
+import { type Clock, sleep } from '../../base/index.ts'
 import type { Cancellable } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError } from './errors.ts'
 

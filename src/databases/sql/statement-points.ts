@@ -1,4 +1,4 @@
-import { hit, isArmed, parseGid } from '../base/index.ts'
+import { hit, isArmed, parseGid } from '../../base/index.ts'
 
 /** What a statement decides about one branch. */
 export type DecisiveStep = 'prepare' | 'commit' | 'rollback' | 'one-phase' | 'evidence'

@@ -1,4 +1,4 @@
-import { type Clock, type Gid, systemClock, type Timer } from '../base/index.ts'
+import { type Clock, type Gid, systemClock, type Timer } from '../../base/index.ts'
 import { BranchWork, type StatementRules } from './branch-work.ts'
 import { BranchEndedError, BranchStatementRefusedError, NestedTransactionOpenError } from './errors.ts'
 import { leadToCall } from './stacks.ts'

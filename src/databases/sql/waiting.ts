@@ -1,4 +1,4 @@
-import { type Clock, withinTime } from '../base/index.ts'
+import { type Clock, withinTime } from '../../base/index.ts'
 
 /**
  * Remembers the first success of `work`, whatever later calls bring; a failure is forgotten, so the next call tries again

@@ -1,4 +1,4 @@
-import { ConcordatError } from '../base/index.ts'
+import { ConcordatError } from '../../base/index.ts'
 
 /** A database program that this machine lacks was asked for. The message names what to install. */
 export class LocalServerMissingError extends ConcordatError {

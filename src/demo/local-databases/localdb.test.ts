@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, describe, expect, test } from 'vitest'
-import { isLongRun } from '../base/testing/extent.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
 import {
   findMariadb,
   findMysql,
@@ -121,7 +121,7 @@ test.runIf(isLongRun)(
         `const server = await startPostgres()\nconsole.log(JSON.stringify({ pid: server.pid }))\nsetInterval(() => {}, 1000)\n`,
     )
     const parent = spawn(process.execPath, ['--import', './scripts/lib/typescript.mjs', script], {
-      cwd: fileURLToPath(new URL('../..', import.meta.url)),
+      cwd: fileURLToPath(new URL('../../..', import.meta.url)),
       env: { ...process.env, TMPDIR: folder },
       stdio: ['ignore', 'pipe', 'inherit'],
     })

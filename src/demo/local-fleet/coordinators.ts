@@ -1,8 +1,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { stringify } from 'yaml'
-import { freePorts } from '../localdb/index.ts'
-import { askStatus, type NodeStatus } from '../server/index.ts'
+import { askStatus, type NodeStatus } from '../../coordinator/server/index.ts'
+import { freePorts } from '../local-databases/index.ts'
 import { type ProcessPlan, ServerProcess } from './server-process.ts'
 import { until } from './until.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { deferred } from '../base/index.ts'
+import { deferred } from '../../base/index.ts'
 import { Killer, type Victim } from './killer.ts'
 
 class NotingVictim implements Victim {

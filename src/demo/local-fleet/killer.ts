@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import { toError } from '../base/index.ts'
+import { toError } from '../../base/index.ts'
 
 /** A process that is killed with SIGKILL and started again. */
 export interface Victim {

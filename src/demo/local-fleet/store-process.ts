@@ -1,8 +1,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { stringify } from 'yaml'
-import { parseAddress } from '../base/index.ts'
-import { askKvStatus, type KvStatus } from '../kv/index.ts'
+import { parseAddress } from '../../base/index.ts'
+import { askKvStatus, type KvStatus } from '../../databases/kv/index.ts'
 import { type ProcessPlan, ServerProcess } from './server-process.ts'
 
 /** How to run a key-value store on this machine. */

@@ -1,10 +1,16 @@
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { ConcordatError, systemClock, toError } from '../base/index.ts'
-import type { Connection } from '../transport/index.ts'
-import { FileDraft, nodeDisk } from '../wal/index.ts'
-import { AdminRefusedError, type AskOptions, answerOf, CoordinatorUnreachableError, connect } from './admin-client.ts'
-import type { BackupBegin, BackupPiece } from './backup-handler.ts'
+import { ConcordatError, systemClock, toError } from '../../base/index.ts'
+import type { BackupBegin, BackupPiece } from '../../coordinator/admin/backup-handler.ts'
+import {
+  AdminRefusedError,
+  type AskOptions,
+  answerOf,
+  CoordinatorUnreachableError,
+  connect,
+} from '../../coordinator/admin-api/admin-client.ts'
+import type { Connection } from '../../protocol/wire/index.ts'
+import { FileDraft, nodeDisk } from '../../wal/index.ts'
 import { type BackupSummary, verifyBackup } from './offline.ts'
 import { atPath } from './path-error.ts'
 

@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto'
 import { closeSync, existsSync, openSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { CodecError, ConcordatError, parseNodeId, systemClock } from '../base/index.ts'
+import { CodecError, ConcordatError, parseNodeId, systemClock } from '../../base/index.ts'
 import {
   BackupDamagedError,
   BackupReading,
@@ -12,13 +12,13 @@ import {
   inspectDirectory,
   type Restored,
   restoreBackup,
-} from '../replica/index.ts'
-import { Ledger } from '../txn/index.ts'
-import { nodeDisk, WalNotEmptyError } from '../wal/index.ts'
-import { parseAddress } from './address.ts'
-import type { ServerConfig } from './config.ts'
-import { ConfigError } from './config-error.ts'
-import { etcdPlaceOf, etcdPrefixOf, guard } from './open-log.ts'
+} from '../../consensus/replica/index.ts'
+import { parseAddress } from '../../coordinator/config/address.ts'
+import type { ServerConfig } from '../../coordinator/config/config.ts'
+import { ConfigError } from '../../coordinator/config/config-error.ts'
+import { Ledger } from '../../coordinator/ledger/index.ts'
+import { etcdPlaceOf, etcdPrefixOf, guard } from '../../coordinator/server/open-log.ts'
+import { nodeDisk, WalNotEmptyError } from '../../wal/index.ts'
 import { atPath } from './path-error.ts'
 
 // Operations on the data directories of stopped nodes, always on the local disk.
@@ -124,7 +124,7 @@ export async function restoreDataIntoEtcd({ file, config, reason }: RestoreIntoE
     throw new ConfigError(
       `the backup is one of cluster ${backup.cluster}, and the configuration says ${cluster}. Nothing was changed; correct cluster`,
     )
-  const { restoreIntoEtcd } = await import('../etcd/index.ts')
+  const { restoreIntoEtcd } = await import('../../consensus/etcd/index.ts')
   const descriptor = openSync(resolve(file), 'r')
   try {
     const { index, term, takenAtMs } = backup

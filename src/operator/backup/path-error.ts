@@ -1,4 +1,4 @@
-import { ConcordatError, toError } from '../base/index.ts'
+import { ConcordatError, toError } from '../../base/index.ts'
 
 /** A file or directory that the operator gave can't be used. */
 export class PathUnusableError extends ConcordatError {

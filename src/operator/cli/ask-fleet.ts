@@ -5,7 +5,7 @@ import {
   CoordinatorUnreachableError,
   type LeaderQuestionName,
   type LeaderQuestions,
-} from '../server/asking/index.ts'
+} from '../../coordinator/admin-api/index.ts'
 import { askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 
 const PAUSE_MS = 250

@@ -1,5 +1,5 @@
 import { createInterface } from 'node:readline/promises'
-import { ConcordatError } from '../base/index.ts'
+import { ConcordatError } from '../../base/index.ts'
 
 /** A dangerous command was not confirmed. */
 export class NotConfirmedError extends ConcordatError {

@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander'
-import { type ClusterId, parseClusterId } from '../base/index.ts'
-import type { CheckResult } from '../conformance/index.ts'
-import { cyan, dim, green, printLine, red, yellow } from '../terminal/index.ts'
+import { type ClusterId, parseClusterId } from '../../base/index.ts'
+import { cyan, dim, green, printLine, red, yellow } from '../../base/terminal-index.ts'
+import type { CheckResult } from '../service-check/index.ts'
 import { ExitCode } from './exit-code.ts'
 import { flagValue, readPem, wholeNumber } from './flag-values.ts'
 import { printJson } from './output.ts'
@@ -47,8 +47,8 @@ export function addCheckCommand(participant: Command): void {
 async function check(url: string, flags: CheckFlags): Promise<void> {
   const { cluster: clusterId, name, ca, call, data: body, state: stateUrl, restart, timeout: timeoutMs } = flags
   const [{ checkService }, { credentialsOf }] = await Promise.all([
-    import('../conformance/index.ts'),
-    import('../api/index.ts'),
+    import('../service-check/index.ts'),
+    import('../../protocol/http/index.ts'),
   ])
   const verdicts = await checkService({
     url,

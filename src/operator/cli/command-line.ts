@@ -1,6 +1,6 @@
-import { readFileSync } from 'node:fs'
 import { Command, CommanderError } from 'commander'
-import { printable } from '../base/index.ts'
+import { printable } from '../../base/index.ts'
+import { packageVersion } from '../../base/package-files.ts'
 import { addBackupCommand } from './backup-command.ts'
 import { addCertificatesCommand } from './certificates-command.ts'
 import { addConsoleCommand } from './console-command.ts'
@@ -8,7 +8,6 @@ import { addDemoCommand } from './demo-command.ts'
 import { addDoctorCommand } from './doctor-command.ts'
 import { ExitCode, exitCodeOf } from './exit-code.ts'
 import { addGuardCommand } from './guard-command.ts'
-import { addInDoubtCommand } from './in-doubt-command.ts'
 import { addListCommand } from './list-command.ts'
 import { addMembersCommand } from './members-command.ts'
 import { addOutcomeCommand } from './outcome-command.ts'
@@ -16,15 +15,14 @@ import { printError, printJsonError } from './output.ts'
 import { addParticipantCommand } from './participant-command.ts'
 import { addRecoverCommand } from './recover-command.ts'
 import { addRestoreCommand, addRestoreToEtcdCommand } from './restore-command.ts'
-import { addSagaCommand } from './saga-command.ts'
-import { addServeCommand } from './serve-command.ts'
-import { addSettleCommand } from './settle-command.ts'
+import { addSagaCommand } from './saga/saga-command.ts'
+import { addServeCommand } from './serve/serve-command.ts'
+import { addInDoubtCommand } from './settle/in-doubt-command.ts'
+import { addSettleCommand } from './settle/settle-command.ts'
 import { addStatusCommand } from './status-command.ts'
 import { addTransferCommand } from './transfer-command.ts'
 
-const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as {
-  version: string
-}
+const version = packageVersion()
 
 /** Does what this process's arguments say, and sets its exit code. */
 export async function runCommandLine(): Promise<void> {

@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { ConcordatError, toError } from '../base/index.ts'
-import { type AskOptions, CoordinatorUnreachableError, sendOnce } from '../server/asking/index.ts'
-import { printLine } from '../terminal/index.ts'
+import { ConcordatError, toError } from '../../base/index.ts'
+import { printLine } from '../../base/terminal-index.ts'
+import { type AskOptions, CoordinatorUnreachableError, sendOnce } from '../../coordinator/admin-api/index.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { wholeNumber } from './flag-values.ts'
 

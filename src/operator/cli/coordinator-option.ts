@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import type { AskOptions } from '../server/asking/index.ts'
+import type { AskOptions } from '../../coordinator/admin-api/index.ts'
 import { oneAddress, readPem, wholeNumber } from './flag-values.ts'
 
 /** The flags of every command that talks to coordinators. */

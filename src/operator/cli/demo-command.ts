@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import type { KillSchedule } from '../demo/index.ts'
+import type { KillSchedule } from '../../demo/index.ts'
 import { runInstalledDemo } from './demo-installation.ts'
 import { missingParts } from './demo-parts.ts'
 
@@ -49,7 +49,7 @@ export function addDemoCommand(program: Command): void {
       const missing = missingParts()
       if (missing.length > 0) return await runInstalledDemo(missing, flags.yes === true)
       // Only now: the module needs the parts.
-      const { runDemo } = await import('../demo/index.ts')
+      const { runDemo } = await import('../../demo/index.ts')
       process.exitCode = await runDemo({
         once: flags.once === true,
         json: flags.json === true,

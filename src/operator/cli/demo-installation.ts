@@ -5,7 +5,8 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, r
 import { homedir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { ConcordatError } from '../base/index.ts'
+import { ConcordatError } from '../../base/index.ts'
+import { packageFile } from '../../base/package-files.ts'
 import { askTerminal, isAtTerminal, NotConfirmedError } from './ask-terminal.ts'
 import { DEMO_PARTS, type DemoPart } from './demo-parts.ts'
 import { printMessage } from './output.ts'
@@ -32,7 +33,7 @@ class DemoInstallStoppedError extends ConcordatError {
 }
 
 /** The installed package: `bin` and `package.json` are in it. */
-const PACKAGE = fileURLToPath(new URL('../..', import.meta.url))
+const PACKAGE = fileURLToPath(packageFile(''))
 /** What npm says when it can't reach the registry. */
 const UNREACHABLE =
   /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|ENETUNREACH|EHOSTUNREACH|ENOTCACHED|ERR_SOCKET_TIMEOUT)\b/

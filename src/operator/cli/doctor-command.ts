@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
+import { bold, cyan, dim, green, printLine, red, yellow } from '../../base/terminal-index.ts'
 import type { DoctorOptions, DoctorReport, Finding, Level } from '../doctor/index.ts'
-import { bold, cyan, dim, green, printLine, red, yellow } from '../terminal/index.ts'
 import { ExitCode } from './exit-code.ts'
 import { wholeNumber } from './flag-values.ts'
 import { printJson } from './output.ts'
@@ -40,11 +40,11 @@ export function addDoctorCommand(program: Command): void {
 async function examine(file: string, options: DoctorOptions): Promise<DoctorReport> {
   const [{ runDoctor, diagnoseKeyValue }, { configKeys, loadConfig, loadConfigAs }] = await Promise.all([
     import('../doctor/index.ts'),
-    import('../server/index.ts'),
+    import('../../coordinator/server/index.ts'),
   ])
   // Only a participant's configuration has the key `coordinators`; a coordinator's has `members`.
   if (!configKeys(file).includes('coordinators')) return runDoctor(loadConfig(file), options)
-  const { kvConfigSchema } = await import('../participant/index.ts')
+  const { kvConfigSchema } = await import('../../participant/index.ts')
   return diagnoseKeyValue(loadConfigAs(kvConfigSchema, file), options)
 }
 

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { ConcordatError } from '../base/index.ts'
-import { ConfigError, CoordinatorUnreachableError } from '../server/index.ts'
-import { ConnectFailedError, TlsFailedError } from '../transport/index.ts'
+import { ConcordatError } from '../../base/index.ts'
+import { ConfigError, CoordinatorUnreachableError } from '../../coordinator/server/index.ts'
+import { ConnectFailedError, TlsFailedError } from '../../protocol/wire/index.ts'
 import { exitCodeOf } from './exit-code.ts'
 
 class OtherError extends ConcordatError {
@@ -19,7 +19,7 @@ test('errors that no restart can cure end with 2, temporary ones with 3, and all
 
 test('no code that ends with 2 is one that passes by itself', () => {
   const source = readFileSync(fileURLToPath(new URL('exit-code.ts', import.meta.url)), 'utf8')
-  const errors = readFileSync(fileURLToPath(new URL('../../docs/reference/errors.md', import.meta.url)), 'utf8')
+  const errors = readFileSync(fileURLToPath(new URL('../../../docs/reference/errors.md', import.meta.url)), 'utf8')
   const codes = [...source.matchAll(/^ {2}'([A-Z_]+)',$/gm)].map(([, code]) => code)
   expect(codes.length).toBeGreaterThan(20)
   for (const code of codes) expect(errors, code).toMatch(new RegExp(`^\\| \`${code}\` \\| (?!↻)`, 'm'))

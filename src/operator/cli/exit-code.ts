@@ -1,5 +1,5 @@
 import { CommanderError } from 'commander'
-import { ConcordatError } from '../base/index.ts'
+import { ConcordatError } from '../../base/index.ts'
 
 /** Exit codes, documented in docs/reference/cli.md. */
 export const ExitCode = {

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import type { LeaderQuestions } from '../server/asking/index.ts'
-import { bold, printLine, printLines } from '../terminal/index.ts'
+import { bold, printLine, printLines } from '../../base/terminal-index.ts'
+import type { LeaderQuestions } from '../../coordinator/admin-api/index.ts'
 import { askElected, insist } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ReasonMissingError } from './force-option.ts'

@@ -1,4 +1,4 @@
-import type { NodeStatus, StatusAnswer } from '../server/asking/index.ts'
+import type { NodeStatus, StatusAnswer } from '../../coordinator/admin-api/index.ts'
 
 const CAMPAIGNING: ReadonlySet<NodeStatus['role']> = new Set(['preCandidate', 'candidate'])
 const NO_LEADER =

@@ -1,11 +1,11 @@
 import { type Command, Option } from 'commander'
-import { printLine } from '../terminal/index.ts'
-import type { TransactionView } from '../txn/index.ts'
+import { printLine } from '../../base/terminal-index.ts'
+import type { TransactionView } from '../../coordinator/ledger/index.ts'
 import { askElected } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { wholeNumber } from './flag-values.ts'
 import { printTable, report } from './output.ts'
-import { describeAbort } from './settle-words.ts'
+import { describeAbort } from './settle/settle-words.ts'
 
 const STATES = ['open', 'preparing', 'committed', 'aborted', 'heuristic'] as const
 

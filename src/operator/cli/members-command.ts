@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError } from 'commander'
-import { printable, toError } from '../base/index.ts'
+import { printable, toError } from '../../base/index.ts'
+import { printLine, printLines, printStderr, red, stderrColors } from '../../base/terminal-index.ts'
 import {
   AdminRefusedError,
   askOwnMembers,
@@ -7,8 +8,7 @@ import {
   type LeaderQuestions,
   parseAddress,
   problemsOf,
-} from '../server/asking/index.ts'
-import { printLine, printLines, printStderr, red, stderrColors } from '../terminal/index.ts'
+} from '../../coordinator/admin-api/index.ts'
 import { askOnce, insist } from './ask-fleet.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'

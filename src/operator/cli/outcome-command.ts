@@ -1,12 +1,12 @@
 import type { Command } from 'commander'
-import { printLine } from '../terminal/index.ts'
-import type { Knowledge } from '../txn/index.ts'
+import { printLine } from '../../base/terminal-index.ts'
+import type { Knowledge } from '../../coordinator/ledger/index.ts'
 import { askElected } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
 import { parseTarget } from './flag-values.ts'
 import { printJson } from './output.ts'
-import { describeAbort } from './settle-words.ts'
+import { describeAbort } from './settle/settle-words.ts'
 
 interface OutcomeFlags extends CoordinatorFlags {
   readonly settle?: boolean

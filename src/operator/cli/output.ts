@@ -1,8 +1,8 @@
 import { inspect } from 'node:util'
 import { CommanderError } from 'commander'
-import { ConcordatError, printable, toError } from '../base/index.ts'
-import { AdminRefusedError } from '../server/asking/index.ts'
-import { bold, dim, printLine, printStderr, red } from '../terminal/index.ts'
+import { ConcordatError, printable, toError } from '../../base/index.ts'
+import { bold, dim, printLine, printStderr, red } from '../../base/terminal-index.ts'
+import { AdminRefusedError } from '../../coordinator/admin-api/index.ts'
 
 /** Prints a value as one line of JSON. */
 export function printJson(value: unknown): void {

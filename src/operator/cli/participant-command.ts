@@ -1,15 +1,15 @@
 import type { Command } from 'commander'
 import { pino } from 'pino'
-import { LOG_HOOKS } from '../base/index.ts'
-import type { KvStatus } from '../kv/index.ts'
-import { parseAddress } from '../server/asking/index.ts'
-import { bold, printLine, red } from '../terminal/index.ts'
-import { armFromEnvironment } from './armed-failpoint.ts'
+import { LOG_HOOKS } from '../../base/index.ts'
+import { bold, printLine, red } from '../../base/terminal-index.ts'
+import { parseAddress } from '../../coordinator/admin-api/index.ts'
+import type { KvStatus } from '../../databases/kv/index.ts'
 import { addCheckCommand } from './check-command.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { oneAddress, wholeNumber } from './flag-values.ts'
 import { describeBytes, describeMs, printTable, report } from './output.ts'
-import { ReloadSignal } from './reload-signal.ts'
+import { armFromEnvironment } from './serve/armed-failpoint.ts'
+import { ReloadSignal } from './serve/reload-signal.ts'
 import { stopRequest, supervised, untilStopped } from './stop-request.ts'
 
 interface RunFlags {
@@ -45,8 +45,8 @@ async function run({ config: file, logLevel }: RunFlags): Promise<void> {
   const reloads = new ReloadSignal()
   const levels = logLevel === undefined ? [] : [{ path: ['log', 'level'], value: logLevel, flag: '--log-level' }]
   const [{ keyValueParticipant, kvConfigSchema, optionsOf }, { checkTlsFile, loadConfigAs }] = await Promise.all([
-    import('../participant/index.ts'),
-    import('../server/index.ts'),
+    import('../../participant/index.ts'),
+    import('../../coordinator/server/index.ts'),
   ])
   const config = loadConfigAs(kvConfigSchema, file, levels)
   const logger = pino({
@@ -72,7 +72,7 @@ async function run({ config: file, logLevel }: RunFlags): Promise<void> {
 }
 
 async function showStatus(flags: StatusFlags): Promise<void> {
-  const { askKvStatus } = await import('../kv/index.ts')
+  const { askKvStatus } = await import('../../databases/kv/index.ts')
   report(flags, await askKvStatus(parseAddress(flags.address), askOptions(flags)), print)
 }
 

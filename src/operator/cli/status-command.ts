@@ -1,6 +1,12 @@
 import type { Command } from 'commander'
-import { type LateDecisions, leaderOf, type NodeStatus, type StatusAnswer, tryStatus } from '../server/asking/index.ts'
-import { bold, printLine, red } from '../terminal/index.ts'
+import { bold, printLine, red } from '../../base/terminal-index.ts'
+import {
+  type LateDecisions,
+  leaderOf,
+  type NodeStatus,
+  type StatusAnswer,
+  tryStatus,
+} from '../../coordinator/admin-api/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
 import { explainLeaderless } from './leaderless.ts'

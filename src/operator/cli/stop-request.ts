@@ -1,5 +1,5 @@
 import type { Logger } from 'pino'
-import { deferred } from '../base/index.ts'
+import { deferred } from '../../base/index.ts'
 import { exitCodeOf } from './exit-code.ts'
 import { printError } from './output.ts'
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { accessDigest, type ServerConfig } from '../server/index.ts'
+import { statusOf } from '../../../lab/support/doctor/statuses.ts'
+import { accessDigest, type ServerConfig } from '../../coordinator/server/index.ts'
 import { checkSameAccess } from './access-checks.ts'
 import { Findings } from './finding.ts'
-import { statusOf } from './statuses.support.ts'
 
 type Access = ServerConfig['access']
 const FILE: Access = { operator: ['anna', 'carl'], tokens: [] }

@@ -1,4 +1,4 @@
-import { accessDigest, type NodeStatus, type ServerConfig } from '../server/index.ts'
+import { accessDigest, type NodeStatus, type ServerConfig } from '../../coordinator/server/index.ts'
 import type { Findings } from './finding.ts'
 
 /** Compares the access rules that are in force on the coordinators with those of the configuration file. */

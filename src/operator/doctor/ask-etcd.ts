@@ -1,7 +1,7 @@
-import { systemClock, toError } from '../base/index.ts'
-import type { EtcdMember } from '../etcd/index.ts'
-import type { ServerConfig } from './config.ts'
-import { etcdPlaceOf, etcdPrefixOf } from './open-log.ts'
+import { systemClock, toError } from '../../base/index.ts'
+import type { EtcdMember } from '../../consensus/etcd/index.ts'
+import type { ServerConfig } from '../../coordinator/config/config.ts'
+import { etcdPlaceOf, etcdPrefixOf } from '../../coordinator/server/open-log.ts'
 
 export type { EtcdMember }
 
@@ -12,7 +12,7 @@ export async function askEtcd(
 ): Promise<readonly EtcdMember[]> {
   const { kind, compact = true } = config.log
   if (kind !== 'etcd') return []
-  const { inspectMember } = await import('../etcd/index.ts')
+  const { inspectMember } = await import('../../consensus/etcd/index.ts')
   const { endpoints, tls } = etcdPlaceOf(config.log)
   const inspection = { tls, prefix: etcdPrefixOf(config), compacts: compact, clock: systemClock, timeoutMs }
   return await Promise.all(

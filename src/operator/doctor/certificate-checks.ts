@@ -1,8 +1,8 @@
 import type { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { connect, type TLSSocket } from 'node:tls'
-import { type AskOptions, parseAddress } from '../server/index.ts'
-import { TlsMaterial } from '../transport/index.ts'
+import { type AskOptions, parseAddress } from '../../coordinator/server/index.ts'
+import { TlsMaterial } from '../../protocol/wire/index.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import { type Finding, Findings } from './finding.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { answerOf, NOW_MS, silent, statusOf, worse } from '../../../lab/support/doctor/statuses.ts'
 import { checkCoordinator } from './coordinator-checks.ts'
-import { answerOf, NOW_MS, silent, statusOf, worse } from './statuses.support.ts'
 
 const check = (...[node, changes]: Parameters<typeof answerOf>) => checkCoordinator(answerOf(node, changes), 'trips')
 

@@ -1,5 +1,5 @@
-import type { KvConfig } from '../participant/index.ts'
-import { askEtcd, type ServerConfig } from '../server/index.ts'
+import { askEtcd, type ServerConfig } from '../../coordinator/server/index.ts'
+import type { KvConfig } from '../../participant/index.ts'
 import { checkServedCertificates } from './certificate-checks.ts'
 import { askCoordinators } from './coordinator-answer.ts'
 import { checkCoordinator, checkReached } from './coordinator-checks.ts'

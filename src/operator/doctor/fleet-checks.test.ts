@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import type { MemberStatus, NodeStatus, ServerConfig } from '../server/index.ts'
+import { addressOf, answerOf, silent, statusOf, worse } from '../../../lab/support/doctor/statuses.ts'
+import type { MemberStatus, NodeStatus, ServerConfig } from '../../coordinator/server/index.ts'
 import { checkFleetAnswers } from './fleet-checks.ts'
-import { addressOf, answerOf, silent, statusOf, worse } from './statuses.support.ts'
 
 function configOf(...nodes: readonly number[]): ServerConfig {
   return {

@@ -1,4 +1,9 @@
-import { type ConfiguredResource, type NodeStatus, problemsOf, type ServerConfig } from '../server/index.ts'
+import {
+  type ConfiguredResource,
+  type NodeStatus,
+  problemsOf,
+  type ServerConfig,
+} from '../../coordinator/server/index.ts'
 import { checkSameAccess } from './access-checks.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import { type Finding, Findings } from './finding.ts'

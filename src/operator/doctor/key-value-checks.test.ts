@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { answerOf, silent, worse } from '../../../lab/support/doctor/statuses.ts'
 import { Findings } from './finding.ts'
 import { checkTakesPart, judgeKeyValueWrites } from './key-value-checks.ts'
-import { answerOf, silent, worse } from './statuses.support.ts'
 
 test('a participant takes part when just one process of its name is connected to the leader', () => {
   const judged = (instances: number) =>

@@ -3,10 +3,11 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import type { ServerConfig } from '../server/index.ts'
+import { pemFile } from '../../../lab/support/certificates/index.ts'
+import { worse } from '../../../lab/support/doctor/statuses.ts'
+import type { ServerConfig } from '../../coordinator/server/index.ts'
 import { timeDurableWrites } from './disk-probe.ts'
 import { checkAccess, checkMachine } from './machine-checks.ts'
-import { worse } from './statuses.support.ts'
 
 function folder(): string {
   const path = mkdtempSync(join(tmpdir(), 'cdt-doctor-'))
@@ -83,8 +84,7 @@ test('TLS files that are missing, or are no certificates, are errors; without an
 })
 
 test('a certificate is judged by the time that it is valid', async () => {
-  const fixture = (name: string): string => join(import.meta.dirname, '../transport/fixtures', name)
-  const tls = { key: fixture('node-key.pem'), cert: fixture('node.pem'), ca: fixture('authority.pem') }
+  const tls = { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') }
   const { validFrom, validTo } = new X509Certificate(readFileSync(tls.cert))
   const at = async (atMs: number) =>
     (await checkMachine(configOf(folder(), { tls }), atMs)).find(({ message }) => message.startsWith('tls.cert'))?.what

@@ -1,11 +1,11 @@
-import { parseGid, txidTimeMs, untilOrphanMs } from '../base/index.ts'
+import { parseGid, txidTimeMs, untilOrphanMs } from '../../base/index.ts'
 import {
   DirectDatabases,
   describeSiblingsOf,
   type InDoubtBranch,
   leaderOf,
   type ServerConfig,
-} from '../server/index.ts'
+} from '../../coordinator/server/index.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import { type Finding, Findings } from './finding.ts'
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import type { ServerConfig } from '../server/index.ts'
+import { answerOf, silent } from '../../../lab/support/doctor/statuses.ts'
+import type { ServerConfig } from '../../coordinator/server/index.ts'
 import { checkNoResources } from './resource-checks.ts'
-import { answerOf, silent } from './statuses.support.ts'
 
 function configOf(resources: readonly string[], participants: readonly string[]): ServerConfig {
   const named = (names: readonly string[]) => names.map((name) => ({ name }))

@@ -1,6 +1,6 @@
-import { resourceOfJoined, toError } from '../base/index.ts'
-import { type Resource, resourceFromUrl } from '../resources/index.ts'
-import type { ServerConfig } from '../server/index.ts'
+import { resourceOfJoined, toError } from '../../base/index.ts'
+import type { ServerConfig } from '../../coordinator/server/index.ts'
+import { type Resource, resourceFromUrl } from '../../databases/sql/index.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import { type Finding, Findings } from './finding.ts'
 

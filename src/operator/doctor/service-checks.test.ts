@@ -5,10 +5,10 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { httpParticipant } from '../participant/http/index.ts'
-import type { ServerConfig } from '../server/index.ts'
+import { worse } from '../../../lab/support/doctor/statuses.ts'
+import type { ServerConfig } from '../../coordinator/server/index.ts'
+import { httpParticipant } from '../../participant/http/index.ts'
 import { checkServices } from './service-checks.ts'
-import { worse } from './statuses.support.ts'
 
 const SECRET = 'a secret of this test'
 

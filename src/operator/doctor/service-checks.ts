@@ -1,5 +1,5 @@
-import { toError } from '../base/index.ts'
-import { askServices, type ServerConfig, type ServiceAnswer } from '../server/index.ts'
+import { toError } from '../../base/index.ts'
+import { askServices, type ServerConfig, type ServiceAnswer } from '../../coordinator/server/index.ts'
 import { type Finding, Findings } from './finding.ts'
 
 /**

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
+import { packageFile } from '../../base/package-files.ts'
 import type { Answer } from './http/answer.ts'
 import type { GatewayRequest, Route } from './http/route.ts'
 
@@ -14,7 +15,7 @@ const TYPES = {
 /** The console's files, from the build. Nothing is loaded from elsewhere. */
 export function assetRoutes(): readonly Route[] {
   return Object.entries(TYPES).map(([name, type]) => {
-    const body = readFileSync(new URL(`../../bin/gateway/${name}`, import.meta.url))
+    const body = readFileSync(packageFile(`bin/gateway/${name}`))
     const packed = gzipSync(body)
     const etag = `"${createHash('sha256').update(body).digest('base64url').slice(0, 16)}"`
     // Browsers ask again each time, and get nothing while the release is the same.

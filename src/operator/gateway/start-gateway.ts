@@ -1,5 +1,6 @@
-import type { Logger } from '../base/index.ts'
-import { type DurationSeries, HttpThread, type ServerConfig } from '../server/index.ts'
+import type { Logger } from '../../base/index.ts'
+import { packageFile } from '../../base/package-files.ts'
+import { type DurationSeries, HttpThread, type ServerConfig } from '../../coordinator/server/index.ts'
 
 /**
  * Starts the gateway's thread.
@@ -12,8 +13,7 @@ export function startGateway(
   logger: Logger,
   onMessage: (requests: DurationSeries) => void,
 ): Promise<HttpThread> {
-  // The built program: this module may run from another folder.
-  const program = new URL('../../bin/gateway/worker.js', import.meta.url)
+  const program = packageFile('bin/gateway/worker.js')
   const names = { name: 'the HTTP gateway', key: 'http', listen: config.http!.listen }
   return HttpThread.start({ ...names, program, workerData: config, onMessage }, logger)
 }

@@ -1,8 +1,8 @@
 // The gateway's thread: see start-gateway.ts.
 import { parentPort, workerData } from 'node:worker_threads'
 import { pino } from 'pino'
-import { LOG_HOOKS } from '../base/index.ts'
-import { Durations, InboundAccess, type ServerConfig } from '../server/index.ts'
+import { LOG_HOOKS } from '../../base/index.ts'
+import { Durations, InboundAccess, type ServerConfig } from '../../coordinator/server/index.ts'
 import { serveGateway } from './serve-gateway.ts'
 
 /** Each report wakes the coordinator's thread. */

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { silentLogger } from '../base/index.ts'
+import { silentLogger } from '../../base/index.ts'
 import { HttpThread } from './http-thread.ts'
 
 /** @param text the thread's program */

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
-import { type Deferred, deferred } from '../base/index.ts'
-import { settle, VirtualClock } from '../base/testing/virtual-clock.ts'
+import { settle, VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
+import { type Deferred, deferred } from '../../base/index.ts'
 import { CatchUpCheck } from './catch-up-check.ts'
 
 test('a coordinator has caught up only while its last linearizable read succeeded and began recently', async () => {

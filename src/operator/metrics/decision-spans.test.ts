@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type BranchId, parseTraceContext } from '../base/index.ts'
+import { type BranchId, parseTraceContext } from '../../base/index.ts'
 import { DecisionSpans } from './decision-spans.ts'
 import type { Span } from './span.ts'
 

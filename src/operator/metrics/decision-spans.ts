@@ -6,9 +6,9 @@ import {
   resourceOfJoined,
   type TraceContext,
   type Txid,
-} from '../base/index.ts'
-import type { CoordinatorObserver, ParticipantMessage } from '../coordinator/index.ts'
-import type { BranchRecord, Decision, Outcome, Vote } from '../txn/index.ts'
+} from '../../base/index.ts'
+import type { CoordinatorObserver, ParticipantMessage } from '../../coordinator/commit/index.ts'
+import type { BranchRecord, Decision, Outcome, Vote } from '../../coordinator/ledger/index.ts'
 import { newSpanId, type Span } from './span.ts'
 
 /** Sampled transactions without a decision yet. A leader that loses its office forgets them. */

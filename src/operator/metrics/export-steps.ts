@@ -1,5 +1,5 @@
-import { idsOf } from '../base/index.ts'
-import { observeSteps } from '../client/index.ts'
+import { idsOf } from '../../base/index.ts'
+import { observeSteps } from '../../client/index.ts'
 import { newSpanId } from './span.ts'
 import type { SpanExporter } from './span-exporter.ts'
 

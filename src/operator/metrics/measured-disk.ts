@@ -1,4 +1,4 @@
-import type { Disk, DiskFile } from '../wal/index.ts'
+import type { Disk, DiskFile } from '../../wal/index.ts'
 
 /** A disk that tells how long each durable write took, in ms. What a decision waits for is such a write. */
 export function measuredDisk(disk: Disk, written: (durationMs: number) => void): Disk {

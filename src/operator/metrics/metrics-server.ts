@@ -1,6 +1,7 @@
 import { statfs } from 'node:fs/promises'
-import { type Logger, systemClock } from '../base/index.ts'
-import type { CoordinatorObserver } from '../coordinator/index.ts'
+import { type Logger, systemClock } from '../../base/index.ts'
+import { packageFile } from '../../base/package-files.ts'
+import type { CoordinatorObserver } from '../../coordinator/commit/index.ts'
 import {
   type CoordinatorServer,
   type DurationSeries,
@@ -8,8 +9,8 @@ import {
   type NodeStatus,
   parseAddress,
   type ServerConfig,
-} from '../server/index.ts'
-import { type Disk, nodeDisk } from '../wal/index.ts'
+} from '../../coordinator/server/index.ts'
+import { type Disk, nodeDisk } from '../../wal/index.ts'
 import { CatchUpCheck } from './catch-up-check.ts'
 import { DatabaseLooks } from './database-looks.ts'
 import { measuredDisk } from './measured-disk.ts'
@@ -55,8 +56,7 @@ export class MetricsServer {
   /** @throws ConfigError when the address can't be used */
   async listen(logger: Logger): Promise<void> {
     const { listen } = this.#config.metrics!
-    // The built program: this module may run from another folder.
-    const program = new URL('../../bin/metrics/worker.js', import.meta.url)
+    const program = packageFile('bin/metrics/worker.js')
     const onMessage = async (path: string, reply: (answer: object) => void): Promise<void> => {
       const answer = await this.#read(path).catch(({ message }: Error) => ({ code: 500, text: `${message}\n` }))
       reply({ path, ...answer })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { type BranchId, joinedName, makeTxid, systemClock } from '../base/index.ts'
-import type { NodeStatus } from '../server/index.ts'
+import { type BranchId, joinedName, makeTxid, systemClock } from '../../base/index.ts'
+import type { NodeStatus } from '../../coordinator/server/index.ts'
 import { Metrics } from './metrics.ts'
 
 const status = {

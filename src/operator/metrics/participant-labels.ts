@@ -1,4 +1,4 @@
-import { isParticipantName, resourceOfJoined } from '../base/index.ts'
+import { isParticipantName, resourceOfJoined } from '../../base/index.ts'
 
 /** More names than these become `other`, because each one is a series of its own in the monitoring. */
 export const PARTICIPANTS_MAX = 50

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
-import { ConnectionLimit } from '../transport/index.ts'
+import { ConnectionLimit } from '../../protocol/wire/index.ts'
 import type { Answer } from './metrics-server.ts'
 
 const PATHS = ['/livez', '/readyz', '/metrics']

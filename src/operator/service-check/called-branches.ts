@@ -1,4 +1,4 @@
-import type { Txid } from '../base/index.ts'
+import type { Txid } from '../../base/index.ts'
 import type { ServiceProbe } from './service-probe.ts'
 import type { Must } from './verdicts.ts'
 

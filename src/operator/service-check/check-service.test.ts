@@ -5,9 +5,15 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { httpParticipant } from '../participant/http/index.ts'
+import { pemFile } from '../../../lab/support/certificates/index.ts'
+import {
+  CREDENTIALS,
+  type Mistake,
+  ScriptedWallet,
+  WALLET,
+} from '../../../lab/support/service-check/scripted-wallet.ts'
+import { httpParticipant } from '../../participant/http/index.ts'
 import { checkService } from './check-service.ts'
-import { CREDENTIALS, type Mistake, ScriptedWallet, WALLET } from './scripted-wallet.support.ts'
 import type { CheckResult } from './verdicts.ts'
 
 function wrong(verdicts: readonly CheckResult[]): readonly string[] {
@@ -27,7 +33,7 @@ test('a service that keeps the rules is told so, over a crash too', async () => 
 })
 
 test('the authority of a service also holds for the call and the state', async () => {
-  const pem = (name: string) => readFileSync(new URL(`../transport/fixtures/${name}.pem`, import.meta.url), 'utf8')
+  const pem = (name: string) => readFileSync(pemFile(name), 'utf8')
   const { options } = await ScriptedWallet.start(undefined, { key: pem('node-key'), cert: pem('node') })
   expect(wrong(await checkService({ ...options, ca: pem('authority') }))).toEqual([])
 })

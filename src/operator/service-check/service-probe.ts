@@ -2,7 +2,6 @@ import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { rootCertificates } from 'node:tls'
-import type { ListedBranch, ServiceCredentials } from '../api/index.ts'
 import {
   BRANCH_HEADER,
   type Clock,
@@ -12,8 +11,9 @@ import {
   parseBranchId,
   systemClock,
   type Txid,
-} from '../base/index.ts'
-import { HttpService, HttpStatusError, sendOnce } from '../server/index.ts'
+} from '../../base/index.ts'
+import { HttpService, HttpStatusError, sendOnce } from '../../coordinator/server/index.ts'
+import type { ListedBranch, ServiceCredentials } from '../../protocol/http/index.ts'
 
 type PlainRequest = Omit<Parameters<typeof sendOnce>[1], 'timeoutMs'>
 

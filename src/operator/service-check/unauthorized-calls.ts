@@ -1,4 +1,4 @@
-import { systemClock } from '../base/index.ts'
+import { systemClock } from '../../base/index.ts'
 import type { ServiceProbe } from './service-probe.ts'
 import type { Must } from './verdicts.ts'
 

@@ -1,4 +1,4 @@
-import { toError } from '../base/index.ts'
+import { toError } from '../../base/index.ts'
 
 /** The result of checking one rule. */
 export interface CheckResult {

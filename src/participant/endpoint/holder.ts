@@ -1,6 +1,6 @@
 import type { FailpointName } from '../../base/index.ts'
-import type { HeldBranch } from '../../transport/index.ts'
-import type { Decision, Vote } from '../../txn/index.ts'
+import type { Decision, Vote } from '../../coordinator/ledger/index.ts'
+import type { HeldBranch } from '../../protocol/wire/index.ts'
 import type { BranchKey } from './branch-key.ts'
 
 /** How a branch ended; `unknown`: it is over here, but this participant does not know how it ended. */

@@ -1,4 +1,3 @@
-import type { ServiceCredentials } from '../../api/index.ts'
 import {
   awake,
   type BranchTicket,
@@ -7,6 +6,7 @@ import {
   parseBranchTicket,
   parseClusterId,
 } from '../../base/index.ts'
+import type { ServiceCredentials } from '../../protocol/http/index.ts'
 import { participantSeams } from '../seams.ts'
 import { INSTANCE_OPTIONS, type InstanceOptions, type InstanceSeams } from '../service/instance-options.ts'
 import { type OpenedInstance, openInstance } from '../service/open-instance.ts'

@@ -1,5 +1,5 @@
 /** `concordat/http`: for services that the coordinators call at a URL. */
-export type { ServiceCredentials } from '../../api/index.ts'
+
 export {
   BRANCH_HEADER,
   type BranchTicket,
@@ -9,6 +9,7 @@ export {
   MalformedIdError,
   type Txid,
 } from '../../base/index.ts'
+export type { ServiceCredentials } from '../../protocol/http/index.ts'
 export {
   type BranchKey,
   BranchOverError,

@@ -1,17 +1,5 @@
 import type * as z from 'zod'
 import {
-  checkCredentials,
-  type DecisionRequest,
-  decisionRequest,
-  LISTED_MAX,
-  type ListedBranch,
-  type OpenBranchesAnswer,
-  prepareRequest,
-  type ServiceCredentials,
-  type ServiceOperation,
-  voteProof,
-} from '../../api/index.ts'
-import {
   type BranchTicket,
   type Clock,
   type ClusterId,
@@ -24,7 +12,19 @@ import {
   type TraceContext,
   VOTE_HEADER,
 } from '../../base/index.ts'
-import type { Decision, Vote } from '../../txn/index.ts'
+import type { Decision, Vote } from '../../coordinator/ledger/index.ts'
+import {
+  checkCredentials,
+  type DecisionRequest,
+  decisionRequest,
+  LISTED_MAX,
+  type ListedBranch,
+  type OpenBranchesAnswer,
+  prepareRequest,
+  type ServiceCredentials,
+  type ServiceOperation,
+  voteProof,
+} from '../../protocol/http/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
 import type { CastVote } from '../endpoint/holder.ts'
 import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'

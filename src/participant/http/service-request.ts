@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import { SERVICE_PATHS, type ServiceOperation } from '../../api/index.ts'
+import { SERVICE_PATHS, type ServiceOperation } from '../../protocol/http/index.ts'
 
 /** A request, independent of the framework. */
 export interface ServiceRequest {

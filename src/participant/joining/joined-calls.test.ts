@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { TXIDS } from '../../../lab/support/base/txids.ts'
+import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
 import { parseBranchId, parseClusterId, silentLogger } from '../../base/index.ts'
-import { VirtualClock } from '../../base/testing/virtual-clock.ts'
-import { TXIDS } from '../../base/txids.support.ts'
 import { JoinedWork } from '../../client/index.ts'
 import { JoinedCalls } from './joined-calls.ts'
 

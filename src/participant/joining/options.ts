@@ -1,6 +1,6 @@
 import { JOINED_RESOURCE_CHARACTERS_MAX, option } from '../../base/index.ts'
 import { type ConcordatOptions, InvalidOptionsError, type Logger } from '../../client/index.ts'
-import type { Resource } from '../../resources/index.ts'
+import type { Resource } from '../../databases/sql/index.ts'
 
 /** Options of `joining`. */
 export interface JoiningOptions {

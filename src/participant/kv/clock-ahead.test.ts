@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { VirtualClock } from '../../base/testing/virtual-clock.ts'
-import { settle } from '../../kv/engine/participant.support.ts'
-import { DiskStore } from '../../kv/index.ts'
-import { memoryNetwork } from '../../transport/index.ts'
+import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
+import { settle } from '../../../lab/support/kv/participant.ts'
+import { DiskStore } from '../../databases/kv/index.ts'
+import { memoryNetwork } from '../../protocol/wire/index.ts'
 import { MemoryDisk } from '../../wal/index.ts'
 import { keyValueParticipant } from './key-value-participant.ts'
 

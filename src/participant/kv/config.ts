@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs'
 import * as z from 'zod'
-import { tracesSchema } from '../../api/index.ts'
 import {
   isLoopback,
   isParticipantName,
@@ -9,6 +8,7 @@ import {
   parseAddress,
   parseClusterId,
 } from '../../base/index.ts'
+import { tracesSchema } from '../../protocol/http/index.ts'
 import { type KeyValueParticipantOptions, KV_DEFAULTS } from './options.ts'
 
 const address = z

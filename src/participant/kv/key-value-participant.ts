@@ -18,8 +18,8 @@ import {
   type KvStatus,
   LocalChannel,
   listenForKv,
-} from '../../kv/index.ts'
-import type { Listener } from '../../transport/index.ts'
+} from '../../databases/kv/index.ts'
+import type { Listener } from '../../protocol/wire/index.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
 import { drawId, drawNumber, participantSeams } from '../seams.ts'
 import { KvHolder } from './kv-holder.ts'

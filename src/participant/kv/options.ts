@@ -14,7 +14,7 @@ import {
   type KvListenerLimits,
   type KvOptions,
   type Rule,
-} from '../../kv/index.ts'
+} from '../../databases/kv/index.ts'
 
 /** Limits of one key-value store. */
 export interface KeyValueLimits

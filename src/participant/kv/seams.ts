@@ -1,4 +1,4 @@
-import type { KvStore } from '../../kv/index.ts'
+import type { KvStore } from '../../databases/kv/index.ts'
 import type { ParticipantSeams } from '../seams.ts'
 
 /** See ParticipantSeams. @internal */

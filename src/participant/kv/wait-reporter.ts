@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../base/index.ts'
-import type { KvParticipant } from '../../kv/index.ts'
-import { type TransactionWait, WAITS_MAX } from '../../transport/index.ts'
+import type { KvParticipant } from '../../databases/kv/index.ts'
+import { type TransactionWait, WAITS_MAX } from '../../protocol/wire/index.ts'
 
 export interface WaitReporterParts {
   readonly kv: Pick<KvParticipant, 'lockWaits'>

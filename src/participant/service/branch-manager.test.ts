@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest'
-import { BRANCH, parse, TestInstance, TXID, ticketOf, txidOf } from './branch-manager.test-support.ts'
+import { BRANCH, parse, TestInstance, TXID, ticketOf, txidOf } from '../../../lab/support/participant/branch-manager.ts'
 import { BranchOverError, ParticipantBusyError, WrongTicketError } from './errors.ts'
 
 let mail: TestInstance

@@ -1,6 +1,6 @@
 import { type BranchTicket, type Clock, type ClusterId, hit, type Logger, RecentMap } from '../../base/index.ts'
-import { IN_DOUBT_LISTED_MAX } from '../../transport/index.ts'
-import type { Decision, Vote } from '../../txn/index.ts'
+import type { Decision, Vote } from '../../coordinator/ledger/index.ts'
+import { IN_DOUBT_LISTED_MAX } from '../../protocol/wire/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
 import { type BranchEnd, type CastVote, type Holder, type SendPoints, VOTE_OF } from '../endpoint/holder.ts'
 import { BranchTable, OpenBranch } from './branch-table.ts'

@@ -1,5 +1,5 @@
 import { TrustedTime, toError } from '../../base/index.ts'
-import type { LocalDatabase } from '../../resources/local/index.ts'
+import type { LocalDatabase } from '../../databases/local/index.ts'
 import type { Dialect } from './dialect.ts'
 import type { JournalOwner } from './service-journal.ts'
 

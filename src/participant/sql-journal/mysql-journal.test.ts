@@ -1,12 +1,12 @@
 import mysql, { type Pool, type PoolConnection } from 'mysql2/promise'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { type LocalServer, LocalServers } from '../../localdb/index.ts'
-import { CuttingProxy } from '../../resources/cutting-proxy.contract.ts'
-import { eachProduct } from '../../resources/mysql/products.support.ts'
-import { ContractInstance, gidOf, journalContract, newTxid } from './journal.contract.ts'
+import { CuttingProxy } from '../../../lab/contracts/cutting-proxy.contract.ts'
+import { ContractInstance, gidOf, journalContract, newTxid } from '../../../lab/contracts/journal.contract.ts'
+import { type SharedWorld, sharedJournalContract } from '../../../lab/contracts/shared-journal.contract.ts'
+import { eachProduct } from '../../../lab/support/databases/products.ts'
+import { type Send, SqlWorld, WORK_TABLE } from '../../../lab/support/participant/sql-world.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { mysqlJournal } from './opening.ts'
-import { type SharedWorld, sharedJournalContract } from './shared-journal.contract.ts'
-import { type Send, SqlWorld, WORK_TABLE } from './sql-world.test-support.ts'
 
 eachProduct(
   (product) => {

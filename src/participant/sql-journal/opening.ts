@@ -1,13 +1,13 @@
 import { option } from '../../base/index.ts'
-import type { MysqlPool, MysqlSession, PostgresPool, PostgresSession } from '../../resources/index.ts'
 import {
   LocalDatabase,
   type LocalDriver,
   mysqlLocalDriver,
   postgresLocalDriver,
   type Rows,
-} from '../../resources/local/index.ts'
-import { readFacts, type SqlKind, TableLocation, tableOptions } from '../../tables/index.ts'
+} from '../../databases/local/index.ts'
+import type { MysqlPool, MysqlSession, PostgresPool, PostgresSession } from '../../databases/sql/index.ts'
+import { readFacts, type SqlKind, TableLocation, tableOptions } from '../../workflows/sql-tables/index.ts'
 import type { Journal } from '../service/journal.ts'
 import { type Dialect, mysqlDialect, postgresDialect } from './dialect.ts'
 import { JournalUnusableError } from './errors.ts'

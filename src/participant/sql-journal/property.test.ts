@@ -1,12 +1,12 @@
 import fc from 'fast-check'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { ContractInstance, gidOf, newTxid } from '../../../lab/contracts/journal.contract.ts'
+import { type Send, SqlWorld, WORK_TABLE } from '../../../lab/support/participant/sql-world.ts'
 import type { Txid } from '../../base/index.ts'
-import { type LocalServer, LocalServers } from '../../localdb/index.ts'
-import type { Vote } from '../../txn/index.ts'
-import { ContractInstance, gidOf, newTxid } from './journal.contract.ts'
+import type { Vote } from '../../coordinator/ledger/index.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { postgresJournal } from './opening.ts'
-import { type Send, SqlWorld, WORK_TABLE } from './sql-world.test-support.ts'
 
 const servers = new LocalServers()
 let server: LocalServer

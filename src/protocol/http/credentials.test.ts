@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { checkCredentials, SIGNATURE_HEADER, signRequest } from './credentials.ts'
 
-const page = readFileSync(new URL('../../docs/services.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/services.md', import.meta.url), 'utf8')
 
 test('the signature that docs/services.md shows is right, so that other languages can be tried against it', () => {
   const [, secret = '', signed = '', mac] =

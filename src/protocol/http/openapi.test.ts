@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import * as z from 'zod'
-import { BRANCHES_MAX, makeGid, makeTxid } from '../base/index.ts'
+import { BRANCHES_MAX, makeGid, makeTxid } from '../../base/index.ts'
 import { openApiSchemas, serviceOpenApi } from './openapi.ts'
 import { listedBranch } from './service-protocol.ts'
 
-const file = new URL('../../docs/reference/http-services.openapi.json', import.meta.url)
+const file = new URL('../../../docs/reference/http-services.openapi.json', import.meta.url)
 
 test('the committed OpenAPI document is the one that the schemas give (else: node --import tsx scripts/openapi.mjs)', () => {
   expect(JSON.parse(readFileSync(file, 'utf8'))).toEqual(serviceOpenApi())

@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { assert, CLUSTER_ID_PATTERN } from '../base/index.ts'
+import { assert, CLUSTER_ID_PATTERN } from '../../base/index.ts'
 import { SIGNATURE_HEADER } from './credentials.ts'
 import {
   abortedAnswer,

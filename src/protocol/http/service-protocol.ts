@@ -1,5 +1,11 @@
 import * as z from 'zod'
-import { BRANCHES_MAX, CLUSTER_ID_PATTERN, GID_PREFIX, PARTICIPANT_NAME_PATTERN, TXID_PATTERN } from '../base/index.ts'
+import {
+  BRANCHES_MAX,
+  CLUSTER_ID_PATTERN,
+  GID_PREFIX,
+  PARTICIPANT_NAME_PATTERN,
+  TXID_PATTERN,
+} from '../../base/index.ts'
 
 /** What stands behind a service's URL. A change that an older side would misread gets another prefix. */
 export const SERVICE_PATHS = {

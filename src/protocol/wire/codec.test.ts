@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { type BranchId, ByteWriter, CodecError, InvariantError, makeTxid, parseClusterId } from '../base/index.ts'
+import { anyMessage, arbitraries } from '../../../lab/support/wire/arbitraries.ts'
+import { type BranchId, ByteWriter, CodecError, InvariantError, makeTxid, parseClusterId } from '../../base/index.ts'
 import type {
   AppendEntries,
   AppendEntriesResponse,
@@ -9,12 +10,11 @@ import type {
   LogIndex,
   RequestVote,
   Term,
-} from '../raft/index.ts'
+} from '../../consensus/raft/index.ts'
 import { decodeFrame, encodeFrame } from './codec.ts'
 import { FrameTooLargeError } from './errors.ts'
 import { FRAME_BODY_BYTES_MAX, FrameKind, SNAPSHOT_CHUNK_BYTES_MAX } from './frame.ts'
 import type { Message } from './messages.ts'
-import { anyMessage, arbitraries } from './testing/arbitraries.ts'
 
 function encode(message: Message): Buffer {
   const writer = new ByteWriter()

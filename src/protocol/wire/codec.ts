@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, CodecError, type Field } from '../base/index.ts'
+import { ByteReader, ByteWriter, CodecError, type Field } from '../../base/index.ts'
 import { FrameTooLargeError } from './errors.ts'
 import { FRAME_BODY_BYTES_MAX, FRAME_HEADER_BYTES, FrameKind } from './frame.ts'
 import { LAYOUTS } from './layouts.ts'

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
+import { pemFile } from '../../../lab/support/certificates/index.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import { tcpNetwork } from './tcp-network.ts'
 
@@ -39,8 +39,7 @@ test('the connection that was idle longest makes room, and one in use never does
 })
 
 test('connections that never begin their TLS handshake do not lock a caller out', async () => {
-  const pem = (name: string): string => fileURLToPath(new URL(`./fixtures/${name}.pem`, import.meta.url))
-  const network = tcpNetwork({ key: pem('node-key'), cert: pem('node'), ca: pem('authority') })
+  const network = tcpNetwork({ key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') })
   const listener = await network.listen({ host, port: 0, streamsMax: 3 }, (stream) => stream.close())
   onTestFinished(() => listener.close())
   for (let count = 0; count < 5; count++) await open(listener.port)

@@ -1,15 +1,24 @@
 import fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { ByteWriter, CodecError, makeTxid, type NodeId } from '../base/index.ts'
-import { type LogIndex, NO_INDEX, NO_TERM, type ReadKey, type Term } from '../raft/index.ts'
+import { arbitraries } from '../../../lab/support/wire/arbitraries.ts'
+import {
+  ended,
+  hello,
+  hungUp,
+  peerHello,
+  received,
+  TestWorld,
+  until,
+  welcome,
+} from '../../../lab/support/wire/world.ts'
+import { ByteWriter, CodecError, makeTxid, type NodeId } from '../../base/index.ts'
+import { type LogIndex, NO_INDEX, NO_TERM, type ReadKey, type Term } from '../../consensus/raft/index.ts'
 import { encodeFrame } from './codec.ts'
 import type { Connection } from './connection.ts'
 import { ConnectionClosedError, FrameTooLargeError, PeerSilentError, ProtocolError } from './errors.ts'
 import { FRAME_BODY_BYTES_MAX } from './frame.ts'
 import { type Message, PROTOCOL_MINOR } from './messages.ts'
 import type { ByteStream, Network } from './network.ts'
-import { arbitraries } from './testing/arbitraries.ts'
-import { ended, hello, hungUp, peerHello, received, TestWorld, until, welcome } from './testing/world.ts'
 
 let world: TestWorld
 beforeEach(() => {

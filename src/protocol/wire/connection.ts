@@ -1,5 +1,5 @@
 import type { X509Certificate } from 'node:crypto'
-import { ByteWriter, type Clock, CodecError, type Timer } from '../base/index.ts'
+import { ByteWriter, type Clock, CodecError, type Timer } from '../../base/index.ts'
 import { decodeFrame, encodeFrame } from './codec.ts'
 import { ConnectionClosedError, PeerSilentError, ProtocolError } from './errors.ts'
 import { FRAME_BODY_BYTES_MAX, FrameKind, KindGroup } from './frame.ts'

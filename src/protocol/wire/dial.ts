@@ -1,4 +1,4 @@
-import { type Clock, toError } from '../base/index.ts'
+import { type Clock, toError } from '../../base/index.ts'
 import { frameOf } from './codec.ts'
 import { acceptedGroups, Connection } from './connection.ts'
 import { ConnectTimeoutError, HandshakeRejectedError, ProtocolError, RejectionCode, TlsFailedError } from './errors.ts'

@@ -1,4 +1,4 @@
-import { ConcordatError } from '../base/index.ts'
+import { ConcordatError } from '../../base/index.ts'
 
 /** No connection was possible: nothing listens there, or the name or the route is wrong. */
 export class ConnectFailedError extends ConcordatError {

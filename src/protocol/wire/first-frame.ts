@@ -1,4 +1,4 @@
-import { ByteReader, type Clock, CodecError, toError } from '../base/index.ts'
+import { ByteReader, type Clock, CodecError, toError } from '../../base/index.ts'
 import { decodeFrame } from './codec.ts'
 import {
   ConnectionClosedError,

@@ -1,14 +1,14 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { ByteWriter, CodecError, Prng } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { cutAnywhere, FuzzGuard, harmed, randomBytes } from '../base/testing/fuzz.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { cutAnywhere, FuzzGuard, harmed, randomBytes } from '../../../lab/support/base/fuzz.ts'
+import { anyMessage } from '../../../lab/support/wire/arbitraries.ts'
+import { ByteWriter, CodecError, Prng } from '../../base/index.ts'
 import { decodeFrame, encodeFrame } from './codec.ts'
 import { ProtocolError } from './errors.ts'
 import { FRAME_BODY_BYTES_MAX, FRAME_HEADER_BYTES, FrameKind } from './frame.ts'
 import { FrameReader } from './frame-reader.ts'
 import type { Message } from './messages.ts'
-import { anyMessage } from './testing/arbitraries.ts'
 
 // A peer may send anything: no crash, no hang, and no more memory than it sent bytes.
 

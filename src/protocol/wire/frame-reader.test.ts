@@ -1,12 +1,12 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { ByteWriter } from '../base/index.ts'
+import { anyMessage } from '../../../lab/support/wire/arbitraries.ts'
+import { ByteWriter } from '../../base/index.ts'
 import { decodeFrame, encodeFrame } from './codec.ts'
 import { ProtocolError } from './errors.ts'
 import { FRAME_BODY_BYTES_MAX } from './frame.ts'
 import { FrameReader } from './frame-reader.ts'
 import type { Message } from './messages.ts'
-import { anyMessage } from './testing/arbitraries.ts'
 
 function drain(reader: FrameReader): Message[] {
   const messages: Message[] = []

@@ -10,7 +10,7 @@ import {
   text,
   u53,
   word,
-} from '../base/index.ts'
+} from '../../base/index.ts'
 import { identity, leaderHint, messageText } from './fields.ts'
 import { MAGIC } from './frame.ts'
 import {

@@ -1,5 +1,15 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { ByteWriter, parseClusterId, systemClock } from '../base/index.ts'
+import {
+  ended,
+  hello,
+  hungUp,
+  peerHello,
+  received,
+  TestWorld,
+  until,
+  welcome,
+} from '../../../lab/support/wire/world.ts'
+import { ByteWriter, parseClusterId, systemClock } from '../../base/index.ts'
 import { decodeFrame, encodeFrame } from './codec.ts'
 import {
   ConnectFailedError,
@@ -10,7 +20,6 @@ import {
 } from './errors.ts'
 import { MAGIC } from './frame.ts'
 import type { Hello, Message } from './messages.ts'
-import { ended, hello, hungUp, peerHello, received, TestWorld, until, welcome } from './testing/world.ts'
 
 let world: TestWorld
 beforeEach(() => {

@@ -1,3 +1,4 @@
+export { type MemoryNetwork, type MemoryNetworkOptions, memoryNetwork } from '../../../lab/fakes/memory-network.ts'
 export { decodeFrame, encodeFrame } from './codec.ts'
 export type { Connection } from './connection.ts'
 export { ConnectionLimit } from './connection-limit.ts'
@@ -24,7 +25,6 @@ export {
 } from './limits.ts'
 export { Link, type LinkOptions } from './link.ts'
 export { type Listener, type ListenerOptions, listen, type RemoteParty } from './listener.ts'
-export { type MemoryNetwork, type MemoryNetworkOptions, memoryNetwork } from './memory-network.ts'
 export * from './messages.ts'
 export type {
   ByteStream,

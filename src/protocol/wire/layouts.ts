@@ -17,8 +17,8 @@ import {
   u32,
   u53,
   word,
-} from '../base/index.ts'
-import type { InstallSnapshot, LogIndex, ReadKey, SnapshotPosition, Term } from '../raft/index.ts'
+} from '../../base/index.ts'
+import type { InstallSnapshot, LogIndex, ReadKey, SnapshotPosition, Term } from '../../consensus/raft/index.ts'
 import { appendEntries } from './append-entries.ts'
 import {
   addedFlag,

@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { VirtualClock } from '../base/testing/virtual-clock.ts'
+import { memoryNetwork } from '../../../lab/fakes/memory-network.ts'
+import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
+import { hello, TestWorld, until, welcome } from '../../../lab/support/wire/world.ts'
 import { type ConnectFailedError, HandshakeRejectedError } from './errors.ts'
 import { Link, type LinkOptions } from './link.ts'
-import { memoryNetwork } from './memory-network.ts'
 import type { Message } from './messages.ts'
-import { hello, TestWorld, until, welcome } from './testing/world.ts'
 
 let world: TestWorld
 let link: Link | undefined

@@ -1,4 +1,4 @@
-import { type Clock, Prng, type Timer, toError } from '../base/index.ts'
+import { type Clock, Prng, type Timer, toError } from '../../base/index.ts'
 import type { Connection } from './connection.ts'
 import { type DialOptions, dial } from './dial.ts'
 import { ConnectionClosedError } from './errors.ts'

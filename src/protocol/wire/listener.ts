@@ -1,5 +1,5 @@
 import type { X509Certificate } from 'node:crypto'
-import { type Clock, type ClusterId, truncate } from '../base/index.ts'
+import { type Clock, type ClusterId, truncate } from '../../base/index.ts'
 import { frameOf } from './codec.ts'
 import { acceptedGroups, Connection } from './connection.ts'
 import { ConnectionClosedError, HandshakeRejectedError, RejectionCode } from './errors.ts'

@@ -1,6 +1,6 @@
-import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../base/index.ts'
-import type { RaftMessage } from '../raft/index.ts'
-import type { BranchRecord, Claim, Decision, Knowledge, Outcome, Vote } from '../txn/index.ts'
+import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../../base/index.ts'
+import type { RaftMessage } from '../../consensus/raft/index.ts'
+import type { BranchRecord, Claim, Decision, Knowledge, Outcome, Vote } from '../../coordinator/ledger/index.ts'
 
 /** The protocol's version. A newer minor version is accepted; another major version is refused with a clear error. */
 export const PROTOCOL_MAJOR = 1
@@ -210,7 +210,7 @@ export type ClientMessage =
       /** Branches without a vote whose transaction's time is over. Since 1.5; not part of `count`. */
       readonly unvoted?: readonly HeldBranch[] | undefined
     }
-  /** A call to a key-value store (src/kv defines the payload), or an entry for a replicated log (src/log). */
+  /** A call to a key-value store (databases/kv defines the payload), or an entry for a replicated log (consensus/replicated-log). */
   | { readonly kind: 'kvCall'; readonly requestId: RequestId; readonly payload: Uint8Array }
   /** All transactions of this application that wait for a lock now. Replaces the previous report. One-way. */
   | { readonly kind: 'waiting'; readonly transactions: readonly WaitingTransaction[] }

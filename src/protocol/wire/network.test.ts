@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { systemClock } from '../base/index.ts'
+import { memoryNetwork } from '../../../lab/fakes/memory-network.ts'
+import { certificate, ended, received, TestWorld, until } from '../../../lab/support/wire/world.ts'
+import { systemClock } from '../../base/index.ts'
 import { ConnectFailedError } from './errors.ts'
-import { memoryNetwork } from './memory-network.ts'
 import type { ByteStream, Network, NetworkListener } from './network.ts'
 import { tcpNetwork } from './tcp-network.ts'
-import { certificate, ended, received, TestWorld, until } from './testing/world.ts'
 
 const tls = { key: certificate('node-key.pem'), cert: certificate('node.pem'), ca: certificate('authority.pem') }
 

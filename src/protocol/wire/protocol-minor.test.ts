@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { BranchId, ClusterId, Txid } from '../base/index.ts'
+import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
 import type { Message, RequestId } from './messages.ts'
 import { convertFor } from './protocol-minor.ts'
 

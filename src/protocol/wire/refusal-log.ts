@@ -1,5 +1,5 @@
-import type { Clock, Logger } from '../base/index.ts'
-import { RecentMap } from '../base/index.ts'
+import type { Clock, Logger } from '../../base/index.ts'
+import { RecentMap } from '../../base/index.ts'
 
 /** How long further refusals of the same kind from the same host are only counted. */
 const COUNTED_MS = 10 * 60_000

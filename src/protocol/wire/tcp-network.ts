@@ -1,6 +1,6 @@
 import net from 'node:net'
 import tls from 'node:tls'
-import { toError } from '../base/index.ts'
+import { toError } from '../../base/index.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import { ConnectFailedError, TlsFailedError } from './errors.ts'
 import type { ByteStream, ConnectOptions, ListenOptions, Network, NetworkListener, TlsOptions } from './network.ts'

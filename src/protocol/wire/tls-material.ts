@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import tls from 'node:tls'
-import { decodeText, toError } from '../base/index.ts'
+import { decodeText, toError } from '../../base/index.ts'
 import { TlsFailedError } from './errors.ts'
 import type { TlsOptions } from './network.ts'
 import type { TransportLogger } from './refusal-log.ts'

@@ -2,8 +2,9 @@ import { copyFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { pemFile } from '../../../lab/support/certificates/index.ts'
+import { certificate, TestWorld, until } from '../../../lab/support/wire/world.ts'
 import type { TlsOptions } from './network.ts'
-import { certificate, TestWorld, until } from './testing/world.ts'
 import { logReloads } from './tls-material.ts'
 
 let world: TestWorld
@@ -17,8 +18,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true })
 })
 
-const fixture = (name: string): string => join(import.meta.dirname, 'fixtures', name)
-const put = (from: string, to: string): void => copyFileSync(fixture(from), join(folder, to))
+const put = (from: string, to: string): void => copyFileSync(pemFile(from), join(folder, to))
 const ca = certificate('authority.pem')
 const logger = {
   info: (_: object, message: string) => world.log.push(message),

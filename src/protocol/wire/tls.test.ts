@@ -1,12 +1,12 @@
 import { connect } from 'node:tls'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { ByteWriter } from '../base/index.ts'
+import { certificate, hello, hungUp, received, TestWorld, until, welcome } from '../../../lab/support/wire/world.ts'
+import { ByteWriter } from '../../base/index.ts'
 import { encodeFrame } from './codec.ts'
 import { TlsFailedError } from './errors.ts'
 import type { RemoteParty } from './listener.ts'
 import type { TlsOptions } from './network.ts'
 import { tcpNetwork } from './tcp-network.ts'
-import { certificate, hello, hungUp, received, TestWorld, until, welcome } from './testing/world.ts'
 
 let world: TestWorld
 beforeEach(() => {

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { ByteWriter } from '../base/index.ts'
+import { ByteWriter } from '../../base/index.ts'
 import { decodeFrame, encodeFrame } from './codec.ts'
 import { FrameKind } from './frame.ts'
 import type { Message } from './messages.ts'
@@ -211,7 +211,7 @@ test.each(examples.map(([message, hex]) => [(message as Message).kind, message a
 
 test('each kind has an example here, and its number in the documentation', () => {
   expect(new Set(examples.map(([message]) => (message as Message).kind))).toEqual(new Set(Object.keys(FrameKind)))
-  const page = readFileSync(new URL('../../docs/internals/wire.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../../docs/internals/wire.md', import.meta.url), 'utf8')
   const rows = [...page.matchAll(/^\|[^|]*\| 0x([0-9a-f]{2}) \| (\w+) \|/gm)]
   expect(Object.fromEntries(rows.map(([, number, kind]) => [kind, Number.parseInt(number!, 16)]))).toEqual(FrameKind)
 })

@@ -24,10 +24,10 @@ const LEASE_ONLY = { ...NO_FLOCK, isLocal: false }
 /** Opens a log, and appends each line of its input. */
 const PROGRAM = `
   import { createInterface } from 'node:readline'
-  import { diskWith } from './disk.ts'
+  import { diskWith } from '../disk.ts'
   import { lockDirectory } from './lock-file.ts'
-  import { nodeDisk } from './node-disk.ts'
-  import { Wal } from './wal.ts'
+  import { nodeDisk } from '../node-disk.ts'
+  import { Wal } from '../wal.ts'
   const [directory, settings] = JSON.parse(process.argv[2])
   const disk = diskWith(nodeDisk, { lock: (path) => lockDirectory(path, settings) })
   const records = []

@@ -1,7 +1,7 @@
 import { readdir, readlink, rename, rm, symlink } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import type { DirectoryLock } from './disk.ts'
-import { WalLockedError } from './errors.ts'
+import type { DirectoryLock } from '../disk.ts'
+import { WalLockedError } from '../errors.ts'
 import {
   createHolderFile,
   type HolderFile,

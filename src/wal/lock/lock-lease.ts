@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { deferred, toError } from '../base/index.ts'
-import type { Lease } from './disk.ts'
+import { deferred, toError } from '../../base/index.ts'
+import type { Lease } from '../disk.ts'
 import { type HolderFile, lastHeartbeat } from './lock-holder.ts'
 
 // Periods, in heartbeat intervals. Each side measures them on its own clock, so clocks need not agree.

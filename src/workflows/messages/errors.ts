@@ -1,4 +1,4 @@
-import { ConcordatError } from '../base/index.ts'
+import { ConcordatError } from '../../base/index.ts'
 
 /** A message or an id can't be stored: it is too long, or JSON does not have it. Nothing was written. */
 export class MessageValueError extends ConcordatError {

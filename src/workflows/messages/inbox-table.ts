@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import type { Concordat } from '../client/index.ts'
-import { NO_GUARD, type Resource } from '../resources/index.ts'
+import type { Concordat } from '../../client/index.ts'
+import { NO_GUARD, type Resource } from '../../databases/sql/index.ts'
 import {
   ApplicationTables,
   columnsOf,
@@ -12,7 +12,7 @@ import {
   quoted,
   type Send,
   type SqlKind,
-} from '../tables/index.ts'
+} from '../sql-tables/index.ts'
 import { MessageTablesError } from './errors.ts'
 
 const VERSION = 1

@@ -1,6 +1,6 @@
-import { option, systemClock } from '../base/index.ts'
-import { type Concordat, consoleLogger, InvalidOptionsError, type Logger } from '../client/index.ts'
-import type { Resource } from '../resources/index.ts'
+import { option, systemClock } from '../../base/index.ts'
+import { type Concordat, consoleLogger, InvalidOptionsError, type Logger } from '../../client/index.ts'
+import type { Resource } from '../../databases/sql/index.ts'
 import {
   checkConcordat,
   databaseOption,
@@ -10,7 +10,7 @@ import {
   retentionOption,
   type Send,
   tableOptions,
-} from '../tables/index.ts'
+} from '../sql-tables/index.ts'
 import { InboxSweep } from './inbox-sweep.ts'
 import { InboxTable } from './inbox-table.ts'
 import { checkText } from './message.ts'

@@ -6,20 +6,20 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { deferred, parseBranchId, parseCallReport, parseClusterId } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { VirtualClock } from '../base/testing/virtual-clock.ts'
-import { TXIDS } from '../base/txids.support.ts'
-import { Concordat, JoinedTransaction, JoinedWork } from '../client/index.ts'
-import { findMariadb, findMysql, LocalServers } from '../localdb/index.ts'
-import { mysql, postgres, type Resource } from '../resources/index.ts'
-import { nowOf } from '../tables/index.ts'
+import { mistakesContract } from '../../../lab/contracts/messages-mistakes.contract.ts'
+import { otherBranchesContract } from '../../../lab/contracts/outbox-commit-gate.contract.ts'
+import { storageContract } from '../../../lab/contracts/outbox-storage.contract.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { TXIDS } from '../../../lab/support/base/txids.ts'
+import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
+import { Broker, type MessagesWorld, type Words } from '../../../lab/support/messages/messages.ts'
+import { deferred, parseBranchId, parseCallReport, parseClusterId } from '../../base/index.ts'
+import { Concordat, JoinedTransaction, JoinedWork } from '../../client/index.ts'
+import { mysql, postgres, type Resource } from '../../databases/sql/index.ts'
+import { findMariadb, findMysql, LocalServers } from '../../demo/local-databases/index.ts'
+import { nowOf } from '../sql-tables/index.ts'
 import { inbox, type Outbox, type OutboxOptions, outbox } from './index.ts'
-import { Broker, type MessagesWorld, type Words } from './messages.support.ts'
-import { mistakesContract } from './mistakes.contract.ts'
-import { otherBranchesContract } from './publishing/other-branches.contract.ts'
 import { OutboxTable } from './storage/outbox-table.ts'
-import { storageContract } from './storage/storage.contract.ts'
 
 const servers = new LocalServers()
 const directory = mkdtempSync(join(tmpdir(), 'cdt-messages-'))
@@ -325,7 +325,7 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
       frozen.onBatch = () => new Promise(() => {})
       const lease = { create: true, database: words.resource, publish: frozen.publish, logger: silent }
       // Its timers stand still as well, so it does not renew its lease.
-      const stopped = { ...(await import('../base/index.ts')).systemClock, every: () => ({}) as never }
+      const stopped = { ...(await import('../../base/index.ts')).systemClock, every: () => ({}) as never }
       const { Outbox } = await import('./outbox.ts')
       const first = new Outbox(concordat, lease, { clock: stopped })
       await first.start()

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../base/index.ts'
+import type { Clock, Timer } from '../../base/index.ts'
 import { type Note, orderNote, orderOf } from './journal/notes.ts'
 import type { EventRow } from './journal/saga-rows.ts'
 import { answerName, nameInCode } from './replay.ts'

@@ -1,8 +1,8 @@
-import { currentTransaction, InvalidOptionsError, type Logger } from '../client/index.ts'
+import { currentTransaction, InvalidOptionsError, type Logger } from '../../client/index.ts'
 import { SagaNestedError } from './errors.ts'
 import type { Owned } from './journal/saga-rows.ts'
+import { checkMs, checkName } from './json-values.ts'
 import type { SagaOptions } from './saga.ts'
-import { checkMs, checkName } from './stored.ts'
 
 /** The receipt of a reservation's confirmation has a longer name. */
 const RESERVATION_NAME_MAX = 90

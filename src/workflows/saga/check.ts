@@ -1,9 +1,9 @@
-import type { Clock } from '../base/index.ts'
+import type { Clock } from '../../base/index.ts'
+import { rehearse } from './dry-run.ts'
 import { unlessMissing } from './journal/missing-table.ts'
 import { VERSION_NOTE } from './journal/notes.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
 import type { SagaRow } from './journal/saga-rows.ts'
-import { rehearse } from './rehearsal.ts'
 import type { SagaCode } from './saga.ts'
 
 export interface StoppingSaga {

@@ -1,10 +1,10 @@
 import { expect, test, vi } from 'vitest'
-import { type Clock, sleep, systemClock } from '../base/index.ts'
-import { BEAT_MS } from '../tables/index.ts'
-import { sendIn } from '../tables/send.ts'
-import { useApplication } from './application.support.ts'
+import { useApplication } from '../../../lab/support/saga/application.ts'
+import { overPg } from '../../../lab/support/saga/ledgers.ts'
+import { type Clock, sleep, systemClock } from '../../base/index.ts'
+import { BEAT_MS } from '../sql-tables/index.ts'
+import { sendIn } from '../sql-tables/send.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
-import { overPg } from './ledgers.support.ts'
 import { Signal } from './signal.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'closing'))

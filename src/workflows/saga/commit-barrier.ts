@@ -1,5 +1,5 @@
-import { sleep } from '../base/index.ts'
-import { hasCommittedEverywhere, type Transaction, uncommitted } from '../client/index.ts'
+import { sleep } from '../../base/index.ts'
+import { hasCommittedEverywhere, type Transaction, uncommitted } from '../../client/index.ts'
 import { commitNote, txidOf } from './journal/notes.ts'
 import type { EventRow } from './journal/saga-rows.ts'
 import type { Pacer } from './pacer.ts'

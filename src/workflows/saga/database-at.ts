@@ -1,4 +1,4 @@
-import { DriverMissingError, ResourceMisconfiguredError } from '../resources/index.ts'
+import { DriverMissingError, ResourceMisconfiguredError } from '../../databases/sql/index.ts'
 
 /** One session of a database, as its driver has it. */
 interface Session {

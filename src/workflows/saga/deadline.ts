@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../base/index.ts'
+import type { Clock, Timer } from '../../base/index.ts'
 import type { SagaRow } from './journal/saga-rows.ts'
 
 /** Calls `pass` when a saga has run for too long. */

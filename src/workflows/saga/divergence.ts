@@ -1,8 +1,8 @@
-import { type Clock, sleep } from '../base/index.ts'
+import { type Clock, sleep } from '../../base/index.ts'
 import type { AnswerOrder } from './answer-order.ts'
+import { rehearse } from './dry-run.ts'
 import type { SagaHistory } from './journal/saga-rows.ts'
 import type { OwnedSaga } from './owned-saga.ts'
-import { rehearse } from './rehearsal.ts'
 import { nameInCode } from './replay.ts'
 import type { SagaCode } from './saga.ts'
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { type Clock, systemClock } from '../base/index.ts'
+import { type Clock, systemClock } from '../../base/index.ts'
+import { rehearse as rehearseCode } from './dry-run.ts'
 import { Refused, type Saga } from './index.ts'
 import type { SagaRow, StepRow } from './journal/saga-rows.ts'
-import { rehearse as rehearseCode } from './rehearsal.ts'
 
 const row: SagaRow = {
   ...{ name: 'trip', id: '1', state: 'running', input: '"Ann"', result: '', hasReturned: false, problem: undefined },

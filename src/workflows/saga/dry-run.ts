@@ -1,15 +1,15 @@
-import { type Clock, sleep, toError } from '../base/index.ts'
-import { supervised } from '../resources/index.ts'
+import { type Clock, sleep, toError } from '../../base/index.ts'
+import { supervised } from '../../databases/sql/index.ts'
 import { AnswerOrder } from './answer-order.ts'
 import { Refused } from './errors.ts'
 import { stepNoteIn } from './journal/notes.ts'
 import type { EventRow, SagaHistory, SagaRow } from './journal/saga-rows.ts'
+import { fromText, type Stored, wellFormed } from './json-values.ts'
 import { confirmationOf, isDueAfterReturn, mustBeUndone, Receipts } from './receipts.ts'
 import { refusalOf } from './refusal.ts'
 import { answerName, asEvent, dataOf, resultOf, storedEvent } from './replay.ts'
 import type { CallOptions, Saga, SagaCode, StepOptions } from './saga.ts'
 import { never, Signal } from './signal.ts'
-import { fromText, type Stored, wellFormed } from './stored.ts'
 
 const ignored = (): (() => void) => () => {}
 

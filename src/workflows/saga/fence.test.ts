@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { isLongRun } from '../base/testing/extent.ts'
-import { useApplication } from './application.support.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { useApplication } from '../../../lab/support/saga/application.ts'
+import { drivers } from '../../../lab/support/saga/ledgers.ts'
 import { Refused, type Saga } from './index.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
-import { drivers } from './ledgers.support.ts'
 
 const SAGAS = 400
 const CALLERS = 40

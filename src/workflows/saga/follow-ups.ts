@@ -1,4 +1,4 @@
-import { type Clock, toError } from '../base/index.ts'
+import { type Clock, toError } from '../../base/index.ts'
 import { holdsWithin, LAST_CHANCE_MS } from './divergence.ts'
 import { NotWritten } from './errors.ts'
 import type { StepRow } from './journal/saga-rows.ts'

@@ -1,8 +1,8 @@
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
-import { sleep, systemClock } from '../base/index.ts'
-import { type TestApplication, useApplication } from './application.support.ts'
+import { type TestApplication, useApplication } from '../../../lab/support/saga/application.ts'
+import { overPg } from '../../../lab/support/saga/ledgers.ts'
+import { sleep, systemClock } from '../../base/index.ts'
 import { Refused, type Saga, Sagas } from './index.ts'
-import { overPg } from './ledgers.support.ts'
 import { Signal } from './signal.ts'
 
 const application: TestApplication = useApplication(async (servers) =>

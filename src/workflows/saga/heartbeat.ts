@@ -1,5 +1,5 @@
-import { type Timer, toError } from '../base/index.ts'
-import { BEAT_MS, MISSED_MS } from '../tables/index.ts'
+import { type Timer, toError } from '../../base/index.ts'
+import { BEAT_MS, MISSED_MS } from '../sql-tables/index.ts'
 import type { SilentRunner } from './journal/saga-rows.ts'
 import type { RunnerBase } from './saga-run-parts.ts'
 

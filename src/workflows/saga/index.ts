@@ -16,6 +16,7 @@ export {
 export { type CrashCheck, type CrashedSaga, type EveryCrashOptions, everyCrash } from './every-crash.ts'
 export type { SagaCount } from './journal/operations.ts'
 export type { SagaState } from './journal/saga-rows.ts'
+export type { Stored } from './json-values.ts'
 export type { Override, OverrideAuthor } from './override-plan.ts'
 export type {
   CallContext,
@@ -33,5 +34,4 @@ export type {
 export { SagaDefinition } from './saga-definition.ts'
 export type { SagaView } from './saga-view.ts'
 export { Sagas, type SagasOptions, sagas } from './sagas.ts'
-export type { Stored } from './stored.ts'
 export { type StoredSaga, StoredSagas } from './stored-sagas.ts'

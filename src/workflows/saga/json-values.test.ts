@@ -1,6 +1,6 @@
 import { expect, expectTypeOf, test } from 'vitest'
-import { useApplication } from './application.support.ts'
-import { overPg } from './ledgers.support.ts'
+import { useApplication } from '../../../lab/support/saga/application.ts'
+import { overPg } from '../../../lab/support/saga/ledgers.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'stored'))
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import { sendIn } from '../tables/send.ts'
-import { quiet, useApplication } from './application.support.ts'
+import { quiet, useApplication } from '../../../lab/support/saga/application.ts'
+import { drivers } from '../../../lab/support/saga/ledgers.ts'
+import { sendIn } from '../sql-tables/send.ts'
 import { Sagas } from './index.ts'
-import { drivers } from './ledgers.support.ts'
 
 const [name, long, end] = [
   'VARCHAR(110) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin',

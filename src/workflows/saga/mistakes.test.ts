@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { sleep, systemClock } from '../base/index.ts'
-import { quiet, useApplication } from './application.support.ts'
+import { quiet, useApplication } from '../../../lab/support/saga/application.ts'
+import { overPg } from '../../../lab/support/saga/ledgers.ts'
+import { sleep, systemClock } from '../../base/index.ts'
 import { type CrashedSaga, everyCrash, Refused, type Saga, Sagas, sagas } from './index.ts'
-import { overPg } from './ledgers.support.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'mistakes'))
 

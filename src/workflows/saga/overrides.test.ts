@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import { useApplication } from './application.support.ts'
+import { useApplication } from '../../../lab/support/saga/application.ts'
+import { drivers } from '../../../lab/support/saga/ledgers.ts'
 import { Refused } from './index.ts'
 import type { StepRow } from './journal/saga-rows.ts'
-import { drivers } from './ledgers.support.ts'
 import { planOverride } from './override-plan.ts'
 
 describe('what a person can decide', () => {

@@ -1,6 +1,6 @@
-import { toError, withCauses } from '../base/index.ts'
-import { CoordinatorUnavailableError, RequestRefusedError, TransactionAbortedError } from '../client/index.ts'
-import { isOutcomeUnknown, type Send } from '../tables/index.ts'
+import { toError, withCauses } from '../../base/index.ts'
+import { CoordinatorUnavailableError, RequestRefusedError, TransactionAbortedError } from '../../client/index.ts'
+import { isOutcomeUnknown, type Send } from '../sql-tables/index.ts'
 import { CommitBarrier } from './commit-barrier.ts'
 import { NotWritten, Refused } from './errors.ts'
 import { type Note, rowOf, type StepNote, stepNote, stepNoteIn } from './journal/notes.ts'
@@ -15,12 +15,12 @@ import {
   UNCONFIRMED,
 } from './journal/saga-rows.ts'
 import type { Pacer } from './pacer.ts'
-import { reasonOf, withObstacle } from './problem.ts'
 import { Receipts } from './receipts.ts'
 import type { CodeChanges } from './saga.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
 import { never } from './signal.ts'
 import { shortened } from './stored-error.ts'
+import { reasonOf, withObstacle } from './stuck-reason.ts'
 
 /**
  * A saga in the hands of one runner: its epoch, receipts and notes, and why it compensates.

@@ -1,4 +1,4 @@
-import { sleep, toError } from '../base/index.ts'
+import { sleep, toError } from '../../base/index.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
 import { never, Signal } from './signal.ts'
 import type { Slot } from './slots.ts'

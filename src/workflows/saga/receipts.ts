@@ -1,7 +1,7 @@
 import { SagaStepTwiceError, SagaValueError } from './errors.ts'
 import type { StepRow } from './journal/saga-rows.ts'
+import { wellFormed } from './json-values.ts'
 import type { CodeChanges } from './saga.ts'
-import { wellFormed } from './stored.ts'
 
 /** The receipt of a reservation's confirmation. No step can have this name, because # is not allowed there. */
 export function confirmationOf(step: string): string {

@@ -1,6 +1,6 @@
-import { withCauses } from '../base/index.ts'
-import { TransactionAbortedError } from '../client/index.ts'
-import { databaseCodesOf } from '../resources/index.ts'
+import { withCauses } from '../../base/index.ts'
+import { TransactionAbortedError } from '../../client/index.ts'
+import { databaseCodesOf } from '../../databases/sql/index.ts'
 import { Refused } from './errors.ts'
 
 /** MySQL's and MariaDB's numbers for a violated constraint. PostgreSQL's codes for it begin with 23. */

@@ -1,9 +1,9 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { sleep, systemClock } from '../base/index.ts'
-import { sendIn } from '../tables/send.ts'
-import { quiet, useApplication } from './application.support.ts'
+import { quiet, useApplication } from '../../../lab/support/saga/application.ts'
+import { drivers } from '../../../lab/support/saga/ledgers.ts'
+import { sleep, systemClock } from '../../base/index.ts'
+import { sendIn } from '../sql-tables/send.ts'
 import { Refused, type Saga, type SagaOptions, Sagas } from './index.ts'
-import { drivers } from './ledgers.support.ts'
 
 class Declined extends Refused {
   readonly bank = { reason: 'expired' }

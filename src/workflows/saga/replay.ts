@@ -2,9 +2,9 @@ import { Refused } from './errors.ts'
 import type { StepNote } from './journal/notes.ts'
 import type { EventRow, StepRow } from './journal/saga-rows.ts'
 import { WAKE } from './journal/tables.ts'
+import { fromText, isValue, wellFormed } from './json-values.ts'
 import type { Receipts } from './receipts.ts'
 import type { CodeChanges, SagaOptions } from './saga.ts'
-import { fromText, isValue, wellFormed } from './stored.ts'
 import { restoreRefusal } from './stored-error.ts'
 
 // What the function gets for a stored row. The first run, each replay and a rehearsal all use these, so they see the same.

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import { isLongRun } from '../base/testing/extent.ts'
-import { useApplication } from './application.support.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { useApplication } from '../../../lab/support/saga/application.ts'
+import { drivers } from '../../../lab/support/saga/ledgers.ts'
 import { everyCrash, Refused, type Saga } from './index.ts'
-import { drivers } from './ledgers.support.ts'
 
 describe.each(isLongRun ? drivers : drivers.slice(0, 1))('reservations over $driver', ({ driver, open }) => {
   const application = useApplication(open)

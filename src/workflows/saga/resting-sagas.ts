@@ -1,4 +1,4 @@
-import { toError } from '../base/index.ts'
+import { toError } from '../../base/index.ts'
 import type { Owned } from './journal/saga-rows.ts'
 import type { RunnerBase } from './saga-run-parts.ts'
 

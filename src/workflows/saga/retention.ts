@@ -1,5 +1,5 @@
-import type { Clock, Logger } from '../base/index.ts'
-import { Retention } from '../tables/index.ts'
+import type { Clock, Logger } from '../../base/index.ts'
+import { Retention } from '../sql-tables/index.ts'
 import type { CleanUp } from './journal/clean-up.ts'
 
 /** Each pass scans the table of sagas. */

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
-import { awake, type Clock, ConcordatError, sleep, waitAtMost } from '../base/index.ts'
-import { InvalidOptionsError, type Transaction } from '../client/index.ts'
-import type { JoinOptions, Send } from '../tables/index.ts'
+import { awake, type Clock, ConcordatError, sleep, waitAtMost } from '../../base/index.ts'
+import { InvalidOptionsError, type Transaction } from '../../client/index.ts'
+import type { JoinOptions, Send } from '../sql-tables/index.ts'
 import { isHeaderValue, plainKey } from './call-keys.ts'
 import { assertNotChecking } from './checking.ts'
 import {
@@ -16,11 +16,11 @@ import { MISSING } from './journal/missing-table.ts'
 import { FUNCTION, KEYS_NOTE, type Note, rowOf, stepNoteIn, VERSION_NOTE } from './journal/notes.ts'
 import { assertSameId, type SagaJournal } from './journal/saga-journal.ts'
 import type { SagaEnd, SagaHistory } from './journal/saga-rows.ts'
+import { checkId, checkName, fromText, type Stored, toText, wellFormed } from './json-values.ts'
 import { override } from './override.ts'
 import type { Override, OverrideAuthor } from './override-plan.ts'
 import type { SagaOptions } from './saga.ts'
 import type { SagaRunner } from './saga-runner.ts'
-import { checkId, checkName, fromText, type Stored, toText, wellFormed } from './stored.ts'
 import { restoreRefusal } from './stored-error.ts'
 
 const WAIT_MS = 30_000

@@ -1,4 +1,4 @@
-import { type Timer, toError } from '../base/index.ts'
+import { type Timer, toError } from '../../base/index.ts'
 import { Heartbeat, SILENT_MS } from './heartbeat.ts'
 import { VERSION_NOTE } from './journal/notes.ts'
 import type { Runnable, SagaEnd, SagaHistory, SagaRow } from './journal/saga-rows.ts'

@@ -1,5 +1,5 @@
 import type { SagaRow, SagaState } from './journal/saga-rows.ts'
-import { fromText } from './stored.ts'
+import { fromText } from './json-values.ts'
 
 /** A saga as lists show it. */
 export interface SagaView {

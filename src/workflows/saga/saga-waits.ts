@@ -1,4 +1,4 @@
-import { type Clock, sleep, type Timer } from '../base/index.ts'
+import { type Clock, sleep, type Timer } from '../../base/index.ts'
 import type { AnswerOrder } from './answer-order.ts'
 import type { EventRow, SagaRow } from './journal/saga-rows.ts'
 import type { OwnedSaga } from './owned-saga.ts'

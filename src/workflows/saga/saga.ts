@@ -1,5 +1,5 @@
-import type { Transaction } from '../client/index.ts'
-import type { Stored } from './stored.ts'
+import type { Transaction } from '../../client/index.ts'
+import type { Stored } from './json-values.ts'
 
 /** Limits of a step. Default: it is tried until it succeeds or the answer is no. */
 export interface StepLimits {

@@ -1,15 +1,15 @@
-import { toError } from '../base/index.ts'
-import { outside, type Transaction } from '../client/index.ts'
+import { toError } from '../../base/index.ts'
+import { outside, type Transaction } from '../../client/index.ts'
 import { compensationKeyOf, encodeKey, isHeaderValue, plainKey } from './call-keys.ts'
 import { NotWritten, Refused } from './errors.ts'
 import { KEYS_NOTE, type StepNote } from './journal/notes.ts'
 import type { StepRow, StepState } from './journal/saga-rows.ts'
+import { toReason, toText } from './json-values.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { confirmationOf } from './receipts.ts'
 import { refusalOf } from './refusal.ts'
 import type { CallContext, CompensationContext, StepLimits } from './saga.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
-import { toReason, toText } from './stored.ts'
 import { shortened, storeRefusal } from './stored-error.ts'
 
 const ATTEMPT_MS = 30_000

@@ -1,7 +1,7 @@
 import { classesNamed, nameClasses, Refused } from './errors.ts'
 import type { StepNote, StoredError } from './journal/notes.ts'
+import { wellFormed } from './json-values.ts'
 import type { ErrorClass } from './saga.ts'
-import { wellFormed } from './stored.ts'
 
 // The function gets a refusal that is rebuilt from its stored form, also in the run in which it happened. So every run sees the same error.
 

@@ -1,15 +1,15 @@
-import type { Transaction } from '../client/index.ts'
-import type { Send } from '../tables/index.ts'
+import type { Transaction } from '../../client/index.ts'
+import type { Send } from '../sql-tables/index.ts'
 import { databaseAt, type NamedDatabase } from './database-at.ts'
 import { SagaOverrideError, SagaTablesError } from './errors.ts'
 import { unlessMissing } from './journal/missing-table.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import type { EventRow, EventState, SagaState, StepRow, StepState } from './journal/saga-rows.ts'
 import { DEFAULT_TABLE } from './journal/tables.ts'
+import { checkName, fromText, isValue, toText } from './json-values.ts'
 import { lookAtOverride, override } from './override.ts'
 import type { Override, OverrideAuthor } from './override-plan.ts'
 import { type SagaView, viewOf } from './saga-view.ts'
-import { checkName, fromText, isValue, toText } from './stored.ts'
 
 export interface StoredStep {
   readonly step: string

@@ -1,12 +1,12 @@
 import pg from 'pg'
 import { expect, test } from 'vitest'
-import { systemClock } from '../base/index.ts'
-import type { Send } from '../tables/index.ts'
-import { useApplication } from './application.support.ts'
+import { useApplication } from '../../../lab/support/saga/application.ts'
+import { overPg } from '../../../lab/support/saga/ledgers.ts'
+import { systemClock } from '../../base/index.ts'
+import type { Send } from '../sql-tables/index.ts'
 import { Refused } from './index.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import type { Owned } from './journal/saga-rows.ts'
-import { overPg } from './ledgers.support.ts'
 
 let url = ''
 const application = useApplication(async (servers) => {

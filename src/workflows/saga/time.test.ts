@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { type Clock, systemClock } from '../base/index.ts'
-import { Concordat } from '../client/index.ts'
-import { LocalServers } from '../localdb/index.ts'
+import { overPg } from '../../../lab/support/saga/ledgers.ts'
+import { type Clock, systemClock } from '../../base/index.ts'
+import { Concordat } from '../../client/index.ts'
+import { LocalServers } from '../../demo/local-databases/index.ts'
 import { Sagas } from './index.ts'
-import { overPg } from './ledgers.support.ts'
 
 test('sagas take time and randomness from their parameters: an attempt of an hour ends, and the runner has the drawn name', async () => {
   const servers = new LocalServers()

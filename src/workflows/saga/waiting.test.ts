@@ -1,13 +1,13 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { sleep, systemClock } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { sendIn } from '../tables/send.ts'
-import { useApplication } from './application.support.ts'
+import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { useApplication } from '../../../lab/support/saga/application.ts'
+import { drivers } from '../../../lab/support/saga/ledgers.ts'
+import { sleep, systemClock } from '../../base/index.ts'
+import { sendIn } from '../sql-tables/send.ts'
 import { Refused, type Sagas } from './index.ts'
 import { EventTable } from './journal/event-table.ts'
-import { drivers } from './ledgers.support.ts'
 
 describe.each(isLongRun ? drivers : drivers.slice(0, 1))('waiting sagas over $driver', ({ open }) => {
   const application = useApplication(open)

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { ambience } from '../resources/index.ts'
+import { ambience } from '../../databases/sql/index.ts'
 import type { Send } from './statement.ts'
 
 /** Application code that a call runs in an ORM's or a driver's own transaction: the work of `once`. */

@@ -1,5 +1,5 @@
-import { WITHOUT_SAFE_UPDATES } from '../resources/index.ts'
-import type { SqlKind } from './dialect.ts'
+import type { SqlKind } from '../../databases/sql/dialect.ts'
+import { WITHOUT_SAFE_UPDATES } from '../../databases/sql/index.ts'
 import type { Send, Value } from './statement.ts'
 
 /** The keys in one statement. */

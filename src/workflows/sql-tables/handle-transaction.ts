@@ -1,5 +1,5 @@
-import { withCauses } from '../base/index.ts'
-import type { Resource } from '../resources/index.ts'
+import { withCauses } from '../../base/index.ts'
+import type { Resource } from '../../databases/sql/index.ts'
 import { askThrough } from './catalog.ts'
 import { connectionOf, ENDED, type HandleConnection, OTHER_DATABASE, refusedHandle } from './handles.ts'
 import type { Send } from './statement.ts'

@@ -1,4 +1,15 @@
 /** Tables of Concordat's own in the application's databases. */
+
+export {
+  type Columns,
+  columnsOf,
+  insertNew,
+  nowOf,
+  quoted,
+  type SqlKind,
+  sessionOf,
+} from '../../databases/sql/dialect.ts'
+export { databaseOption, tableOptions } from '../../databases/sql/table-options.ts'
 export {
   ApplicationTables,
   BEAT_MS,
@@ -8,9 +19,7 @@ export {
 } from './application-tables.ts'
 export { readFacts } from './catalog.ts'
 export { deleteByKey, type KeyedRows } from './delete-by-key.ts'
-export { type Columns, columnsOf, insertNew, nowOf, quoted, type SqlKind, sessionOf } from './dialect.ts'
 export type { JoinedCall, JoinOptions } from './join.ts'
-export { databaseOption, tableOptions } from './options.ts'
 export { Retention, type RetentionParts, retentionOption } from './retention.ts'
 export { type Frequent, frequent, type Send } from './statement.ts'
 export { TableLocation } from './table-location.ts'

@@ -1,5 +1,5 @@
-import { option } from '../base/index.ts'
-import type { Transaction } from '../client/index.ts'
+import { option } from '../../base/index.ts'
+import type { Transaction } from '../../client/index.ts'
 import type { Send } from './statement.ts'
 
 /** The last argument of `send`, `once`, `begin` and `tell`. */

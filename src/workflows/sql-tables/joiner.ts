@@ -1,4 +1,4 @@
-import { isJoined, type Transaction, TransactionEndedError } from '../client/index.ts'
+import { isJoined, type Transaction, TransactionEndedError } from '../../client/index.ts'
 import {
   type AmbientTransaction,
   ambience,
@@ -6,7 +6,7 @@ import {
   type NestedTransaction,
   openNested,
   type Resource,
-} from '../resources/index.ts'
+} from '../../databases/sql/index.ts'
 import { inheritedHandle, inSavepoint } from './application-scope.ts'
 import { HandleTransaction } from './handle-transaction.ts'
 import { ENDED, refusedHandle } from './handles.ts'

@@ -7,7 +7,7 @@ import {
   overridesFor,
   type SessionOverrides,
   SHOW_SETTINGS,
-} from '../resources/index.ts'
+} from '../../databases/sql/index.ts'
 import { filled, type Send, type SqlResult, textOf, type Value } from './statement.ts'
 
 interface Changes {

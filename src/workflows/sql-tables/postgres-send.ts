@@ -1,4 +1,4 @@
-import { OWN_TYPES, postgresValue } from '../resources/index.ts'
+import { OWN_TYPES, postgresValue } from '../../databases/sql/index.ts'
 import { type Frequent, filled, numbered, type Send, type SqlResult, textOf, type Value } from './statement.ts'
 
 interface PgClient {

@@ -1,4 +1,4 @@
-import type { SqlKind } from './dialect.ts'
+import type { SqlKind } from '../../databases/sql/dialect.ts'
 import { mysqlSend } from './mysql-send.ts'
 import { type PostgresQuirks, postgresSend } from './postgres-send.ts'
 import type { Send } from './statement.ts'

@@ -1,5 +1,11 @@
-import { systemClock, waitAtMost } from '../base/index.ts'
-import { ambientTransaction, type IsolationLevel, outside, PoolWatch, type Resource } from '../resources/index.ts'
+import { systemClock, waitAtMost } from '../../base/index.ts'
+import {
+  ambientTransaction,
+  type IsolationLevel,
+  outside,
+  PoolWatch,
+  type Resource,
+} from '../../databases/sql/index.ts'
 import { type Ask, askThrough, readFacts, type SessionFacts } from './catalog.ts'
 import { mysqlPoolSend } from './mysql-send.ts'
 import { type PostgresQuirks, postgresSend } from './postgres-send.ts'

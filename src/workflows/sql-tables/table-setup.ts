@@ -1,7 +1,7 @@
-import { type ConcordatError, systemClock, waitAtMost } from '../base/index.ts'
-import { isRetryable, outside, type RunStatement } from '../resources/index.ts'
+import { type ConcordatError, systemClock, waitAtMost } from '../../base/index.ts'
+import { insertNew, type SqlKind } from '../../databases/sql/dialect.ts'
+import { isRetryable, outside, type RunStatement } from '../../databases/sql/index.ts'
 import { type Ask, askThrough } from './catalog.ts'
-import { insertNew, type SqlKind } from './dialect.ts'
 import type { Send } from './statement.ts'
 import { SECOND_SESSION_MS, type TableSessions } from './table-sessions.ts'
 

@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import type { WaitingMessage } from '../../../src/messages/index.ts'
+import type { WaitingMessage } from '../../../src/workflows/messages/index.ts'
 import { root } from '../../support/program.support.ts'
 import { BullMqOnRedis } from './bullmq.support.ts'
 import { Kafka } from './kafka.support.ts'

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { freePorts } from '../../../src/localfleet/index.ts'
-import type { WaitingMessage } from '../../../src/messages/index.ts'
+import { freePorts } from '../../../src/demo/local-fleet/index.ts'
+import type { WaitingMessage } from '../../../src/workflows/messages/index.ts'
 import type { Broker, BrokerSetting, Received } from './broker.support.ts'
 import { Server } from './server.support.ts'
 

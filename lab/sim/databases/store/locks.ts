@@ -1,4 +1,4 @@
-import { assert, type Clock, type Timer } from '../../../base/index.ts'
+import { assert, type Clock, type Timer } from '../../../../src/base/index.ts'
 import type { Cell, StoreTransaction } from './table.ts'
 
 /** A lock was not granted. */

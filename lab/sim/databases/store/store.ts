@@ -1,4 +1,4 @@
-import { assert } from '../../../base/index.ts'
+import { assert } from '../../../../src/base/index.ts'
 import type { Locks } from './locks.ts'
 import { type Row, StoreTransaction, Table } from './table.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { VirtualClock } from '../base/testing/virtual-clock.ts'
+import { VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
 import { AdaptiveTimeout } from './adaptive-timeout.ts'
 
 test('the timeout follows the slowest recent answer, between 1 s and 20 s', async () => {

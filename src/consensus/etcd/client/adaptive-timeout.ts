@@ -1,4 +1,4 @@
-import type { Clock } from '../base/index.ts'
+import type { Clock } from '../../../base/index.ts'
 
 /** With a fast etcd, the client tries another member after this time. */
 const TIMEOUT_MS_MIN = 1_000

@@ -1,5 +1,5 @@
-import type { Clock } from '../base/index.ts'
-import type { TlsOptions } from '../transport/index.ts'
+import type { Clock } from '../../../base/index.ts'
+import type { TlsOptions } from '../../../protocol/wire/index.ts'
 import { AdaptiveTimeout, TIMEOUT_MS_MAX } from './adaptive-timeout.ts'
 import type { AnswerStream } from './grpc-connection.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'

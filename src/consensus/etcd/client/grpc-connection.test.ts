@@ -4,10 +4,10 @@ import { type AddressInfo, createServer } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { systemClock } from '../base/index.ts'
-import { isLongRun } from '../base/testing/extent.ts'
-import { LocalEtcd } from '../localdb/index.ts'
-import { etcdObstacle } from './etcd-group.support.ts'
+import { isLongRun } from '../../../../lab/support/base/extent.ts'
+import { etcdObstacle } from '../../../../lab/support/etcd/etcd-group.ts'
+import { systemClock } from '../../../base/index.ts'
+import { LocalEtcd } from '../../../demo/local-databases/index.ts'
 import { GrpcConnection } from './grpc-connection.ts'
 
 test('a connection that is closed while it connects does not end the process', async () => {
@@ -29,10 +29,10 @@ test('a connection that is closed while it connects does not end the process', a
 
 /** Runs `code` with the built client in a process of its own. @throws unless that process exits by itself with code 0 */
 async function runWithClient(endpoint: string, code: string): Promise<void> {
-  const built = (path: string): string => JSON.stringify(new URL(`../../dist/${path}`, import.meta.url).href)
+  const built = (path: string): string => JSON.stringify(new URL(`../../../../dist/${path}`, import.meta.url).href)
   const program = `
     import { systemClock } from ${built('base/index.js')}
-    import { EtcdClient } from ${built('etcd/client.js')}
+    import { EtcdClient } from ${built('consensus/etcd/client/client.js')}
     const client = new EtcdClient({ endpoints: [${JSON.stringify(endpoint)}] }, systemClock)
     const read = () => client.transact({ success: [{ kind: 'range', key: 'any' }] })
     ${code}

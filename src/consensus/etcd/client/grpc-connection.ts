@@ -5,8 +5,8 @@ import {
   constants,
   type IncomingHttpHeaders,
 } from 'node:http2'
-import { type Clock, toError } from '../base/index.ts'
-import { TlsMaterial, type TlsOptions } from '../transport/index.ts'
+import { type Clock, toError } from '../../../base/index.ts'
+import { TlsMaterial, type TlsOptions } from '../../../protocol/wire/index.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
 import { FrameCutter, frame } from './grpc-frames.ts'
 

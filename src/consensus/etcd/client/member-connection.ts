@@ -1,5 +1,5 @@
-import { type Clock, deferred, type Timer } from '../base/index.ts'
-import type { TlsOptions } from '../transport/index.ts'
+import { type Clock, deferred, type Timer } from '../../../base/index.ts'
+import type { TlsOptions } from '../../../protocol/wire/index.ts'
 import { type AdaptiveTimeout, TIMEOUT_MS_MAX } from './adaptive-timeout.ts'
 import { type AnswerStream, type CallKind, GrpcConnection, type StreamHandlers } from './grpc-connection.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'

@@ -1,4 +1,4 @@
-import { CodecError } from '../base/index.ts'
+import { CodecError } from '../../../base/index.ts'
 
 const VARINT = 0
 const FIXED64 = 1

@@ -1,9 +1,20 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import {
+  append,
+  appendsOf,
+  at,
+  entriesOf,
+  id,
+  OneNode,
+  only,
+  recoveredLog,
+  sentOf,
+  term,
+} from '../../../../lab/raft/one-node.ts'
+import { emptyRecoveredState } from '../recovered.ts'
 import { Durability } from './durability.ts'
 import { Log } from './log.ts'
-import { emptyRecoveredState } from './recovered.ts'
-import { append, appendsOf, at, entriesOf, id, OneNode, only, recoveredLog, sentOf, term } from './testing/one-node.ts'
 
 /** A serving leader with `count` entries after its no-op, all durable and applied, and acknowledged only by node 2. */
 function leaderOf(count: number, overrides = {}): OneNode {

@@ -1,8 +1,8 @@
-import { assert } from '../base/index.ts'
-import type { Core } from './core.ts'
+import { assert } from '../../../base/index.ts'
+import type { Core } from '../core.ts'
+import { replicateTo } from '../replication.ts'
+import type { LogIndex } from '../types.ts'
 import { offset } from './positions.ts'
-import { replicateTo } from './replication.ts'
-import type { LogIndex } from './types.ts'
 
 /**
  * A durable snapshot covers the log up to `through`, so Raft forgets that part (§7). Followers that still need it will

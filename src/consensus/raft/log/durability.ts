@@ -1,6 +1,6 @@
-import { assert } from '../base/index.ts'
+import { assert } from '../../../base/index.ts'
+import { type LogIndex, NO_INDEX, type Term, type WriteId } from '../types.ts'
 import { higher, lower, offset } from './positions.ts'
-import { type LogIndex, NO_INDEX, type Term, type WriteId } from './types.ts'
 
 interface PendingWrite {
   readonly writeId: WriteId

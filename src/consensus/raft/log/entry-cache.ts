@@ -1,6 +1,6 @@
-import { assert } from '../base/index.ts'
+import { assert } from '../../../base/index.ts'
+import { type Entry, EntryKind, type LogIndex, NO_INDEX, NO_TERM } from '../types.ts'
 import { entryBytes, offset } from './positions.ts'
-import { type Entry, EntryKind, type LogIndex, NO_INDEX, NO_TERM } from './types.ts'
 
 /** Replaces evicted entries, so that their memory is free at once and not only when the array is trimmed. */
 const EVICTED: Entry = { term: NO_TERM, index: NO_INDEX, kind: EntryKind.noop, data: new Uint8Array(0) }

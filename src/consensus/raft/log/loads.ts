@@ -1,8 +1,8 @@
-import { assert } from '../base/index.ts'
-import type { Core } from './core.ts'
+import { assert } from '../../../base/index.ts'
+import type { Core } from '../core.ts'
+import type { PendingLoad } from '../progress.ts'
+import type { Entry, LoadId, LogIndex } from '../types.ts'
 import { ENTRY_OVERHEAD_BYTES, lower, offset } from './positions.ts'
-import type { PendingLoad } from './progress.ts'
-import type { Entry, LoadId, LogIndex } from './types.ts'
 
 /**
  * Requests entries that are no longer in memory, from `from` up to `to` or up to the cache, whichever comes first. All

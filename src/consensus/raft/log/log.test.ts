@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { at, entriesOf, recoveredLog, term } from '../../../../lab/raft/one-node.ts'
+import { emptyRecoveredState } from '../recovered.ts'
 import { ENTRY_MEMORY_BYTES } from './entry-cache.ts'
 import { Log } from './log.ts'
 import { ENTRY_OVERHEAD_BYTES } from './positions.ts'
-import { emptyRecoveredState } from './recovered.ts'
 import { TermRuns } from './term-runs.ts'
-import { at, entriesOf, recoveredLog, term } from './testing/one-node.ts'
 
 /** Ascending terms, as a log has them. */
 const terms = fc.array(fc.nat(3), { maxLength: 20 }).map((steps) => {

@@ -1,8 +1,8 @@
-import { assert } from '../base/index.ts'
+import { assert } from '../../../base/index.ts'
+import type { Entry, LogIndex, RecoveredState, SnapshotPosition, Term } from '../types.ts'
 import { EntryCache } from './entry-cache.ts'
 import { offset } from './positions.ts'
 import { TermRuns } from './term-runs.ts'
-import type { Entry, LogIndex, RecoveredState, SnapshotPosition, Term } from './types.ts'
 
 /**
  * The replicated log as Raft sees it: the terms of all entries, and the bytes of the newest ones. Older bytes are only

@@ -1,6 +1,6 @@
-import { assert } from '../base/index.ts'
+import { assert } from '../../../base/index.ts'
+import type { LogIndex, Term, TermRun } from '../types.ts'
 import { offset } from './positions.ts'
-import type { LogIndex, Term, TermRun } from './types.ts'
 
 /**
  * The terms of all entries of the log, stored as runs of equal terms. Terms never decrease along a log (§5.3), so a log

@@ -1,7 +1,5 @@
 import { expect, test } from 'vitest'
-import { simpleConfiguration } from './configuration.ts'
-import { decodeConfiguration, encodeConfiguration } from './configuration-codec.ts'
-import { ids } from './testing/configurations.ts'
+import { ids } from '../../../../lab/raft/configurations.ts'
 import {
   append,
   appendsOf,
@@ -17,8 +15,10 @@ import {
   voteRequest,
   voteResponse,
   writesOf,
-} from './testing/one-node.ts'
-import { type Configuration, type Entry, EntryKind, type RaftEffect } from './types.ts'
+} from '../../../../lab/raft/one-node.ts'
+import { type Configuration, type Entry, EntryKind, type RaftEffect } from '../types.ts'
+import { simpleConfiguration } from './configuration.ts'
+import { decodeConfiguration, encodeConfiguration } from './configuration-codec.ts'
 
 const NO_CONTEXT = new Uint8Array(0)
 const CONTEXT = Uint8Array.of(1, 2, 3)

@@ -1,5 +1,22 @@
-import type { NodeId } from '../base/index.ts'
-import { advanceLeaderCommit } from './commit.ts'
+import type { NodeId } from '../../../base/index.ts'
+import { advanceLeaderCommit } from '../commit.ts'
+import type { Core } from '../core.ts'
+import type { Leadership } from '../leadership.ts'
+import { offset } from '../log/positions.ts'
+import { Progress } from '../progress.ts'
+import { acknowledgeRound } from '../reads/read-index.ts'
+import { broadcastAppend } from '../replication.ts'
+import { becomeFollower } from '../roles.ts'
+import { broadcastHeartbeat, sendAppend } from '../sending.ts'
+import { reviewTransfer, transferAfterRemoval } from '../transfer.ts'
+import {
+  type Configuration,
+  type ConfigurationRefusal,
+  type ConfigurationTarget,
+  type Entry,
+  EntryKind,
+  type LogIndex,
+} from '../types.ts'
 import {
   configurationTowards,
   isJoint,
@@ -9,23 +26,6 @@ import {
   sameConfiguration,
 } from './configuration.ts'
 import { encodeConfiguration } from './configuration-codec.ts'
-import type { Core } from './core.ts'
-import type { Leadership } from './leadership.ts'
-import { offset } from './positions.ts'
-import { Progress } from './progress.ts'
-import { acknowledgeRound } from './read-index.ts'
-import { broadcastAppend } from './replication.ts'
-import { becomeFollower } from './roles.ts'
-import { broadcastHeartbeat, sendAppend } from './sending.ts'
-import { reviewTransfer, transferAfterRemoval } from './transfer.ts'
-import {
-  type Configuration,
-  type ConfigurationRefusal,
-  type ConfigurationTarget,
-  type Entry,
-  EntryKind,
-  type LogIndex,
-} from './types.ts'
 
 // Membership changes, as in etcd-io/raft: a configuration takes effect when its entry is APPLIED, not when it is
 // appended. (With thesis §4.1 it takes effect when appended, and must be reverted when the entry is lost.) Why this is

@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { CodecError } from '../base/index.ts'
+import { configurations, ids } from '../../../../lab/raft/configurations.ts'
+import { CodecError } from '../../../base/index.ts'
 import { EMPTY_CONFIGURATION, simpleConfiguration } from './configuration.ts'
 import { decodeConfiguration, encodeConfiguration } from './configuration-codec.ts'
-import { configurations, ids } from './testing/configurations.ts'
 
 const NO_CONTEXT = new Uint8Array(0)
 

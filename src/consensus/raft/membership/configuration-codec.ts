@@ -1,6 +1,16 @@
-import { bytes, CodecError, decodeField, encodeField, inFormat, list, nodeIdField, record, u16 } from '../base/index.ts'
+import {
+  bytes,
+  CodecError,
+  decodeField,
+  encodeField,
+  inFormat,
+  list,
+  nodeIdField,
+  record,
+  u16,
+} from '../../../base/index.ts'
+import type { Configuration } from '../types.ts'
 import { configurationFault } from './configuration.ts'
-import type { Configuration } from './types.ts'
 
 /** A configuration with the data that the shell needs while it is in force: the members' addresses. */
 export interface ConfigurationData {

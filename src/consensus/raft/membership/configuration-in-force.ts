@@ -1,9 +1,9 @@
+import type { Core } from '../core.ts'
+import { offset } from '../log/positions.ts'
+import { clearDoubt } from '../lost-log.ts'
+import type { Configuration, LogIndex } from '../types.ts'
 import { assertConfiguration, sameConfiguration } from './configuration.ts'
 import type { ConfigurationData } from './configuration-codec.ts'
-import type { Core } from './core.ts'
-import { clearDoubt } from './doubt.ts'
-import { offset } from './positions.ts'
-import type { Configuration, LogIndex } from './types.ts'
 
 // Puts configurations in force. The consequences (followers that join or leave, a commit that needs fewer
 // acknowledgements, a leader that is no longer a member) follow at the end of the step, in configuration-change.ts,

@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { NodeId } from '../base/index.ts'
+import { changes, ids, NODES, subsetsOf } from '../../../../lab/raft/configurations.ts'
+import type { NodeId } from '../../../base/index.ts'
 import {
   configurationFault,
   configurationToPromote,
@@ -17,7 +18,6 @@ import {
   votersOf,
 } from './configuration.ts'
 import { hasQuorum } from './quorum.ts'
-import { changes, ids, NODES, subsetsOf } from './testing/configurations.ts'
 
 test('each step of a change is a valid configuration, and the last one equals the target', () => {
   fc.assert(

@@ -1,5 +1,5 @@
-import { assert, type NodeId } from '../base/index.ts'
-import type { Configuration, ConfigurationTarget } from './types.ts'
+import { assert, type NodeId } from '../../../base/index.ts'
+import type { Configuration, ConfigurationTarget } from '../types.ts'
 
 // Pure functions on configurations. All lists that they return are in ascending order.
 

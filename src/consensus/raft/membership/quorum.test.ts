@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { NodeId } from '../base/index.ts'
+import { subsetsOf } from '../../../../lab/raft/configurations.ts'
+import type { NodeId } from '../../../base/index.ts'
 import { hasQuorum, majorityOf, reachedByQuorum, tally, type Voters } from './quorum.ts'
-import { subsetsOf } from './testing/configurations.ts'
 
 const NODES = [1, 2, 3, 4, 5, 6] as NodeId[]
 

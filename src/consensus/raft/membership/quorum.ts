@@ -1,5 +1,5 @@
-import type { NodeId } from '../base/index.ts'
-import type { Configuration } from './types.ts'
+import type { NodeId } from '../../../base/index.ts'
+import type { Configuration } from '../types.ts'
 
 // Quorums of a configuration. A joint configuration (thesis §4.3) has two sets of voters, and each decision needs a
 // majority of both: so it overlaps every majority of the old set and every majority of the new one.

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { simpleConfiguration } from './configuration.ts'
 import {
   append,
   appendResponse,
@@ -11,8 +10,9 @@ import {
   recoveredLog,
   sentOf,
   term,
-} from './testing/one-node.ts'
-import { Script } from './testing/script.ts'
+} from '../../../../lab/raft/one-node.ts'
+import { Script } from '../../../../lab/raft/script.ts'
+import { simpleConfiguration } from '../membership/configuration.ts'
 
 test('Raft §8: a new leader begins its term with a no-op and serves only once that is committed and applied', () => {
   const node = new OneNode()

@@ -1,10 +1,10 @@
-import type { NodeId } from '../base/index.ts'
-import type { Core } from './core.ts'
-import { hasQuorum } from './quorum.ts'
+import type { NodeId } from '../../../base/index.ts'
+import type { Core } from '../core.ts'
+import { hasQuorum } from '../membership/quorum.ts'
+import { broadcastHeartbeat } from '../sending.ts'
+import type { ReadId, ReadIndexRequest } from '../types.ts'
 import { forwardRead } from './read-forwarding.ts'
 import { answerForwarded } from './refusing-reads.ts'
-import { broadcastHeartbeat } from './sending.ts'
-import type { ReadId, ReadIndexRequest } from './types.ts'
 
 /**
  * Starts a linearizable read for a caller of this node (thesis §6.4). Only a leader knows the index at which it may be

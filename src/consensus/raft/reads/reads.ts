@@ -1,6 +1,6 @@
-import type { NodeId } from '../base/index.ts'
-import { assert } from '../base/index.ts'
-import { type LogIndex, NO_INDEX, type ReadId, type ReadKey } from './types.ts'
+import type { NodeId } from '../../../base/index.ts'
+import { assert } from '../../../base/index.ts'
+import { type LogIndex, NO_INDEX, type ReadId, type ReadKey } from '../types.ts'
 
 /** A read of this node, or one that another node forwarded. */
 export type WaitingRead =

@@ -1,7 +1,7 @@
-import type { NodeId } from '../base/index.ts'
-import type { Core } from './core.ts'
+import type { NodeId } from '../../../base/index.ts'
+import type { Core } from '../core.ts'
+import { type LogIndex, NO_INDEX, type ReadKey } from '../types.ts'
 import type { Reads } from './reads.ts'
-import { type LogIndex, NO_INDEX, type ReadKey } from './types.ts'
 
 /** Answers a forwarded read with the index at which it may be served; `undefined` refuses the read. */
 export function answerForwarded(core: Core, to: NodeId, readKey: ReadKey, index: LogIndex | undefined): void {

@@ -1,4 +1,4 @@
-import { type NodeId, parseJson, parseNodeId } from '../../base/index.ts'
+import { type NodeId, parseJson, parseNodeId } from '../../../base/index.ts'
 import type { StopFacts } from './stopping.ts'
 
 /** The facts that a member reports about itself, about once a second. diagnosis.ts interprets them. */

@@ -1,5 +1,7 @@
-import type { NodeId, Timer } from '../base/index.ts'
-import type { RaftStatus } from '../raft/index.ts'
+import type { NodeId, Timer } from '../../../base/index.ts'
+import type { RaftStatus } from '../../raft/index.ts'
+import type { PeerLinks } from '../members/peer-links.ts'
+import type { NodeContext } from '../node-context.ts'
 import {
   betterLeader,
   compareHealth,
@@ -13,9 +15,7 @@ import {
   type MemberProblem,
   NO_HISTORY,
   reviewLeader,
-} from './health/index.ts'
-import type { NodeContext } from './node-context.ts'
-import type { PeerLinks } from './peer-links.ts'
+} from './index.ts'
 
 /** The interval at which members report their health to each other. */
 const REPORT_EVERY_MS = 1_000

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type NodeId, parseNodeId } from '../../base/index.ts'
+import { type NodeId, parseNodeId } from '../../../base/index.ts'
 import type { HealthProblem } from './diagnosis.ts'
 import { type LeaderHistory, NO_HISTORY, reviewLeader } from './hand-over.ts'
 

@@ -1,9 +1,9 @@
-import { type NodeId, waitAtMost } from '../base/index.ts'
-import { hasQuorum, type RaftStatus } from '../raft/index.ts'
+import { type NodeId, waitAtMost } from '../../../base/index.ts'
+import { hasQuorum, type RaftStatus } from '../../raft/index.ts'
+import type { PeerLinks } from '../members/peer-links.ts'
+import type { NodeContext } from '../node-context.ts'
 import type { FleetHealth } from './fleet-health.ts'
-import { reviewStop, type StopFacts, stampOf } from './health/index.ts'
-import type { NodeContext } from './node-context.ts'
-import type { PeerLinks } from './peer-links.ts'
+import { reviewStop, type StopFacts, stampOf } from './index.ts'
 
 /** How long a member may take to answer that it has heard of this node's wish. Normally one round trip. */
 const ANSWER_MS = 1_500

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { type NodeId, Prng, parseNodeId } from '../../base/index.ts'
-import { isLongRun } from '../../base/testing/extent.ts'
+import { isLongRun } from '../../../../lab/support/base/extent.ts'
+import { type NodeId, Prng, parseNodeId } from '../../../base/index.ts'
 import { reviewStop, type StopFacts, stampOf } from './stopping.ts'
 
 const SEEDS = isLongRun ? 3_000 : 100

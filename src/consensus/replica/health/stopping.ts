@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/index.ts'
+import type { NodeId } from '../../../base/index.ts'
 
 /** What a member reports so that members that are told to stop do not take the majority away. */
 export interface StopFacts {

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/index.ts'
+import type { NodeId } from '../../../base/index.ts'
 import type { HealthProblem } from './diagnosis.ts'
 
 /** A problem of a member, for people. */

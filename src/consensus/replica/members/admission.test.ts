@@ -1,12 +1,18 @@
 import { expect, test } from 'vitest'
-import { parseNodeId } from '../base/index.ts'
-import { type LogIndex, simpleConfiguration } from '../raft/index.ts'
-import { type Hello, memoryNetwork, type NodeIdentity, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../transport/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
+import { CLUSTER, membersOn, replicaOptions } from '../../../../lab/support/replica/replica-group.ts'
+import { parseNodeId } from '../../../base/index.ts'
+import {
+  type Hello,
+  memoryNetwork,
+  type NodeIdentity,
+  PROTOCOL_MAJOR,
+  PROTOCOL_MINOR,
+} from '../../../protocol/wire/index.ts'
+import { MemoryDisk } from '../../../wal/index.ts'
+import { MemberList } from '../../decision-log/member-list.ts'
+import { type LogIndex, simpleConfiguration } from '../../raft/index.ts'
 import { Admission } from './admission.ts'
-import { MemberList } from './member-list.ts'
 import { PeerIdentities } from './peer-identities.ts'
-import { CLUSTER, membersOn, replicaOptions } from './replica-group.support.ts'
 
 const US = parseNodeId(1)
 const NO_CONTEXT = new Uint8Array(0)

@@ -1,10 +1,10 @@
-import type { NodeId } from '../base/index.ts'
-import type { Hello, NodeIdentity, Rejected } from '../transport/index.ts'
-import { rejectionOf } from '../transport/index.ts'
-import { NodeNotMemberError, type NodeStoreChangedError } from './errors.ts'
-import { NodeRemovedError, NodeRunsTwiceError } from './member-errors.ts'
-import type { MemberList } from './member-list.ts'
-import type { ReplicaOptions } from './options.ts'
+import type { NodeId } from '../../../base/index.ts'
+import type { Hello, NodeIdentity, Rejected } from '../../../protocol/wire/index.ts'
+import { rejectionOf } from '../../../protocol/wire/index.ts'
+import { NodeNotMemberError, type NodeStoreChangedError } from '../../decision-log/errors.ts'
+import { NodeRemovedError, NodeRunsTwiceError } from '../../decision-log/member-errors.ts'
+import type { MemberList } from '../../decision-log/member-list.ts'
+import type { ReplicaOptions } from '../options.ts'
 import { type IdentityError, type PeerIdentities, storeChanged } from './peer-identities.ts'
 
 export interface AdmissionOptions {

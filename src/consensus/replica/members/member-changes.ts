@@ -1,4 +1,9 @@
-import type { NodeId } from '../base/index.ts'
+import type { NodeId } from '../../../base/index.ts'
+import { NotLeaderError } from '../../decision-log/errors.ts'
+import { encodeMemberContext } from '../../decision-log/member-context.ts'
+import { MembersOutcomeUnknownError, MembersRefusedError } from '../../decision-log/member-errors.ts'
+import type { MemberList } from '../../decision-log/member-list.ts'
+import { type MembersPlan, type MembersRequest, planMembers } from '../../decision-log/members-request.ts'
 import {
   type ConfigurationTarget,
   isJoint,
@@ -7,13 +12,8 @@ import {
   type RaftEffect,
   type RaftStatus,
   votersOf,
-} from '../raft/index.ts'
-import { NotLeaderError } from './errors.ts'
-import { encodeMemberContext } from './member-context.ts'
-import { MembersOutcomeUnknownError, MembersRefusedError } from './member-errors.ts'
-import type { MemberList } from './member-list.ts'
-import { type MembersPlan, type MembersRequest, planMembers } from './members-request.ts'
-import type { NodeContext } from './node-context.ts'
+} from '../../raft/index.ts'
+import type { NodeContext } from '../node-context.ts'
 import type { PeerLinks } from './peer-links.ts'
 
 export interface ChangeOptions {

@@ -1,7 +1,7 @@
-import type { NodeId } from '../base/index.ts'
-import { isJoint, type RaftStatus } from '../raft/index.ts'
-import type { MemberProblem } from './health/index.ts'
-import type { MemberList } from './member-list.ts'
+import type { NodeId } from '../../../base/index.ts'
+import type { MemberList } from '../../decision-log/member-list.ts'
+import { isJoint, type RaftStatus } from '../../raft/index.ts'
+import type { MemberProblem } from '../health/index.ts'
 import type { PeerLinks } from './peer-links.ts'
 
 /** A member's role. `learner`: receives the log only. `leaving`: an outgoing voter. */

@@ -1,9 +1,9 @@
 import { afterEach, expect, test } from 'vitest'
-import { type NodeId, parseNodeId, systemClock } from '../base/index.ts'
-import { type MemoryNetwork, memoryNetwork } from '../transport/index.ts'
-import type { MembersRequest } from './members-request.ts'
-import type { ReplicaTuning } from './options.ts'
-import { eventually, membersUpTo, ReplicaGroup, type TestNode } from './replica-group.support.ts'
+import { eventually, membersUpTo, ReplicaGroup, type TestNode } from '../../../../lab/support/replica/replica-group.ts'
+import { type NodeId, parseNodeId, systemClock } from '../../../base/index.ts'
+import { type MemoryNetwork, memoryNetwork } from '../../../protocol/wire/index.ts'
+import type { MembersRequest } from '../../decision-log/members-request.ts'
+import type { ReplicaTuning } from '../options.ts'
 
 let fleet: ReplicaGroup
 let network: MemoryNetwork

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
-import { type NodeId, parseNodeId } from '../base/index.ts'
-import { eventually, membersOn, ReplicaGroup, type TestNode } from './replica-group.support.ts'
+import { eventually, membersOn, ReplicaGroup, type TestNode } from '../../../../lab/support/replica/replica-group.ts'
+import { type NodeId, parseNodeId } from '../../../base/index.ts'
 
 const id = parseNodeId
 

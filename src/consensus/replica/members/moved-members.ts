@@ -1,8 +1,8 @@
-import type { NodeId } from '../base/index.ts'
-import { dial, type Endpoint, helloOf } from '../transport/index.ts'
-import { formatEndpoint, isSameEndpoint, type MemberList } from './member-list.ts'
-import type { MembersRequest } from './members-request.ts'
-import type { Member, ReplicaOptions } from './options.ts'
+import type { NodeId } from '../../../base/index.ts'
+import { dial, type Endpoint, helloOf } from '../../../protocol/wire/index.ts'
+import { formatEndpoint, isSameEndpoint, type MemberList } from '../../decision-log/member-list.ts'
+import type { MembersRequest } from '../../decision-log/members-request.ts'
+import type { Member, ReplicaOptions } from '../options.ts'
 
 /**
  * The interval at which a leader compares the addresses in the member list with those at which it reaches the members.

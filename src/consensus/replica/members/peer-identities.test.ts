@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { parseNodeId } from '../base/index.ts'
-import type { NodeIdentity } from '../transport/index.ts'
+import { parseNodeId } from '../../../base/index.ts'
+import type { NodeIdentity } from '../../../protocol/wire/index.ts'
+import { decodeRecord, encodeRecord, type PeerRecord } from '../storage/records.ts'
 import { PeerIdentities } from './peer-identities.ts'
-import { decodeRecord, encodeRecord, type PeerRecord } from './records.ts'
 
 const TWO = parseNodeId(2)
 const STORE = 'aa'.repeat(16)

@@ -1,7 +1,7 @@
-import type { NodeId } from '../base/index.ts'
-import type { NodeIdentity } from '../transport/index.ts'
-import { NodeStoreChangedError, NodeStoreOldError } from './errors.ts'
-import type { PeerRecord } from './records.ts'
+import type { NodeId } from '../../../base/index.ts'
+import type { NodeIdentity } from '../../../protocol/wire/index.ts'
+import { NodeStoreChangedError, NodeStoreOldError } from '../../decision-log/errors.ts'
+import type { PeerRecord } from '../storage/records.ts'
 
 /**
  * The lower bounds of the peers' acknowledgements are written at most this often, and only together with other writes.

@@ -1,4 +1,4 @@
-import { assert, type NodeId } from '../base/index.ts'
+import { assert, type NodeId } from '../../../base/index.ts'
 import {
   type Connection,
   type Endpoint,
@@ -9,10 +9,10 @@ import {
   type Message,
   type NodeIdentity,
   type Welcome,
-} from '../transport/index.ts'
-import { NodeNotMemberError } from './errors.ts'
-import { formatEndpoint, isSameEndpoint } from './member-list.ts'
-import type { ReplicaOptions } from './options.ts'
+} from '../../../protocol/wire/index.ts'
+import { NodeNotMemberError } from '../../decision-log/errors.ts'
+import { formatEndpoint, isSameEndpoint } from '../../decision-log/member-list.ts'
+import type { ReplicaOptions } from '../options.ts'
 import type { PeerIdentities } from './peer-identities.ts'
 
 export interface PeerLinkOptions {

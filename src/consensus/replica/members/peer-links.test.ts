@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { type NodeId, parseNodeId, systemClock } from '../base/index.ts'
-import type { LogIndex, Term } from '../raft/index.ts'
+import { CLUSTER, eventually, membersOn, replicaOptions } from '../../../../lab/support/replica/replica-group.ts'
+import { type NodeId, parseNodeId, systemClock } from '../../../base/index.ts'
 import {
   type Connection,
   dial,
@@ -10,11 +10,11 @@ import {
   type NodeIdentity,
   PROTOCOL_MAJOR,
   PROTOCOL_MINOR,
-} from '../transport/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
+} from '../../../protocol/wire/index.ts'
+import { MemoryDisk } from '../../../wal/index.ts'
+import type { LogIndex, Term } from '../../raft/index.ts'
 import { PeerIdentities } from './peer-identities.ts'
 import { PeerLinks } from './peer-links.ts'
-import { CLUSTER, eventually, membersOn, replicaOptions } from './replica-group.support.ts'
 
 const THEM = parseNodeId(1)
 const US = parseNodeId(2)

@@ -1,5 +1,4 @@
-import type { NodeId } from '../base/index.ts'
-import type { RaftMessage } from '../raft/index.ts'
+import type { NodeId } from '../../../base/index.ts'
 import {
   type Connection,
   type Endpoint,
@@ -8,9 +7,10 @@ import {
   minorOf,
   type NodeIdentity,
   PROTOCOL_MINOR,
-} from '../transport/index.ts'
-import { NodeRunsTwiceError } from './member-errors.ts'
-import { formatEndpoint } from './member-list.ts'
+} from '../../../protocol/wire/index.ts'
+import { NodeRunsTwiceError } from '../../decision-log/member-errors.ts'
+import { formatEndpoint } from '../../decision-log/member-list.ts'
+import type { RaftMessage } from '../../raft/index.ts'
 import { PeerLink, type PeerLinkOptions } from './peer-link.ts'
 
 export interface PeerLinksOptions extends Pick<PeerLinkOptions, 'replica' | 'identities' | 'identity'> {

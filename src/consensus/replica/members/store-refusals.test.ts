@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { type NodeId, parseNodeId } from '../base/index.ts'
-import { EMPTY_CONFIGURATION, simpleConfiguration } from '../raft/index.ts'
-import { HandshakeRejectedError } from '../transport/index.ts'
+import { type NodeId, parseNodeId } from '../../../base/index.ts'
+import { HandshakeRejectedError } from '../../../protocol/wire/index.ts'
+import { EMPTY_CONFIGURATION, simpleConfiguration } from '../../raft/index.ts'
 import { StoreRefusals } from './store-refusals.ts'
 
 const ids = (...numbers: number[]): NodeId[] => numbers.map(parseNodeId)

@@ -1,7 +1,7 @@
-import type { NodeId } from '../base/index.ts'
-import { type Configuration, hasQuorum, votersOf } from '../raft/index.ts'
-import type { HandshakeRejectedError } from '../transport/index.ts'
-import { NodeStoreChangedError, NodeStoreOldError } from './errors.ts'
+import type { NodeId } from '../../../base/index.ts'
+import type { HandshakeRejectedError } from '../../../protocol/wire/index.ts'
+import { NodeStoreChangedError, NodeStoreOldError } from '../../decision-log/errors.ts'
+import { type Configuration, hasQuorum, votersOf } from '../../raft/index.ts'
 import type { IdentityError } from './peer-identities.ts'
 
 /**

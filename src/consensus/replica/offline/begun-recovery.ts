@@ -1,5 +1,5 @@
 import { basename, dirname } from 'node:path'
-import { type Disk, listFiles, readWhole, removeDurably, UNFINISHED, writeWhole } from '../../wal/index.ts'
+import { type Disk, listFiles, readWhole, removeDurably, UNFINISHED, writeWhole } from '../../../wal/index.ts'
 import { RecoveryRefusedError } from './errors.ts'
 
 // A damaged log is replaced in several steps, and in between its directory contains less than was readable. So the

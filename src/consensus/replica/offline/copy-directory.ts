@@ -1,5 +1,5 @@
 import { basename, dirname } from 'node:path'
-import { type Disk, listFiles, readPieces, segmentPlaces, writeDrafted } from '../../wal/index.ts'
+import { type Disk, listFiles, readPieces, segmentPlaces, writeDrafted } from '../../../wal/index.ts'
 
 /** The files of a node's state. Locks and logs that were set aside earlier are left out. */
 const WORTH_A_COPY = /\.(wal|aside|snap)$/

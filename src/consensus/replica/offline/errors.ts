@@ -1,4 +1,4 @@
-import { ConcordatError } from '../../base/index.ts'
+import { ConcordatError } from '../../../base/index.ts'
 
 /** An offline tool cannot do the requested operation with this directory. Nothing was changed. */
 export class RecoveryRefusedError extends ConcordatError {

@@ -1,6 +1,10 @@
 import { expect, test } from 'vitest'
-import { parseNodeId, systemClock } from '../../base/index.ts'
-import { CRASH_STRIDE } from '../../base/testing/extent.ts'
+import { CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
+import { crashEverywhere } from '../../../../lab/support/replica/crash-everywhere.ts'
+import { CLUSTER } from '../../../../lab/support/replica/replica-group.ts'
+import { parseNodeId, systemClock } from '../../../base/index.ts'
+import { MemoryDisk, type MemoryDiskOptions, setAsideDamagedLog } from '../../../wal/index.ts'
+import { encodeMemberContext } from '../../decision-log/member-context.ts'
 import {
   type ConfigurationData,
   type Entry,
@@ -12,12 +16,8 @@ import {
   type Term,
   type WriteId,
 } from '../../raft/index.ts'
-import { MemoryDisk, type MemoryDiskOptions, setAsideDamagedLog } from '../../wal/index.ts'
-import { encodeMemberContext } from '../member-context.ts'
-import { RaftStorage } from '../raft-storage.ts'
-import type { PeerRecord } from '../records.ts'
-import { CLUSTER } from '../replica-group.support.ts'
-import { crashEverywhere } from './crash-everywhere.support.ts'
+import { RaftStorage } from '../storage/raft-storage.ts'
+import type { PeerRecord } from '../storage/records.ts'
 import { type Forced, forceNewCluster } from './force-new-cluster.ts'
 import { inspectDirectory } from './inspect.ts'
 

@@ -1,9 +1,9 @@
 import { afterEach, expect, test } from 'vitest'
-import { parseNodeId } from '../../base/index.ts'
-import type { MemoryDisk } from '../../wal/index.ts'
+import { crashEverywhere } from '../../../../lab/support/replica/crash-everywhere.ts'
+import { eventually, ReplicaGroup, type TestNode } from '../../../../lab/support/replica/replica-group.ts'
+import { parseNodeId } from '../../../base/index.ts'
+import type { MemoryDisk } from '../../../wal/index.ts'
 import type { ReplicaTuning } from '../options.ts'
-import { eventually, ReplicaGroup, type TestNode } from '../replica-group.support.ts'
-import { crashEverywhere } from './crash-everywhere.support.ts'
 import { type Forced, type ForceOptions, forceNewCluster } from './force-new-cluster.ts'
 import { inspectDirectory } from './inspect.ts'
 

@@ -1,4 +1,7 @@
-import { assert, type Clock, deferred, systemClock } from '../../base/index.ts'
+import { assert, type Clock, deferred, systemClock } from '../../../base/index.ts'
+import type { Endpoint } from '../../../protocol/wire/index.ts'
+import { type Disk, setAsideDamagedLog, surveyLog, UNFINISHED, WalDamagedError } from '../../../wal/index.ts'
+import { BEFORE_ALL } from '../../decision-log/snapshot-format.ts'
 import {
   type ConfigurationData,
   type Entry,
@@ -8,13 +11,10 @@ import {
   type WriteEffect,
   type WriteId,
 } from '../../raft/index.ts'
-import type { Endpoint } from '../../transport/index.ts'
-import { type Disk, setAsideDamagedLog, surveyLog, UNFINISHED, WalDamagedError } from '../../wal/index.ts'
-import type { EntryIndex } from '../entry-index.ts'
-import { EntryLoad } from '../entry-load.ts'
-import { RaftStorage } from '../raft-storage.ts'
-import { type PeerRecord, recordsInDoubt } from '../records.ts'
-import { BEFORE_ALL } from '../snapshot-format.ts'
+import type { EntryIndex } from '../storage/entry-index.ts'
+import { EntryLoad } from '../storage/entry-load.ts'
+import { RaftStorage } from '../storage/raft-storage.ts'
+import { type PeerRecord, recordsInDoubt } from '../storage/records.ts'
 import { beginRecovery, begunFrom, endRecovery } from './begun-recovery.ts'
 import { copyBeside } from './copy-directory.ts'
 import { RecoveryRefusedError } from './errors.ts'

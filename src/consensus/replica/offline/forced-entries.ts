@@ -1,4 +1,7 @@
-import type { NodeId } from '../../base/index.ts'
+import type { NodeId } from '../../../base/index.ts'
+import type { Endpoint } from '../../../protocol/wire/index.ts'
+import { encodeMemberContext } from '../../decision-log/member-context.ts'
+import type { MemberList } from '../../decision-log/member-list.ts'
 import {
   type ConfigurationData,
   type Entry,
@@ -11,9 +14,6 @@ import {
   simpleConfiguration,
   type Term,
 } from '../../raft/index.ts'
-import type { Endpoint } from '../../transport/index.ts'
-import { encodeMemberContext } from '../member-context.ts'
-import type { MemberList } from '../member-list.ts'
 
 /** A configuration with only this node, in which all other ids are retired. */
 export function aloneConfiguration(

@@ -1,4 +1,4 @@
-import { type Disk, diskWith, UNFINISHED } from '../../wal/index.ts'
+import { type Disk, diskWith, UNFINISHED } from '../../../wal/index.ts'
 
 /**
  * A read-only disk. A call that would change the disk does nothing, or fails if its result would matter. Opening a

@@ -1,11 +1,11 @@
 import { afterEach, expect, test } from 'vitest'
-import { parseNodeId } from '../../base/index.ts'
-import { memoryNetwork } from '../../transport/index.ts'
-import { type MemoryDisk, WalNotEmptyError } from '../../wal/index.ts'
-import { ReplicaGroup, type TestNode } from '../replica-group.support.ts'
-import { BACKUP_FILE, backUp } from './back-up.support.ts'
+import { BACKUP_FILE, backUp } from '../../../../lab/support/replica/back-up.ts'
+import { crashEverywhere } from '../../../../lab/support/replica/crash-everywhere.ts'
+import { ReplicaGroup, type TestNode } from '../../../../lab/support/replica/replica-group.ts'
+import { parseNodeId } from '../../../base/index.ts'
+import { memoryNetwork } from '../../../protocol/wire/index.ts'
+import { type MemoryDisk, WalNotEmptyError } from '../../../wal/index.ts'
 import { BackupReading } from './backup-file.ts'
-import { crashEverywhere } from './crash-everywhere.support.ts'
 import { type RestoreOptions, restoreBackup } from './restore-backup.ts'
 
 const NEW = parseNodeId(11)

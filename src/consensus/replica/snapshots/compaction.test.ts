@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { parseNodeId } from '../base/index.ts'
-import type { LogIndex, RaftStatus } from '../raft/index.ts'
+import { parseNodeId } from '../../../base/index.ts'
+import type { LogIndex, RaftStatus } from '../../raft/index.ts'
 import { type CompactionView, compactionPoint } from './compaction.ts'
 
 type Follower = RaftStatus['followers'][number]

@@ -1,6 +1,6 @@
-import type { LogIndex, RaftStatus } from '../raft/index.ts'
-import type { ReplicaTuning } from './options.ts'
-import type { RaftStorage } from './raft-storage.ts'
+import type { LogIndex, RaftStatus } from '../../raft/index.ts'
+import type { ReplicaTuning } from '../options.ts'
+import type { RaftStorage } from '../storage/raft-storage.ts'
 
 export interface CompactionView {
   readonly storage: Pick<RaftStorage, 'firstWithin'>

@@ -1,7 +1,7 @@
-import type { InstallSnapshot } from '../raft/index.ts'
-import { FileDraft } from '../wal/index.ts'
+import { FileDraft } from '../../../wal/index.ts'
+import { SnapshotParser } from '../../decision-log/snapshot-parser.ts'
+import type { InstallSnapshot } from '../../raft/index.ts'
 import { receivedName } from './snapshot-names.ts'
-import { SnapshotParser } from './snapshot-parser.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 
 type Wanted = Pick<InstallSnapshot, 'snapshot' | 'snapshotId' | 'totalBytes'>

@@ -1,7 +1,9 @@
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { Prng, parseNodeId, systemClock } from '../base/index.ts'
-import { CRASH_STRIDE } from '../base/testing/extent.ts'
+import { CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
+import { CLUSTER, silentLogger } from '../../../../lab/support/replica/replica-group.ts'
+import { Prng, parseNodeId, systemClock } from '../../../base/index.ts'
+import { MemoryDisk } from '../../../wal/index.ts'
 import {
   type Entry,
   EntryKind,
@@ -13,10 +15,8 @@ import {
   type Term,
   type WriteEffect,
   type WriteId,
-} from '../raft/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { RaftStorage } from './raft-storage.ts'
-import { CLUSTER, silentLogger } from './replica-group.support.ts'
+} from '../../raft/index.ts'
+import { RaftStorage } from '../storage/raft-storage.ts'
 import { SnapshotReceiver } from './snapshot-receiver.ts'
 import type { StoredSnapshot } from './snapshot-store.ts'
 

@@ -1,9 +1,15 @@
 import { crc32 } from 'node:zlib'
 import { afterEach, expect, test } from 'vitest'
-import { parseNodeId, systemClock } from '../base/index.ts'
-import { EMPTY_CONFIGURATION, type InstallSnapshot, type LogIndex, type RaftEvent, type Term } from '../raft/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { CLUSTER, silentLogger } from './replica-group.support.ts'
+import { CLUSTER, silentLogger } from '../../../../lab/support/replica/replica-group.ts'
+import { parseNodeId, systemClock } from '../../../base/index.ts'
+import { MemoryDisk } from '../../../wal/index.ts'
+import {
+  EMPTY_CONFIGURATION,
+  type InstallSnapshot,
+  type LogIndex,
+  type RaftEvent,
+  type Term,
+} from '../../raft/index.ts'
 import { SnapshotReceiver } from './snapshot-receiver.ts'
 import { SnapshotStore } from './snapshot-store.ts'
 

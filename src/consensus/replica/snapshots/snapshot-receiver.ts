@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib'
-import { toError } from '../base/index.ts'
-import type { InstallSnapshot } from '../raft/index.ts'
-import { isOutOfSpace } from '../wal/index.ts'
+import { toError } from '../../../base/index.ts'
+import { isOutOfSpace } from '../../../wal/index.ts'
+import type { InstallSnapshot } from '../../raft/index.ts'
+import type { NodeContext } from '../node-context.ts'
 import { IncomingSnapshot } from './incoming-snapshot.ts'
-import type { NodeContext } from './node-context.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 
 /**

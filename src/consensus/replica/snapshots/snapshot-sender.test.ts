@@ -1,6 +1,8 @@
 import { afterEach, expect, test } from 'vitest'
-import { parseNodeId, systemClock } from '../base/index.ts'
-import { VirtualClock } from '../base/testing/virtual-clock.ts'
+import { VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
+import { CLUSTER, silentLogger } from '../../../../lab/support/replica/replica-group.ts'
+import { parseNodeId, systemClock } from '../../../base/index.ts'
+import { MemoryDisk } from '../../../wal/index.ts'
 import {
   EMPTY_CONFIGURATION,
   type InstallSnapshot,
@@ -8,9 +10,7 @@ import {
   type LogIndex,
   type RaftEvent,
   type Term,
-} from '../raft/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { CLUSTER, silentLogger } from './replica-group.support.ts'
+} from '../../raft/index.ts'
 import { SnapshotSender } from './snapshot-sender.ts'
 import { SnapshotStore, type StoredSnapshot } from './snapshot-store.ts'
 

@@ -1,13 +1,13 @@
-import { assert, type Clock, type ClusterId, hit } from '../base/index.ts'
-import type { SnapshotPosition } from '../raft/index.ts'
-import { type Disk, listFiles, readPieces, removeDraft, removeDurably, writeDrafted } from '../wal/index.ts'
-import { SnapshotDamagedError, SnapshotVersionError } from './errors.ts'
-import { Slices } from './slices.ts'
-import type { SnapshotHeader } from './snapshot-format.ts'
-import { BEFORE_ALL, decodeFooter, FOOTER_BYTES, snapshotIdOf } from './snapshot-format.ts'
+import { assert, type Clock, type ClusterId, hit } from '../../../base/index.ts'
+import { type Disk, listFiles, readPieces, removeDraft, removeDurably, writeDrafted } from '../../../wal/index.ts'
+import { SnapshotDamagedError, SnapshotVersionError } from '../../decision-log/errors.ts'
+import { Slices } from '../../decision-log/slices.ts'
+import type { SnapshotHeader } from '../../decision-log/snapshot-format.ts'
+import { BEFORE_ALL, decodeFooter, FOOTER_BYTES, snapshotIdOf } from '../../decision-log/snapshot-format.ts'
+import { SnapshotParser } from '../../decision-log/snapshot-parser.ts'
+import { encodeSnapshot, type PieceSource } from '../../decision-log/snapshot-writer.ts'
+import type { SnapshotPosition } from '../../raft/index.ts'
 import { parseSnapshotName, receivedName, takenName } from './snapshot-names.ts'
-import { SnapshotParser } from './snapshot-parser.ts'
-import { encodeSnapshot, type PieceSource } from './snapshot-writer.ts'
 
 /** A complete snapshot on disk, checked at least once since this node started. */
 export interface StoredSnapshot {

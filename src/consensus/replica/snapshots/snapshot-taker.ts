@@ -1,12 +1,12 @@
-import { hit, type Timer, toError } from '../base/index.ts'
-import type { LogIndex } from '../raft/index.ts'
-import { isOutOfSpace } from '../wal/index.ts'
-import type { Applier, FrozenAt } from './applier.ts'
-import { FreezeFailedError } from './errors.ts'
-import type { NodeContext } from './node-context.ts'
-import type { ReplicaTuning } from './options.ts'
-import type { RaftStorage } from './raft-storage.ts'
-import type { SnapshotHeader } from './snapshot-format.ts'
+import { hit, type Timer, toError } from '../../../base/index.ts'
+import { isOutOfSpace } from '../../../wal/index.ts'
+import type { Applier, FrozenAt } from '../../decision-log/applier.ts'
+import { FreezeFailedError } from '../../decision-log/errors.ts'
+import type { SnapshotHeader } from '../../decision-log/snapshot-format.ts'
+import type { LogIndex } from '../../raft/index.ts'
+import type { NodeContext } from '../node-context.ts'
+import type { ReplicaTuning } from '../options.ts'
+import type { RaftStorage } from '../storage/raft-storage.ts'
 import type { StoredSnapshot } from './snapshot-store.ts'
 
 /** The pause before another attempt when the disk was full, or the state could not be frozen. */
@@ -78,7 +78,7 @@ export class SnapshotTaker {
 
   #isDue(): boolean {
     const { applier, tuning, storage } = this.#options
-    // A node that starts from a snapshot treats the snapshot's members as confirmed (raft/configuration-in-force.ts).
+    // A node that starts from a snapshot treats the snapshot's members as confirmed (consensus/raft/membership/configuration-in-force.ts).
     if (!applier.isConfirmed || applier.isReplacing) return false
     if (this.#wanted) return true
     const entries = applier.appliedIndex - this.#indexBefore

@@ -1,15 +1,15 @@
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { parseNodeId } from '../base/index.ts'
+import { CLUSTER } from '../../../../lab/support/replica/replica-group.ts'
+import { parseNodeId } from '../../../base/index.ts'
+import { MemoryDisk } from '../../../wal/index.ts'
 import {
   EMPTY_CONFIGURATION,
   type InstallSnapshot,
   type InstallSnapshotResponse,
   type LogIndex,
   type Term,
-} from '../raft/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
-import { CLUSTER } from './replica-group.support.ts'
+} from '../../raft/index.ts'
 import type { StoredSnapshot } from './snapshot-store.ts'
 import { SnapshotTransfer } from './snapshot-transfer.ts'
 

@@ -1,7 +1,9 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { afterEach, expect, test } from 'vitest'
-import { type NodeId, parseNodeId, systemClock } from '../base/index.ts'
+import { CLUSTER, eventually } from '../../../../lab/support/replica/replica-group.ts'
+import { type NodeId, parseNodeId, systemClock } from '../../../base/index.ts'
+import { MemoryDisk, Wal } from '../../../wal/index.ts'
 import {
   type Entry,
   EntryKind,
@@ -10,11 +12,9 @@ import {
   type Term,
   type WriteEffect,
   type WriteId,
-} from '../raft/index.ts'
-import { MemoryDisk, Wal } from '../wal/index.ts'
+} from '../../raft/index.ts'
 import { RaftStorage } from './raft-storage.ts'
 import { encodeEntries, encodeRecord, RecordType } from './records.ts'
-import { CLUSTER, eventually } from './replica-group.support.ts'
 
 const NODE = parseNodeId(1)
 let disk = new MemoryDisk()

@@ -1,4 +1,5 @@
-import { assert, hit, type NodeId } from '../base/index.ts'
+import { assert, hit, type NodeId } from '../../../base/index.ts'
+import { type Position, type Wal, type WalRecord, WalRemovedError } from '../../../wal/index.ts'
 import {
   type ConfigurationData,
   type Entry,
@@ -8,12 +9,11 @@ import {
   type SnapshotPosition,
   TermRuns,
   type WriteEffect,
-} from '../raft/index.ts'
-import { type Position, type Wal, type WalRecord, WalRemovedError } from '../wal/index.ts'
+} from '../../raft/index.ts'
+import type { SnapshotStore } from '../snapshots/snapshot-store.ts'
 import type { EntryIndex } from './entry-index.ts'
 import { EntryLoad } from './entry-load.ts'
 import { encodeEntries, encodeRecord, type PeerRecord, RecordType, recordEnd } from './records.ts'
-import type { SnapshotStore } from './snapshot-store.ts'
 import type { RaftStorageOptions } from './storage-options.ts'
 import { type RecoveredStorage, recoverStorage } from './storage-recovery.ts'
 

@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest'
-import { parseNodeId, systemClock } from '../base/index.ts'
+import { CLUSTER } from '../../../../lab/support/replica/replica-group.ts'
+import { parseNodeId, systemClock } from '../../../base/index.ts'
+import { MemoryDisk } from '../../../wal/index.ts'
 import {
   type Configuration,
   EMPTY_CONFIGURATION,
@@ -10,12 +12,10 @@ import {
   simpleConfiguration,
   type Term,
   type WriteId,
-} from '../raft/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
+} from '../../raft/index.ts'
+import { SnapshotStore } from '../snapshots/snapshot-store.ts'
 import { RaftStorage } from './raft-storage.ts'
 import { type ReadableMembers, readMembers } from './readable-members.ts'
-import { CLUSTER } from './replica-group.support.ts'
-import { SnapshotStore } from './snapshot-store.ts'
 
 const NO_CONTEXT = new Uint8Array(0)
 const voters = (...numbers: number[]): Configuration => simpleConfiguration(numbers.map(parseNodeId))

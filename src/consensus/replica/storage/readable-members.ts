@@ -1,9 +1,9 @@
-import { type Configuration, votersOf } from '../raft/index.ts'
-import { type Disk, salvageLog } from '../wal/index.ts'
-import { ReplicaLogMalformedError } from './errors.ts'
+import { type Disk, salvageLog } from '../../../wal/index.ts'
+import { ReplicaLogMalformedError } from '../../decision-log/errors.ts'
+import { type Configuration, votersOf } from '../../raft/index.ts'
+import type { SnapshotStore } from '../snapshots/snapshot-store.ts'
 import { LoggedConfigurations } from './logged-configurations.ts'
 import { decodeRecord, RecordType } from './records.ts'
-import type { SnapshotStore } from './snapshot-store.ts'
 
 /** The facts about a node's group that are still readable in its damaged directory. */
 export interface ReadableMembers {

@@ -1,11 +1,11 @@
 import { afterEach, expect, test } from 'vitest'
-import { parseNodeId } from '../base/index.ts'
-import { EntryKind } from '../raft/index.ts'
-import { type MemoryDisk, salvageLog } from '../wal/index.ts'
-import { forceNewCluster } from './offline/force-new-cluster.ts'
-import type { ReplicaTuning } from './options.ts'
+import { eventually, membersUpTo, ReplicaGroup, type TestNode } from '../../../../lab/support/replica/replica-group.ts'
+import { parseNodeId } from '../../../base/index.ts'
+import { type MemoryDisk, salvageLog } from '../../../wal/index.ts'
+import { EntryKind } from '../../raft/index.ts'
+import { forceNewCluster } from '../offline/force-new-cluster.ts'
+import type { ReplicaTuning } from '../options.ts'
 import { decodeEntries, RecordType } from './records.ts'
-import { eventually, membersUpTo, ReplicaGroup, type TestNode } from './replica-group.support.ts'
 
 // A damaged node is rebuilt by the others, if there are others. Its configuration file may know nothing of them, or of
 // those that are gone: the log knows.

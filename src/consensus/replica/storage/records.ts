@@ -11,7 +11,9 @@ import {
   record,
   text,
   u53,
-} from '../base/index.ts'
+} from '../../../base/index.ts'
+import type { WalRecord } from '../../../wal/index.ts'
+import { ReplicaLogMalformedError } from '../../decision-log/errors.ts'
 import {
   type ConfigurationData,
   decodeConfiguration,
@@ -23,9 +25,7 @@ import {
   NO_INDEX,
   type SnapshotPosition,
   type Term,
-} from '../raft/index.ts'
-import type { WalRecord } from '../wal/index.ts'
-import { ReplicaLogMalformedError } from './errors.ts'
+} from '../../raft/index.ts'
 
 /**
  * The replica's records in the durable log. Numbers are big-endian; u53 is a whole number in eight bytes.

@@ -1,4 +1,7 @@
-import type { NodeId } from '../base/index.ts'
+import type { NodeId } from '../../../base/index.ts'
+import type { Position, WalRecord } from '../../../wal/index.ts'
+import { ReplicaLogMalformedError } from '../../decision-log/errors.ts'
+import { BEFORE_ALL } from '../../decision-log/snapshot-format.ts'
 import {
   type ConfigurationData,
   type HardState,
@@ -9,12 +12,9 @@ import {
   type SnapshotPosition,
   type Term,
   type TermRun,
-} from '../raft/index.ts'
-import type { Position, WalRecord } from '../wal/index.ts'
+} from '../../raft/index.ts'
 import { EntryIndex } from './entry-index.ts'
-import { ReplicaLogMalformedError } from './errors.ts'
 import { type BaseRecord, decodeEntries, decodeRecord, type PeerRecord, RecordType } from './records.ts'
-import { BEFORE_ALL } from './snapshot-format.ts'
 
 type LogRecord = WalRecord & { readonly position: Position }
 

@@ -1,6 +1,6 @@
-import type { Clock, ClusterId, NodeId } from '../base/index.ts'
-import type { ConfigurationData } from '../raft/index.ts'
-import type { Disk } from '../wal/index.ts'
+import type { Clock, ClusterId, NodeId } from '../../../base/index.ts'
+import type { Disk } from '../../../wal/index.ts'
+import type { ConfigurationData } from '../../raft/index.ts'
 
 export interface RaftStorageOptions {
   readonly disk: Disk

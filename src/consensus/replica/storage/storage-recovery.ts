@@ -1,4 +1,3 @@
-import { type HardState, type RecoveredState, type SnapshotPosition, type Term, votersOf } from '../raft/index.ts'
 import {
   type Position,
   setAsideDamagedLog,
@@ -6,13 +5,14 @@ import {
   WalDamagedError,
   type WalRecord,
   WalSetAsideError,
-} from '../wal/index.ts'
-import { SnapshotDamagedError } from './errors.ts'
+} from '../../../wal/index.ts'
+import { SnapshotDamagedError } from '../../decision-log/errors.ts'
+import { type HardState, type RecoveredState, type SnapshotPosition, type Term, votersOf } from '../../raft/index.ts'
+import { takenName } from '../snapshots/snapshot-names.ts'
+import { openSnapshots, type SnapshotStore } from '../snapshots/snapshot-store.ts'
 import { readMembers } from './readable-members.ts'
 import { encodeRecord, recordsInDoubt } from './records.ts'
 import { RecoveredLog } from './recovered-log.ts'
-import { takenName } from './snapshot-names.ts'
-import { openSnapshots, type SnapshotStore } from './snapshot-store.ts'
 import type { RaftStorageOptions } from './storage-options.ts'
 
 /** The recovered and consistent content of the disk. */

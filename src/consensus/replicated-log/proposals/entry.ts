@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, CodecError } from '../../base/index.ts'
+import { ByteReader, ByteWriter, CodecError } from '../../../base/index.ts'
 
 // An entry of the log, as bytes:
 //

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { Prng } from '../../base/index.ts'
-import { isLongRun } from '../../base/testing/extent.ts'
+import { isLongRun } from '../../../../lab/support/base/extent.ts'
+import { Prng } from '../../../base/index.ts'
 import { decodeEntry } from './entry.ts'
 import { type DueEntry, Proposals } from './proposals.ts'
 

@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts'
+import { assert } from '../../../base/index.ts'
 import { type EntryHeader, encodeEntry } from './entry.ts'
 
 /** A command on its way into the log. */

@@ -2,7 +2,7 @@ import { inspect, isDeepStrictEqual } from 'node:util'
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { CodecError } from '../../base/index.ts'
+import { CodecError } from '../../../base/index.ts'
 import { decodeValue } from '../value.ts'
 import { decodeState, digestOf, encodeState } from './index.ts'
 

@@ -1,4 +1,4 @@
-import { CodecError } from '../../base/index.ts'
+import { CodecError } from '../../../base/index.ts'
 import { decodeValue, encodeValue, JSON_KIND, withKind } from '../value.ts'
 import { type Cell, type Graph, graphOf, type Integrity, isReference, type Row } from './graph.ts'
 

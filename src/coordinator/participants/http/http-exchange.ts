@@ -6,8 +6,8 @@ import {
   type IncomingMessage,
 } from 'node:http'
 import { Agent as HttpsAgent, request as httpsRequest, type RequestOptions } from 'node:https'
-import { readAtMost, toError } from '../../base/index.ts'
-import { TlsMaterial } from '../../transport/index.ts'
+import { readAtMost, toError } from '../../../base/index.ts'
+import { TlsMaterial } from '../../../protocol/wire/index.ts'
 
 export interface HttpRequest {
   readonly method: 'GET' | 'POST'

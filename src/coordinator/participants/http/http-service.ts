@@ -1,4 +1,14 @@
 import {
+  type BranchId,
+  type ClusterId,
+  type Gid,
+  makeGid,
+  parseGid,
+  type TraceContext,
+  type Txid,
+} from '../../../base/index.ts'
+import type { PreparedBranch } from '../../../databases/sql/index.ts'
+import {
   abortedAnswer,
   BODY_BYTES_MAX,
   committedAnswer,
@@ -12,18 +22,8 @@ import {
   SERVICE_PATHS,
   type ServiceCredentials,
   voteAnswer,
-} from '../../api/index.ts'
-import {
-  type BranchId,
-  type ClusterId,
-  type Gid,
-  makeGid,
-  parseGid,
-  type TraceContext,
-  type Txid,
-} from '../../base/index.ts'
-import type { PreparedBranch } from '../../resources/index.ts'
-import type { Decision, Vote } from '../../txn/index.ts'
+} from '../../../protocol/http/index.ts'
+import type { Decision, Vote } from '../../ledger/index.ts'
 import { type HttpAnswer, HttpCaller, type HttpCallerOptions, problemOf } from './http-call.ts'
 
 /** The service's answer to a decision. */

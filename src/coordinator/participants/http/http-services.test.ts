@@ -1,7 +1,14 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
-import { checkCredentials, voteProof } from '../../api/index.ts'
+import { pemFile } from '../../../../lab/support/certificates/index.ts'
+import {
+  type Answerer,
+  right,
+  rightBody,
+  ScriptedService,
+  send,
+} from '../../../../lab/support/coordinator/scripted-service.ts'
 import {
   type BranchId,
   makeGid,
@@ -11,14 +18,14 @@ import {
   sleep,
   systemClock,
   type Txid,
-} from '../../base/index.ts'
-import { type Reply, silentLogger } from '../../coordinator/index.ts'
-import { dial, memoryNetwork, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../transport/index.ts'
-import type { BranchRecord } from '../../txn/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
-import { configSchema } from '../config.ts'
-import { CoordinatorServer } from '../server.ts'
-import { type Answerer, right, rightBody, ScriptedService, send } from './scripted-service.support.ts'
+} from '../../../base/index.ts'
+import { checkCredentials, voteProof } from '../../../protocol/http/index.ts'
+import { dial, memoryNetwork, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../../protocol/wire/index.ts'
+import { MemoryDisk } from '../../../wal/index.ts'
+import { type Reply, silentLogger } from '../../commit/index.ts'
+import { configSchema } from '../../config/config.ts'
+import type { BranchRecord } from '../../ledger/index.ts'
+import { CoordinatorServer } from '../../server/server.ts'
 
 const clusterId = parseClusterId('trips')
 const branch = parseBranchId(3)
@@ -445,19 +452,17 @@ test('each call is signed with the secret, or carries the token', async () => {
   expect(checkCredentials({ token: 'another' }, 0, request, (name) => headers[name] as string)).toMatch(/token/)
 })
 
-const pem = (name: string): string => fileURLToPath(new URL(`../../transport/fixtures/${name}.pem`, import.meta.url))
-
 test('over TLS the service must have a certificate of the configured authority, and is believed nothing without', async () => {
-  const tls = { key: readFileSync(pem('node-key')), cert: readFileSync(pem('node')) }
+  const tls = { key: readFileSync(pemFile('node-key')), cert: readFileSync(pemFile('node')) }
   const secure = await ScriptedService.start(tls)
   onTestFinished(() => secure.close())
-  await startCoordinator({ ca: pem('other-authority') }, secure.url)
+  await startCoordinator({ ca: pemFile('other-authority') }, secure.url)
   expect(await commit(300)).toMatchObject({ outcome: { kind: 'aborted', reason: 'deadline' } })
   // The deadline may come before the first handshake has failed.
   await expect.poll(() => warnings.join()).toMatch(/can’t be reached: .*(certificate|signature)/)
   expect(secure.asked).toEqual([])
   await server.stop()
-  await startCoordinator({ ca: pem('authority') }, secure.url)
+  await startCoordinator({ ca: pemFile('authority') }, secure.url)
   expect(await commit()).toMatchObject(committed)
   await expect.poll(finished).toBe(true)
 })

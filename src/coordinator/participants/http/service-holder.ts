@@ -1,6 +1,6 @@
-import { toError } from '../../base/index.ts'
-import type { Holder } from '../../coordinator/index.ts'
-import { ResourceUnavailableError } from '../../resources/index.ts'
+import { toError } from '../../../base/index.ts'
+import { ResourceUnavailableError } from '../../../databases/sql/index.ts'
+import type { Holder } from '../../commit/index.ts'
 import type { HttpService } from './http-service.ts'
 
 /**

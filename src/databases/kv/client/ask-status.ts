@@ -1,5 +1,12 @@
-import { systemClock, toError } from '../../base/index.ts'
-import { type Connection, dial, type Endpoint, helloOf, type TlsOptions, tcpNetwork } from '../../transport/index.ts'
+import { systemClock, toError } from '../../../base/index.ts'
+import {
+  type Connection,
+  dial,
+  type Endpoint,
+  helloOf,
+  type TlsOptions,
+  tcpNetwork,
+} from '../../../protocol/wire/index.ts'
 import type { KvInDoubtBranch } from '../engine/in-doubt.ts'
 import { type KvError, unavailable } from './errors.ts'
 import { RemoteLine } from './remote-line.ts'

@@ -1,4 +1,4 @@
-import { ConcordatError, type Txid } from '../../base/index.ts'
+import { ConcordatError, type Txid } from '../../../base/index.ts'
 import type { KvRefusal } from '../wire/index.ts'
 
 /**

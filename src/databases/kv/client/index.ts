@@ -1,5 +1,5 @@
 /** `concordat/kv`: the client of key-value stores. */
-export { ConcordatError } from '../../base/index.ts'
+export { ConcordatError } from '../../../base/index.ts'
 export type { KvValue } from '../constraints/index.ts'
 export type { ScanOptions, ScanResult } from '../engine/branch.ts'
 export { KvInvalidError } from '../engine/errors.ts'

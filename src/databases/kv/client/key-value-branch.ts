@@ -1,4 +1,4 @@
-import { type Txid, toError } from '../../base/index.ts'
+import { type Txid, toError } from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { ScanOptions, ScanResult } from '../engine/branch.ts'
 import type { KvAnswer, KvStatement } from '../wire/index.ts'

@@ -8,8 +8,8 @@ import {
   type Txid,
   toError,
   waitAtMost,
-} from '../../base/index.ts'
-import { ambientTransaction, inBranch } from '../../resources/index.ts'
+} from '../../../base/index.ts'
+import { ambientTransaction, inBranch } from '../../sql/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { ScanOptions, ScanResult } from '../engine/branch.ts'
 import type { KvOutcome } from '../wire/index.ts'

@@ -1,5 +1,5 @@
-import { type Clock, option, parseAddress, toError } from '../../base/index.ts'
-import type { Network, TlsOptions } from '../../transport/index.ts'
+import { type Clock, option, parseAddress, toError } from '../../../base/index.ts'
+import type { Network, TlsOptions } from '../../../protocol/wire/index.ts'
 import { KvInvalidError } from '../engine/errors.ts'
 import { KeyValueStore } from './key-value-store.ts'
 import { RemoteChannel } from './remote-channel.ts'

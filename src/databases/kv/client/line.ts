@@ -1,4 +1,4 @@
-import type { ClusterId } from '../../base/index.ts'
+import type { ClusterId } from '../../../base/index.ts'
 import type { KvAnswer, KvRequest } from '../wire/index.ts'
 
 /** One connection, or one session in this process. A branch belongs to the line that opened it. */

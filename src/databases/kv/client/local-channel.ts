@@ -1,4 +1,4 @@
-import type { ClusterId } from '../../base/index.ts'
+import type { ClusterId } from '../../../base/index.ts'
 import type { KvSession } from '../server/index.ts'
 import type { KvAnswer, KvRequest } from '../wire/index.ts'
 import { closed } from './errors.ts'

@@ -1,5 +1,12 @@
-import { type Clock, type ClusterId, systemClock, toError } from '../../base/index.ts'
-import { type Connection, helloOf, Link, type Network, type TlsOptions, tcpNetwork } from '../../transport/index.ts'
+import { type Clock, type ClusterId, systemClock, toError } from '../../../base/index.ts'
+import {
+  type Connection,
+  helloOf,
+  Link,
+  type Network,
+  type TlsOptions,
+  tcpNetwork,
+} from '../../../protocol/wire/index.ts'
 import { closed, type KvError, unavailable } from './errors.ts'
 import type { KvChannel, KvLine } from './line.ts'
 import { RemoteLine } from './remote-line.ts'

@@ -1,5 +1,5 @@
-import type { ClusterId } from '../../base/index.ts'
-import { type Connection, FrameTooLargeError, type Message, type Welcome } from '../../transport/index.ts'
+import type { ClusterId } from '../../../base/index.ts'
+import { type Connection, FrameTooLargeError, type Message, type Welcome } from '../../../protocol/wire/index.ts'
 import { decodeAnswer, encodeRequest, isWork, type KvAnswer, type KvRequest } from '../wire/index.ts'
 import { KvError } from './errors.ts'
 import { type KvLine, LineLostError } from './line.ts'

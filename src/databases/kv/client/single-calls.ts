@@ -1,5 +1,5 @@
 import { randomFillSync } from 'node:crypto'
-import { type Clock, makeTxid, sleep, systemClock, type Txid, waitAtMost } from '../../base/index.ts'
+import { type Clock, makeTxid, sleep, systemClock, type Txid, waitAtMost } from '../../../base/index.ts'
 import type { KvAnswer, KvOutcome, KvStatement } from '../wire/index.ts'
 import { branchLost, KvError, outcomeUnknown, unavailable } from './errors.ts'
 import { type KvChannel, LineLostError } from './line.ts'

@@ -1,4 +1,4 @@
-import { type BranchId, type Txid, toError } from '../../base/index.ts'
+import { type BranchId, type Txid, toError } from '../../../base/index.ts'
 import { type ChangeSet, type Expectation, type KeyWrite, type KvValue, sameValue } from '../constraints/index.ts'
 import { keySpan, type LockMode, OrderedMap, type Span } from '../locks/index.ts'
 import type { BranchHost } from './branch-host.ts'

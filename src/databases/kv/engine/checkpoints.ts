@@ -1,4 +1,4 @@
-import { toError } from '../../base/index.ts'
+import { toError } from '../../../base/index.ts'
 import type { DurableLog } from './durable-log.ts'
 import { outcomesBefore } from './keys.ts'
 

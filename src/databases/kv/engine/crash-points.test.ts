@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { Prng, type Txid } from '../../base/index.ts'
-import { CRASH_STRIDE } from '../../base/testing/extent.ts'
-import { TXIDS } from '../../base/txids.support.ts'
-import { MemoryDisk } from '../../wal/index.ts'
+import { CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
+import { TXIDS } from '../../../../lab/support/base/txids.ts'
+import { openOn, settle, type TestParticipant } from '../../../../lab/support/kv/participant.ts'
+import { Prng, type Txid } from '../../../base/index.ts'
+import { MemoryDisk } from '../../../wal/index.ts'
 import type { KvParticipant } from './kv-participant.ts'
-import { openOn, settle, type TestParticipant } from './participant.support.ts'
 
 type Effects = Readonly<Record<string, string | undefined>>
 

@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts'
+import { assert } from '../../../base/index.ts'
 import { OrderedMap, type Span } from '../locks/index.ts'
 import { KvStoreFailedError } from './errors.ts'
 import type { KeyChange } from './records.ts'

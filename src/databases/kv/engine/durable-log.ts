@@ -1,5 +1,5 @@
-import { assert, deferred } from '../../base/index.ts'
-import { type Position, Wal, WalClosedError, WalFailedError, type WalOptions } from '../../wal/index.ts'
+import { assert, deferred } from '../../../base/index.ts'
+import { type Position, Wal, WalClosedError, WalFailedError, type WalOptions } from '../../../wal/index.ts'
 import { rangeSpan } from '../locks/index.ts'
 import { Data } from './data.ts'
 import { KvStoreMismatchError } from './errors.ts'

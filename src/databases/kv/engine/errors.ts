@@ -1,4 +1,4 @@
-import { ConcordatError, type Txid } from '../../base/index.ts'
+import { ConcordatError, type Txid } from '../../../base/index.ts'
 
 /** A deadlock: transactions waited for each other, and this one, the youngest, was rolled back. */
 export class KvDeadlockError extends ConcordatError {

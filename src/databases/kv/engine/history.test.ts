@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { Prng } from '../../base/index.ts'
-import { txidOf } from '../../base/txids.support.ts'
+import { txidOf } from '../../../../lab/support/base/txids.ts'
+import { fresh } from '../../../../lab/support/kv/participant.ts'
+import { Prng } from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { KvBranch } from './branch.ts'
 import type { KvParticipant } from './kv-participant.ts'
-import { fresh } from './participant.support.ts'
 
 const KEYS = [...'abcdef']
 const CLIENTS = 6

@@ -1,4 +1,4 @@
-import type { BranchId, Txid } from '../../base/index.ts'
+import type { BranchId, Txid } from '../../../base/index.ts'
 import { isDataKey } from './keys.ts'
 import type { PreparedRow } from './records.ts'
 

@@ -1,4 +1,4 @@
-import { packed } from '../../base/index.ts'
+import { packed } from '../../../base/index.ts'
 import type { Rule, Violation } from '../constraints/index.ts'
 import { findViolation, uniqueChanges } from '../constraints/index.ts'
 import type { KvBranch } from './branch.ts'

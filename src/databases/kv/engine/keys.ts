@@ -1,4 +1,4 @@
-import { type Txid, txidToBytes } from '../../base/index.ts'
+import { type Txid, txidToBytes } from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import { rangeSpan, type Span } from '../locks/index.ts'
 import { KvInvalidError } from './errors.ts'

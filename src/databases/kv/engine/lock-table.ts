@@ -1,4 +1,4 @@
-import { assert, type Clock, type ConcordatError, type Timer, type Txid, WaitForGraph } from '../../base/index.ts'
+import { assert, type Clock, type ConcordatError, type Timer, type Txid, WaitForGraph } from '../../../base/index.ts'
 import { type HeldLock, type LockEffect, LockManager, type LockMode, type LockSize, type Span } from '../locks/index.ts'
 import { KvDeadlockError, KvLockTimeoutError } from './errors.ts'
 

@@ -1,4 +1,4 @@
-import { CodecError, decodeField, encodeField, inFormat, record, text, u53 } from '../../base/index.ts'
+import { CodecError, decodeField, encodeField, inFormat, record, text, u53 } from '../../../base/index.ts'
 import { KvStoreFailedError } from './errors.ts'
 
 /** The store's mark: how much of the log the store contains. */

@@ -1,4 +1,4 @@
-import { assert, type Clock, parseBranchId, type Txid } from '../../base/index.ts'
+import { assert, type Clock, parseBranchId, type Txid } from '../../../base/index.ts'
 import type { Rule } from '../constraints/index.ts'
 import { KvBranch } from './branch.ts'
 import type { Data } from './data.ts'

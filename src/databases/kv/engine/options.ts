@@ -1,5 +1,5 @@
-import type { Clock } from '../../base/index.ts'
-import type { Disk, WalIdentity } from '../../wal/index.ts'
+import type { Clock } from '../../../base/index.ts'
+import type { Disk, WalIdentity } from '../../../wal/index.ts'
 import type { Rule } from '../constraints/index.ts'
 import { KvInvalidError } from './errors.ts'
 import { PREFIX_BYTES_MAX } from './keys.ts'

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { Prng, parseBranchId } from '../../base/index.ts'
-import { harmed } from '../../base/testing/fuzz.ts'
-import { TXIDS } from '../../base/txids.support.ts'
+import { harmed } from '../../../../lab/support/base/fuzz.ts'
+import { TXIDS } from '../../../../lab/support/base/txids.ts'
+import { Prng, parseBranchId } from '../../../base/index.ts'
 import { keySpan, rangeSpan } from '../locks/index.ts'
 import { KvLogMalformedError } from './errors.ts'
 import { decodeKvRecord, encodeKvRecord, type KvRecord } from './records.ts'
@@ -45,7 +45,7 @@ test.each(RECORDS)('a record of kind $kind reads back as it was written', (recor
 
 test('the example in docs/internals/disk.md is what is written', () => {
   const { type, payload } = encodeKvRecord({ kind: 'refused', txid: TXID, reason: 'unique' })
-  const page = readFileSync(new URL('../../../docs/internals/disk.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../../../docs/internals/disk.md', import.meta.url), 'utf8')
   const hex = (bytes: Buffer): string =>
     bytes
       .toString('hex')

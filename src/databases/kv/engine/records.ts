@@ -16,7 +16,7 @@ import {
   u32,
   u53,
   word,
-} from '../../base/index.ts'
+} from '../../../base/index.ts'
 import { type HeldLock, keySpan, rangeSpan, type Span } from '../locks/index.ts'
 import { KvLogMalformedError } from './errors.ts'
 

@@ -1,4 +1,4 @@
-import type { StoredRecord, Wal } from '../../wal/index.ts'
+import type { StoredRecord, Wal } from '../../../wal/index.ts'
 import { KvRulesChangedError, KvStoreMismatchError } from './errors.ts'
 import type { StoreMark } from './mark.ts'
 import { decodeKvRecord } from './records.ts'

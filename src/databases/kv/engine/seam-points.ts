@@ -1,4 +1,4 @@
-import type { CallPoints, SeamPoints } from '../../base/index.ts'
+import type { CallPoints, SeamPoints } from '../../../base/index.ts'
 import type { DurableLog } from './durable-log.ts'
 import type { KvRecord } from './records.ts'
 import type { KvStore } from './store.ts'

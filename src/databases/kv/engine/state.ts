@@ -1,4 +1,4 @@
-import { assert, type Txid, txidTimeMs, unreachable } from '../../base/index.ts'
+import { assert, type Txid, txidTimeMs, unreachable } from '../../../base/index.ts'
 import type { Data } from './data.ts'
 import { KvLogMalformedError } from './errors.ts'
 import { outcomeKey, WATERMARK_KEY } from './keys.ts'

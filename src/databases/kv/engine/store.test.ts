@@ -2,11 +2,11 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { MemoryDisk } from '../../wal/index.ts'
-import { DiskStore } from './disk-store.ts'
+import { storeContract } from '../../../../lab/contracts/store.contract.ts'
+import { DiskStore } from '../../../../lab/fakes/disk-store.ts'
+import { MemoryDisk } from '../../../wal/index.ts'
 import { KvStoreFailedError } from './errors.ts'
 import { LmdbStore } from './lmdb-store.ts'
-import { storeContract } from './store.contract.ts'
 
 storeContract('LMDB', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'concordat-kv-'))

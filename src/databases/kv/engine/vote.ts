@@ -1,4 +1,4 @@
-import type { Txid } from '../../base/index.ts'
+import type { Txid } from '../../../base/index.ts'
 import type { KvRefusalReason } from './records.ts'
 import type { RecordedOutcome } from './state.ts'
 

@@ -1,4 +1,4 @@
-import { assert, type Clock, RecentMap, type Txid } from '../../base/index.ts'
+import { assert, type Clock, RecentMap, type Txid } from '../../../base/index.ts'
 import type { Rule } from '../constraints/index.ts'
 import type { DurableLog } from './durable-log.ts'
 import { judge } from './judge.ts'

@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts'
+import { assert } from '../../../base/index.ts'
 import { conflict, type LockSize, type Owner } from './lock-request.ts'
 import { spanBytes } from './span.ts'
 

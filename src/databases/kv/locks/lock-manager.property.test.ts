@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { type Txid, WaitForGraph } from '../../base/index.ts'
-import { TXIDS } from '../../base/txids.support.ts'
+import { TXIDS } from '../../../../lab/support/base/txids.ts'
+import { conflicting, ReferenceLocks } from '../../../../lab/support/kv/reference-locks.ts'
+import { type Txid, WaitForGraph } from '../../../base/index.ts'
 import { type LockEffect, LockManager } from './lock-manager.ts'
 import type { LockMode } from './lock-request.ts'
-import { conflicting, ReferenceLocks } from './reference-locks.support.ts'
 import { keySpan, rangeSpan, type Span } from './span.ts'
 
 const RUNS = { numRuns: 500, seed: 1 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { TXIDS } from '../../base/txids.support.ts'
+import { TXIDS } from '../../../../lab/support/base/txids.ts'
 import { type LockEffect, LockManager } from './lock-manager.ts'
 import type { LockMode } from './lock-request.ts'
 import { keySpan, rangeSpan, type Span } from './span.ts'

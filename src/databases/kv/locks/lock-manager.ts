@@ -1,4 +1,4 @@
-import { assert, type Txid } from '../../base/index.ts'
+import { assert, type Txid } from '../../../base/index.ts'
 import { checkLocks } from './lock-invariants.ts'
 import {
   conflict,

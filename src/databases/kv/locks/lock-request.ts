@@ -1,4 +1,4 @@
-import type { Txid } from '../../base/index.ts'
+import type { Txid } from '../../../base/index.ts'
 import { overlap, type Span } from './span.ts'
 
 export type LockMode = 'shared' | 'exclusive'

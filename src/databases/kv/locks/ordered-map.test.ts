@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Prng } from '../../base/index.ts'
+import { Prng } from '../../../base/index.ts'
 import { OrderedMap } from './ordered-map.ts'
 
 test('it is a map whose keys can be walked in order, over thousands of changes', () => {

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest'
-import { VirtualClock } from '../../base/testing/virtual-clock.ts'
-import { isPending } from '../engine/participant.support.ts'
+import { VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
+import { isPending } from '../../../../lab/support/kv/participant.ts'
 import { AnswerRoom } from './answer-room.ts'
 
 const MIB = 1024 * 1024

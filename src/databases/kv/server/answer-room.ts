@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../base/index.ts'
+import type { Clock, Timer } from '../../../base/index.ts'
 import { KvBusyError } from '../engine/errors.ts'
 import { PAGE_BYTES, VALUE_BYTES_MAX } from '../wire/index.ts'
 

@@ -7,7 +7,7 @@ import {
   RecentMap,
   type Timer,
   type Txid,
-} from '../../base/index.ts'
+} from '../../../base/index.ts'
 import type { KvBranch } from '../engine/branch.ts'
 import type { KvParticipant } from '../engine/kv-participant.ts'
 import type { KvRefusal } from '../wire/index.ts'

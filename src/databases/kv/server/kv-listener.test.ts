@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { formatBranchTicket, parseBranchId, parseClusterId, systemClock, type Txid } from '../../base/index.ts'
-import { TXIDS } from '../../base/txids.support.ts'
+import { TXIDS } from '../../../../lab/support/base/txids.ts'
+import { fresh, type TestParticipant } from '../../../../lab/support/kv/participant.ts'
+import { formatBranchTicket, parseBranchId, parseClusterId, systemClock, type Txid } from '../../../base/index.ts'
 import {
   type Connection,
   dial,
@@ -11,8 +12,7 @@ import {
   PROTOCOL_MAJOR,
   PROTOCOL_MINOR,
   type Welcome,
-} from '../../transport/index.ts'
-import { fresh, type TestParticipant } from '../engine/participant.support.ts'
+} from '../../../protocol/wire/index.ts'
 import { decodeAnswer, encodeRequest, type KvAnswer, type KvRequest } from '../wire/index.ts'
 import { KvBranchRegistry } from './kv-branch-registry.ts'
 import { listenForKv } from './kv-listener.ts'

@@ -1,4 +1,4 @@
-import { type Clock, CodecError, parseNodeId } from '../../base/index.ts'
+import { type Clock, CodecError, parseNodeId } from '../../../base/index.ts'
 import {
   type Connection,
   type ConnectionLimits,
@@ -11,7 +11,7 @@ import {
   type Rejected,
   RejectionCode,
   welcomeOf,
-} from '../../transport/index.ts'
+} from '../../../protocol/wire/index.ts'
 import { decodeRequest, encodeAnswer, type KvAnswer } from '../wire/index.ts'
 import { AnswerRoom } from './answer-room.ts'
 import type { KvBranchRegistry } from './kv-branch-registry.ts'

@@ -1,4 +1,4 @@
-import type { ClusterId, Txid } from '../../base/index.ts'
+import type { ClusterId, Txid } from '../../../base/index.ts'
 import type { KvBranch, ScanOptions } from '../engine/branch.ts'
 import { KvTransactionEndedError } from '../engine/errors.ts'
 import { isWork, type KvAnswer, type KvRequest, type KvStatement, PAGE_BYTES } from '../wire/index.ts'

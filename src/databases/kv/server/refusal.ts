@@ -1,4 +1,4 @@
-import { CodecError, ConcordatError, type Txid } from '../../base/index.ts'
+import { CodecError, ConcordatError, type Txid } from '../../../base/index.ts'
 import type { AbortVote } from '../engine/vote.ts'
 import type { KvRefusal } from '../wire/index.ts'
 

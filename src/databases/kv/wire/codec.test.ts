@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { CodecError, makeTxid, type Txid } from '../../base/index.ts'
+import { CodecError, makeTxid, type Txid } from '../../../base/index.ts'
 import { decodeAnswer, decodeRequest, encodeAnswer, encodeRequest } from './codec.ts'
 import type { KvAnswer, KvRequest, KvStatement } from './messages.ts'
 

@@ -12,7 +12,7 @@ import {
   u32,
   variants,
   word,
-} from '../../base/index.ts'
+} from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import { decodeValue, encodeValue } from '../engine/values.ts'
 import type { KvAnswer, KvEntry, KvRequest, KvStatement } from './messages.ts'

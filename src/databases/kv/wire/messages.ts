@@ -1,4 +1,4 @@
-import type { Txid } from '../../base/index.ts'
+import type { Txid } from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 
 /** An operation on keys. */

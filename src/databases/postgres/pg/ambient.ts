@@ -1,10 +1,10 @@
-import { borrow, type Lender, runBorrowed } from '../ambient/borrowed-connection.ts'
-import { ambientTransaction } from '../ambient/context.ts'
-import { callbackOf, calling, facade, inContext, type Method } from '../ambient/facade.ts'
-import { lending } from '../ambient/loans.ts'
-import type { Resource } from '../resource.ts'
-import { answered, clientMembers, commandsOf, pgCall } from './pg-session.ts'
-import type { PgClientShape } from './pg-shapes.ts'
+import { borrow, type Lender, runBorrowed } from '../../sql/ambient/borrowed-connection.ts'
+import { ambientTransaction } from '../../sql/ambient/context.ts'
+import { callbackOf, calling, facade, inContext, type Method } from '../../sql/ambient/facade.ts'
+import { lending } from '../../sql/ambient/loans.ts'
+import type { Resource } from '../../sql/resource.ts'
+import { answered, clientMembers, commandsOf, pgCall } from './session.ts'
+import type { PgClientShape } from './shapes.ts'
 
 /**
  * A pg pool whose `query` and `connect` work in the transaction around the call. Outside of one it is the pool itself.

@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import pg from 'pg'
 import { afterEach, expect, test } from 'vitest'
-import { pgDriver } from './pg-driver.ts'
-import type { PgPoolShape } from './pg-shapes.ts'
+import { pgDriver } from './driver.ts'
+import type { PgPoolShape } from './shapes.ts'
 
 /** The server's messages (PostgreSQL, "Message Formats"). */
 const AUTHENTICATION_OK = Buffer.from('R\0\0\0\x08\0\0\0\0', 'latin1')

@@ -1,10 +1,10 @@
-import type { StatementQueue } from '../statement-queue.ts'
-import type { DriverSession, PostgresDriver, Run } from './driver.ts'
-import { isReadOnly, sqlStateOf } from './errors.ts'
-import { PostgresSettings } from './local-settings.ts'
-import { guardPgClient } from './pg-session.ts'
-import type { PgClientShape, PgPoolShape, PgResultShape } from './pg-shapes.ts'
-import { OWN_TYPES } from './reading.ts'
+import type { StatementQueue } from '../../sql/statement-queue.ts'
+import type { DriverSession, PostgresDriver, Run } from '../driver.ts'
+import { isReadOnly, sqlStateOf } from '../errors.ts'
+import { PostgresSettings } from '../local-settings.ts'
+import { OWN_TYPES } from '../reading.ts'
+import { guardPgClient } from './session.ts'
+import type { PgClientShape, PgPoolShape, PgResultShape } from './shapes.ts'
 
 /** These need no parsers, so they go as a string: `pg` copies a configuration property by property, which is slow. */
 const WITHOUT_ROWS = /^(?:BEGIN|COMMIT|ROLLBACK)\b/

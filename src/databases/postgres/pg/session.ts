@@ -1,7 +1,7 @@
-import { callbackOf, calling, keepContext, type Method, type Own, snapshot, view } from '../ambient/facade.ts'
-import { type Call, type Gate, LENDABLE, type Lendable, refuseCall, sessionGate } from '../ambient/gate.ts'
-import { withParameters } from './local-settings.ts'
-import type { PgClientShape, PgResultShape, PgSubmittableShape } from './pg-shapes.ts'
+import { callbackOf, calling, keepContext, type Method, type Own, snapshot, view } from '../../sql/ambient/facade.ts'
+import { type Call, type Gate, LENDABLE, type Lendable, refuseCall, sessionGate } from '../../sql/ambient/gate.ts'
+import { withParameters } from '../local-settings.ts'
+import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
 
 type PgResults = PgResultShape | PgResultShape[]
 type PgGate = Gate<PgClientShape>

@@ -1,7 +1,7 @@
-import { ambientTransaction, calledWithin } from '../ambient/context.ts'
-import { facade, type Method } from '../ambient/facade.ts'
-import type { AmbientTransaction } from '../ambient/transaction.ts'
-import { LEADING } from '../statement-head.ts'
+import { ambientTransaction, calledWithin } from '../../sql/ambient/context.ts'
+import { facade, type Method } from '../../sql/ambient/facade.ts'
+import type { AmbientTransaction } from '../../sql/ambient/transaction.ts'
+import { LEADING } from '../../sql/statement-head.ts'
 
 /** A transaction as the callback of a cursor sees it. */
 interface InCursor extends AmbientTransaction {

@@ -1,10 +1,12 @@
-import { DriverMissingError } from '../errors.ts'
-import { unsupportedPool } from '../pool-kinds.ts'
-import type { StatementQueue } from '../statement-queue.ts'
-import type { DriverSession, PostgresDriver, PostgresResult, Run } from './driver.ts'
-import { isReadOnly, sqlStateOf } from './errors.ts'
-import { JsReservations } from './js-reservations.ts'
-import { guardSql } from './js-session.ts'
+import { DriverMissingError } from '../../sql/errors.ts'
+import { unsupportedPool } from '../../sql/pool-kinds.ts'
+import type { StatementQueue } from '../../sql/statement-queue.ts'
+import type { DriverSession, PostgresDriver, PostgresResult, Run } from '../driver.ts'
+import { isReadOnly, sqlStateOf } from '../errors.ts'
+import { PostgresSettings } from '../local-settings.ts'
+import { type JsListResult, namedRows } from '../reading.ts'
+import { JsReservations } from './reservations.ts'
+import { guardSql } from './session.ts'
 import {
   isVersion3,
   type JsConnectionShape,
@@ -12,9 +14,7 @@ import {
   type JsReservedShape,
   type JsSqlShape,
   type JsTransform,
-} from './js-shapes.ts'
-import { PostgresSettings } from './local-settings.ts'
-import { type JsListResult, namedRows } from './reading.ts'
+} from './shapes.ts'
 
 /** DISCARD ALL without DEALLOCATE, because the driver keeps using its prepared statements. */
 const RENEW =

@@ -1,11 +1,11 @@
 import { Stream } from 'node:stream'
-import { inContext, type Method } from '../ambient/facade.ts'
-import type { Call } from '../ambient/gate.ts'
-import { callSite, leadToCall, neededSite, usualSite } from '../stacks.ts'
-import { POSTGRES_STATEMENTS } from './branch.ts'
-import { cursorCallback } from './js-cursor.ts'
-import type { JsHandler, JsQueryShape, JsReservedShape } from './js-shapes.ts'
-import { inlined, withParameters } from './local-settings.ts'
+import { inContext, type Method } from '../../sql/ambient/facade.ts'
+import type { Call } from '../../sql/ambient/gate.ts'
+import { callSite, leadToCall, neededSite, usualSite } from '../../sql/stacks.ts'
+import { POSTGRES_STATEMENTS } from '../branch.ts'
+import { inlined, withParameters } from '../local-settings.ts'
+import { cursorCallback } from './cursor.ts'
+import type { JsHandler, JsQueryShape, JsReservedShape } from './shapes.ts'
 
 /** The two methods through which the driver answers a query. */
 type Answer = Pick<JsQueryShape, 'resolve' | 'reject'>

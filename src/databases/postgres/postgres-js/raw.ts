@@ -1,9 +1,9 @@
-import { ambientTransaction } from '../ambient/context.ts'
-import { rawUse } from '../ambient/raw-pool.ts'
-import type { RawUse, UsedSession } from '../ambient/raw-use.ts'
-import { usualSite } from '../stacks.ts'
-import { intercept } from './js-query.ts'
-import type { JsHandler, JsQueryShape } from './js-shapes.ts'
+import { ambientTransaction } from '../../sql/ambient/context.ts'
+import { rawUse } from '../../sql/ambient/raw-pool.ts'
+import type { RawUse, UsedSession } from '../../sql/ambient/raw-use.ts'
+import { usualSite } from '../../sql/stacks.ts'
+import { intercept } from './query.ts'
+import type { JsHandler, JsQueryShape } from './shapes.ts'
 
 /** A query, and the method that sends it when it is awaited. */
 interface Sent extends JsQueryShape {

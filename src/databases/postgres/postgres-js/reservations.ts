@@ -1,5 +1,5 @@
-import { sqlStateOf } from './errors.ts'
-import { isVersion3, type JsReservedShape, type JsSqlShape } from './js-shapes.ts'
+import { sqlStateOf } from '../errors.ts'
+import { isVersion3, type JsReservedShape, type JsSqlShape } from './shapes.ts'
 
 /** With these a server ends sessions that exist: by a command, a crash, or a time limit. It refuses new ones with others. */
 const ENDED_SESSION = new Set(['57P01', '57P02', '57P05', '25P03', '25P04'])

@@ -1,6 +1,6 @@
-import { LENDABLE, type Lendable, sessionGate } from '../ambient/gate.ts'
-import { commandsOf, isQuery, keepOrigin, leadRejectionToCall, redirect, relay } from './js-query.ts'
-import type { JsReservedShape } from './js-shapes.ts'
+import { LENDABLE, type Lendable, sessionGate } from '../../sql/ambient/gate.ts'
+import { commandsOf, isQuery, keepOrigin, leadRejectionToCall, redirect, relay } from './query.ts'
+import type { JsReservedShape } from './shapes.ts'
 
 const OWNED = new Set<PropertyKey>(['release', 'end', 'close', 'begin', 'reserve', 'notify', 'listen', 'subscribe'])
 const QUERYING = new Set<PropertyKey>(['unsafe', 'file', 'batch'])

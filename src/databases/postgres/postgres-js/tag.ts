@@ -1,8 +1,8 @@
-import { ambience } from '../ambient/context.ts'
-import type { Own } from '../ambient/facade.ts'
-import { isQuery, keepOrigin, leadRejectionToCall, redirect } from './js-query.ts'
-import { leaveOut } from './js-raw.ts'
-import type { JsHandler, JsQueryShape, JsReservedShape } from './js-shapes.ts'
+import { ambience } from '../../sql/ambient/context.ts'
+import type { Own } from '../../sql/ambient/facade.ts'
+import { isQuery, keepOrigin, leadRejectionToCall, redirect } from './query.ts'
+import { leaveOut } from './raw.ts'
+import type { JsHandler, JsQueryShape, JsReservedShape } from './shapes.ts'
 
 /** How a session sends a query: its handler, which for `file` knows the path. */
 export type HandlerOf = (session: JsReservedShape) => JsHandler

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { VirtualClock } from '../../base/testing/virtual-clock.ts'
+import { VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
 import type { Resource } from '../resource.ts'
 import { NESTED_WAIT_MS, StatementQueue } from '../statement-queue.ts'
 import { BorrowedConnection } from './borrowed-connection.ts'

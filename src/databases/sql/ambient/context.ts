@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Txid } from '../../base/index.ts'
+import type { Txid } from '../../../base/index.ts'
 import type { AmbientTransaction } from './transaction.ts'
 import { hearUnhandled, type UnhandledListener } from './unhandled.ts'
 

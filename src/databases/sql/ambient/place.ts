@@ -6,7 +6,7 @@ const OWN = ownFolder(new Error().stack)
 
 /** Exported for its test. @param stack of code in this file */
 export function ownFolder(stack = ''): string | undefined {
-  const file = /(\S*[\\/])(?:resources[\\/]ambient[\\/]place\.\w+|(?<=bin[\\/]parts[\\/])[^\\/\s]+):/
+  const file = /(\S*[\\/])(?:databases[\\/]sql[\\/]ambient[\\/]place\.\w+|(?<=bin[\\/]parts[\\/])[^\\/\s]+):/
   return file.exec(stack.replaceAll('(', ' '))?.[1]
 }
 

@@ -1,4 +1,4 @@
-import { systemClock, waitAtMost } from '../../base/index.ts'
+import { systemClock, waitAtMost } from '../../../base/index.ts'
 import { detached } from './context.ts'
 import type { TransactionTracker } from './transaction-tracker.ts'
 

@@ -1,4 +1,4 @@
-import type { Txid } from '../../base/index.ts'
+import type { Txid } from '../../../base/index.ts'
 import type { Resource } from '../resource.ts'
 import type { RawUse } from './raw-use.ts'
 

@@ -1,11 +1,11 @@
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Command } from 'commander'
-import { toError } from '../base/index.ts'
-import type { SagaCheck } from '../saga/index.ts'
-import { printLine, printLines } from '../terminal/index.ts'
-import { ExitCode } from './exit-code.ts'
-import { printTable, report } from './output.ts'
+import { toError } from '../../../base/index.ts'
+import { printLine, printLines } from '../../../base/terminal-index.ts'
+import type { SagaCheck } from '../../../workflows/saga/index.ts'
+import { ExitCode } from '../exit-code.ts'
+import { printTable, report } from '../output.ts'
 
 /** `concordat saga check`: whether the sagas that are open can go on with new code. */
 export function addCheckCommand(saga: Command): void {
@@ -29,7 +29,7 @@ export function addCheckCommand(saga: Command): void {
 
 /** @throws SagaCheckError */
 async function checkModule(path: string): Promise<SagaCheck> {
-  const { beginChecking, SagaCheckError } = await import('../saga/index.ts')
+  const { beginChecking, SagaCheckError } = await import('../../../workflows/saga/index.ts')
   const checking = beginChecking()
   await import(pathToFileURL(resolve(path)).href).catch((cause: unknown) => {
     if (checking.misuse !== undefined) return

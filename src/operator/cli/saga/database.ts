@@ -1,8 +1,8 @@
 import { type Command, Option } from 'commander'
-import type { StoredSagas } from '../saga/index.ts'
-import { printLine } from '../terminal/index.ts'
-import { ExitCode } from './exit-code.ts'
-import { printJson } from './output.ts'
+import { printLine } from '../../../base/terminal-index.ts'
+import type { StoredSagas } from '../../../workflows/saga/index.ts'
+import { ExitCode } from '../exit-code.ts'
+import { printJson } from '../output.ts'
 
 /** The flags of all commands about sagas. */
 export interface SagaFlags {
@@ -26,8 +26,8 @@ export function addDatabaseOptions(command: Command): Command {
 /** Connects to the database for one command. */
 export async function within(flags: SagaFlags, work: (sagas: StoredSagas) => Promise<void>): Promise<void> {
   const [{ StoredSagas }, { readDatabaseUrl }] = await Promise.all([
-    import('../saga/index.ts'),
-    import('../server/index.ts'),
+    import('../../../workflows/saga/index.ts'),
+    import('../../../coordinator/server/index.ts'),
   ])
   const sagas = await StoredSagas.at(readDatabaseUrl(flags.database) ?? flags.database, flags.table)
   try {

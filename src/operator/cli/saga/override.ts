@@ -1,10 +1,10 @@
 import { type Command, InvalidArgumentError } from 'commander'
-import type { Override } from '../saga/index.ts'
-import { printLine } from '../terminal/index.ts'
-import { confirmWords } from './confirmation.ts'
-import { type OperatorFlags, reasonOf, whoIs } from './operator.ts'
-import { printJson } from './output.ts'
-import { addDatabaseOptions, type SagaFlags, within } from './saga-command-database.ts'
+import { printLine } from '../../../base/terminal-index.ts'
+import type { Override } from '../../../workflows/saga/index.ts'
+import { confirmWords } from '../confirmation.ts'
+import { type OperatorFlags, reasonOf, whoIs } from '../operator.ts'
+import { printJson } from '../output.ts'
+import { addDatabaseOptions, type SagaFlags, within } from './database.ts'
 
 export const BY = 'name of the operator; stored with the saga (default: this user at this machine)'
 

@@ -1,13 +1,13 @@
 import { type Command, Option } from 'commander'
-import type { SagaState, SagaView, StoredSaga, StoredSagas } from '../saga/index.ts'
-import { printLine } from '../terminal/index.ts'
-import { wholeNumber } from './flag-values.ts'
-import { type OperatorFlags, whoIs } from './operator.ts'
-import { describeMs, printJson, printTable, report } from './output.ts'
-import { addCheckCommand } from './saga-command-check.ts'
-import { addDatabaseOptions, done, type SagaFlags, within } from './saga-command-database.ts'
-import { addOverrideCommands, BY } from './saga-command-override.ts'
-import { addTellCommand } from './saga-command-tell.ts'
+import { printLine } from '../../../base/terminal-index.ts'
+import type { SagaState, SagaView, StoredSaga, StoredSagas } from '../../../workflows/saga/index.ts'
+import { wholeNumber } from '../flag-values.ts'
+import { type OperatorFlags, whoIs } from '../operator.ts'
+import { describeMs, printJson, printTable, report } from '../output.ts'
+import { addCheckCommand } from './check.ts'
+import { addDatabaseOptions, done, type SagaFlags, within } from './database.ts'
+import { addOverrideCommands, BY } from './override.ts'
+import { addTellCommand } from './tell.ts'
 
 const STATES = ['running', 'waiting', 'turning', 'stuck', 'done', 'compensated'] as const
 /** Longer problems and results are cut. `show` has the whole problem. */

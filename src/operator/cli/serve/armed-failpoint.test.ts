@@ -3,8 +3,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { disarmFailpoints } from '../base/failpoints/hit.ts'
-import { hit, isArmed } from '../base/index.ts'
+import { disarmFailpoints } from '../../../base/failpoints/hit.ts'
+import { hit, isArmed } from '../../../base/index.ts'
 import { armFromEnvironment, dieOrWait } from './armed-failpoint.ts'
 
 function orderFile(): string {
@@ -47,7 +47,7 @@ test('a process dies at the point that the file names, once, and at no other', (
 
 /** Runs in a process of its own, which is ordered to die where it says that a message was sent. */
 const SENDER = `
-import { hit } from '${new URL('../base/index.ts', import.meta.url)}'
+import { hit } from '${new URL('../../../base/index.ts', import.meta.url)}'
 import { armFromEnvironment } from '${new URL('./armed-failpoint.ts', import.meta.url)}'
 armFromEnvironment(process.env, () => {})
 queueMicrotask(() => process.stdout.write('the message'))

@@ -1,5 +1,5 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
-import { armFailpoints, type FailpointHit } from '../base/index.ts'
+import { armFailpoints, type FailpointHit } from '../../../base/index.ts'
 
 /** Environment variable with the path of the file that names the crash point; only tests set it. */
 const FILE_VARIABLE = 'CONCORDAT_FAILPOINT_FILE'

@@ -1,4 +1,4 @@
-import type { Logger } from '../base/index.ts'
+import type { Logger } from '../../../base/index.ts'
 
 /** Handles SIGHUP, whose default action would end the process without a word. */
 export class ReloadSignal {

@@ -1,11 +1,11 @@
 import type { Command } from 'commander'
 import { type Logger, pino } from 'pino'
-import { LOG_HOOKS, systemClock } from '../base/index.ts'
-import type { CoordinatorServer, ServerConfig } from '../server/index.ts'
+import { LOG_HOOKS, systemClock } from '../../../base/index.ts'
+import type { CoordinatorServer, ServerConfig } from '../../../coordinator/server/index.ts'
+import { StopRequests, supervised, untilStopped } from '../stop-request.ts'
 import { armFromEnvironment } from './armed-failpoint.ts'
 import { ReloadSignal } from './reload-signal.ts'
 import { addConfigFlags, overridesOf } from './serve-flags.ts'
-import { StopRequests, supervised, untilStopped } from './stop-request.ts'
 
 /** Logged at the start, because a resolver without databases would never report anything. */
 const NO_RESOURCES =
@@ -29,7 +29,7 @@ export function addServeCommand(program: Command): void {
 /** Runs until SIGTERM or SIGINT, which drain it and end it with exit code 0, or until a fatal error. */
 async function serve(flags: ServeFlags): Promise<void> {
   const reloads = new ReloadSignal()
-  const { AccessReloader, CoordinatorServer, loadConfig } = await import('../server/index.ts')
+  const { AccessReloader, CoordinatorServer, loadConfig } = await import('../../../coordinator/server/index.ts')
   const load = (): ServerConfig => loadConfig(flags.config, overridesOf(flags))
   const config = load()
   const logger = pino({
@@ -40,10 +40,10 @@ async function serve(flags: ServeFlags): Promise<void> {
   armFromEnvironment(process.env, (message) => logger.warn(message))
   // Listen for signals before the start: a request to stop that arrives during it must not be lost.
   const requests = new StopRequests()
-  const { MetricsServer } = config.metrics === undefined ? {} : await import('../metrics/index.ts')
+  const { MetricsServer } = config.metrics === undefined ? {} : await import('../../metrics/index.ts')
   const metrics = MetricsServer && new MetricsServer(config)
   await metrics?.listen(logger)
-  const { startGateway } = config.http === undefined ? {} : await import('../gateway/index.ts')
+  const { startGateway } = config.http === undefined ? {} : await import('../../gateway/index.ts')
   const spans = config.traces && (await openSpans(config.traces, config, logger))
   const observers = [metrics?.observer, spans?.observer].filter((each) => each !== undefined)
   const seams = {
@@ -85,7 +85,7 @@ async function serve(flags: ServeFlags): Promise<void> {
 }
 
 async function openSpans(collector: NonNullable<ServerConfig['traces']>, config: ServerConfig, logger: Logger) {
-  const { DecisionSpans, openSpanExporter } = await import('../metrics/index.ts')
+  const { DecisionSpans, openSpanExporter } = await import('../../metrics/index.ts')
   const exporter = await openSpanExporter(collector, config, logger)
   return { exporter, observer: new DecisionSpans(config.node, exporter.write) }
 }

@@ -1,9 +1,9 @@
-import type { ApprovableOrder, ForceAnswer } from '../server/asking/index.ts'
-import { printLine, red } from '../terminal/index.ts'
-import { insist, ORDER_STEPS } from './ask-fleet.ts'
-import { confirmWords } from './confirmation.ts'
-import type { CoordinatorFlags } from './coordinator-option.ts'
-import { describeMs, printJson } from './output.ts'
+import { printLine, red } from '../../../base/terminal-index.ts'
+import type { ApprovableOrder, ForceAnswer } from '../../../coordinator/admin-api/index.ts'
+import { insist, ORDER_STEPS } from '../ask-fleet.ts'
+import { confirmWords } from '../confirmation.ts'
+import type { CoordinatorFlags } from '../coordinator-option.ts'
+import { describeMs, printJson } from '../output.ts'
 import { printForced } from './settle-print.ts'
 
 export interface ApproveFlags extends CoordinatorFlags {

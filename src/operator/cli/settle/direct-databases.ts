@@ -1,13 +1,17 @@
-import { parseGid, systemClock, type Txid, toError, txidTimeMs, untilOrphanMs } from '../base/index.ts'
-import { type BranchInDoubt, type InDoubtReport, type Resource, resourceFromUrl } from '../resources/index.ts'
-import type { Decision } from '../txn/index.ts'
-import { ConfigError } from './config-error.ts'
-import { databasePlaceOf, readDatabaseUrl } from './database-url.ts'
-import type { InDoubtBranch, InDoubtResource } from './in-doubt-view.ts'
-import { reportOf } from './inspected.ts'
-import { SettleBusyError, SettleNotPreparedError, SettleUnfinishedError } from './settle-errors.ts'
-import { withCommittedSiblings } from './sibling-evidence.ts'
-import { withTimeout } from './with-timeout.ts'
+import { parseGid, systemClock, type Txid, toError, txidTimeMs, untilOrphanMs } from '../../../base/index.ts'
+import { withCommittedSiblings } from '../../../coordinator/admin/sibling-evidence.ts'
+import { withTimeout } from '../../../coordinator/admin/with-timeout.ts'
+import type { InDoubtBranch, InDoubtResource } from '../../../coordinator/admin-api/in-doubt-view.ts'
+import {
+  SettleBusyError,
+  SettleNotPreparedError,
+  SettleUnfinishedError,
+} from '../../../coordinator/admin-api/settle-errors.ts'
+import { ConfigError } from '../../../coordinator/config/config-error.ts'
+import { databasePlaceOf, readDatabaseUrl } from '../../../coordinator/config/database-url.ts'
+import type { Decision } from '../../../coordinator/ledger/index.ts'
+import { reportOf } from '../../../coordinator/participants/inspected.ts'
+import { type BranchInDoubt, type InDoubtReport, type Resource, resourceFromUrl } from '../../../databases/sql/index.ts'
 
 /** The prepared branches of every cluster in some databases. */
 export interface DirectAnswer {

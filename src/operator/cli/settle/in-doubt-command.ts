@@ -1,11 +1,11 @@
 import type { Command } from 'commander'
-import { askOwnInDoubt, type InDoubtAnswer } from '../server/asking/index.ts'
-import { insist, waitMsOf } from './ask-fleet.ts'
-import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
-import { ExitCode } from './exit-code.ts'
-import { wholeNumber } from './flag-values.ts'
+import { askOwnInDoubt, type InDoubtAnswer } from '../../../coordinator/admin-api/index.ts'
+import { insist, waitMsOf } from '../ask-fleet.ts'
+import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from '../coordinator-option.ts'
+import { ExitCode } from '../exit-code.ts'
+import { wholeNumber } from '../flag-values.ts'
+import { report } from '../output.ts'
 import { printInDoubt } from './in-doubt-print.ts'
-import { report } from './output.ts'
 import { databaseOption, listOrphans } from './without-fleet.ts'
 
 interface InDoubtFlags extends CoordinatorFlags {

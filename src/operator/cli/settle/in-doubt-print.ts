@@ -1,12 +1,12 @@
+import { bold, dim, printLine, printLines, red } from '../../../base/terminal-index.ts'
 import {
   describeSiblingsOf,
   type InDoubtAnswer,
   type InDoubtBranch,
   type InDoubtResource,
-} from '../server/asking/index.ts'
-import { bold, dim, printLine, printLines, red } from '../terminal/index.ts'
-import type { Settlement } from '../txn/index.ts'
-import { describeMs, printTable } from './output.ts'
+} from '../../../coordinator/admin-api/index.ts'
+import type { Settlement } from '../../../coordinator/ledger/index.ts'
+import { describeMs, printTable } from '../output.ts'
 import { describeFinding, describeSettlement } from './settle-words.ts'
 
 type Blocked = Pick<InDoubtBranch, 'sessions' | 'sessionCount' | 'tables' | 'tableCount'>

@@ -1,18 +1,24 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Command, Option } from 'commander'
-import { type BranchId, ConcordatError, parseBranchId } from '../base/index.ts'
-import { assertMeant, type ForceAnswer, type Meant, type SettleAnswer, wordsFor } from '../server/asking/index.ts'
-import { printLine } from '../terminal/index.ts'
-import type { Decision } from '../txn/index.ts'
+import { type BranchId, ConcordatError, parseBranchId } from '../../../base/index.ts'
+import { printLine } from '../../../base/terminal-index.ts'
+import {
+  assertMeant,
+  type ForceAnswer,
+  type Meant,
+  type SettleAnswer,
+  wordsFor,
+} from '../../../coordinator/admin-api/index.ts'
+import type { Decision } from '../../../coordinator/ledger/index.ts'
+import { askOnce, insist, ORDER_STEPS, waitMsOf } from '../ask-fleet.ts'
+import { confirmWords } from '../confirmation.ts'
+import { addCoordinatorOptions, type CoordinatorFlags } from '../coordinator-option.ts'
+import { ExitCode } from '../exit-code.ts'
+import { flagValue, parseTarget, type Target, wholeNumber } from '../flag-values.ts'
+import { aloneOf, aloneOption } from '../force-option.ts'
+import { reasonOf, whoIs } from '../operator.ts'
+import { printJson, report } from '../output.ts'
 import { approve, printWaiting } from './approve.ts'
-import { askOnce, insist, ORDER_STEPS, waitMsOf } from './ask-fleet.ts'
-import { confirmWords } from './confirmation.ts'
-import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
-import { ExitCode } from './exit-code.ts'
-import { flagValue, parseTarget, type Target, wholeNumber } from './flag-values.ts'
-import { aloneOf, aloneOption } from './force-option.ts'
-import { reasonOf, whoIs } from './operator.ts'
-import { printJson, report } from './output.ts'
 import { printForced, printKnown, printSettlements } from './settle-print.ts'
 import { databaseOption, settleOrphan } from './without-fleet.ts'
 

@@ -1,8 +1,8 @@
-import type { ForceAnswer, ForceStanding, InDoubtBranch, SettleAnswer } from '../server/asking/index.ts'
-import { bold, printLine, red } from '../terminal/index.ts'
-import type { BranchRecord, Decision, Knowledge, Settlement } from '../txn/index.ts'
+import { bold, printLine, red } from '../../../base/terminal-index.ts'
+import type { ForceAnswer, ForceStanding, InDoubtBranch, SettleAnswer } from '../../../coordinator/admin-api/index.ts'
+import type { BranchRecord, Decision, Knowledge, Settlement } from '../../../coordinator/ledger/index.ts'
+import { describeMs, printTable } from '../output.ts'
 import { describeHeld, ORPHAN, printDetails, printSiblings } from './in-doubt-print.ts'
-import { describeMs, printTable } from './output.ts'
 import { describeAbort, describeSettlement, FOUND } from './settle-words.ts'
 
 const DECISION: Readonly<Record<Knowledge['kind'], string>> = {

@@ -1,5 +1,6 @@
 import { Option } from 'commander'
-import { BRANCHES_MAX, type BranchId, parseGid } from '../base/index.ts'
+import { BRANCHES_MAX, type BranchId, parseGid } from '../../../base/index.ts'
+import { printLine, printLines, red } from '../../../base/terminal-index.ts'
 import {
   assertMeant,
   type Meant,
@@ -9,16 +10,15 @@ import {
   SettleUnseenError,
   standingOf,
   wordsFor,
-} from '../server/asking/index.ts'
-import type { DirectAnswer, DirectDatabases } from '../server/index.ts'
-import { printLine, printLines, red } from '../terminal/index.ts'
-import type { Decision } from '../txn/index.ts'
-import { confirmWords } from './confirmation.ts'
-import { ExitCode } from './exit-code.ts'
-import type { Target } from './flag-values.ts'
+} from '../../../coordinator/admin-api/index.ts'
+import type { Decision } from '../../../coordinator/ledger/index.ts'
+import type { DirectAnswer, DirectDatabases } from '../../../coordinator/server/index.ts'
+import { confirmWords } from '../confirmation.ts'
+import { ExitCode } from '../exit-code.ts'
+import type { Target } from '../flag-values.ts'
+import { type OperatorFlags, reasonOf, whoIs } from '../operator.ts'
+import { describeMs, printJson, report } from '../output.ts'
 import { printBranchesAndPlaces } from './in-doubt-print.ts'
-import { type OperatorFlags, reasonOf, whoIs } from './operator.ts'
-import { describeMs, printJson, report } from './output.ts'
 import { printKnown } from './settle-print.ts'
 import { FOUND } from './settle-words.ts'
 
@@ -148,7 +148,7 @@ function knownOf(txid: Target['txid'], { branches, resources }: DirectAnswer): K
 }
 
 async function within(flags: DirectFlags, work: (databases: DirectDatabases) => Promise<void>): Promise<void> {
-  const { DirectDatabases } = await import('../server/index.ts')
+  const { DirectDatabases } = await import('../../../coordinator/server/index.ts')
   const databases = await DirectDatabases.open(flags.database, flags.timeout)
   try {
     await work(databases)

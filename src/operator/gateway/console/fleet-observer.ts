@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/index.ts'
+import type { Clock } from '../../../base/index.ts'
 import {
   type ApprovableOrder,
   type AskOptions,
@@ -11,7 +11,7 @@ import {
   type ServerConfig,
   type StatusAnswer,
   tryStatus,
-} from '../../server/index.ts'
+} from '../../../coordinator/server/index.ts'
 
 export interface SeenCoordinator extends StatusAnswer {
   readonly node: number

@@ -5,7 +5,7 @@ import {
   CoordinatorUnreachableError,
   type LeaderQuestionName,
   type LeaderQuestions,
-} from '../../server/index.ts'
+} from '../../../coordinator/server/index.ts'
 import { type Answer, json, problem, read } from '../http/answer.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'
 import { acknowledgeRequest, branchNumberSchema, settleRequest, txidSchema } from '../transactions/schemas.ts'

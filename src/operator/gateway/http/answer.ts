@@ -1,5 +1,5 @@
 import type * as z from 'zod'
-import { ConcordatError } from '../../base/index.ts'
+import { ConcordatError } from '../../../base/index.ts'
 
 /** What goes back to the caller. */
 export interface Answer {

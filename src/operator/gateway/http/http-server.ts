@@ -2,14 +2,14 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { type Logger, parseJson, readAtMost, toError } from '../../base/index.ts'
+import { type Logger, parseJson, readAtMost, toError } from '../../../base/index.ts'
 import {
   ConnectionLimit,
   type Endpoint,
   type RemoteParty,
   TlsMaterial,
   type TlsOptions,
-} from '../../transport/index.ts'
+} from '../../../protocol/wire/index.ts'
 import type { Admission } from './admission.ts'
 import { type Answer, InvalidRequestError, problem } from './answer.ts'
 import { findRoute, type Route } from './route.ts'

@@ -1,5 +1,5 @@
-import type { Clock, Timer, Txid } from '../../base/index.ts'
-import { RUNNING_MAX } from '../../transport/index.ts'
+import type { Clock, Timer, Txid } from '../../../base/index.ts'
+import { RUNNING_MAX } from '../../../protocol/wire/index.ts'
 
 /** Open transactions of one caller: a loop that never commits must not take everyone's room. */
 export const CALLER_OPEN_MAX = 1_000

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { gatewayOpenApi } from './openapi.ts'
 
-const file = new URL('../../../docs/reference/http.openapi.json', import.meta.url)
+const file = new URL('../../../../docs/reference/http.openapi.json', import.meta.url)
 
 test('the committed OpenAPI document is the one that the schemas give (else: node --import tsx scripts/openapi.mjs)', () => {
   expect(JSON.parse(readFileSync(file, 'utf8'))).toEqual(gatewayOpenApi())

@@ -1,7 +1,7 @@
 import type * as z from 'zod'
-import { openApiAnswer as answer, openApiBody, openApiParameter, openApiSchemas } from '../../api/index.ts'
-import { JSON_DEPTH_MAX } from '../../base/index.ts'
-import { RUNNING_MAX } from '../../transport/index.ts'
+import { JSON_DEPTH_MAX } from '../../../base/index.ts'
+import { openApiAnswer as answer, openApiBody, openApiParameter, openApiSchemas } from '../../../protocol/http/index.ts'
+import { RUNNING_MAX } from '../../../protocol/wire/index.ts'
 import { BODY_BYTES_MAX } from '../http/http-server.ts'
 import { CALLER_OPEN_MAX } from './open-transactions.ts'
 import {

@@ -6,11 +6,11 @@ import {
   parseTraceContext,
   sleep,
   type Txid,
-} from '../../base/index.ts'
-import type { TxidSource } from '../../client/index.ts'
-import { type CoordinatorClient, type Reply, refusal } from '../../coordinator/index.ts'
-import { databaseParticipant, type ServerConfig } from '../../server/index.ts'
-import type { BranchRecord } from '../../txn/index.ts'
+} from '../../../base/index.ts'
+import type { TxidSource } from '../../../client/index.ts'
+import { type CoordinatorClient, type Reply, refusal } from '../../../coordinator/commit/index.ts'
+import type { BranchRecord } from '../../../coordinator/ledger/index.ts'
+import { databaseParticipant, type ServerConfig } from '../../../coordinator/server/index.ts'
 import { type Answer, InvalidRequestError, json, problem, read } from '../http/answer.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'
 import { answerToAbort, answerToCommit, answerToQuestion } from './answers.ts'

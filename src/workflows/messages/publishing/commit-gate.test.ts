@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { Publishing, upTo } from './publishing.support.ts'
+import { Publishing, upTo } from '../../../../lab/support/messages/publishing.ts'
 
 test('a message whose transaction has not committed everywhere holds back only later ones with its key', async () => {
   const outbox = new Publishing()

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { Prng } from '../../base/index.ts'
-import { isLongRun } from '../../base/testing/extent.ts'
+import { isLongRun } from '../../../../lab/support/base/extent.ts'
+import { Publishing, upTo } from '../../../../lab/support/messages/publishing.ts'
+import { Prng } from '../../../base/index.ts'
 import type { WaitingMessage } from '../message.ts'
-import { Publishing, upTo } from './publishing.support.ts'
 
 const rejecting = (isRejected: (message: WaitingMessage) => boolean) => (messages: readonly WaitingMessage[]) => {
   if (messages.some(isRejected)) throw new Error('rejected')

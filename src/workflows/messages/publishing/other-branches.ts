@@ -1,5 +1,5 @@
-import { type Concordat, clusterOf, uncommitted } from '../../client/index.ts'
-import type { Resource } from '../../resources/index.ts'
+import { type Concordat, clusterOf, uncommitted } from '../../../client/index.ts'
+import type { Resource } from '../../../databases/sql/index.ts'
 
 /** Returns the names of the participants that have not committed yet. It is called until there are none. */
 export type Uncommitted = () => Promise<readonly string[]>

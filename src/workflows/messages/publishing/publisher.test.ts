@@ -1,11 +1,11 @@
 import { expect, test, vi } from 'vitest'
-import { deferred, silentLogger } from '../../base/index.ts'
-import { settle, VirtualClock } from '../../base/testing/virtual-clock.ts'
-import { BEAT_MS } from '../../tables/index.ts'
+import { settle, VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
+import { Publishing } from '../../../../lab/support/messages/publishing.ts'
+import { deferred, silentLogger } from '../../../base/index.ts'
+import { BEAT_MS } from '../../sql-tables/index.ts'
 import { OutboxTable } from '../storage/outbox-table.ts'
 import { otherBranches } from './other-branches.ts'
 import { Publisher } from './publisher.ts'
-import { Publishing } from './publishing.support.ts'
 
 test('a start that ends after close() leaves no timer', async () => {
   const { clock, publisher } = new Publishing()

@@ -1,4 +1,4 @@
-import { deleteByKey, type Frequent, frequent, type Send, type SqlKind } from '../../tables/index.ts'
+import { deleteByKey, type Frequent, frequent, type Send, type SqlKind } from '../../sql-tables/index.ts'
 import { placeholders } from './placeholders.ts'
 
 /** The rows that one clean-up deletes. */

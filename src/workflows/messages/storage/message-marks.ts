@@ -1,4 +1,4 @@
-import { deleteByKey, insertNew, type Send, type SqlKind } from '../../tables/index.ts'
+import { deleteByKey, insertNew, type Send, type SqlKind } from '../../sql-tables/index.ts'
 import { placeholders } from './placeholders.ts'
 
 // A mark is a row in the table of keys. Keys of messages have no control characters, so the two can't collide.

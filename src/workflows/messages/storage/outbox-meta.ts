@@ -1,4 +1,4 @@
-import { insertNew, MISSED_MS, nowOf, type Send, type SqlKind, sessionOf } from '../../tables/index.ts'
+import { insertNew, MISSED_MS, nowOf, type Send, type SqlKind, sessionOf } from '../../sql-tables/index.ts'
 
 /** Row 1 has the version and the lease. Version 0.3.0 reads no other row. These have their value in the column `publisher`. */
 const ROWS = {

@@ -1,5 +1,5 @@
-import type { Concordat } from '../../client/index.ts'
-import type { Resource } from '../../resources/index.ts'
+import type { Concordat } from '../../../client/index.ts'
+import type { Resource } from '../../../databases/sql/index.ts'
 import {
   ApplicationTables,
   columnsOf,
@@ -9,7 +9,7 @@ import {
   quoted,
   type Send,
   type SqlKind,
-} from '../../tables/index.ts'
+} from '../../sql-tables/index.ts'
 import { MessageTablesError } from '../errors.ts'
 import type { WaitingMessage } from '../message.ts'
 import { KEYS_MAX, KeyLocks } from './key-locks.ts'

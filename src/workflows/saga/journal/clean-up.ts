@@ -1,4 +1,4 @@
-import { type ApplicationTables, deleteByKey, type Send, type SqlKind } from '../../tables/index.ts'
+import { type ApplicationTables, deleteByKey, type Send, type SqlKind } from '../../sql-tables/index.ts'
 import type { SagaTables } from './tables.ts'
 
 /** No index has the time at which a saga ended. So one scan of the table finds many, and each transaction deletes few. */

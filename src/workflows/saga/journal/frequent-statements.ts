@@ -1,4 +1,4 @@
-import { frequent, type SqlKind } from '../../tables/index.ts'
+import { frequent, type SqlKind } from '../../sql-tables/index.ts'
 import { DIVERGED, sagaColumns } from './saga-rows.ts'
 import { OPEN, type SagaTables } from './tables.ts'
 

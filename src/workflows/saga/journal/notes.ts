@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { parseTxid, txidTimeMs } from '../../base/index.ts'
+import { parseTxid, txidTimeMs } from '../../../base/index.ts'
 import type { EventRow } from './saga-rows.ts'
 
 // Notes are rows of the event table that record facts about a saga. Their names begin with ##, which the name of no event or sleep does,

@@ -1,11 +1,11 @@
+import type { Decision, Knowledge } from '../../../../coordinator/ledger/index.ts'
 import {
   describeSiblingsOf,
   type ForceStanding,
   type InDoubtBranch,
   type InDoubtResource,
   wordsFor,
-} from '../../../server/index.ts'
-import type { Decision, Knowledge } from '../../../txn/index.ts'
+} from '../../../../coordinator/server/index.ts'
 import { type Obstacle, obstacleOf } from './obstacle.ts'
 
 /** A branch in doubt, as pages show it. */

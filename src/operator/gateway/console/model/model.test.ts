@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import type { InDoubtAnswer, InDoubtBranch, InDoubtResource, NodeStatus } from '../../../server/index.ts'
+import type { InDoubtAnswer, InDoubtBranch, InDoubtResource, NodeStatus } from '../../../../coordinator/server/index.ts'
 import type { Observation } from '../fleet-observer.ts'
 import { renderPage } from '../render.tsx'
 import { branchCard, type Forcing } from './branch-card.ts'
@@ -95,7 +95,7 @@ test('the console calls ending a branch by hand safe only as the decision says, 
 })
 
 test('each reason why a decided branch stays has its remedy, as in docs/incidents.md', () => {
-  const page = readFileSync(new URL('../../../../docs/incidents.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../../../../docs/incidents.md', import.meta.url), 'utf8')
   const table = page.split('**Why a decided branch stays**')[1]!.split('\n\n')[1]!
   const signs = [...table.matchAll(/^\| (?:KIND )?`([^`]+)`/gm)].map(([, sign = '']) => sign.replace(' …', ''))
   expect(signs).toHaveLength(6)

@@ -1,12 +1,12 @@
-import { resourceOfJoined, txidTimeMs } from '../../../base/index.ts'
+import { resourceOfJoined, txidTimeMs } from '../../../../base/index.ts'
+import type { Knowledge, Settlement } from '../../../../coordinator/ledger/index.ts'
 import {
   type Caller,
   type DecisionRates,
   leaderOf,
   type SettleAnswer,
   type SettlementsAnswer,
-} from '../../../server/index.ts'
-import type { Knowledge, Settlement } from '../../../txn/index.ts'
+} from '../../../../coordinator/server/index.ts'
 import type { Observation } from '../fleet-observer.ts'
 import { type BranchCard, branchCard } from './branch-card.ts'
 import { type NodeRow, nodeRows, type PlaceRow, placeRows, YOUNG_MS } from './rows.ts'
