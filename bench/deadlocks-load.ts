@@ -20,7 +20,7 @@ export const HELD_ROW = 1_000_000
 const TOLD_MS = 400
 
 const { Concordat } = await built<typeof client>('client')
-const { postgres } = await built<typeof postgresModule>('resources/postgres')
+const { postgres } = await built<typeof postgresModule>('databases/postgres')
 
 interface Application {
   readonly pools: readonly pg.Pool[]

@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import type * as base from '../src/base/index.ts'
 import type * as client from '../src/client/index.ts'
-import type * as txn from '../src/coordinator/ledger/index.ts'
-import type * as transport from '../src/protocol/wire/index.ts'
+import type * as ledger from '../src/coordinator/ledger/index.ts'
+import type { BranchRecord } from '../src/protocol/index.ts'
+import type * as wire from '../src/protocol/wire/index.ts'
 import { built } from './lib/built.ts'
 import { drive, type Rate, rateOf } from './lib/samples.ts'
 
@@ -12,8 +13,8 @@ const TIMEOUT_MS = 30_000
 
 const { makeTxid, systemClock, parseAddress, parseClusterId, ByteWriter } = await built<typeof base>('base')
 const { RemoteCoordinators } = await built<typeof client>('client')
-const { tcpNetwork } = await built<typeof transport>('transport')
-const { encodeCommands } = await built<typeof txn>('txn')
+const { tcpNetwork } = await built<typeof wire>('protocol/wire')
+const { encodeCommands } = await built<typeof ledger>('coordinator/ledger')
 
 /** The load process of `decisions` and others: callers that commit prepared local branches through the real client port. */
 export async function open({
@@ -73,7 +74,7 @@ export async function open({
 }
 
 /** Two local branches whose `commit` record takes exactly so many bytes in the log. */
-function branchesFor(recordBytes: number): readonly txn.BranchRecord[] {
+function branchesFor(recordBytes: number): readonly BranchRecord[] {
   const bare = [branch(0, 'flights', '7654321'), branch(1, 'hotels', '')]
   const missing = recordBytes - sizeOf(bare)
   if (missing < 0) throw new Error(`a record of two branches takes at least ${sizeOf(bare)} bytes`)
@@ -83,11 +84,11 @@ function branchesFor(recordBytes: number): readonly txn.BranchRecord[] {
   return branches
 }
 
-function branch(number: number, participant: string, evidence: string): txn.BranchRecord {
+function branch(number: number, participant: string, evidence: string): BranchRecord {
   return { branch: number as base.BranchId, kind: 'local', participant, vote: 'commit', evidence }
 }
 
-function sizeOf(branches: readonly txn.BranchRecord[]): number {
+function sizeOf(branches: readonly BranchRecord[]): number {
   const writer = new ByteWriter()
   encodeCommands([{ kind: 'commit', txid: nextTxid(), branches }], writer)
   return writer.length

@@ -13,7 +13,7 @@ export interface KeyValueOptions {
 const KEYS_PER_CALLER = 100
 
 const { Concordat } = await built<typeof client>('client')
-const { kv } = await built<typeof kvModule>('kv/client')
+const { kv } = await built<typeof kvModule>('databases/kv/client')
 
 /** The load process of `key-value`: one application that moves money between two key-value stores. */
 export function open({ coordinators, stores }: KeyValueOptions) {

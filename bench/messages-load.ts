@@ -9,9 +9,9 @@ import { built } from './lib/built.ts'
 import { drive } from './lib/samples.ts'
 
 const { Concordat } = await built<typeof client>('client')
-const { postgres } = await built<typeof postgresModule>('resources/postgres')
-const { outbox } = await built<typeof messagesModule>('messages')
-const { sagas } = await built<typeof sagaModule>('saga')
+const { postgres } = await built<typeof postgresModule>('databases/postgres')
+const { outbox } = await built<typeof messagesModule>('workflows/messages')
+const { sagas } = await built<typeof sagaModule>('workflows/saga')
 
 const SESSIONS = 40
 

@@ -7,7 +7,7 @@ interface Put {
   readonly value: string
 }
 
-const { ReplicatedLog } = await built<typeof log>('log')
+const { ReplicatedLog } = await built<typeof log>('consensus/replicated-log')
 
 /** One node of the `raft` benchmark, with the callers that propose there. */
 export async function open(options: { node: number; members: Readonly<Record<number, string>>; data: string }) {

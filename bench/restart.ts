@@ -10,8 +10,8 @@ import type { Run } from './lib/run.ts'
 import { CLUSTER, startFleet } from './lib/servers.ts'
 
 const { systemClock, parseClusterId, makeTxid } = await built<typeof base>('base')
-const { Coordinator } = await built<typeof coordinatorTypes>('coordinator')
-const { Replica } = await built<typeof replicaTypes>('replica')
+const { Coordinator } = await built<typeof coordinatorTypes>('coordinator/commit')
+const { Replica } = await built<typeof replicaTypes>('consensus/replica')
 const { nodeDisk } = await built<typeof wal>('wal')
 
 const MIB = 2 ** 20

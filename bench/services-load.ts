@@ -20,7 +20,7 @@ export interface ServicesOptions {
 export type ServicesWay = 'voted' | 'asked' | 'handWritten'
 
 const { Concordat, service } = await built<typeof client>('client')
-const { postgres } = await built<typeof postgresModule>('resources/postgres')
+const { postgres } = await built<typeof postgresModule>('databases/postgres')
 
 /** The load process of `services`: one application that moves money from a database to a service. */
 export async function open({ coordinators, database, savings: base, sessions, directory }: ServicesOptions) {

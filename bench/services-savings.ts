@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { join } from 'node:path'
 import type * as http from '../src/participant/http/index.ts'
+import { BRANCH_HEADER } from '../src/protocol/index.ts'
 import { built } from './lib/built.ts'
 import { DurableFile } from './lib/disk.ts'
 
@@ -19,7 +20,7 @@ export const SAVINGS_PATHS = {
   handCommit: '/hand/commit',
 } as const
 
-const { httpParticipant, BRANCH_HEADER } = await built<typeof http>('participant/http')
+const { httpParticipant } = await built<typeof http>('participant/http')
 
 /** What is set aside or booked is on disk before the answer. */
 class Credits {

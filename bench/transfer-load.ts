@@ -20,7 +20,7 @@ export type Driver = 'postgres' | 'pg'
 export type Way = 'concordat' | 'handWritten'
 
 const { Concordat } = await built<typeof client>('client')
-const { postgres } = await built<typeof postgresModule>('resources/postgres')
+const { postgres } = await built<typeof postgresModule>('databases/postgres')
 
 /** One transfer between account `id` of both databases. */
 type Transfer = (id: number) => Promise<void>

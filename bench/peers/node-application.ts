@@ -22,7 +22,7 @@ const [left, right] = [leftUrl, rightUrl].map(
 
 async function withConcordat(): Promise<Transfer> {
   const { Concordat } = await built<typeof client>('client')
-  const { postgres } = await built<typeof postgresModule>('resources/postgres')
+  const { postgres } = await built<typeof postgresModule>('databases/postgres')
   const [from, to] = [postgres(left, { name: 'left' }), postgres(right, { name: 'right' })]
   const concordat =
     way === 'embedded'

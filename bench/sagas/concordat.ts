@@ -10,8 +10,8 @@ export async function openConcordat(
   setting: Setting,
 ): Promise<Contender & { transfer(account: number): Promise<void> }> {
   const { Concordat } = await built<typeof client>('client')
-  const { postgres } = await built<typeof postgresModule>('resources/postgres')
-  const { Refused, sagas } = await built<typeof sagaModule>('saga')
+  const { postgres } = await built<typeof postgresModule>('databases/postgres')
+  const { Refused, sagas } = await built<typeof sagaModule>('workflows/saga')
   const { urls, sessions, directory } = setting
   const pools = urls.map((url) => openDatabase(url, sessions))
   const [left, right] = [postgres(pools[0]!, { name: 'left' }), postgres(pools[1]!, { name: 'right' })]

@@ -1,23 +1,22 @@
 import { expect, onTestFinished, test } from 'vitest'
+import type { Logger } from '../../src/base/index.ts'
 import {
   type BranchId,
   type Clock,
-  formatBranchTicket,
   makeTxid,
   parseBranchId,
-  parseBranchTicket,
   parseClusterId,
   systemClock,
   type Txid,
 } from '../../src/base/index.ts'
-import type { Logger } from '../../src/client/index.ts'
-import type { Decision, Vote } from '../../src/coordinator/ledger/index.ts'
 import { type BranchKey, branchKey } from '../../src/participant/endpoint/branch-key.ts'
 import { ParticipantEndpoint } from '../../src/participant/endpoint/participant-endpoint.ts'
 import { BranchManager } from '../../src/participant/service/branch-manager.ts'
 import type { Journal } from '../../src/participant/service/journal.ts'
 import { BRANCH_MANAGER_DEFAULTS, type BranchManagerOptions } from '../../src/participant/service/options.ts'
 import type { JournalOwner } from '../../src/participant/sql-journal/service-journal.ts'
+import { formatBranchTicket, parseBranchTicket } from '../../src/protocol/branch-ticket.ts'
+import type { Decision, Vote } from '../../src/protocol/transaction.ts'
 
 export const CLUSTER = parseClusterId('trips')
 export const BRANCH = parseBranchId(1)

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { deferred } from '../../src/base/index.ts'
-import { outside } from '../../src/client/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
 import { OutboxTable } from '../../src/workflows/messages/storage/outbox-table.ts'
 import { Broker, type MessagesWorld } from '../support/messages/messages.ts'

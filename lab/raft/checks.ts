@@ -1,17 +1,8 @@
 import { assert, type NodeId } from '../../src/base/index.ts'
 import { decodeConfiguration } from '../../src/consensus/raft/membership/configuration-codec.ts'
 import { hasQuorum } from '../../src/consensus/raft/membership/quorum.ts'
-import {
-  type Configuration,
-  type Entry,
-  EntryKind,
-  type LogIndex,
-  type RaftMessage,
-  type RaftStatus,
-  type ReadId,
-  type Term,
-  type WriteEffect,
-} from '../../src/consensus/raft/types.ts'
+import type { Configuration, RaftStatus, ReadId, WriteEffect } from '../../src/consensus/raft/types.ts'
+import { type Entry, EntryKind, type LogIndex, type RaftMessage, type Term } from '../../src/protocol/raft-messages.ts'
 import type { ModelSnapshot } from './model-disk.ts'
 import type { NodeView } from './node-view.ts'
 

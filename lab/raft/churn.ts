@@ -2,7 +2,8 @@ import type { NodeId, Prng } from '../../src/base/index.ts'
 import { isVoterIn } from '../../src/consensus/raft/membership/configuration.ts'
 import { decodeConfiguration } from '../../src/consensus/raft/membership/configuration-codec.ts'
 import { hasQuorum, type Voters } from '../../src/consensus/raft/membership/quorum.ts'
-import { type ConfigurationTarget, EntryKind } from '../../src/consensus/raft/types.ts'
+import type { ConfigurationTarget } from '../../src/consensus/raft/types.ts'
+import { EntryKind } from '../../src/protocol/raft-messages.ts'
 import type { ModelGroup, ModelNode } from './model-group.ts'
 
 const NODES_MAX = 8

@@ -1,16 +1,8 @@
 import { assert, type NodeId } from '../../src/base/index.ts'
 import { isVoterIn } from '../../src/consensus/raft/membership/configuration.ts'
 import { hasQuorum } from '../../src/consensus/raft/membership/quorum.ts'
-import type {
-  Configuration,
-  Entry,
-  RaftEffect,
-  RaftEvent,
-  RaftOptions,
-  RaftStatus,
-  RequestVote,
-  Term,
-} from '../../src/consensus/raft/types.ts'
+import type { Configuration, RaftEffect, RaftEvent, RaftOptions, RaftStatus } from '../../src/consensus/raft/types.ts'
+import type { Entry, RequestVote, Term } from '../../src/protocol/raft-messages.ts'
 
 /**
  * Checks how one run of a node behaves in elections: pre-vote, check-quorum, and protection of a live leader. A

@@ -1,17 +1,13 @@
 import { assert } from '../../src/base/index.ts'
+import type { Configuration, HardState, RecoveredState, TermRun, WriteEffect } from '../../src/consensus/raft/types.ts'
 import {
-  type Configuration,
   type Entry,
-  type HardState,
   type LogIndex,
   NO_INDEX,
   NO_TERM,
-  type RecoveredState,
   type SnapshotPosition,
   type Term,
-  type TermRun,
-  type WriteEffect,
-} from '../../src/consensus/raft/types.ts'
+} from '../../src/protocol/raft-messages.ts'
 
 /** A snapshot as the model has it: the state machine is the list of entries that it applied. */
 export interface ModelSnapshot {

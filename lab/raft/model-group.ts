@@ -3,16 +3,13 @@ import { EMPTY_CONFIGURATION, isJoint, membersOf } from '../../src/consensus/raf
 import { Raft } from '../../src/consensus/raft/raft.ts'
 import type {
   Configuration,
-  Entry,
   RaftEffect,
   RaftEvent,
-  RaftMessage,
   RaftOptions,
   ReadId,
-  ReadKey,
-  Term,
   WriteEffect,
 } from '../../src/consensus/raft/types.ts'
+import type { Entry, RaftMessage, ReadKey, Term } from '../../src/protocol/raft-messages.ts'
 import { Checks } from './checks.ts'
 import { Conduct } from './conduct.ts'
 import { ModelDisk, type ModelSnapshot } from './model-disk.ts'

@@ -1,13 +1,12 @@
 import { assert, type NodeId } from '../../src/base/index.ts'
+import type { RaftEffect, WriteEffect } from '../../src/consensus/raft/types.ts'
 import type {
   InstallSnapshot,
   InstallSnapshotResponse,
   LogIndex,
-  RaftEffect,
   SnapshotPosition,
   Term,
-  WriteEffect,
-} from '../../src/consensus/raft/types.ts'
+} from '../../src/protocol/raft-messages.ts'
 import type { ModelSnapshot } from './model-disk.ts'
 import type { NodeView } from './node-view.ts'
 

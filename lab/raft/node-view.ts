@@ -1,6 +1,7 @@
 import type { NodeId } from '../../src/base/index.ts'
 import type { Raft } from '../../src/consensus/raft/raft.ts'
-import type { Configuration, Entry, RaftEvent, RaftMessage, Term, WriteEffect } from '../../src/consensus/raft/types.ts'
+import type { Configuration, RaftEvent, WriteEffect } from '../../src/consensus/raft/types.ts'
+import type { Entry, RaftMessage, Term } from '../../src/protocol/raft-messages.ts'
 import type { ModelDisk, ModelSnapshot } from './model-disk.ts'
 
 /** A node of the model, as its checks and its snapshots see it. See ModelNode. */

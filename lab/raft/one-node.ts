@@ -2,6 +2,15 @@ import type { NodeId } from '../../src/base/index.ts'
 import { simpleConfiguration } from '../../src/consensus/raft/membership/configuration.ts'
 import { Raft } from '../../src/consensus/raft/raft.ts'
 import { emptyRecoveredState } from '../../src/consensus/raft/recovered.ts'
+import type {
+  RaftEffect,
+  RaftEvent,
+  RaftOptions,
+  ReadId,
+  RecoveredState,
+  TermRun,
+  WriteEffect,
+} from '../../src/consensus/raft/types.ts'
 import {
   type AppendEntries,
   type AppendEntriesResponse,
@@ -10,20 +19,13 @@ import {
   type InstallSnapshot,
   type InstallSnapshotResponse,
   type LogIndex,
-  type RaftEffect,
-  type RaftEvent,
   type RaftMessage,
-  type RaftOptions,
-  type ReadId,
   type ReadKey,
-  type RecoveredState,
   type RequestVote,
   type RequestVoteResponse,
   type SnapshotPosition,
   type Term,
-  type TermRun,
-  type WriteEffect,
-} from '../../src/consensus/raft/types.ts'
+} from '../../src/protocol/raft-messages.ts'
 
 export const id = (value: number) => value as NodeId
 export const term = (value: number) => value as Term

@@ -1,7 +1,7 @@
 import { assert, type NodeId, Prng } from '../../src/base/index.ts'
 import { entriesBytes } from '../../src/consensus/raft/log/positions.ts'
 import { membersOf, votersOf } from '../../src/consensus/raft/membership/configuration.ts'
-import type { RaftMessage } from '../../src/consensus/raft/types.ts'
+import type { RaftMessage } from '../../src/protocol/raft-messages.ts'
 import { Churn } from './churn.ts'
 import { ModelGroup, type ModelNode } from './model-group.ts'
 import { drawOptions, drawWeights, type Weights } from './weights.ts'

@@ -1,13 +1,8 @@
 import { assert, type NodeId } from '../../src/base/index.ts'
 import { entriesBytes } from '../../src/consensus/raft/log/positions.ts'
 import { simpleConfiguration } from '../../src/consensus/raft/membership/configuration.ts'
-import type {
-  ConfigurationTarget,
-  RaftEffect,
-  RaftEvent,
-  RaftMessage,
-  RaftOptions,
-} from '../../src/consensus/raft/types.ts'
+import type { ConfigurationTarget, RaftEffect, RaftEvent, RaftOptions } from '../../src/consensus/raft/types.ts'
+import type { RaftMessage } from '../../src/protocol/raft-messages.ts'
 import { ModelGroup, type ModelNode } from './model-group.ts'
 import { testOptions } from './one-node.ts'
 import { effectLine, eventLine, messageLine, statusLine } from './trace.ts'

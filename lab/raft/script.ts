@@ -1,7 +1,8 @@
 import type { NodeId } from '../../src/base/index.ts'
 import { entriesBytes } from '../../src/consensus/raft/log/positions.ts'
 import { simpleConfiguration } from '../../src/consensus/raft/membership/configuration.ts'
-import type { RaftMessage, RaftOptions } from '../../src/consensus/raft/types.ts'
+import type { RaftOptions } from '../../src/consensus/raft/types.ts'
+import type { RaftMessage } from '../../src/protocol/raft-messages.ts'
 import { ModelGroup, type ModelNode } from './model-group.ts'
 import { id, testOptions } from './one-node.ts'
 

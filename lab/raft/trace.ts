@@ -1,14 +1,7 @@
 import type { NodeId } from '../../src/base/index.ts'
 import { decodeConfiguration } from '../../src/consensus/raft/membership/configuration-codec.ts'
-import type {
-  Configuration,
-  Entry,
-  EntryKind,
-  RaftEffect,
-  RaftEvent,
-  RaftMessage,
-  RaftStatus,
-} from '../../src/consensus/raft/types.ts'
+import type { Configuration, RaftEffect, RaftEvent, RaftStatus } from '../../src/consensus/raft/types.ts'
+import type { Entry, EntryKind, RaftMessage } from '../../src/protocol/raft-messages.ts'
 
 // The traces of scenario scripts. A position is index@term. A message is shown when it arrives or is lost, with the
 // receiver's actions indented below it. Messages that these cause are shown when THEY arrive.

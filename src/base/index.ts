@@ -1,23 +1,3 @@
-export {
-  BRANCH_HEADER,
-  type BranchTicket,
-  formatBranchTicket,
-  formatVote,
-  parseBranchTicket,
-  proofOfVote,
-  VOTE_HEADER,
-} from '../protocol/branch-ticket.ts'
-export {
-  type CallReport,
-  formatCallReport,
-  parseCallReport,
-  REPORT_HEADER,
-  type ReportedBranch,
-} from '../protocol/call-report.ts'
-export { type CallTicket, formatCallTicket, parseCallTicket } from '../protocol/call-ticket.ts'
-export { JOINED_RESOURCE_CHARACTERS_MAX, joinedName, resourceOfJoined } from '../protocol/joined-name.ts'
-export { describeSiblings, type Sibling, untilOrphanMs, type WitnessEvidence } from '../protocol/orphans.ts'
-export { withoutWitnessMark, withWitnessMark, witnessTableOf } from '../protocol/witness-mark.ts'
 export { type Address, parseAddress } from './address.ts'
 export { assert, InvariantError, unreachable } from './assert.ts'
 export { ByteReader, ByteWriter, CodecError } from './bytes.ts'
@@ -95,6 +75,7 @@ export { isParticipantName, PARTICIPANT_NAME_PATTERN, PARTICIPANT_NAME_RULE } fr
 export { Prng } from './prng.ts'
 export { readAtMost } from './read-at-most.ts'
 export { RecentMap } from './recent-map.ts'
+export { resendDelayMs } from './resend-delay.ts'
 export { decodeText, printable, truncate } from './text.ts'
 export { idsOf, parseTraceContext, type TraceContext, traceContextField } from './trace-context.ts'
 export { TrustedTime } from './trusted-time.ts'

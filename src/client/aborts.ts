@@ -1,8 +1,7 @@
 import { type Txid, toError } from '../base/index.ts'
-import type { Refusal } from '../coordinator/commit/index.ts'
-import type { Outcome } from '../coordinator/ledger/index.ts'
 import type { KvError } from '../databases/kv/index.ts'
 import { isRetryable } from '../databases/sql/index.ts'
+import type { Outcome, Refusal } from '../protocol/index.ts'
 import {
   CoordinatorUnavailableError,
   RequestRefusedError,

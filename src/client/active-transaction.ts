@@ -5,14 +5,13 @@ import {
   type Clock,
   type ClusterId,
   ConcordatError,
-  type ReportedBranch,
   type Timer,
   type Txid,
   toError,
 } from '../base/index.ts'
-import type { DeadlockVictim } from '../coordinator/commit/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import { Cancellation, detached, type IsolationLevel, type RawUse, type Resource } from '../databases/sql/index.ts'
+import type { DeadlockVictim, ReportedBranch } from '../protocol/index.ts'
 import { refusedAbort } from './aborts.ts'
 import type { Branch, WorkingBranch } from './branches/branch.ts'
 import { DatabaseBranch, databasesIn } from './branches/database-branch.ts'

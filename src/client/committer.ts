@@ -8,8 +8,7 @@ import {
   toError,
   waitAtMost,
 } from '../base/index.ts'
-import type { CoordinatorClient, Refusal, Reply } from '../coordinator/commit/index.ts'
-import type { Outcome } from '../coordinator/ledger/index.ts'
+import type { CoordinatorClient, Outcome, Refusal, Reply } from '../protocol/index.ts'
 import { decidedAbort, refusedAbort, votedAbort } from './aborts.ts'
 import type { ActiveTransaction } from './active-transaction.ts'
 import type { Branch } from './branches/branch.ts'

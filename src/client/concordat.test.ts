@@ -216,7 +216,7 @@ describe('what aborts', () => {
   })
 
   test('a database out of reach aborts the others, even if the callback goes on', async () => {
-    const { postgres } = await import('../databases/sql/index.ts')
+    const { postgres } = await import('../databases/postgres/index.ts')
     const { default: pg } = await import('pg')
     const pool = new pg.Pool({ connectionString: 'postgres://postgres@127.0.0.1:1/none' })
     const gone = postgres(pool, { name: 'gone' })

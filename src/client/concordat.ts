@@ -3,14 +3,15 @@ import {
   awake,
   type Clock,
   type ClusterId,
+  InvalidOptionsError,
   makeTxid,
   parseTxid,
   systemClock,
   type Txid,
   toError,
 } from '../base/index.ts'
-import type { CoordinatorClient } from '../coordinator/commit/index.ts'
 import type { Resource } from '../databases/sql/index.ts'
+import type { CoordinatorClient } from '../protocol/index.ts'
 import { tcpNetwork } from '../protocol/wire/index.ts'
 import { refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
@@ -18,12 +19,7 @@ import { Committer } from './committer.ts'
 import { RemoteCoordinators } from './connection/remote-coordinators.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
-import {
-  ConcordatClosedError,
-  CoordinatorUnavailableError,
-  InvalidOptionsError,
-  RequestRefusedError,
-} from './errors.ts'
+import { ConcordatClosedError, CoordinatorUnavailableError, RequestRefusedError } from './errors.ts'
 import { GroupCommit } from './group-commit.ts'
 import { IsolationWarning } from './isolation-warning.ts'
 import {
@@ -78,7 +74,8 @@ export interface ConcordatSeams {
 export class Concordat {
   readonly #settings: Settings
   readonly #clock: Clock
-  readonly #coordinators: CoordinatorClient
+  /** An embedded coordinator also names its databases. */
+  readonly #coordinators: CoordinatorClient & { readonly databases?: readonly Resource<unknown>[] }
   readonly #background: Background
   readonly #unknownOutcomes: UnknownOutcomes
   readonly #txids: TxidSource

@@ -4,16 +4,12 @@ import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type ClusterId, option, parseClusterId, parseNodeId, systemClock, toError } from '../base/index.ts'
 import { Replica } from '../consensus/replica/index.ts'
-import {
-  Coordinator,
-  type CoordinatorClient,
-  DeadlockDetector,
-  databaseHolder,
-  localClient,
-  Resolver,
-} from '../coordinator/commit/index.ts'
-import { databaseOf } from '../coordinator/ledger/index.ts'
+import { Coordinator, databaseHolder, localClient } from '../coordinator/commit/index.ts'
+import { DeadlockDetector } from '../coordinator/deadlock/index.ts'
+import { Resolver } from '../coordinator/resolver/index.ts'
 import type { Resource } from '../databases/sql/index.ts'
+import type { CoordinatorClient } from '../protocol/index.ts'
+import { databaseOf } from '../protocol/index.ts'
 import { nodeDisk } from '../wal/index.ts'
 import { UnconfiguredDatabases } from './connection/unconfigured-databases.ts'
 import { COMMON_OPTIONS, type CommonOptions, checkClusterId } from './options.ts'
@@ -38,7 +34,7 @@ const LOG_FOLDER = 'log'
  *
  * @throws InvalidOptionsError; WalLockedError when another process uses the directory; other errors of the log
  */
-export async function openEmbedded(options: EmbeddedOptions): Promise<CoordinatorClient> {
+export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCoordinator> {
   const { resources, logger, clusterId: named } = check(options)
   const clusterId = named ?? (await ownClusterId(options.dataDir))
   const nodeId = parseNodeId(1)
@@ -87,6 +83,10 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<Coordinato
     return coordinators.commit(request)
   }
   return { ...coordinators, databases: resources, commit, close }
+}
+
+interface EmbeddedCoordinator extends CoordinatorClient {
+  readonly databases: readonly Resource<unknown>[]
 }
 
 const check = option.object({

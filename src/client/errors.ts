@@ -1,6 +1,5 @@
 import { ConcordatError, type Txid } from '../base/index.ts'
-import type { Refusal, RefusalCode } from '../coordinator/commit/index.ts'
-import type { AbortReason } from '../coordinator/ledger/index.ts'
+import type { AbortReason, Refusal, RefusalCode } from '../protocol/index.ts'
 
 export { InvalidOptionsError } from '../base/index.ts'
 

@@ -1,7 +1,5 @@
 /** One transaction over many databases: what applications import as `concordat`. */
 
-export { ConcordatError, consoleLogger, type Logger, MalformedIdError, parseAddress, type Txid } from '../base/index.ts'
-export { type IsolationLevel, outside } from '../databases/sql/index.ts'
 export { currentTransaction } from './ambient.ts'
 export { ServiceBranch } from './branches/service-branch.ts'
 export type { AnswerHeaders } from './calls/answer-headers.ts'
@@ -23,7 +21,6 @@ export type { EmbeddedOptions } from './embedded.ts'
 export {
   ConcordatClosedError,
   CoordinatorUnavailableError,
-  InvalidOptionsError,
   NestedTransactionError,
   OutcomeUnknownError,
   RequestRefusedError,

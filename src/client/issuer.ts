@@ -8,8 +8,8 @@ import {
   txidTimeMs,
   waitAtMost,
 } from '../base/index.ts'
-import type { CoordinatorClient, Refusal } from '../coordinator/commit/index.ts'
 import { detached } from '../databases/sql/index.ts'
+import type { CoordinatorClient, Refusal } from '../protocol/index.ts'
 import { DEFAULTS } from './defaults.ts'
 import { RequestRefusedError } from './errors.ts'
 

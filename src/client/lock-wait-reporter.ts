@@ -1,6 +1,13 @@
 import type { Clock, Timer } from '../base/index.ts'
-import type { CoordinatorClient, DeadlockVictim, WaitListener } from '../coordinator/commit/index.ts'
-import { type BlockingSession, WAITS_MAX, type WaitingBranch, type WaitingTransaction } from '../protocol/wire/index.ts'
+import type {
+  BlockingSession,
+  CoordinatorClient,
+  DeadlockVictim,
+  WaitingBranch,
+  WaitingTransaction,
+  WaitListener,
+} from '../protocol/index.ts'
+import { WAITS_MAX } from '../protocol/wire/index.ts'
 import type { ActiveTransaction } from './active-transaction.ts'
 
 /** A transaction that began in this process, or a joined call. Only the first can be aborted here. */

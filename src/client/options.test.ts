@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { parseAddress } from '../base/index.ts'
-import { Concordat, type ConcordatOptions, InvalidOptionsError } from './index.ts'
+import { InvalidOptionsError, parseAddress } from '../base/index.ts'
+import { Concordat, type ConcordatOptions } from './index.ts'
 import { checkFleet } from './options.ts'
 
 test.each([

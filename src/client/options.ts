@@ -1,8 +1,15 @@
-import { type Address, type ClusterId, type Logger, option, parseAddress, silentLogger } from '../base/index.ts'
+import {
+  type Address,
+  type ClusterId,
+  InvalidOptionsError,
+  type Logger,
+  option,
+  parseAddress,
+  silentLogger,
+} from '../base/index.ts'
 import { ISOLATION_LEVELS, type IsolationLevel } from '../databases/sql/index.ts'
 import type { TlsOptions } from '../protocol/wire/index.ts'
 import { DEFAULTS } from './defaults.ts'
-import { InvalidOptionsError } from './errors.ts'
 import type { Tracer } from './tracing.ts'
 import type { TransactionOptions } from './transaction.ts'
 

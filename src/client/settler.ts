@@ -1,6 +1,5 @@
 import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../base/index.ts'
-import type { CoordinatorClient } from '../coordinator/commit/index.ts'
-import type { Decision } from '../coordinator/ledger/index.ts'
+import type { CoordinatorClient, Decision } from '../protocol/index.ts'
 import type { Background } from './background.ts'
 import { type Branch, type CommitStage, type InDoubtBranch, isInDoubt } from './branches/branch.ts'
 import { DEFAULTS } from './defaults.ts'

@@ -1,16 +1,12 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
 import { book, noMariadb, Trips } from '../../lab/support/client/trips.ts'
 import { type NodeId, parseClusterId, silentLogger, systemClock } from '../base/index.ts'
 import { Replica } from '../consensus/replica/index.ts'
-import {
-  Coordinator,
-  type CoordinatorClient,
-  databaseHolder,
-  localClient,
-  Resolver,
-} from '../coordinator/commit/index.ts'
-import { MemoryDisk } from '../wal/index.ts'
+import { Coordinator, databaseHolder, localClient } from '../coordinator/commit/index.ts'
+import { Resolver } from '../coordinator/resolver/index.ts'
+import type { CoordinatorClient } from '../protocol/index.ts'
 import { Concordat } from './index.ts'
 
 // A live client against an impatient resolver, over real databases: the resolver may win, but never by halves.

@@ -1,6 +1,6 @@
 import { type Clock, type ClusterId, type Txid, waitAtMost } from '../base/index.ts'
-import type { CoordinatorClient } from '../coordinator/commit/index.ts'
 import { type Cancellation, within } from '../databases/sql/index.ts'
+import type { CoordinatorClient } from '../protocol/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
 import type { Committer } from './committer.ts'

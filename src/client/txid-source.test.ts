@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import { settle, VirtualClock } from '../../lab/support/base/virtual-clock.ts'
 import { issuerOf, parseClusterId, SEQUENCE_COUNT, silentLogger } from '../base/index.ts'
-import { type ClaimReply, type ClaimRequest, refusal } from '../coordinator/commit/index.ts'
+import type { ClaimReply, ClaimRequest } from '../protocol/index.ts'
+import { refusal } from '../protocol/refusals.ts'
 import { TxidSource } from './txid-source.ts'
 
 /** A source whose claims the test answers. */

@@ -1,6 +1,6 @@
 import { randomFillSync } from 'node:crypto'
 import { type Clock, issuerOf, type Logger, makeTxid, type Txid, warn } from '../base/index.ts'
-import type { CoordinatorClient } from '../coordinator/commit/index.ts'
+import type { CoordinatorClient } from '../protocol/index.ts'
 import { type ClaimTaker, Issuer, type IssuerParts } from './issuer.ts'
 
 export interface TxidSourceParts {

@@ -1,6 +1,6 @@
 import type { Txid } from '../base/index.ts'
-import type { Reply } from '../coordinator/commit/index.ts'
 import type { Resource } from '../databases/sql/index.ts'
+import type { Reply } from '../protocol/index.ts'
 import { CoordinatorUnavailableError, RequestRefusedError } from './errors.ts'
 
 /**

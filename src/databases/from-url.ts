@@ -1,7 +1,7 @@
 import { mysqlFromUrl } from './mysql/index.ts'
 import { postgresFromUrl } from './postgres/index.ts'
-import { ResourceMisconfiguredError } from './sql/errors.ts'
-import type { Resource } from './sql/resource.ts'
+import type { Resource } from './sql/index.ts'
+import { ResourceMisconfiguredError } from './sql/index.ts'
 
 /** The configuration of a database. */
 export interface ResourceFromUrlOptions {

@@ -1,7 +1,7 @@
 import { createPool, type Pool as MysqlPool } from 'mysql2/promise'
 import pg from 'pg'
 import { type KeyValueStore, kv } from '../databases/kv/index.ts'
-import { freePorts } from './local-fleet/index.ts'
+import { freePorts } from './local-databases/index.ts'
 
 /** The name of the demo's fleet. */
 export const CLUSTER = 'demo'

@@ -1,4 +1,4 @@
-import { stdoutColors } from '../base/terminal-index.ts'
+import { stdoutColors } from '../base/colors.ts'
 import { DemoProcesses } from './demo-processes.ts'
 import type { DemoOptions } from './options.ts'
 import { describeReport, isGood } from './report.ts'

@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
-import { ConcordatError, participant, postgresJournal } from '../participant/index.ts'
+import { ConcordatError } from '../base/index.ts'
+import { participant, postgresJournal } from '../participant/index.ts'
 import { CLUSTER, openPostgres } from './companies.ts'
 import { endWithStage, serve } from './service-process.ts'
 

@@ -1,5 +1,5 @@
 import type { Prng } from '../base/index.ts'
-import type { NodeStatus } from '../coordinator/server/index.ts'
+import type { NodeStatus } from '../coordinator/admin-api/index.ts'
 import type { Applications } from './applications.ts'
 import { type Coordinators, Killer } from './local-fleet/index.ts'
 import { OUTAGE_BEGINS_MS, type Tally } from './tally.ts'

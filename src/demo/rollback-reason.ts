@@ -1,4 +1,5 @@
-import { ConcordatError, TransactionAbortedError, type TransactionAbortReason } from '../client/index.ts'
+import { ConcordatError } from '../base/index.ts'
+import { TransactionAbortedError, type TransactionAbortReason } from '../client/index.ts'
 
 const TOO_LATE = 'the booking ran out of time'
 const NO_COORDINATOR = 'no coordinator answered'

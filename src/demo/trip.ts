@@ -1,5 +1,6 @@
 import { type Concordat, service, type Transaction } from '../client/index.ts'
-import { mysql, postgres } from '../databases/sql/index.ts'
+import { mysql } from '../databases/mysql/index.ts'
+import { postgres } from '../databases/postgres/index.ts'
 import { Refused, type Sagas, sagas } from '../workflows/saga/index.ts'
 import { CardCompany } from './card-company.ts'
 import type { Companies, HotelsPool } from './companies.ts'

@@ -1,5 +1,5 @@
-import { stdoutColors } from '../base/terminal-index.ts'
-import type { NodeStatus } from '../coordinator/server/index.ts'
+import { stdoutColors } from '../base/colors.ts'
+import type { NodeStatus } from '../coordinator/admin-api/index.ts'
 import type { Tally } from './tally.ts'
 import { count, describeKills } from './words.ts'
 

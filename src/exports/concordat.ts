@@ -2,7 +2,15 @@
 
 // Names marked as deprecated are parts of Concordat itself. Earlier releases exported them by accident, so programs may import them.
 
-export { ConcordatError, MalformedIdError, type Txid } from '../base/index.ts'
+export {
+  ConcordatError,
+  InvalidOptionsError,
+  type Logger,
+  MalformedIdError,
+  /** @deprecated `new Concordat({ coordinators })` reads addresses itself */
+  parseAddress,
+  type Txid,
+} from '../base/index.ts'
 export {
   type AnswerHeaders,
   type CallOptions,
@@ -17,7 +25,6 @@ export {
   connectParticipant as openParticipantPort,
   currentTransaction,
   type EmbeddedOptions,
-  InvalidOptionsError,
   /** @deprecated a part of `concordat/joining` */
   type JoinedResource,
   /** @deprecated a part of `concordat/joining` */
@@ -26,13 +33,10 @@ export {
   JoinedWork,
   /** @deprecated a part of the deadlock detection */
   LockWaitReporter as WaitWatch,
-  type Logger,
   NestedTransactionError,
   OutcomeUnknownError,
   /** @deprecated a part of `concordat/participant` */
   type ParticipantOrder,
-  /** @deprecated `new Concordat({ coordinators })` reads addresses itself */
-  parseAddress,
   /** @deprecated a part of `Concordat` */
   RemoteCoordinators,
   RequestRefusedError,

@@ -1,10 +1,7 @@
 /** `concordat/http`: services that the coordinators call at a URL. */
+
+export { ConcordatError, InvalidOptionsError, type Logger, MalformedIdError, type Txid } from '../base/index.ts'
 export {
-  BRANCH_HEADER,
-  type BranchKey,
-  BranchOverError,
-  type BranchTicket,
-  ConcordatError,
   type ExpressHandler,
   type FastifyInstance,
   type FastifyReply,
@@ -13,19 +10,20 @@ export {
   type HttpParticipant,
   type HttpParticipantOptions,
   httpParticipant,
-  InvalidOptionsError,
   JournalUnusableError,
-  type Logger,
-  MalformedIdError,
   mysqlJournal,
   type NodeHandler,
-  type OpenBranchView,
-  ParticipantBusyError,
   postgresJournal,
-  type ServiceCredentials,
-  type ServiceHandlers,
   type ServiceJournal,
   type SqlJournalOptions,
-  type Txid,
-  WrongTicketError,
 } from '../participant/http/index.ts'
+export type { BranchKey } from '../participant/index.ts'
+export {
+  BranchOverError,
+  type OpenBranchView,
+  ParticipantBusyError,
+  type ServiceHandlers,
+  WrongTicketError,
+} from '../participant/service/index.ts'
+export type { ServiceCredentials } from '../protocol/http/index.ts'
+export { BRANCH_HEADER, type BranchTicket } from '../protocol/index.ts'

@@ -1,2 +1,4 @@
 /** `concordat/joining`: services that run their handlers in the transactions of their callers. */
-export { Joining, type JoiningOptions, joining, type Transaction } from '../participant/joining/index.ts'
+
+export type { Transaction } from '../client/index.ts'
+export { Joining, type JoiningOptions, joining } from '../participant/joining/index.ts'

@@ -1,14 +1,12 @@
 /** `concordat/kv`: key-value stores in transactions. */
+export { ConcordatError } from '../base/index.ts'
 export {
-  ConcordatError,
   KeyValueBranch,
   KeyValueStore,
   type KvClientOptions,
   KvError,
-  KvInvalidError,
-  type KvValue,
   kv,
   type OnePhaseEnd,
-  type ScanOptions,
-  type ScanResult,
 } from '../databases/kv/client/index.ts'
+export type { KvValue } from '../databases/kv/constraints/index.ts'
+export { KvInvalidError, type ScanOptions, type ScanResult } from '../databases/kv/index.ts'

@@ -2,15 +2,12 @@
 
 // Names marked as deprecated are parts of Concordat itself. Earlier releases exported them by accident, so programs may import them.
 
+export { ConcordatError, InvalidOptionsError, type Logger, MalformedIdError, type Txid } from '../base/index.ts'
 export {
-  BRANCH_HEADER,
   type BranchKey,
   BranchOverError,
-  type BranchTicket,
-  ConcordatError,
   /** @deprecated for Concordat's own tests */
   type InstanceSeams,
-  InvalidOptionsError,
   JournalUnusableError,
   type KeyValueLimits,
   KeyValueParticipant,
@@ -23,8 +20,6 @@ export {
   keyValueParticipant,
   /** @deprecated a part of `concordat participant kv` */
   kvConfigSchema,
-  type Logger,
-  MalformedIdError,
   mysqlJournal,
   type OpenBranchView,
   /** @deprecated a part of `concordat participant kv` */
@@ -37,6 +32,6 @@ export {
   type ServiceHandlers,
   type ServiceJournal,
   type SqlJournalOptions,
-  type Txid,
   WrongTicketError,
 } from '../participant/index.ts'
+export { BRANCH_HEADER, type BranchTicket } from '../protocol/index.ts'

@@ -1,5 +1,5 @@
 import type { SeamPoints } from '../base/index.ts'
-import type { CoordinatorClient } from '../coordinator/commit/index.ts'
+import type { CoordinatorClient } from '../protocol/index.ts'
 import type { Journal } from './service/journal.ts'
 
 /** The crash points of a service's records. The callbacks of `vote` and `end` call the service's handlers. */

@@ -1,4 +1,4 @@
-import { type BranchId, type ClusterId, MalformedIdError, makeGid, parseGid, type Txid } from '../base/ids.ts'
+import { type BranchId, type ClusterId, MalformedIdError, makeGid, parseGid, type Txid } from '../base/index.ts'
 
 /** The HTTP header that names the branch of a call to a service. */
 export const BRANCH_HEADER = 'concordat-tx'

@@ -1,5 +1,4 @@
-import { BRANCHES_MAX, type BranchId, type Txid } from '../base/ids.ts'
-import { isParticipantName } from '../base/participant-name.ts'
+import { BRANCHES_MAX, type BranchId, isParticipantName, type Txid } from '../base/index.ts'
 
 /** The response header in which a called service reports its branches. */
 export const REPORT_HEADER = 'concordat-joined'

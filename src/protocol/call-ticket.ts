@@ -6,7 +6,7 @@ import {
   parseClusterId,
   parseTxid,
   type Txid,
-} from '../base/ids.ts'
+} from '../base/index.ts'
 
 /** The header `concordat-tx` of a call inside a transaction, parsed. */
 export interface CallTicket {

@@ -1,4 +1,4 @@
-import { type Txid, txidTimeMs } from '../base/ids.ts'
+import { type Txid, txidTimeMs } from '../base/index.ts'
 
 // An orphan is a prepared branch that no reachable log can decide (P9). It keeps its locks until an operator ends it.
 

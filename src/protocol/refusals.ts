@@ -1,5 +1,4 @@
 import type { NodeId } from '../base/index.ts'
-import type { RefusalReason } from '../coordinator/ledger/index.ts'
 import type { Refusal, RefusalCode } from './requests.ts'
 
 const MESSAGES: Record<RefusalCode, string> = {
@@ -58,18 +57,4 @@ export function guardedRefusal(): Refusal {
     undefined,
     'the decision on this transaction may have been in a part of the log that was lost, so it is not decided anew until an operator lifts the guard (concordat guard); ask again later with the same txid',
   )
-}
-
-/** The answer to a caller whose record the ledger refused. */
-export function ledgerRefusal(reason: RefusalReason): Refusal {
-  switch (reason) {
-    case 'olderThanWatermark':
-      return refusal('TXN_TOO_OLD')
-    case 'otherBranches':
-      return refusal('TXN_OTHER_BRANCHES')
-    case 'noBranches':
-      return refusal('TXN_VOTES_INCOMPLETE')
-    case 'guarded':
-      return guardedRefusal()
-  }
 }

@@ -1,8 +1,6 @@
 import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../base/index.ts'
-import type { DeadlockVictim } from '../coordinator/deadlock/index.ts'
-import type { BranchRecord, Claim, Knowledge, OrderedBranch } from '../coordinator/ledger/index.ts'
-import type { Resource } from '../databases/sql/index.ts'
-import type { BlockingSession, WaitingTransaction } from './wire/index.ts'
+import type { WaitingTransaction, WaitListener } from './lock-waits.ts'
+import type { BranchRecord, Claim, Knowledge, OrderedBranch } from './transaction.ts'
 
 /** Asks for a decision. Same fields as the `commit` message on the wire. */
 export interface CommitRequest {
@@ -109,17 +107,6 @@ export type RefusalCode =
   /** The caller lacks the role for this. Nothing was done. */
   | 'ACCESS_DENIED'
 
-/**
- * Receives what the coordinators' deadlock detection asks of processes that run transactions. Never called during a
- * call of the client.
- */
-export interface WaitListener {
-  /** This transaction must abort. */
-  condemned(verdict: DeadlockVictim): void
-  /** The coordinators ask for the transactions of these sessions. */
-  blocking(sessions: readonly BlockingSession[]): void
-}
-
 /** The client's view of the coordinators. It is the same for a fleet and for a coordinator in the same process. */
 export interface CoordinatorClient {
   /** The cluster's id, needed for gids. @throws CoordinatorUnavailableError when no coordinator answers in time */
@@ -133,8 +120,6 @@ export interface CoordinatorClient {
   inquire(request: InquireRequest, timeoutMs: number): Promise<Reply>
   /** Repeated like `commit`. Without this method txids name no issuer, and a log can't tell them from those of a twin. */
   claim?(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply>
-  /** The databases of a coordinator in this process. */
-  readonly databases?: readonly Resource<unknown>[]
   /** Describes, for an error message, why no leader answers. */
   describe?(): string
   /** One-way. Repeated automatically after a change of the leader. */

@@ -1,13 +1,3 @@
-export { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
-export {
-  type DiskOperation,
-  type Draw,
-  type Fate,
-  type MemoryDiskOptions,
-  posixError,
-} from '../../lab/fakes/memory-faults.ts'
-export { Inode } from '../../lab/fakes/memory-file.ts'
-export { MemoryFileSystem } from '../../lab/fakes/memory-file-system.ts'
 export { type Disk, type DiskFile, diskWith, isOutOfSpace, type OpenOptions, writeAll } from './disk.ts'
 export {
   type DamagePlace,

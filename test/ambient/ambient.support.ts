@@ -6,7 +6,8 @@ import promiseMysql from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { Concordat } from '../../src/client/index.ts'
-import { mysql, postgres } from '../../src/databases/sql/index.ts'
+import { mysql } from '../../src/databases/mysql/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
 import { findMariadb, LocalServers, MARIADB_INSTALL_HINT } from '../../src/demo/local-databases/index.ts'
 
 export const noMariadb = findMariadb() === undefined

@@ -2,7 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { PoolConnection } from 'mysql2'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { currentTransaction, outside } from '../../src/client/index.ts'
+import { currentTransaction } from '../../src/client/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { AmbientWorld, noMariadb } from './ambient.support.ts'
 
 let world: AmbientWorld

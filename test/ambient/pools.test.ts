@@ -3,8 +3,9 @@ import { promisify } from 'node:util'
 import type { Pool, PoolConnection } from 'mysql2'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../lab/contracts/resource.contract.ts'
-import { outside, type Transaction } from '../../src/client/index.ts'
-import type { MysqlDatabase } from '../../src/databases/sql/index.ts'
+import type { Transaction } from '../../src/client/index.ts'
+import type { MysqlDatabase } from '../../src/databases/mysql/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { AmbientWorld, noMariadb } from './ambient.support.ts'
 
 let world: AmbientWorld

@@ -4,7 +4,7 @@ import postgresJs3 from 'postgres'
 import postgresJs4 from 'postgres-4'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../lab/contracts/resource.contract.ts'
-import { postgres } from '../../src/databases/sql/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
-import { outside } from '../../src/client/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { AmbientWorld, noMariadb } from './ambient.support.ts'
 
 type RawSql = ReturnType<AmbientWorld['js']>['pool']

@@ -5,7 +5,8 @@ import { PgInstrumentation } from '@opentelemetry/instrumentation-pg'
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import { instrumentPostgresJsSql } from '@sentry/core'
 import { Concordat } from '../../src/client/index.ts'
-import { mysql, postgres } from '../../src/databases/sql/index.ts'
+import { mysql } from '../../src/databases/mysql/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
 
 /*
  * Books in every database, as an application does whose drivers are wrapped by a tracing library, and prints what came of it.

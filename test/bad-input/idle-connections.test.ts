@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { freePorts } from '../../src/demo/local-fleet/index.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { gatewayFleet, post } from '../gateway/gateway.support.ts'
 import { until } from '../support/waiting.support.ts'
 

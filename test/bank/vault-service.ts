@@ -2,7 +2,8 @@ import { createServer, type IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import pg from 'pg'
-import { BRANCH_HEADER, httpParticipant } from '../../src/participant/http/index.ts'
+import { httpParticipant } from '../../src/participant/http/index.ts'
+import { BRANCH_HEADER } from '../../src/protocol/index.ts'
 
 /** What a test tells a bank that is a service over HTTP. */
 export interface VaultOrders {

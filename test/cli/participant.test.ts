@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { freePorts } from '../../src/demo/local-fleet/index.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { concordat } from '../support/program.support.ts'
 

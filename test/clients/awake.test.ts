@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
-import { freePorts } from '../../src/demo/local-fleet/index.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 
 const source = (path: string): string => JSON.stringify(new URL(`../../src/${path}/index.ts`, import.meta.url).href)

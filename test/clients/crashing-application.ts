@@ -1,7 +1,7 @@
 import { type ClusterId, systemClock, type Txid } from '../../src/base/index.ts'
 import { Concordat, RemoteCoordinators } from '../../src/client/index.ts'
-import type { CommitRequest, CoordinatorClient, Reply } from '../../src/coordinator/commit/index.ts'
 import type { BranchSession, PrepareResult, Resource, SettleResult } from '../../src/databases/sql/index.ts'
+import type { CommitRequest, CoordinatorClient, Reply } from '../../src/protocol/index.ts'
 import { tcpNetwork } from '../../src/protocol/wire/index.ts'
 import { type BankUrls, openBanks } from '../support/banks.support.ts'
 

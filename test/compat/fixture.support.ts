@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
 import type { Txid } from '../../src/base/index.ts'
-import type { Knowledge } from '../../src/coordinator/ledger/index.ts'
+import type { Knowledge } from '../../src/protocol/index.ts'
 
 // Reads what make-fixtures.mjs wrote. README.md beside this file says what is in it.
 

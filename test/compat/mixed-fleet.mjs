@@ -2,10 +2,11 @@
 //
 //   npx tsx test/compat/mixed-fleet.mjs <checkout of the release>
 
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { memoryNetwork } from '../../lab/fakes/memory-network.ts'
 
 const [release] = process.argv.slice(2)
 if (release === undefined) {
@@ -19,12 +20,20 @@ const work = mkdtempSync(join(tmpdir(), 'concordat-mixed-'))
 const silent = { debug() {}, info() {}, warn() {}, error() {} }
 const old = await codeOf('old', resolve(release))
 const now = await codeOf('new', fileURLToPath(new URL('../..', import.meta.url)))
-const network = now.transport.memoryNetwork()
+const network = memoryNetwork()
 const members = [1, 2, 3].map((nodeId) => ({ nodeId, host: 'node', port: 7000 + nodeId }))
 let decided = 0
 
 async function codeOf(name, root) {
-  const load = (folder) => import(pathToFileURL(join(root, 'src', folder, 'index.ts')).href)
+  const moved = {
+    txn: 'coordinator/ledger',
+    transport: 'protocol/wire',
+    replica: 'consensus/replica',
+  }
+  const load = (folder) => {
+    const path = existsSync(join(root, 'src', folder)) ? folder : moved[folder]
+    return import(pathToFileURL(join(root, 'src', path, 'index.ts')).href)
+  }
   const [base, txn, transport, replica, wal] = await Promise.all(
     ['base', 'txn', 'transport', 'replica', 'wal'].map(load),
   )

@@ -17,7 +17,8 @@ const NAMES = ['a', 'b']
 /** Each application is killed when it has reported this many transactions, and the other one too. */
 const BETWEEN_KILLS = 100
 const current = fileURLToPath(new URL('../..', import.meta.url))
-const load = (root, path) => import(pathToFileURL(join(root, 'dist', path)).href)
+/** Imports a public path of the package in `root`. */
+const load = (root, name) => import(pathToFileURL(createRequire(join(root, 'package.json')).resolve(name)).href)
 
 if (process.send !== undefined) await book(JSON.parse(process.argv[2]))
 else if (process.argv[2] !== undefined) await upgrade(resolve(process.argv[2]))
@@ -28,7 +29,7 @@ else {
 
 /** An application: books its txids in both databases until it is killed, and reports what it was told. */
 async function book({ root, urls, coordinators }) {
-  const [{ Concordat }, { postgres }] = [await load(root, 'entry/concordat.js'), await load(root, 'entry/postgres.js')]
+  const [{ Concordat }, { postgres }] = [await load(root, 'concordat'), await load(root, 'concordat/postgres')]
   const { Pool } = createRequire(join(root, 'package.json'))('pg')
   const databases = NAMES.map((name) => postgres(new Pool({ connectionString: urls[name] }), { name }))
   const concordat = new Concordat({ coordinators })
@@ -52,7 +53,7 @@ async function book({ root, urls, coordinators }) {
 
 async function upgrade(release) {
   const [{ LocalServers, freePorts }, folder] = [
-    await load(current, 'localdb/index.js'),
+    await load(current, './dist/demo/local-databases/index.js'),
     mkdtempSync(join(tmpdir(), 'concordat-upgrade-')),
   ]
   const servers = new LocalServers()

@@ -7,7 +7,7 @@ import {
   type LeaderQuestionName,
   type LeaderQuestions,
   type NodeStatus,
-} from '../../src/coordinator/server/index.ts'
+} from '../../src/coordinator/admin-api/index.ts'
 import { type KeyValueStore, kv } from '../../src/databases/kv/index.ts'
 import {
   type Coordinators,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
 import { systemClock } from '../../src/base/index.ts'
-import { askLeader } from '../../src/coordinator/server/index.ts'
+import { askLeader } from '../../src/coordinator/admin-api/index.ts'
 import { type ClientMessage, dial, type ServerMessage, tcpNetwork } from '../../src/protocol/wire/index.ts'
 import { asCluster, BOTH, Decisions, newTxid } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'

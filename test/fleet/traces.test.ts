@@ -18,7 +18,7 @@ import {
 import pg from 'pg'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
-import { Concordat, service } from '../../src/exports/concordat.ts'
+import { Concordat, service } from '../../src/client/index.ts'
 import { httpParticipant } from '../../src/exports/http.ts'
 import { kv } from '../../src/exports/kv.ts'
 import { instrument } from '../../src/exports/otel.ts'

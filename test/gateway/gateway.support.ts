@@ -1,5 +1,5 @@
-import type { ServerConfigInput } from '../../src/coordinator/server/index.ts'
-import { freePorts } from '../../src/demo/local-fleet/index.ts'
+import type { ServerConfigInput } from '../../src/coordinator/config/index.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 

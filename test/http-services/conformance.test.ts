@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { freePorts } from '../../src/demo/local-fleet/index.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { concordat } from '../support/program.support.ts'
 import { hasPython, PYTHON_EXAMPLE, ServiceProcess } from './http-services.support.ts'

@@ -2,8 +2,10 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { open, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import fastify from 'fastify'
+import { ConcordatError } from '../../src/base/index.ts'
 import { armFromEnvironment } from '../../src/operator/cli/serve/armed-failpoint.ts'
-import { BRANCH_HEADER, ConcordatError, httpParticipant } from '../../src/participant/http/index.ts'
+import { httpParticipant } from '../../src/participant/http/index.ts'
+import { BRANCH_HEADER } from '../../src/protocol/index.ts'
 
 /** What a test tells a service that keeps savings: credits, each a file, `aside` until the branch is committed. */
 export interface SavingsOrders {

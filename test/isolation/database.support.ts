@@ -1,6 +1,8 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
-import { type MysqlOptions, mysql, postgres, type Resource } from '../../src/databases/sql/index.ts'
+import { type MysqlOptions, mysql } from '../../src/databases/mysql/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
+import type { Resource } from '../../src/databases/sql/index.ts'
 import type { LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { Gate } from './gate.support.ts'
 

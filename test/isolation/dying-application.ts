@@ -2,7 +2,8 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { Concordat } from '../../src/client/index.ts'
-import { mysql, postgres } from '../../src/databases/sql/index.ts'
+import { mysql } from '../../src/databases/mysql/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
 
 export interface Order {
   readonly dataDir: string

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test
 import { isLongRun } from '../../lab/support/base/extent.ts'
 import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
 import { Concordat, type TransactionOptions } from '../../src/client/index.ts'
-import type { MysqlDatabase } from '../../src/databases/sql/index.ts'
+import type { MysqlDatabase } from '../../src/databases/mysql/index.ts'
 import { findMariadb, findMysql, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { SagaJournal } from '../../src/workflows/saga/journal/saga-journal.ts'
 import { sagaTables } from '../../src/workflows/saga/journal/tables.ts'

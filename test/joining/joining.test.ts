@@ -1,18 +1,12 @@
 import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
-import {
-  type BranchId,
-  formatCallTicket,
-  makeTxid,
-  parseCallReport,
-  parseClusterId,
-  REPORT_HEADER,
-} from '../../src/base/index.ts'
+import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import { type BranchId, makeTxid, parseClusterId } from '../../src/base/index.ts'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import type { Joining } from '../../src/participant/joining/index.ts'
 import { participant } from '../../src/participant/service/index.ts'
-import { MemoryDisk } from '../../src/wal/index.ts'
+import { formatCallTicket, parseCallReport, REPORT_HEADER } from '../../src/protocol/index.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { type Deciding, fleetFor, joiningOf, LoneCoordinator, noMariadb, Places, serve } from './joining.support.ts'
 

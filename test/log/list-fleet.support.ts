@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import type { Operation } from '../../lab/history/index.ts'
-import { freePorts, ServerProcess } from '../../src/demo/local-fleet/index.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
+import { ServerProcess } from '../../src/demo/local-fleet/index.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
 
 /** How a transaction ended. `info`: it may have happened, or may happen still. */

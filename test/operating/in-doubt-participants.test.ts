@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { Concordat } from '../../src/client/index.ts'
-import type { InDoubtAnswer } from '../../src/coordinator/server/index.ts'
+import type { InDoubtAnswer } from '../../src/coordinator/admin-api/index.ts'
 import { Brake, KvProcess } from '../participants/key-value.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'

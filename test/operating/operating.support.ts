@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import type { LeaderQuestions } from '../../src/coordinator/server/index.ts'
+import type { LeaderQuestions } from '../../src/coordinator/admin-api/index.ts'
 import type { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
-import { freePorts } from '../../src/demo/local-fleet/index.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { Decisions } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'

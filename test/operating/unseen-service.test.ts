@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Concordat, service, TransactionAbortedError } from '../../src/client/index.ts'
-import { freePorts } from '../../src/demo/local-fleet/index.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
 
 test.runIf(isLongRun)(

@@ -5,7 +5,7 @@ import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
-import { loadConfig } from '../../src/coordinator/server/index.ts'
+import { loadConfig } from '../../src/coordinator/config/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { program, root } from '../support/program.support.ts'
 

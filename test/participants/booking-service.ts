@@ -5,9 +5,10 @@ import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { armFailpoints } from '../../src/base/index.ts'
+import { armFailpoints, ConcordatError } from '../../src/base/index.ts'
 import { armFromEnvironment, dieOrWait } from '../../src/operator/cli/serve/armed-failpoint.ts'
-import { BRANCH_HEADER, ConcordatError, participant } from '../../src/participant/index.ts'
+import { participant } from '../../src/participant/index.ts'
+import { BRANCH_HEADER } from '../../src/protocol/index.ts'
 
 /** What a test tells an instance. */
 export interface ServiceOrders {

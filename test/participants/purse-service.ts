@@ -4,7 +4,8 @@ import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import pg from 'pg'
 import { armFromEnvironment } from '../../src/operator/cli/serve/armed-failpoint.ts'
-import { BRANCH_HEADER, participant, postgresJournal } from '../../src/participant/index.ts'
+import { participant, postgresJournal } from '../../src/participant/index.ts'
+import { BRANCH_HEADER } from '../../src/protocol/index.ts'
 
 /** What a test tells an instance. */
 export interface PurseOrders {

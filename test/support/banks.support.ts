@@ -2,7 +2,9 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { parseGid } from '../../src/base/index.ts'
 import type { Concordat } from '../../src/client/index.ts'
-import { mysql, postgres, type Resource } from '../../src/databases/sql/index.ts'
+import { mysql } from '../../src/databases/mysql/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
+import type { Resource } from '../../src/databases/sql/index.ts'
 import {
   findMariadb,
   type LocalServer,

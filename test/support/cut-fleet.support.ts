@@ -1,4 +1,4 @@
-import type { NodeStatus } from '../../src/coordinator/server/index.ts'
+import type { NodeStatus } from '../../src/coordinator/admin-api/index.ts'
 import type { Namespaces } from '../../src/demo/local-fleet/index.ts'
 import { newTxid } from './decisions.support.ts'
 import { testNamespaces } from './fixtures.support.ts'

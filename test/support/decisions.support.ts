@@ -2,8 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { expect } from 'vitest'
 import { type BranchId, type ClusterId, makeTxid, type Txid } from '../../src/base/index.ts'
 import type { RemoteCoordinators } from '../../src/client/index.ts'
-import type { Reply } from '../../src/coordinator/commit/index.ts'
-import type { BranchRecord, Claim } from '../../src/coordinator/ledger/index.ts'
+import type { BranchRecord, Claim, Reply } from '../../src/protocol/index.ts'
 import type { Fleet } from './fleet.support.ts'
 
 /** A txid made now, or at another time. */

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
-import { Prng } from '../../src/base/index.ts'
-import { type Concordat, ConcordatError, OutcomeUnknownError } from '../../src/client/index.ts'
+import { ConcordatError, Prng } from '../../src/base/index.ts'
+import { type Concordat, OutcomeUnknownError } from '../../src/client/index.ts'
 import { ACCOUNTS, type Banks } from './banks.support.ts'
 import { pause, until } from './waiting.support.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
-import { outside } from '../../src/client/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { inbox } from '../../src/workflows/messages/index.ts'
 import type { Driver, TableServers } from './servers.support.ts'
 

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { parseNodeId } from '../../../src/base/index.ts'
-import { type Configuration, type LogIndex, simpleConfiguration, type Term } from '../../../src/consensus/raft/index.ts'
+import { type Configuration, simpleConfiguration } from '../../../src/consensus/raft/index.ts'
+import type { LogIndex, Term } from '../../../src/protocol/raft-messages.ts'
 import { CommitQuorums } from './commit-quorums.ts'
 
 interface Answer {

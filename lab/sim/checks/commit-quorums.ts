@@ -1,5 +1,6 @@
 import type { NodeId } from '../../../src/base/index.ts'
-import type { Configuration, RaftMessage } from '../../../src/consensus/raft/index.ts'
+import type { Configuration } from '../../../src/consensus/raft/index.ts'
+import type { RaftMessage } from '../../../src/protocol/raft-messages.ts'
 import type { CheckWorld } from './check-world.ts'
 
 /** What one follower told the leader of one term. */

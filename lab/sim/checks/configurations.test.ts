@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { parseNodeId } from '../../../src/base/index.ts'
-import type { Configuration, LogIndex } from '../../../src/consensus/raft/index.ts'
+import type { Configuration } from '../../../src/consensus/raft/index.ts'
+import type { LogIndex } from '../../../src/protocol/raft-messages.ts'
 import { Configurations } from './configurations.ts'
 
 function configuration(voters: readonly number[], votersOutgoing: readonly number[] = []): Configuration {

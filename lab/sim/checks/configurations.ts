@@ -1,11 +1,6 @@
 import type { NodeId } from '../../../src/base/index.ts'
-import {
-  type Configuration,
-  decodeConfiguration,
-  type Entry,
-  EntryKind,
-  type RaftEffect,
-} from '../../../src/consensus/raft/index.ts'
+import { type Configuration, decodeConfiguration, type RaftEffect } from '../../../src/consensus/raft/index.ts'
+import { type Entry, EntryKind } from '../../../src/protocol/raft-messages.ts'
 import type { CheckWorld } from './check-world.ts'
 
 /** Groups of voters. Each decision needs a majority of every group. */

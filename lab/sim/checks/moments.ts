@@ -1,11 +1,5 @@
-import {
-  EntryKind,
-  isJoint,
-  isVoterIn,
-  type Raft,
-  type RaftEffect,
-  type RaftMessage,
-} from '../../../src/consensus/raft/index.ts'
+import { isJoint, isVoterIn, type Raft, type RaftEffect } from '../../../src/consensus/raft/index.ts'
+import { EntryKind, type RaftMessage } from '../../../src/protocol/raft-messages.ts'
 import type { Moment } from '../faults/fault.ts'
 
 /** The decisive moment that an effect of a core shows, if any. */

@@ -1,4 +1,5 @@
-import type { RecoveredState, SnapshotPosition } from '../../../src/consensus/raft/index.ts'
+import type { RecoveredState } from '../../../src/consensus/raft/index.ts'
+import type { SnapshotPosition } from '../../../src/protocol/raft-messages.ts'
 
 /** The terms of one node's log, reconstructed from the effects of its core. Each run of the node has a new one. */
 export class NodeLog {

@@ -1,16 +1,15 @@
 import { crc32 } from 'node:zlib'
 import type { NodeId } from '../../../src/base/index.ts'
 import {
-  type Entry,
   isVoterIn,
   type Raft,
   type RaftEffect,
-  type RaftMessage,
   type RaftStatus,
   type RecoveredState,
   type WriteEffect,
 } from '../../../src/consensus/raft/index.ts'
 import type { RaftTap } from '../../../src/consensus/replica/index.ts'
+import type { Entry, RaftMessage } from '../../../src/protocol/raft-messages.ts'
 import type { Moment } from '../faults/fault.ts'
 import type { CheckWorld } from './check-world.ts'
 import { CommitQuorums } from './commit-quorums.ts'

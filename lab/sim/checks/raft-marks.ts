@@ -1,4 +1,5 @@
-import { isJoint, type RaftEffect, type RaftMessage } from '../../../src/consensus/raft/index.ts'
+import { isJoint, type RaftEffect } from '../../../src/consensus/raft/index.ts'
+import type { RaftMessage } from '../../../src/protocol/raft-messages.ts'
 import type { CheckWorld } from './check-world.ts'
 
 /** Notes which of Raft's rare branches were reached, from the effects and messages of the cores. */

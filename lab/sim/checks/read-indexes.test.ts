@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { parseNodeId } from '../../../src/base/index.ts'
-import type { LogIndex, ReadKey, Term } from '../../../src/consensus/raft/index.ts'
+import type { LogIndex, ReadKey, Term } from '../../../src/protocol/raft-messages.ts'
 import { ReadIndexes } from './read-indexes.ts'
 
 /** The failed checks when a node asks at each of these committed indexes, under one key, and gets this answer. */

@@ -1,4 +1,4 @@
-import type { RaftMessage } from '../../../src/consensus/raft/index.ts'
+import type { RaftMessage } from '../../../src/protocol/raft-messages.ts'
 import type { CheckWorld } from './check-world.ts'
 
 /**

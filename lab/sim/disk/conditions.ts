@@ -1,4 +1,4 @@
-import type { DiskOperation as MemoryOperation } from '../../../src/wal/index.ts'
+import type { DiskOperation as MemoryOperation } from '../../fakes/memory-faults.ts'
 
 /** How a disk behaves. */
 export interface DiskConditions {

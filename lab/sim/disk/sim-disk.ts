@@ -1,14 +1,9 @@
 import { dirname } from 'node:path'
 import type { Prng } from '../../../src/base/index.ts'
-import {
-  type Disk,
-  type DiskFile,
-  Inode,
-  MemoryFileSystem,
-  type OpenOptions,
-  posixError,
-  WalLockedError,
-} from '../../../src/wal/index.ts'
+import { type Disk, type DiskFile, type OpenOptions, WalLockedError } from '../../../src/wal/index.ts'
+import { posixError } from '../../fakes/memory-faults.ts'
+import { Inode } from '../../fakes/memory-file.ts'
+import { MemoryFileSystem } from '../../fakes/memory-file-system.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Death } from '../kernel/types.ts'
 import { type DiskConditions, type DiskOperation, type DiskOperationKind, HEALTHY } from './conditions.ts'

@@ -1,4 +1,6 @@
-import { type DiskFile, type Inode, posixError } from '../../../src/wal/index.ts'
+import type { DiskFile } from '../../../src/wal/index.ts'
+import { posixError } from '../../fakes/memory-faults.ts'
+import type { Inode } from '../../fakes/memory-file.ts'
 import type { DiskOperationKind } from './conditions.ts'
 
 /** What a file needs of its disk; see SimDisk. */

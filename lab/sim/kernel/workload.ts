@@ -1,8 +1,9 @@
 import type { ClusterId, NodeId } from '../../../src/base/index.ts'
 import type { ParticipantClient } from '../../../src/coordinator/commit/index.ts'
-import type { TransactionView } from '../../../src/coordinator/ledger/index.ts'
-import type { HttpExchange, HttpPlace, ServerConfig } from '../../../src/coordinator/server/index.ts'
+import type { ServerConfig } from '../../../src/coordinator/config/config.ts'
+import type { HttpExchange, HttpPlace } from '../../../src/coordinator/participants/http/http-exchange.ts'
 import type { Resource } from '../../../src/databases/sql/index.ts'
+import type { TransactionView } from '../../../src/protocol/transaction.ts'
 import type { SimDisk } from '../disk/sim-disk.ts'
 import type { Process } from './process.ts'
 

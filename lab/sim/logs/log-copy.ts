@@ -1,7 +1,7 @@
 import { ByteWriter, type NodeId } from '../../../src/base/index.ts'
 import { forceNewCluster } from '../../../src/consensus/replica/index.ts'
+import { parseAddress } from '../../../src/coordinator/config/address.ts'
 import { encodeCommands } from '../../../src/coordinator/ledger/index.ts'
-import { parseAddress } from '../../../src/coordinator/server/index.ts'
 import { SimDisk } from '../disk/sim-disk.ts'
 import type { FleetOrigin } from '../fleet/fleet.ts'
 import { DATA_DIRECTORY } from '../fleet/node.ts'

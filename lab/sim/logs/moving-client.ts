@@ -1,4 +1,4 @@
-import type { ClaimReply, ClaimRequest, CommitRequest, Reply } from '../../../src/coordinator/commit/index.ts'
+import type { ClaimReply, ClaimRequest, CommitRequest, Reply } from '../../../src/protocol/requests.ts'
 import type { SwitchedNetwork } from '../network/subnets.ts'
 import { isConfirmed, ObservedCoordinators, type ObservedCoordinatorsParts } from '../workload/observed-coordinators.ts'
 import type { SharedState } from './shared.ts'

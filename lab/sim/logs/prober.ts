@@ -1,6 +1,6 @@
 import { type Prng, sleep } from '../../../src/base/index.ts'
 import type { RemoteCoordinators } from '../../../src/client/index.ts'
-import type { CoordinatorClient, Reply } from '../../../src/coordinator/commit/index.ts'
+import type { CoordinatorClient, Reply } from '../../../src/protocol/requests.ts'
 import type { Process } from '../kernel/process.ts'
 import { hostIn, networkIn } from '../network/subnets.ts'
 import { Application } from '../workload/application.ts'

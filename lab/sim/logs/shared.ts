@@ -1,5 +1,5 @@
 import type { Txid } from '../../../src/base/index.ts'
-import type { CommitRequest } from '../../../src/coordinator/commit/index.ts'
+import type { CommitRequest } from '../../../src/protocol/requests.ts'
 import type { BankDatabase } from '../workload/bank-database.ts'
 import type { Workload } from '../workload/workload.ts'
 import type { LogSet } from './log-set.ts'

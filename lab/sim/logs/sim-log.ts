@@ -1,5 +1,6 @@
-import { EntryKind } from '../../../src/consensus/raft/index.ts'
-import { type Claim, decodeCommands } from '../../../src/coordinator/ledger/index.ts'
+import { decodeCommands } from '../../../src/coordinator/ledger/index.ts'
+import { EntryKind } from '../../../src/protocol/raft-messages.ts'
+import type { Claim } from '../../../src/protocol/transaction.ts'
 import type { SimFleet } from '../fleet/fleet.ts'
 import type { SimNode } from '../fleet/node.ts'
 import type { LogChecks, LogHistory } from '../oracle/index.ts'

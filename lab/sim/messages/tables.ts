@@ -1,11 +1,12 @@
 import { currentTransaction, type Transaction } from '../../../src/client/index.ts'
+import type { Send } from '../../../src/databases/sql/tables/statement.ts'
 import { InboxTable } from '../../../src/workflows/messages/inbox-table.ts'
 import type { WaitingMessage } from '../../../src/workflows/messages/message.ts'
 import { MessageMarks } from '../../../src/workflows/messages/storage/message-marks.ts'
 import { OutboxMeta } from '../../../src/workflows/messages/storage/outbox-meta.ts'
 import { OutboxTable } from '../../../src/workflows/messages/storage/outbox-table.ts'
 import type { Selection, WaitingRow } from '../../../src/workflows/messages/storage/rows.ts'
-import { MISSED_MS, type Send } from '../../../src/workflows/sql-tables/index.ts'
+import { MISSED_MS } from '../../../src/workflows/sql-tables/index.ts'
 import type { SimSession } from '../databases/index.ts'
 import type { SimApplication } from '../sql-tables/world.ts'
 

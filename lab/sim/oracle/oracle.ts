@@ -1,4 +1,4 @@
-import type { TransactionView } from '../../../src/coordinator/ledger/index.ts'
+import type { TransactionView } from '../../../src/protocol/transaction.ts'
 import { AnswerChecks } from './answers.ts'
 import { BranchChecks } from './branches.ts'
 import type { Checker } from './checker.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { makeTxid, parseTxid, txidToBytes } from '../../../src/base/index.ts'
-import { Inode } from '../../../src/wal/index.ts'
+import { Inode } from '../../fakes/memory-file.ts'
 import type { SimDisk } from '../disk/sim-disk.ts'
 import type { SimWorld } from '../kernel/world.ts'
 import { DurableVotes } from './durable-votes.ts'

@@ -1,4 +1,9 @@
-import type { HttpExchange, HttpPlace, HttpRequest, HttpResponse } from '../../../src/coordinator/server/index.ts'
+import type {
+  HttpExchange,
+  HttpPlace,
+  HttpRequest,
+  HttpResponse,
+} from '../../../src/coordinator/participants/http/http-exchange.ts'
 import type { Process } from '../kernel/process.ts'
 
 /** The coordinators' credentials. Not a signature, because it contains the time, and clocks here jump by an hour. */

@@ -1,6 +1,7 @@
-import { type ClusterId, makeGid, parseBranchTicket, sleep, type Txid } from '../../../src/base/index.ts'
+import { type ClusterId, makeGid, sleep, type Txid } from '../../../src/base/index.ts'
 import { httpParticipant } from '../../../src/participant/http/index.ts'
 import { type InstanceSeams, participant } from '../../../src/participant/index.ts'
+import { parseBranchTicket } from '../../../src/protocol/branch-ticket.ts'
 import type { Disk } from '../../../src/wal/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { SimWorld } from '../kernel/world.ts'

@@ -1,9 +1,9 @@
+import type { Send } from '../../../src/databases/sql/tables/statement.ts'
 import { NotWritten } from '../../../src/workflows/saga/errors.ts'
 import { EventTable } from '../../../src/workflows/saga/journal/event-table.ts'
 import type { Note } from '../../../src/workflows/saga/journal/notes.ts'
 import type { EventRow, EventState, Owned } from '../../../src/workflows/saga/journal/saga-rows.ts'
 import { sagaTables, WAKE } from '../../../src/workflows/saga/journal/tables.ts'
-import type { Send } from '../../../src/workflows/sql-tables/index.ts'
 import type { Row } from '../databases/index.ts'
 import { type Carrier, keyOf } from './journal.ts'
 

@@ -1,5 +1,6 @@
 import type { Concordat, Transaction } from '../../../src/client/index.ts'
 import type { Resource } from '../../../src/databases/sql/index.ts'
+import type { Send } from '../../../src/databases/sql/tables/statement.ts'
 import { NotWritten } from '../../../src/workflows/saga/errors.ts'
 import { VERSION_NOTE } from '../../../src/workflows/saga/journal/notes.ts'
 import { RECHECK_MS, SagaJournal } from '../../../src/workflows/saga/journal/saga-journal.ts'
@@ -15,7 +16,6 @@ import {
   type UNCONFIRMED,
 } from '../../../src/workflows/saga/journal/saga-rows.ts'
 import { WAKE } from '../../../src/workflows/saga/journal/tables.ts'
-import type { Send } from '../../../src/workflows/sql-tables/index.ts'
 import type { Row, SimDatabase, SimSession } from '../databases/index.ts'
 import { SimEvents } from './events.ts'
 

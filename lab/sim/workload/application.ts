@@ -1,6 +1,5 @@
-import { type ClusterId, parseAddress } from '../../../src/base/index.ts'
+import { type ClusterId, parseAddress, silentLogger } from '../../../src/base/index.ts'
 import { RemoteCoordinators } from '../../../src/client/index.ts'
-import { silentLogger } from '../../../src/coordinator/commit/index.ts'
 import type { Network } from '../../../src/protocol/wire/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Victim } from '../kernel/workload.ts'

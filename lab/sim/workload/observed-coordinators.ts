@@ -8,7 +8,7 @@ import type {
   CoordinatorClient,
   InquireRequest,
   Reply,
-} from '../../../src/coordinator/commit/index.ts'
+} from '../../../src/protocol/requests.ts'
 import type { Oracle } from '../oracle/index.ts'
 import { branchPlaceOf } from './bank-database.ts'
 

@@ -1,5 +1,5 @@
 import { type BranchId, makeGid, sleep, type Txid } from '../../../src/base/index.ts'
-import type { BranchRecord } from '../../../src/coordinator/ledger/index.ts'
+import type { BranchRecord } from '../../../src/protocol/transaction.ts'
 import type { ServerMessage } from '../../../src/protocol/wire/index.ts'
 import type { Process } from '../kernel/process.ts'
 import { Application } from './application.ts'

@@ -1,14 +1,14 @@
 import { type BranchId, type ClusterId, parseClusterId, type Txid } from '../../../src/base/index.ts'
+import type { Refusal } from '../../../src/protocol/index.ts'
 import type {
   AbortRequest,
   CommitRequest,
   CoordinatorClient,
   InquireRequest,
-  Refusal,
   RefusalCode,
   Reply,
-} from '../../../src/coordinator/commit/index.ts'
-import type { Outcome } from '../../../src/coordinator/ledger/index.ts'
+} from '../../../src/protocol/requests.ts'
+import type { Outcome } from '../../../src/protocol/transaction.ts'
 
 /** What a test may put in the way of a commit request. `decide` is what the coordinators would do. */
 export type CommitScript = (request: CommitRequest, decide: () => Reply) => Reply | Promise<Reply>

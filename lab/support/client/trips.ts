@@ -1,6 +1,8 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
-import { mysql, postgres, type Resource } from '../../../src/databases/sql/index.ts'
+import { mysql } from '../../../src/databases/mysql/index.ts'
+import { postgres } from '../../../src/databases/postgres/index.ts'
+import type { Resource } from '../../../src/databases/sql/index.ts'
 import {
   findMariadb,
   type LocalServer,

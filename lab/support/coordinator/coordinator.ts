@@ -2,8 +2,8 @@ import { type BranchId, makeTxid, parseClusterId, type Txid } from '../../../src
 import { Coordinator, type CoordinatorParts } from '../../../src/coordinator/commit/coordinator.ts'
 import type { CoordinatorOptions } from '../../../src/coordinator/commit/options.ts'
 import type { ParticipantClient, ParticipantMessage } from '../../../src/coordinator/commit/participant-client.ts'
-import type { BranchKind, BranchRecord } from '../../../src/coordinator/ledger/index.ts'
 import type { AbortRequest, CommitRequest, InquireRequest, Reply } from '../../../src/protocol/requests.ts'
+import type { BranchKind, BranchRecord } from '../../../src/protocol/transaction.ts'
 import { settle, VirtualClock } from '../base/virtual-clock.ts'
 import { MemoryLog } from './memory-log.ts'
 

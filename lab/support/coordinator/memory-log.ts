@@ -1,13 +1,14 @@
 import { ByteWriter, type NodeId } from '../../../src/base/index.ts'
-import { type LogIndex, NO_INDEX, simpleConfiguration, type Term } from '../../../src/consensus/raft/index.ts'
 import type {
   DecisionLog,
   DecisionLogHandler,
   DecisionLogStatus,
   ProposeOptions,
   ProposeResult,
-} from '../../../src/consensus/replica/index.ts'
+} from '../../../src/consensus/decision-log/decision-log.ts'
+import { simpleConfiguration } from '../../../src/consensus/raft/index.ts'
 import { decodeCommands, encodeCommands, type LedgerCommand } from '../../../src/coordinator/ledger/index.ts'
+import { type LogIndex, NO_INDEX, type Term } from '../../../src/protocol/raft-messages.ts'
 
 export const NODE = 1 as NodeId
 export const OTHER_NODE = 2 as NodeId

@@ -1,4 +1,4 @@
-import type { NodeStatus } from '../../../src/coordinator/server/index.ts'
+import type { NodeStatus } from '../../../src/coordinator/admin-api/index.ts'
 import type { CoordinatorAnswer } from '../../../src/operator/doctor/coordinator-answer.ts'
 import type { Finding } from '../../../src/operator/doctor/finding.ts'
 

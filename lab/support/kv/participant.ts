@@ -1,8 +1,9 @@
 import { parseClusterId, parseNodeId } from '../../../src/base/index.ts'
 import { KvParticipant } from '../../../src/databases/kv/engine/kv-participant.ts'
 import type { KvOptions } from '../../../src/databases/kv/engine/options.ts'
-import { MemoryDisk, type MemoryDiskOptions } from '../../../src/wal/index.ts'
 import { DiskStore } from '../../fakes/disk-store.ts'
+import { MemoryDisk } from '../../fakes/memory-disk.ts'
+import type { MemoryDiskOptions } from '../../fakes/memory-faults.ts'
 import { VirtualClock } from '../base/virtual-clock.ts'
 
 /** A participant on a simulated disk. @internal */

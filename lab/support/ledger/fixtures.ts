@@ -1,6 +1,7 @@
 import { type BranchId, makeTxid, type Txid } from '../../../src/base/index.ts'
 import { Ledger } from '../../../src/coordinator/ledger/ledger.ts'
-import type { BranchKind, BranchRecord, LedgerCommand, LedgerEffect } from '../../../src/coordinator/ledger/types.ts'
+import type { LedgerCommand, LedgerEffect } from '../../../src/coordinator/ledger/types.ts'
+import type { BranchKind, BranchRecord } from '../../../src/protocol/transaction.ts'
 
 /** A wall-clock time on a bucket's boundary, because it is a multiple of 2^13. */
 export const START_MS = 2 ** 13 * 213_623_046

@@ -1,12 +1,7 @@
 import { type Txid, txidTimeMs } from '../../../src/base/index.ts'
 import { BUCKET_SPAN_MS } from '../../../src/coordinator/ledger/outcome-table.ts'
-import type {
-  BranchRecord,
-  CommandOf,
-  Knowledge,
-  LedgerCommand,
-  Outcome,
-} from '../../../src/coordinator/ledger/types.ts'
+import type { CommandOf, LedgerCommand } from '../../../src/coordinator/ledger/types.ts'
+import type { BranchRecord, Knowledge, Outcome } from '../../../src/protocol/transaction.ts'
 
 interface ReferenceSettlement {
   readonly txid: Txid

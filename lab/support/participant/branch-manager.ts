@@ -1,15 +1,4 @@
-import {
-  type BranchId,
-  type BranchTicket,
-  formatBranchTicket,
-  makeTxid,
-  parseBranchId,
-  parseBranchTicket,
-  parseClusterId,
-  type Txid,
-} from '../../../src/base/index.ts'
-import type { InquireRequest, Reply } from '../../../src/coordinator/commit/index.ts'
-import type { Decision, Knowledge, Vote } from '../../../src/coordinator/ledger/index.ts'
+import { type BranchId, makeTxid, parseBranchId, parseClusterId, type Txid } from '../../../src/base/index.ts'
 import { type BranchKey, branchKey } from '../../../src/participant/endpoint/branch-key.ts'
 import { Inquirer } from '../../../src/participant/endpoint/inquirer.ts'
 import { ENDPOINT_DEFAULTS, type EndpointOptions } from '../../../src/participant/endpoint/options.ts'
@@ -20,7 +9,10 @@ import type { Journal } from '../../../src/participant/service/journal.ts'
 import { LocalJournal } from '../../../src/participant/service/local-journal.ts'
 import { BRANCH_MANAGER_DEFAULTS, type BranchManagerOptions } from '../../../src/participant/service/options.ts'
 import { WalJournal } from '../../../src/participant/service/wal-journal.ts'
-import { MemoryDisk } from '../../../src/wal/index.ts'
+import { type BranchTicket, formatBranchTicket, parseBranchTicket } from '../../../src/protocol/branch-ticket.ts'
+import type { InquireRequest, Reply } from '../../../src/protocol/requests.ts'
+import type { Decision, Knowledge, Vote } from '../../../src/protocol/transaction.ts'
+import { MemoryDisk } from '../../fakes/memory-disk.ts'
 import { VirtualClock } from '../base/virtual-clock.ts'
 
 export const CLUSTER = parseClusterId('trips')

@@ -1,5 +1,6 @@
 import type { Replica } from '../../../src/consensus/replica/replica.ts'
-import { FileDraft, MemoryDisk } from '../../../src/wal/index.ts'
+import { FileDraft } from '../../../src/wal/index.ts'
+import { MemoryDisk } from '../../fakes/memory-disk.ts'
 
 /** Where `backUp` leaves the backup. */
 export const BACKUP_FILE = '/backups/monday'

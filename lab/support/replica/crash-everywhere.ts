@@ -1,4 +1,4 @@
-import type { MemoryDisk } from '../../../src/wal/index.ts'
+import type { MemoryDisk } from '../../fakes/memory-disk.ts'
 import { CRASH_STRIDE } from '../base/extent.ts'
 import { eventually } from './replica-group.ts'
 

@@ -7,13 +7,15 @@ import {
   type Hello,
   type Listener,
   listen,
-  memoryNetwork,
   type Network,
   PROTOCOL_MAJOR,
   type Rejected,
   type Welcome,
 } from '../../../src/protocol/wire/index.ts'
-import { type Disk, type Draw, MemoryDisk, type MemoryDiskOptions } from '../../../src/wal/index.ts'
+import type { Disk } from '../../../src/wal/index.ts'
+import { MemoryDisk } from '../../fakes/memory-disk.ts'
+import type { Draw, MemoryDiskOptions } from '../../fakes/memory-faults.ts'
+import { memoryNetwork } from '../../fakes/memory-network.ts'
 import { Recorder } from './recorder.ts'
 
 export const CLUSTER: ClusterId = parseClusterId('trips')

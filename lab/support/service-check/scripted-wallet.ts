@@ -4,7 +4,8 @@ import { createServer as createTlsServer, type ServerOptions } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { onTestFinished } from 'vitest'
-import { BRANCH_HEADER, parseBranchTicket, parseClusterId, parseGid } from '../../../src/base/index.ts'
+import { parseClusterId, parseGid } from '../../../src/base/index.ts'
+import { BRANCH_HEADER, parseBranchTicket } from '../../../src/protocol/branch-ticket.ts'
 import { checkCredentials, type ServiceCredentials } from '../../../src/protocol/http/index.ts'
 
 export const WALLET = { name: 'wallet', clusterId: parseClusterId('check'), timeoutMs: 60_000 } as const

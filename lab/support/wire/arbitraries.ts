@@ -14,8 +14,8 @@ import type {
   LogIndex,
   ReadKey,
   Term,
-} from '../../../src/consensus/raft/index.ts'
-import type { BranchRecord } from '../../../src/coordinator/ledger/index.ts'
+} from '../../../src/protocol/raft-messages.ts'
+import type { BranchRecord } from '../../../src/protocol/transaction.ts'
 import type { Hello, Message } from '../../../src/protocol/wire/messages.ts'
 
 // Every message that the types allow, for property tests.

@@ -1,7 +1,7 @@
 import type { BranchId, Clock } from '../../base/index.ts'
-import type { BranchRecord, Decision } from '../../coordinator/ledger/index.ts'
 import type { KvError } from '../../databases/kv/index.ts'
 import type { BranchSession, Evidence, PrepareResult } from '../../databases/sql/index.ts'
+import type { BranchRecord, Decision } from '../../protocol/index.ts'
 
 /**
  * One participant's share of a running transaction, as the client sees it. There are four kinds: `DatabaseBranch`, `StoreBranch`,

@@ -1,6 +1,6 @@
 import { type BranchId, type Clock, parseGid, toError, withinTime } from '../../base/index.ts'
-import type { BranchRecord, Decision } from '../../coordinator/ledger/index.ts'
 import type { BranchSession, Evidence, PrepareResult, Resource } from '../../databases/sql/index.ts'
+import type { BranchRecord, Decision } from '../../protocol/index.ts'
 import type { Branch, CommitStage, OnePhaseResult, Settled, WorkingBranch } from './branch.ts'
 
 /**

@@ -1,5 +1,4 @@
-import type { ReportedBranch } from '../../base/index.ts'
-import type { BranchRecord } from '../../coordinator/ledger/index.ts'
+import type { BranchRecord, ReportedBranch } from '../../protocol/index.ts'
 import type { Branch } from './branch.ts'
 
 /** A branch that a called service reported: its own, or one of a service that it called in turn. */

@@ -1,14 +1,6 @@
-import {
-  BRANCH_HEADER,
-  type BranchId,
-  type ClusterId,
-  formatBranchTicket,
-  makeGid,
-  proofOfVote,
-  type Txid,
-  VOTE_HEADER,
-} from '../../base/index.ts'
-import type { BranchRecord } from '../../coordinator/ledger/index.ts'
+import { type BranchId, type ClusterId, makeGid, type Txid } from '../../base/index.ts'
+import type { BranchRecord } from '../../protocol/index.ts'
+import { BRANCH_HEADER, formatBranchTicket, proofOfVote, VOTE_HEADER } from '../../protocol/index.ts'
 import { type AnswerHeaders, headerIn } from '../calls/answer-headers.ts'
 import type { Branch } from './branch.ts'
 

@@ -1,6 +1,6 @@
 import type { BranchId } from '../../base/index.ts'
-import type { BranchRecord } from '../../coordinator/ledger/index.ts'
 import type { KeyValueBranch, KeyValueStore, KvError } from '../../databases/kv/index.ts'
+import type { BranchRecord } from '../../protocol/index.ts'
 import { DEFAULTS } from '../defaults.ts'
 import type { Branch, OnePhaseResult, WorkingBranch } from './branch.ts'
 

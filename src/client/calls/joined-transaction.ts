@@ -1,14 +1,7 @@
-import {
-  type BranchId,
-  type CallReport,
-  type CallTicket,
-  formatCallReport,
-  type ReportedBranch,
-  type Timer,
-  type Txid,
-} from '../../base/index.ts'
-import type { BranchRecord, Decision, Vote } from '../../coordinator/ledger/index.ts'
+import type { BranchId, Timer, Txid } from '../../base/index.ts'
 import { calledWithin } from '../../databases/sql/index.ts'
+import type { BranchRecord, Decision, Vote } from '../../protocol/index.ts'
+import { type CallReport, type CallTicket, formatCallReport, type ReportedBranch } from '../../protocol/index.ts'
 import { ActiveTransaction } from '../active-transaction.ts'
 import { Ambient } from '../ambient.ts'
 import type { WorkingBranch } from '../branches/branch.ts'

@@ -1,5 +1,5 @@
 import type { BranchId, Clock, Logger, Txid } from '../../base/index.ts'
-import type { CoordinatorClient } from '../../coordinator/commit/index.ts'
+import type { CoordinatorClient } from '../../protocol/index.ts'
 import { Background } from '../background.ts'
 import { Settler } from '../settler.ts'
 

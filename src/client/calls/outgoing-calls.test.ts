@@ -7,14 +7,11 @@ import { runInNewContext } from 'node:vm'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { MemoryResource } from '../../../lab/support/client/memory-resource.ts'
 import { ScriptedCoordinators } from '../../../lab/support/client/scripted-coordinators.ts'
-import {
-  formatCallReport,
-  joinedName,
-  parseCallTicket,
-  REPORT_HEADER,
-  type ReportedBranch,
-  systemClock,
-} from '../../base/index.ts'
+import { systemClock } from '../../base/index.ts'
+import { REPORT_HEADER } from '../../protocol/call-report.ts'
+import { parseCallTicket } from '../../protocol/call-ticket.ts'
+import { formatCallReport, type ReportedBranch } from '../../protocol/index.ts'
+import { joinedName } from '../../protocol/joined-name.ts'
 import { Concordat } from '../concordat.ts'
 import { InvalidOptionsError, TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from '../errors.ts'
 import type { Transaction } from '../transaction.ts'

@@ -1,16 +1,15 @@
+import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
+import { InvalidOptionsError } from '../../base/index.ts'
+import { atPlace, callSite } from '../../databases/sql/index.ts'
 import {
   BRANCH_HEADER,
-  type BranchId,
   type CallReport,
-  type ClusterId,
   formatCallTicket,
   parseCallReport,
   REPORT_HEADER,
   type ReportedBranch,
-  type Txid,
-} from '../../base/index.ts'
-import { atPlace, callSite } from '../../databases/sql/index.ts'
-import { InvalidOptionsError, TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from '../errors.ts'
+} from '../../protocol/index.ts'
+import { TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from '../errors.ts'
 import { followSignal } from '../follow-signal.ts'
 import { notAwaited } from '../not-awaited.ts'
 import { type AnswerHeaders, headerIn } from './answer-headers.ts'

@@ -1,5 +1,4 @@
-import { isParticipantName, PARTICIPANT_NAME_RULE } from '../../base/index.ts'
-import { InvalidOptionsError } from '../errors.ts'
+import { InvalidOptionsError, isParticipantName, PARTICIPANT_NAME_RULE } from '../../base/index.ts'
 
 /** A service that takes part in transactions. `name` is the one under which the coordinators know it. */
 export interface Service {

@@ -7,7 +7,7 @@ import {
   parseAddress,
   warn,
 } from '../../base/index.ts'
-import type { WaitListener } from '../../coordinator/commit/index.ts'
+import type { WaitListener } from '../../protocol/index.ts'
 import {
   type Connection,
   HandshakeRejectedError,

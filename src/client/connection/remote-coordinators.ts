@@ -7,9 +7,11 @@ import type {
   CoordinatorClient,
   InquireRequest,
   Reply,
+  TransactionWait,
+  WaitingTransaction,
   WaitListener,
-} from '../../coordinator/commit/index.ts'
-import type { Connection, TransactionWait, WaitingTransaction } from '../../protocol/wire/index.ts'
+} from '../../protocol/index.ts'
+import type { Connection } from '../../protocol/wire/index.ts'
 import { ConcordatClosedError, CoordinatorUnavailableError, RequestRefusedError } from '../errors.ts'
 import { AckQueue } from './ack-queue.ts'
 import {

@@ -1,5 +1,5 @@
 import { ChurnMap, type Clock, hit, type Timer } from '../../base/index.ts'
-import type { ClaimReply, Refusal, RefusalCode, Reply } from '../../coordinator/commit/index.ts'
+import type { ClaimReply, Refusal, RefusalCode, Reply } from '../../protocol/index.ts'
 import { CLAIMS_MINOR, type ClientMessage, type Connection, type ServerMessage } from '../../protocol/wire/index.ts'
 import { backoffMs } from '../defaults.ts'
 

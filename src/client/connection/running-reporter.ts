@@ -1,5 +1,5 @@
 import type { Clock, Timer, Txid } from '../../base/index.ts'
-import type { CoordinatorClient } from '../../coordinator/commit/index.ts'
+import type { CoordinatorClient } from '../../protocol/index.ts'
 import { RUNNING_MAX } from '../../protocol/wire/index.ts'
 
 export interface RunningReporterParts {

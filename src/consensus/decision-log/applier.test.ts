@@ -1,14 +1,8 @@
 import { expect, test } from 'vitest'
 import { Recorder } from '../../../lab/support/replica/recorder.ts'
 import { parseNodeId, systemClock } from '../../base/index.ts'
-import {
-  type Entry,
-  EntryKind,
-  encodeConfiguration,
-  type LogIndex,
-  type SnapshotPosition,
-  type Term,
-} from '../raft/index.ts'
+import { type Entry, EntryKind, type LogIndex, type SnapshotPosition, type Term } from '../../protocol/raft-messages.ts'
+import { encodeConfiguration } from '../raft/index.ts'
 import { Applier } from './applier.ts'
 import { MemberList } from './member-list.ts'
 

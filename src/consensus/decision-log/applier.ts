@@ -1,14 +1,6 @@
 import { assert, type Clock, type NodeId, toError, withPoints } from '../../base/index.ts'
-import {
-  type ConfigurationData,
-  decodeConfiguration,
-  type Entry,
-  EntryKind,
-  entryBytes,
-  type LogIndex,
-  type SnapshotPosition,
-  type Term,
-} from '../raft/index.ts'
+import { type Entry, EntryKind, type LogIndex, type SnapshotPosition, type Term } from '../../protocol/index.ts'
+import { type ConfigurationData, decodeConfiguration, entryBytes } from '../raft/index.ts'
 import type { DecisionLogHandler, FrozenState, StateRestore } from './decision-log.ts'
 import { ApplyFailedError } from './errors.ts'
 import type { MemberList } from './member-list.ts'

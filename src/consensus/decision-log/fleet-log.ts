@@ -1,4 +1,4 @@
-import type { Replica } from '../replica/replica.ts'
+import type { Replica } from '../replica/index.ts'
 
 /**
  * What a coordinator process needs of its log: the decisions, and also who the coordinators are, which of them leads,

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { parseNodeId } from '../../base/index.ts'
-import { type Configuration, type LogIndex, simpleConfiguration } from '../raft/index.ts'
+import type { LogIndex } from '../../protocol/index.ts'
+import { type Configuration, simpleConfiguration } from '../raft/index.ts'
 import { encodeMemberContext } from './member-context.ts'
 import { MemberList } from './member-list.ts'
 

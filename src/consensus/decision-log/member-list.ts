@@ -1,16 +1,15 @@
 import type { NodeId } from '../../base/index.ts'
+import { type LogIndex, NO_INDEX } from '../../protocol/index.ts'
 import type { Endpoint } from '../../protocol/wire/index.ts'
 import {
   type Configuration,
   type ConfigurationData,
   EMPTY_CONFIGURATION,
   isConfirmation,
-  type LogIndex,
   membersOf,
-  NO_INDEX,
   simpleConfiguration,
 } from '../raft/index.ts'
-import type { Member } from '../replica/options.ts'
+import type { Member } from '../replica/index.ts'
 import { decodeMemberContext, encodeMemberContext, type MemberContext, type MemberDetails } from './member-context.ts'
 
 /** A configuration that took effect, as the core reports it. */

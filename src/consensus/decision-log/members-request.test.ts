@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { parseNodeId } from '../../base/index.ts'
-import { EMPTY_CONFIGURATION, type LogIndex, simpleConfiguration } from '../raft/index.ts'
+import type { LogIndex } from '../../protocol/index.ts'
+import { EMPTY_CONFIGURATION, simpleConfiguration } from '../raft/index.ts'
 import type { Member } from '../replica/options.ts'
 import { decodeMemberContext, encodeMemberContext } from './member-context.ts'
 import { MemberList } from './member-list.ts'

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../base/index.ts'
 import { type ConfigurationTarget, targetOf } from '../raft/index.ts'
-import type { Member } from '../replica/options.ts'
+import type { Member } from '../replica/index.ts'
 import type { MemberDetails } from './member-context.ts'
 import { MembersRefusedError } from './member-errors.ts'
 import { formatEndpoint, isSameEndpoint, type MemberList } from './member-list.ts'

@@ -1,5 +1,6 @@
 import { hit, type SeamPoints } from '../../base/index.ts'
-import { EntryKind, type RaftMessage, type WriteEffect } from '../raft/index.ts'
+import { EntryKind, type RaftMessage } from '../../protocol/index.ts'
+import type { WriteEffect } from '../raft/index.ts'
 import type { DecisionLogHandler } from './decision-log.ts'
 
 /** The crash points of a turn's writes. This takes time, so call it only while failpoints are armed. */

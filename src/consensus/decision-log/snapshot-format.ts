@@ -1,15 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { ByteReader, ByteWriter, type ClusterId, CodecError } from '../../base/index.ts'
-import {
-  type ConfigurationData,
-  decodeConfiguration,
-  encodeConfiguration,
-  type LogIndex,
-  NO_INDEX,
-  NO_TERM,
-  type SnapshotPosition,
-  type Term,
-} from '../raft/index.ts'
+import { type LogIndex, NO_INDEX, NO_TERM, type SnapshotPosition, type Term } from '../../protocol/index.ts'
+import { type ConfigurationData, decodeConfiguration, encodeConfiguration } from '../raft/index.ts'
 
 /**
  * The format of a snapshot file. The same bytes are sent to followers, so they contain nothing specific to one node.

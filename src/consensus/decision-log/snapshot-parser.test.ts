@@ -2,7 +2,8 @@ import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { cutAnywhere, FuzzGuard, harmed, randomBytes } from '../../../lab/support/base/fuzz.ts'
 import { Prng, parseClusterId, parseNodeId } from '../../base/index.ts'
-import { type LogIndex, simpleConfiguration, type Term } from '../raft/index.ts'
+import type { LogIndex, Term } from '../../protocol/index.ts'
+import { simpleConfiguration } from '../raft/index.ts'
 import {
   CHUNK_BYTES_MAX,
   CHUNK_HEAD_BYTES,

@@ -1,4 +1,5 @@
 import { assert, CodecError, type NodeId, sleep, toError } from '../../base/index.ts'
+import type { LogIndex, Term } from '../../protocol/index.ts'
 import {
   type Connection,
   type Hello,
@@ -6,15 +7,12 @@ import {
   PROTOCOL_MINOR,
   type Rejected,
 } from '../../protocol/wire/index.ts'
-import type { LogIndex, Term } from '../raft/index.ts'
 import {
   Applier,
   type DecisionLogHandler,
   type DecisionLogStatus,
   type FleetLog,
-  isHandedOver,
   MemberList,
-  type MembersView,
   NodeRunsTwiceError,
   NotLeaderError,
   ProposalTooLargeError,
@@ -22,9 +20,9 @@ import {
   ReadBarriers,
   randomName,
   SnapshotStream,
-  type StopReason,
   TransferFailedError,
-} from '../replica/index.ts'
+} from '../decision-log/index.ts'
+import { isHandedOver, type MembersView, type StopReason } from '../replica/index.ts'
 import { EtcdClient } from './client/client.ts'
 import { GrpcError } from './client/grpc-error.ts'
 import { Continuity } from './continuity.ts'

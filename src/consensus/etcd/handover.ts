@@ -1,5 +1,5 @@
 import { type Clock, type NodeId, sleep } from '../../base/index.ts'
-import { TransferFailedError } from '../replica/index.ts'
+import { TransferFailedError } from '../decision-log/index.ts'
 
 const POLL_MS = 10
 /** Ten seconds. Counted in polls, so that a stall of this process does not use them up. */

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib'
 import { assert, CodecError, deferred, toError } from '../../base/index.ts'
-import type { Entry } from '../raft/index.ts'
+import type { Entry } from '../../protocol/index.ts'
 import type { EtcdClient } from './client/client.ts'
 import { GrpcError, GrpcStatus } from './client/grpc-error.ts'
 import type { KeyValue, WatchResponse } from './client/messages.ts'

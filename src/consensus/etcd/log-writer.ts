@@ -1,5 +1,5 @@
 import { sleep, toError } from '../../base/index.ts'
-import { type Entry, EntryKind, type LogIndex, type Term } from '../raft/index.ts'
+import { type Entry, EntryKind, type LogIndex, type Term } from '../../protocol/index.ts'
 import { failedWith } from './client/grpc-error.ts'
 import type { Operation } from './client/messages.ts'
 import { extendHistory, type History } from './history.ts'

@@ -1,4 +1,4 @@
-import type { Applier } from '../replica/index.ts'
+import type { Applier } from '../decision-log/index.ts'
 import type { EtcdClient } from './client/client.ts'
 import type { Keys } from './keys.ts'
 import type { Leadership } from './leadership.ts'

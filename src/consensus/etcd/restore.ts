@@ -1,6 +1,6 @@
 import { readSync } from 'node:fs'
 import type { Clock, ClusterId } from '../../base/index.ts'
-import { randomName } from '../replica/index.ts'
+import { randomName } from '../decision-log/index.ts'
 import { EtcdClient, type EtcdPlace } from './client/client.ts'
 import { GrpcError } from './client/grpc-error.ts'
 import type { Transaction, TransactionResult } from './client/messages.ts'

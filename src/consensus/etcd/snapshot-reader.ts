@@ -1,5 +1,5 @@
 import { CodecError } from '../../base/index.ts'
-import { SnapshotParser } from '../replica/index.ts'
+import { SnapshotParser } from '../decision-log/index.ts'
 import type { KeyValue } from './client/messages.ts'
 import type { Keys } from './keys.ts'
 import type { SnapshotPlace } from './values.ts'

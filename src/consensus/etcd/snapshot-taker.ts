@@ -1,5 +1,5 @@
 import { sleep, toError } from '../../base/index.ts'
-import { type Applier, SnapshotStream } from '../replica/index.ts'
+import { type Applier, SnapshotStream } from '../decision-log/index.ts'
 import type { EtcdClient } from './client/client.ts'
 import { failedWith } from './client/grpc-error.ts'
 import type { Operation } from './client/messages.ts'

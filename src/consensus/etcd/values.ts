@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { ByteReader, ByteWriter, type ClusterId, CodecError, type NodeId, parseNodeId } from '../../base/index.ts'
-import { type Entry, EntryKind, type LogIndex, type Term } from '../raft/index.ts'
-import { randomBytes } from '../replica/index.ts'
+import { type Entry, EntryKind, type LogIndex, type Term } from '../../protocol/index.ts'
+import { randomBytes } from '../decision-log/index.ts'
 import type { KeyValue } from './client/messages.ts'
 
 // The values of the log's keys. Small ones are JSON, so that an operator can read them with etcdctl.

@@ -13,9 +13,9 @@ import {
   voteRequest,
   writesOf,
 } from '../../../lab/raft/one-node.ts'
+import { type Entry, EntryKind } from '../../protocol/raft-messages.ts'
 import { simpleConfiguration } from './membership/configuration.ts'
 import { encodeConfiguration } from './membership/configuration-codec.ts'
-import { type Entry, EntryKind } from './types.ts'
 
 const CONFIGURATION = encodeConfiguration({
   configuration: simpleConfiguration([id(1), id(2), id(3)]),

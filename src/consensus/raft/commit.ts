@@ -1,4 +1,5 @@
 import { assert } from '../../base/index.ts'
+import { type Entry, EntryKind, type LogIndex } from '../../protocol/raft-messages.ts'
 import { markSpareFollowers } from './batching.ts'
 import type { Core } from './core.ts'
 import type { Leadership } from './leadership.ts'
@@ -8,7 +9,7 @@ import { decodeConfiguration } from './membership/configuration-codec.ts'
 import { applyConfiguration } from './membership/configuration-in-force.ts'
 import { reachedByQuorum } from './membership/quorum.ts'
 import { beginRoundIfWanted } from './reads/read-index.ts'
-import { type Entry, EntryKind, type LoadId, type LogIndex } from './types.ts'
+import type { LoadId } from './types.ts'
 
 /** The limit of one read for `apply` after a restart, in entry bytes. At most one such read is in progress. */
 const APPLY_LOAD_BYTES_MAX = 1024 * 1024

@@ -1,4 +1,11 @@
 import { assert, type NodeId, Prng } from '../../base/index.ts'
+import {
+  type LogIndex,
+  NO_INDEX,
+  type ReadKey,
+  type SnapshotPosition,
+  type Term,
+} from '../../protocol/raft-messages.ts'
 import { Outbox } from './effects.ts'
 import type { Leadership } from './leadership.ts'
 import { Durability } from './log/durability.ts'
@@ -7,19 +14,7 @@ import { higher, lower } from './log/positions.ts'
 import { assertConfiguration, isVoterIn, membersOf } from './membership/configuration.ts'
 import type { PendingLoad } from './progress.ts'
 import { ForwardedReads } from './reads/forwarded-reads.ts'
-import {
-  type Configuration,
-  type LogIndex,
-  NO_INDEX,
-  type RaftEffect,
-  type RaftOptions,
-  type ReadKey,
-  type RecoveredState,
-  type Role,
-  type SnapshotPosition,
-  type Term,
-  type WriteId,
-} from './types.ts'
+import type { Configuration, RaftEffect, RaftOptions, RecoveredState, Role, WriteId } from './types.ts'
 
 /**
  * The whole state of one node, named as in the paper (Figure 2). Only the files of this folder see it, and each changes

@@ -3,8 +3,9 @@ import { appendsOf, at, entriesOf, id, OneNode, only, recoveredLog } from '../..
 import { Script } from '../../../lab/raft/script.ts'
 import { isLongRun } from '../../../lab/support/base/extent.ts'
 import { Prng } from '../../base/index.ts'
+import type { RaftMessage } from '../../protocol/raft-messages.ts'
 import { ENTRY_OVERHEAD_BYTES, entriesBytes } from './log/positions.ts'
-import type { RaftMessage, RaftOptions } from './types.ts'
+import type { RaftOptions } from './types.ts'
 
 // A follower whose disk is full, or whose state machine lags, takes no entries: its shell removes them, so that it
 // answers AppendEntries as heartbeats. That may last for hours, and must cost its leader next to nothing.

@@ -1,17 +1,14 @@
 import { assert } from '../../base/index.ts'
-import { lower, offset } from './log/positions.ts'
 import {
   type Entry,
   EntryKind,
-  type HardState,
   type LogIndex,
   NO_INDEX,
-  type RaftEffect,
   type RaftMessage,
   type Term,
-  type WriteEffect,
-  type WriteId,
-} from './types.ts'
+} from '../../protocol/raft-messages.ts'
+import { lower, offset } from './log/positions.ts'
+import type { HardState, RaftEffect, WriteEffect, WriteId } from './types.ts'
 
 const NO_ENTRIES: readonly Entry[] = []
 

@@ -17,8 +17,9 @@ import {
 } from '../../../lab/raft/one-node.ts'
 import { Script } from '../../../lab/raft/script.ts'
 import type { NodeId } from '../../base/index.ts'
+import type { RequestVote } from '../../protocol/raft-messages.ts'
 import { simpleConfiguration } from './membership/configuration.ts'
-import type { RequestVote, Role } from './types.ts'
+import type { Role } from './types.ts'
 
 test('Raft §5.1: a node that hears of a higher term enters it and becomes a follower', () => {
   const node = new OneNode()

@@ -1,4 +1,12 @@
 import { type NodeId, unreachable } from '../../base/index.ts'
+import type {
+  LogIndex,
+  RaftMessage,
+  RequestVote,
+  RequestVoteResponse,
+  Term,
+  TimeoutNow,
+} from '../../protocol/raft-messages.ts'
 import { commitTo } from './commit.ts'
 import type { Core } from './core.ts'
 import { votersOf } from './membership/configuration.ts'
@@ -7,7 +15,6 @@ import { rebuildDoubtful } from './rebuilding.ts'
 import { broadcastAppend } from './replication.ts'
 import { quorumTicks } from './resting.ts'
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './roles.ts'
-import type { LogIndex, RaftMessage, RequestVote, RequestVoteResponse, Term, TimeoutNow } from './types.ts'
 
 /** A tick on a node that does not lead: it campaigns when it has not heard a leader for a whole timeout (§5.2). */
 export function tickElection(core: Core): void {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { Script } from '../../../lab/raft/script.ts'
-import type { RaftMessage } from './types.ts'
+import type { RaftMessage } from '../../protocol/raft-messages.ts'
 
 /** One entry a message, as in the figure; each leader's first entry is its no-op. */
 function untilC(): Script {

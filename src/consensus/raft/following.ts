@@ -1,8 +1,4 @@
 import { assert } from '../../base/index.ts'
-import { commitTo } from './commit.ts'
-import type { Core } from './core.ts'
-import { higher, lower, offset } from './log/positions.ts'
-import { followLeader } from './roles.ts'
 import {
   type AppendEntries,
   type AppendEntriesResponse,
@@ -10,7 +6,11 @@ import {
   type LogIndex,
   NO_INDEX,
   NO_TERM,
-} from './types.ts'
+} from '../../protocol/raft-messages.ts'
+import { commitTo } from './commit.ts'
+import type { Core } from './core.ts'
+import { higher, lower, offset } from './log/positions.ts'
+import { followLeader } from './roles.ts'
 
 /** AppendEntries RPC, receiver's side (Figure 2). */
 export function onAppendEntries(core: Core, message: AppendEntries): void {

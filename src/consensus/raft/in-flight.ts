@@ -1,5 +1,5 @@
 import { assert } from '../../base/index.ts'
-import type { LogIndex } from './types.ts'
+import type { LogIndex } from '../../protocol/raft-messages.ts'
 
 /**
  * The AppendEntries with entries that one follower has not acknowledged yet. A ring buffer, because every message

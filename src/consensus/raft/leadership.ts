@@ -1,8 +1,9 @@
 import type { NodeId } from '../../base/index.ts'
+import type { LogIndex } from '../../protocol/raft-messages.ts'
 import { offset } from './log/positions.ts'
 import { Progress } from './progress.ts'
 import { Reads } from './reads/reads.ts'
-import type { LogIndex, RaftOptions } from './types.ts'
+import type { RaftOptions } from './types.ts'
 
 /** A transfer of the leadership in progress; see transfer.ts. */
 export interface Transfer {

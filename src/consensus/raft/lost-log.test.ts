@@ -18,9 +18,10 @@ import {
   writesOf,
 } from '../../../lab/raft/one-node.ts'
 import type { NodeId } from '../../base/index.ts'
+import { type Entry, EntryKind, type ReadKey } from '../../protocol/raft-messages.ts'
 import { simpleConfiguration } from './membership/configuration.ts'
 import { decodeConfiguration, encodeConfiguration } from './membership/configuration-codec.ts'
-import { type Configuration, type Entry, EntryKind, type RaftEffect, type ReadKey } from './types.ts'
+import type { Configuration, RaftEffect } from './types.ts'
 
 const THREE = simpleConfiguration(ids(1, 2, 3))
 

@@ -1,7 +1,8 @@
 import { assert } from '../../base/index.ts'
+import type { LogIndex, ReadIndexResponse } from '../../protocol/raft-messages.ts'
 import type { Core } from './core.ts'
 import { isVoterIn } from './membership/configuration.ts'
-import type { Configuration, LogIndex, ReadIndexResponse } from './types.ts'
+import type { Configuration } from './types.ts'
 
 // A doubtful node D lost a part of its log, or its votes, to damage. It must not contradict acknowledgements and votes
 // that it gave and no longer remembers. (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST

@@ -1,7 +1,8 @@
 import { assert } from '../../base/index.ts'
+import { type LogIndex, NO_INDEX } from '../../protocol/raft-messages.ts'
 import { InFlight } from './in-flight.ts'
 import { higher, offset } from './log/positions.ts'
-import { type LoadId, type LogIndex, NO_INDEX, type RaftOptions } from './types.ts'
+import type { LoadId, RaftOptions } from './types.ts'
 
 /**
  * Entries that are being loaded from disk. The requester keeps this record until the answer comes; an answer without a

@@ -1,7 +1,8 @@
+import { type Entry, EntryKind } from '../../protocol/raft-messages.ts'
 import type { Core } from './core.ts'
 import { entriesBytes, offset } from './log/positions.ts'
 import { broadcastAppend } from './replication.ts'
-import { type Entry, EntryKind, type ProposalRefusal } from './types.ts'
+import type { ProposalRefusal } from './types.ts'
 
 /**
  * Appends commands to the leader's log. The leader writes them to its disk and sends them to the followers in parallel

@@ -1,4 +1,5 @@
 import { assert, unreachable } from '../../base/index.ts'
+import type { RaftMessage, Term } from '../../protocol/raft-messages.ts'
 import { applyCommitted, onLoadedForApply } from './commit.ts'
 import { Core } from './core.ts'
 import {
@@ -32,16 +33,7 @@ import { onChunkStored, onInstallSnapshot, onSnapshotInstalled, onSnapshotReject
 import { onInstallSnapshotResponse, onSnapshotFailed, tickSnapshots } from './snapshot-sending.ts'
 import { statusOf } from './status.ts'
 import { onTransferLeadership, tickTransfer } from './transfer.ts'
-import type {
-  RaftEffect,
-  RaftEvent,
-  RaftMessage,
-  RaftOptions,
-  RaftStatus,
-  RecoveredState,
-  Term,
-  WriteId,
-} from './types.ts'
+import type { RaftEffect, RaftEvent, RaftOptions, RaftStatus, RecoveredState, WriteId } from './types.ts'
 import { validate } from './validate.ts'
 
 /**

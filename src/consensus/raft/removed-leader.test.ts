@@ -13,9 +13,10 @@ import {
   term,
   voteResponse,
 } from '../../../lab/raft/one-node.ts'
+import { type Entry, EntryKind } from '../../protocol/raft-messages.ts'
 import { simpleConfiguration } from './membership/configuration.ts'
 import { encodeConfiguration } from './membership/configuration-codec.ts'
-import { type Entry, EntryKind, type RaftEffect } from './types.ts'
+import type { RaftEffect } from './types.ts'
 
 function change(node: OneNode, ...voters: readonly number[]): RaftEffect[] {
   const target = { voters: ids(...voters), learners: [] }

@@ -1,4 +1,5 @@
 import { assert, type NodeId } from '../../base/index.ts'
+import type { AppendEntriesResponse, Entry, LogIndex } from '../../protocol/raft-messages.ts'
 import { awaitsBatch, isCommitWaiting } from './batching.ts'
 import { advanceLeaderCommit } from './commit.ts'
 import type { Core } from './core.ts'
@@ -9,7 +10,7 @@ import { acknowledgeRound } from './reads/read-index.ts'
 import { heartbeatTicks, restIfQuiet } from './resting.ts'
 import { announceConfiguration, askForSnapshot, broadcastHeartbeat, sendAppend } from './sending.ts'
 import { continueTransfer } from './transfer.ts'
-import type { AppendEntriesResponse, Entry, LoadId, LogIndex } from './types.ts'
+import type { LoadId } from './types.ts'
 
 const NO_ENTRIES: readonly Entry[] = []
 /** A byte limit that allows one entry, because the first one always fits. */

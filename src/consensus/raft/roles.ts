@@ -1,10 +1,11 @@
 import { assert, type NodeId } from '../../base/index.ts'
+import { type Entry, EntryKind, type Term } from '../../protocol/raft-messages.ts'
 import type { Core } from './core.ts'
 import { Leadership } from './leadership.ts'
 import { offset } from './log/positions.ts'
 import { refuseForwardedReads } from './reads/read-forwarding.ts'
 import { refuseReads } from './reads/refusing-reads.ts'
-import { type Entry, EntryKind, type Role, type Term } from './types.ts'
+import type { Role } from './types.ts'
 
 // The four roles and their transitions (Figure 4, with the pre-candidate of thesis §9.6):
 //

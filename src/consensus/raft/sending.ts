@@ -1,9 +1,9 @@
 import { assert, type NodeId } from '../../base/index.ts'
+import { type Entry, NO_INDEX } from '../../protocol/raft-messages.ts'
 import type { Core } from './core.ts'
 import { higher, offset } from './log/positions.ts'
 import type { Progress } from './progress.ts'
 import { endRest } from './resting.ts'
-import { type Entry, NO_INDEX } from './types.ts'
 
 const NO_ENTRIES: readonly Entry[] = []
 

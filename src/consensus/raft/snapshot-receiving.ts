@@ -1,17 +1,11 @@
 import { assert, type NodeId } from '../../base/index.ts'
+import type { InstallSnapshot, InstallSnapshotResponse, SnapshotPosition, Term } from '../../protocol/raft-messages.ts'
 import { applyCommitted, commitTo } from './commit.ts'
 import type { Core } from './core.ts'
 import { higher } from './log/positions.ts'
 import { installConfiguration } from './membership/configuration-in-force.ts'
 import { followLeader } from './roles.ts'
-import type {
-  Configuration,
-  InstallSnapshot,
-  InstallSnapshotResponse,
-  RaftEvent,
-  SnapshotPosition,
-  Term,
-} from './types.ts'
+import type { Configuration, RaftEvent } from './types.ts'
 
 // The follower's side of InstallSnapshot (§7, Figure 13). The shell stores the chunks in a file that survives a broken
 // connection and even a change of the leader. The log changes only when the snapshot is complete:

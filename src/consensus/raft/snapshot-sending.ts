@@ -1,9 +1,9 @@
 import type { NodeId } from '../../base/index.ts'
+import type { InstallSnapshotResponse, Term } from '../../protocol/raft-messages.ts'
 import type { Core } from './core.ts'
 import type { Progress } from './progress.ts'
 import { noteMatch } from './replication.ts'
 import { askForSnapshot } from './sending.ts'
-import type { InstallSnapshotResponse, Term } from './types.ts'
 
 // The leader's side of InstallSnapshot (§7, Figure 13). The shell reads and sends the chunks. The core decides which
 // follower needs a snapshot. The need ends with the answer `installed`, or when a heartbeat shows that the follower has

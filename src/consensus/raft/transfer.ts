@@ -1,8 +1,8 @@
 import type { NodeId } from '../../base/index.ts'
+import type { LogIndex } from '../../protocol/raft-messages.ts'
 import type { Core } from './core.ts'
 import type { Leadership } from './leadership.ts'
 import { isVoterIn } from './membership/configuration.ts'
-import type { LogIndex } from './types.ts'
 
 // Leadership transfer (thesis §3.10). The leader takes no more proposals, sends the target the rest of the log, and
 // then tells it to campaign at once. The target skips the pre-vote, and nodes that hear a live leader answer its vote

@@ -1,10 +1,14 @@
 import type { Brand, NodeId } from '../../base/index.ts'
-
-/** A Raft term (§5.1). 0 before the first election; below 2^53. */
-export type Term = Brand<number, 'Term'>
-
-/** A position in the replicated log, from 1; 0 is "before the log". Below 2^53. */
-export type LogIndex = Brand<number, 'LogIndex'>
+import type {
+  Entry,
+  InstallSnapshot,
+  InstallSnapshotResponse,
+  LogIndex,
+  RaftMessage,
+  ReadKey,
+  SnapshotPosition,
+  Term,
+} from '../../protocol/raft-messages.ts'
 
 /**
  * The number of a write effect within one run of a node. An index would not identify a write (ABA): an entry can be
@@ -15,26 +19,8 @@ export type WriteId = Brand<number, 'WriteId'>
 /** Identifies a linearizable read that the shell requested. */
 export type ReadId = Brand<number, 'ReadId'>
 
-/** Identifies a read that a follower forwards to the leader. A node never uses one twice, not even after a restart. */
-export type ReadKey = Brand<number, 'ReadKey'>
-
 /** Identifies a request to load entries from disk. */
 export type LoadId = Brand<number, 'LoadId'>
-
-export const NO_INDEX = 0 as LogIndex
-export const NO_TERM = 0 as Term
-
-/** A `configuration` entry holds a whole new configuration (configuration-codec.ts). */
-export const EntryKind = { noop: 0, command: 1, configuration: 2 } as const
-export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind]
-
-export interface Entry {
-  readonly term: Term
-  readonly index: LogIndex
-  readonly kind: EntryKind
-  /** Opaque to Raft. Empty for a no-op. */
-  readonly data: Uint8Array
-}
 
 /** Must be on disk before a vote or an acknowledgement leaves the node (Figure 2, "persistent state"). */
 export interface HardState {
@@ -79,143 +65,11 @@ export interface ConfigurationTarget {
   readonly learners: readonly NodeId[]
 }
 
-/** The last entry that a snapshot covers. */
-export interface SnapshotPosition {
-  readonly index: LogIndex
-  readonly term: Term
-}
-
 /** Consecutive entries of one term. Raft keeps only this in memory for entries whose bytes are on disk. */
 export interface TermRun {
   readonly term: Term
   readonly firstIndex: LogIndex
 }
-
-// ---------------------------------------------------------------- messages
-
-interface FromTo {
-  readonly from: NodeId
-  readonly to: NodeId
-  readonly term: Term
-}
-
-/**
- * RequestVote (§5.2) or, with `preVote`, the question whether it would succeed (thesis §9.6). A pre-vote carries the
- * term in which the sender WOULD campaign.
- */
-export interface RequestVote extends FromTo {
-  readonly kind: 'requestVote'
-  readonly preVote: boolean
-  readonly lastLogIndex: LogIndex
-  readonly lastLogTerm: Term
-  /**
-   * The leader itself requested this campaign (thesis §3.10), so the receiver votes even though it hears from a live leader.
-   */
-  readonly leadershipTransfer: boolean
-}
-
-export interface RequestVoteResponse extends FromTo {
-  readonly kind: 'requestVoteResponse'
-  readonly preVote: boolean
-  readonly voteGranted: boolean
-  /** Set when a node without a vote refuses: the last entry that it knows to be committed (see learnCommit). */
-  readonly committed: { readonly index: LogIndex; readonly term: Term } | undefined
-}
-
-/** AppendEntries (§5.3); without entries it is a heartbeat, a probe or a commit notice. */
-export interface AppendEntries extends FromTo {
-  readonly kind: 'appendEntries'
-  readonly prevLogIndex: LogIndex
-  readonly prevLogTerm: Term
-  readonly entries: readonly Entry[]
-  readonly leaderCommit: LogIndex
-  /** The leader's latest round of leadership confirmation (ReadIndex, thesis §6.4); echoed by the response. */
-  readonly readRound: number
-}
-
-export interface AppendEntriesResponse extends FromTo {
-  readonly kind: 'appendEntriesResponse'
-  readonly success: boolean
-  /** On success: the log is durable and equals the leader's up to this index. On refusal: the refused prevLogIndex. */
-  readonly matchIndex: LogIndex
-  /**
-   * On refusal: the index at which the leader may try next, found by conflict-term backtracking (§5.3, end;
-   * etcd-io/raft "reject hint").
-   */
-  readonly hintIndex: LogIndex
-  readonly hintTerm: Term
-  readonly readRound: number
-  /**
-   * The sender lost a part of its log or its votes. The leader uses its answers only to send it the missing entries.
-   * They do not count for commits, for reads or for check-quorum.
-   */
-  readonly doubtful: boolean
-}
-
-/** Leadership transfer (thesis §3.10): the receiver campaigns at once, without pre-vote. */
-export interface TimeoutNow extends FromTo {
-  readonly kind: 'timeoutNow'
-}
-
-/** The leader has nothing to do: its next heartbeat comes later (resting.ts). */
-export interface Rest extends FromTo {
-  readonly kind: 'rest'
-}
-
-/** A follower asks its leader for an index at which linearizable reads may be served (thesis §6.4, end). */
-export interface ReadIndexRequest extends FromTo {
-  readonly kind: 'readIndex'
-  readonly readKey: ReadKey
-}
-
-export interface ReadIndexResponse extends FromTo {
-  readonly kind: 'readIndexResponse'
-  readonly readKey: ReadKey
-  /** False when the receiver does not lead or stopped leading; `index` is meaningless then. */
-  readonly granted: boolean
-  readonly index: LogIndex
-}
-
-/**
- * One chunk of a snapshot (§7, Figure 13). The shells read and write chunks; the core only uses the fact that the
- * leader of its term sends them. An empty chunk at offset 0 asks how much of this snapshot the receiver already has.
- */
-export interface InstallSnapshot extends FromTo {
-  readonly kind: 'installSnapshot'
-  readonly snapshot: SnapshotPosition
-  /** Distinguishes snapshots at the same position, because each node takes its own. Derived from the content. */
-  readonly snapshotId: number
-  readonly totalBytes: number
-  readonly offset: number
-  readonly data: Uint8Array
-  /** CRC-32 of `data`. */
-  readonly checksum: number
-}
-
-export interface InstallSnapshotResponse extends FromTo {
-  readonly kind: 'installSnapshotResponse'
-  readonly snapshot: SnapshotPosition
-  readonly snapshotId: number
-  /** The offset at which the sender continues. */
-  readonly receivedBytes: number
-  /**
-   * `installed`: the snapshot is durable and applied, or no longer needed; the logs match up to `snapshot.index`.
-   * `refused`: the sender should start again later.
-   */
-  readonly status: 'receiving' | 'installed' | 'refused'
-}
-
-export type RaftMessage =
-  | RequestVote
-  | RequestVoteResponse
-  | AppendEntries
-  | AppendEntriesResponse
-  | TimeoutNow
-  | Rest
-  | ReadIndexRequest
-  | ReadIndexResponse
-  | InstallSnapshot
-  | InstallSnapshotResponse
 
 // ------------------------------------------------------------------ events
 

@@ -1,10 +1,10 @@
 import { assert } from '../../base/index.ts'
+import { EntryKind, type LogIndex } from '../../protocol/raft-messages.ts'
 import { countedBytes } from './commit.ts'
 import type { Core } from './core.ts'
 import type { Leadership } from './leadership.ts'
 import { offset } from './log/positions.ts'
 import { assertConfiguration } from './membership/configuration.ts'
-import { EntryKind, type LogIndex } from './types.ts'
 
 /**
  * The invariants of a node between two steps. Those of a single type are numbered in its own comment.

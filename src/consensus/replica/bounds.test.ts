@@ -1,9 +1,9 @@
 import { afterEach, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
+import { memoryNetwork } from '../../../lab/fakes/memory-network.ts'
 import { Recorder } from '../../../lab/support/replica/recorder.ts'
 import { eventually, membersOn, ReplicaGroup, replicaOptions } from '../../../lab/support/replica/replica-group.ts'
 import type { NodeId } from '../../base/index.ts'
-import { memoryNetwork } from '../../protocol/wire/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 import { Replica } from './replica.ts'
 
 let fleet: ReplicaGroup | undefined

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
 import { eventually, ReplicaGroup } from '../../../lab/support/replica/replica-group.ts'
-import type { Entry } from '../raft/index.ts'
+import type { Entry } from '../../protocol/index.ts'
 
 let fleet: ReplicaGroup
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { eventually, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
 import { Prng } from '../../base/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 
 /** Crashes of one run; each tears whatever its disk had under way. */
 const CRASHES = 12

@@ -1,8 +1,8 @@
 import { setImmediate, setTimeout } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { eventually, ReplicaGroup } from '../../../lab/support/replica/replica-group.ts'
 import type { NodeId } from '../../base/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 
 const SEGMENT_BYTES = 32 * 1024
 

@@ -1,9 +1,10 @@
 import { afterEach, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { isLongRun } from '../../../lab/support/base/extent.ts'
 import { eventually, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
 import type { NodeId } from '../../base/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
-import type { AppendEntries, RaftMessage } from '../raft/index.ts'
+import type { RaftMessage } from '../../protocol/index.ts'
+import type { AppendEntries } from '../../protocol/raft-messages.ts'
 
 const SEGMENT_BYTES = 32 * 1024
 

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { type Clock, type NodeId, parseNodeId } from '../../base/index.ts'
-import { type RaftEvent, type RaftStatus, simpleConfiguration, type Term } from '../raft/index.ts'
+import type { Term } from '../../protocol/index.ts'
+import { type RaftEvent, type RaftStatus, simpleConfiguration } from '../raft/index.ts'
 import { LeadershipTransfer } from './leadership-transfer.ts'
 
 const [ONE, TWO, THREE] = [1, 2, 3].map(parseNodeId) as [NodeId, NodeId, NodeId]

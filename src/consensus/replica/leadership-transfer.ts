@@ -1,6 +1,5 @@
 import { type Clock, type Deferred, deferred, type NodeId, type Timer, waitAtMost } from '../../base/index.ts'
-import { NotLeaderError } from '../decision-log/errors.ts'
-import { TransferFailedError } from '../decision-log/member-errors.ts'
+import { NotLeaderError, TransferFailedError } from '../decision-log/index.ts'
 import type { RaftEffect } from '../raft/index.ts'
 import type { FleetHealth } from './health/fleet-health.ts'
 import { successorsOf } from './health/fleet-health.ts'

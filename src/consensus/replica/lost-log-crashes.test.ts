@@ -1,18 +1,12 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
+import type { MemoryDiskOptions } from '../../../lab/fakes/memory-faults.ts'
 import { CRASH_STRIDE } from '../../../lab/support/base/extent.ts'
 import { CLUSTER } from '../../../lab/support/replica/replica-group.ts'
 import { Prng, parseNodeId, systemClock } from '../../base/index.ts'
-import { MemoryDisk, type MemoryDiskOptions } from '../../wal/index.ts'
+import { type Entry, EntryKind, type LogIndex, type Term } from '../../protocol/index.ts'
 import type { FrozenState } from '../decision-log/decision-log.ts'
-import {
-  type Entry,
-  EntryKind,
-  type HardState,
-  type LogIndex,
-  simpleConfiguration,
-  type Term,
-  type WriteId,
-} from '../raft/index.ts'
+import { type HardState, simpleConfiguration, type WriteId } from '../raft/index.ts'
 import { RaftStorage } from './storage/raft-storage.ts'
 
 // A node that finds damage has forgotten promises. Whatever happens while it finds out, it must never start again as one

@@ -1,15 +1,13 @@
 import { assert, hit, isArmed, packed, toError, unreachable, withPoints } from '../../base/index.ts'
-import type { Applier } from '../decision-log/applier.ts'
-import { hitWrites, MESSAGE_POINTS } from '../decision-log/raft-points.ts'
-import type { ReadBarriers } from '../decision-log/read-barriers.ts'
+import type { Entry, RaftMessage } from '../../protocol/index.ts'
+import type { Applier, ReadBarriers } from '../decision-log/index.ts'
+import { hitWrites, MESSAGE_POINTS } from '../decision-log/index.ts'
 import {
   ENTRY_OVERHEAD_BYTES,
-  type Entry,
   entriesBytes,
   type Raft,
   type RaftEffect,
   type RaftEvent,
-  type RaftMessage,
   type WriteEffect,
 } from '../raft/index.ts'
 import type { RaftTap } from './options.ts'

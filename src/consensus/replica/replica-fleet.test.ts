@@ -1,4 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import {
   CLUSTER,
   eventually,
@@ -8,7 +9,6 @@ import {
 } from '../../../lab/support/replica/replica-group.ts'
 import { type NodeId, parseClusterId, parseNodeId } from '../../base/index.ts'
 import { type Hello, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../protocol/wire/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 
 let fleet: ReplicaGroup
 

@@ -1,9 +1,9 @@
 import { afterEach, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
+import { memoryNetwork } from '../../../lab/fakes/memory-network.ts'
 import { Recorder } from '../../../lab/support/replica/recorder.ts'
 import { eventually, membersOn, replicaOptions } from '../../../lab/support/replica/replica-group.ts'
 import { InvariantError } from '../../base/index.ts'
-import { memoryNetwork } from '../../protocol/wire/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 import type { ReplicaTuning } from './options.ts'
 import { Replica } from './replica.ts'
 

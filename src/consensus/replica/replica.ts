@@ -1,20 +1,23 @@
 import { assert, hit, InvariantError, type Logger, type NodeId } from '../../base/index.ts'
 import type { Connection, Hello, NodeIdentity, Rejected } from '../../protocol/wire/index.ts'
 import { rejectionOf } from '../../protocol/wire/index.ts'
-import { Applier } from '../decision-log/applier.ts'
 import type {
   DecisionLog,
   DecisionLogHandler,
   DecisionLogStatus,
+  MembersRequest,
   ProposeOptions,
   ProposeResult,
-} from '../decision-log/decision-log.ts'
-import { NotLeaderError, ProposalTooLargeError } from '../decision-log/errors.ts'
-import { NodeRemovedError } from '../decision-log/member-errors.ts'
-import type { MembersRequest } from '../decision-log/members-request.ts'
-import { randomBytes } from '../decision-log/randomness.ts'
-import { ReadBarriers } from '../decision-log/read-barriers.ts'
-import { SnapshotStream } from '../decision-log/snapshot-stream.ts'
+} from '../decision-log/index.ts'
+import {
+  Applier,
+  NodeRemovedError,
+  NotLeaderError,
+  ProposalTooLargeError,
+  ReadBarriers,
+  randomBytes,
+  SnapshotStream,
+} from '../decision-log/index.ts'
 import { Raft, type RaftEffect } from '../raft/index.ts'
 import { DiskMonitor } from './health/disk-monitor.ts'
 import { FleetHealth } from './health/fleet-health.ts'

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
+import type { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { eventually, membersUpTo, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
 import { type NodeId, parseNodeId } from '../../base/index.ts'
-import type { MemoryDisk } from '../../wal/index.ts'
 import type { ReplicaTuning } from './options.ts'
 
 let fleet: ReplicaGroup

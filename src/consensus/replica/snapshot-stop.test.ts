@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
+import type { DiskOperation } from '../../../lab/fakes/memory-faults.ts'
 import { loadUntilCut, SHORT_LOG } from '../../../lab/support/replica/load-until-cut.ts'
 import { eventually, ReplicaGroup, TestNode } from '../../../lab/support/replica/replica-group.ts'
-import type { DiskOperation } from '../../wal/index.ts'
 
 // When a node says that it has stopped, its lock is gone, and its directory may be another process's.
 

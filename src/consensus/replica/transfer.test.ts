@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { eventually, membersUpTo, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
 import { type NodeId, parseNodeId } from '../../base/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 
 /** A node whose disk takes writes and does not complete them. */
 let stalled: NodeId | undefined

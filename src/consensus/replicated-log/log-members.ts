@@ -1,5 +1,6 @@
 import { type Clock, type NodeId, parseJson, sleep, toError } from '../../base/index.ts'
-import { type Member, type MembersRequest, type Replica, TransferFailedError } from '../replica/index.ts'
+import { type MembersRequest, TransferFailedError } from '../decision-log/index.ts'
+import type { Member, Replica } from '../replica/index.ts'
 import { LogMembersError } from './errors.ts'
 
 /** The pause before a request is repeated. */

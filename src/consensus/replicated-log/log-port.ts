@@ -13,7 +13,8 @@ import {
   type Welcome,
   welcomeOf,
 } from '../../protocol/wire/index.ts'
-import { ProposalTooLargeError, type Replica } from '../replica/index.ts'
+import { ProposalTooLargeError } from '../decision-log/index.ts'
+import type { Replica } from '../replica/index.ts'
 import type { Refusal } from './log-members.ts'
 import { decodeEntry } from './proposals/index.ts'
 

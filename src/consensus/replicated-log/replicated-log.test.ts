@@ -6,7 +6,7 @@ import { isLongRun } from '../../../lab/support/base/extent.ts'
 import { pemFile } from '../../../lab/support/certificates/index.ts'
 import { awake, InvalidOptionsError, parseNodeId, silentLogger, systemClock, waitAtMost } from '../../base/index.ts'
 import { freePorts } from '../../demo/local-databases/free-ports.ts'
-import { TransferFailedError } from '../replica/index.ts'
+import { TransferFailedError } from '../decision-log/index.ts'
 import { LogMembersError, type LogOptions, LogStoppedError, LogUnavailableError, ReplicatedLog } from './index.ts'
 import { LogMembers } from './log-members.ts'
 

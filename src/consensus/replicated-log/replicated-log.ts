@@ -1,5 +1,5 @@
 import { awake, ConcordatError, type NodeId, sleep, systemClock, toError, withinTime } from '../../base/index.ts'
-import { NotLeaderError } from '../replica/index.ts'
+import { NotLeaderError } from '../decision-log/index.ts'
 import { CheckedMachine } from './checked-machine.ts'
 import { LogStoppedError, LogUnavailableError, LogValueError, StateMachineError } from './errors.ts'
 import { LogNode } from './log-node.ts'

@@ -1,5 +1,10 @@
 import { type NodeId, toError } from '../../base/index.ts'
-import { type DecisionLogHandler, FreezeFailedError, type FrozenState, type StateRestore } from '../replica/index.ts'
+import {
+  type DecisionLogHandler,
+  FreezeFailedError,
+  type FrozenState,
+  type StateRestore,
+} from '../decision-log/index.ts'
 import type { CheckedMachine } from './checked-machine.ts'
 import { decodeEntry, type LogEntry } from './proposals/index.ts'
 import { decodeValue } from './value.ts'

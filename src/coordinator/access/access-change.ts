@@ -1,8 +1,14 @@
 import { createHash } from 'node:crypto'
-import { type AccessConfig, type CallerRole, checkAccess, isReserved, ROLES } from '../config/access-config.ts'
-import type { ServerConfig } from '../config/config.ts'
-import { ConfigError } from '../config/config-error.ts'
-import { checkGateway } from '../config/gateway-config.ts'
+import type { ServerConfig } from '../config/index.ts'
+import {
+  type AccessConfig,
+  type CallerRole,
+  ConfigError,
+  checkAccess,
+  checkGateway,
+  isReserved,
+  ROLES,
+} from '../config/index.ts'
 
 export interface AccessChange {
   readonly access: AccessConfig | undefined

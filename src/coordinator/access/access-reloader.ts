@@ -2,8 +2,7 @@ import { statSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, type Logger, toError } from '../../base/index.ts'
-import type { AccessConfig } from '../config/access-config.ts'
-import type { ServerConfig } from '../config/config.ts'
+import type { AccessConfig, ServerConfig } from '../config/index.ts'
 import { accessDigest, changeAccess } from './access-change.ts'
 
 const POLL_MS = 2_000

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { pemFile } from '../../../lab/support/certificates/index.ts'
 import { sleep, systemClock } from '../../base/index.ts'
 import {
@@ -10,7 +11,6 @@ import {
   type TlsOptions,
   tcpNetwork,
 } from '../../protocol/wire/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 import { AdminRefusedError, type AskOptions, answerOf, askLeader, connect } from '../admin-api/admin-client.ts'
 import { type CallerRole, ROLES } from '../config/access-config.ts'
 import { configSchema } from '../config/config.ts'

@@ -1,8 +1,15 @@
 import { timingSafeEqual, type X509Certificate } from 'node:crypto'
-import { type NodeId, resourceOfJoined, truncate } from '../../base/index.ts'
+import { type NodeId, truncate } from '../../base/index.ts'
+import { resourceOfJoined } from '../../protocol/index.ts'
 import type { Connection, Hello, RemoteParty } from '../../protocol/wire/index.ts'
-import { type AccessConfig, type AccessKeys, type CallerRole, isReserved, ROLES } from '../config/access-config.ts'
-import { parseAddress } from '../config/address.ts'
+import {
+  type AccessConfig,
+  type AccessKeys,
+  type CallerRole,
+  isReserved,
+  parseAddress,
+  ROLES,
+} from '../config/index.ts'
 import { type Credentials, covers, credentialsOf, matches } from './credentials.ts'
 
 /** The proven identity of the other side of a connection. */

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, RecentMap, truncate } from '../../base/index.ts'
-import type { AdminAnswer } from '../admin-api/admin-answer.ts'
+import type { AdminAnswer } from '../admin-api/index.ts'
 import type { Caller } from './authorization.ts'
 
 /** Methods that change the fleet or copy its state. A backup is logged once, at its beginning. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { BranchId } from '../../base/index.ts'
-import type { BranchRecord } from '../ledger/index.ts'
+import type { BranchRecord } from '../../protocol/index.ts'
 import { CLIENT_DEFAULTS, ClientQuota } from './client-quota.ts'
 
 function request(branches: number, participant = 'flights', evidence?: string): { branches: BranchRecord[] } {

@@ -1,4 +1,4 @@
-import type { BranchRecord } from '../ledger/index.ts'
+import type { BranchRecord } from '../../protocol/index.ts'
 
 /** Limits of the open commit requests of one application at one coordinator. */
 export interface ClientLimits {

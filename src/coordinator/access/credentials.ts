@@ -1,6 +1,6 @@
 import { createHash, type X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
-import { normalSerial } from '../config/access-config.ts'
+import { normalSerial } from '../config/index.ts'
 
 /** What a caller has proven. The roles follow from it and the rules in force, so it can be checked again later or elsewhere. */
 export interface Credentials {

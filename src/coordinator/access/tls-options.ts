@@ -2,8 +2,8 @@ import { X509Certificate } from 'node:crypto'
 import { accessSync, constants } from 'node:fs'
 import { type Logger, toError } from '../../base/index.ts'
 import { logReloads, TlsMaterial, type TlsOptions } from '../../protocol/wire/index.ts'
-import type { ServerConfig } from '../config/config.ts'
-import { ConfigError } from '../config/config-error.ts'
+import type { ServerConfig } from '../config/index.ts'
+import { ConfigError } from '../config/index.ts'
 import { credentialsOf, matches } from './credentials.ts'
 
 /**

@@ -1,7 +1,9 @@
-import { describeSiblings, type Gid, type Sibling, type Txid } from '../../base/index.ts'
+import type { Gid, Txid } from '../../base/index.ts'
 import type { Blocked, BranchInDoubt, InDoubtReport } from '../../databases/sql/index.ts'
-import type { Guard, Knowledge, Settlement, TransactionView } from '../ledger/index.ts'
-import type { Inspected } from '../participants/inspected.ts'
+import type { Knowledge, Settlement, TransactionView } from '../../protocol/index.ts'
+import { describeSiblings, type Sibling } from '../../protocol/index.ts'
+import type { Guard } from '../ledger/index.ts'
+import type { Inspected } from '../participants/index.ts'
 
 /** The answer to `in-doubt`: every branch in doubt in databases, services and key-value stores. */
 export interface InDoubtAnswer {

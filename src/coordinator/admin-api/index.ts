@@ -1,26 +1,36 @@
 /** The client side of the command line. It loads no server code, so that commands start quickly. */
 
-export type { ApprovableOrder } from '../admin/approvals.ts'
-export type { LateDecisions } from '../admin/late-decisions.ts'
-export type { DecisionRates } from '../admin/recent-decisions.ts'
-export type { TransactionTimesView } from '../admin/transaction-times.ts'
-export { parseAddress } from '../config/address.ts'
-export { ConfigError } from '../config/config-error.ts'
-export { typedPath } from '../config/typed-path.ts'
-export { sendOnce } from '../participants/http/http-exchange.ts'
+export type { AdminAnswer } from './admin-answer.ts'
 export {
   AdminRefusedError,
   type AskOptions,
+  answerOf,
   askLeader,
   askOwnInDoubt,
   askOwnMembers,
   askStatus,
   CoordinatorUnreachableError,
+  connect,
 } from './admin-client.ts'
+export type { AdminMethod, Asked } from './admin-questions.ts'
+export { QUESTIONS } from './admin-questions.ts'
+export type { Release } from './feature-probe.ts'
+export { askReleases, SETTLEMENTS } from './feature-probe.ts'
 export { describeSiblingsOf, type InDoubtAnswer, type InDoubtBranch, type InDoubtResource } from './in-doubt-view.ts'
-export type { LeaderQuestionName, LeaderQuestions } from './leader-questions.ts'
-export { wordsFor } from './order-words.ts'
-export { SettleNotPreparedError, SettleTooEarlyError, SettleUnseenError } from './settle-errors.ts'
+export type { AnswerTo, LeaderQuestionName, LeaderQuestions } from './leader-questions.ts'
+export type { OrderWords } from './order-words.ts'
+export { wordsFor, wordsOfOrder } from './order-words.ts'
+export {
+  NothingToAcknowledgeError,
+  SettleBusyError,
+  SettleMixedVersionsError,
+  SettleNotPreparedError,
+  SettleNotRecordedError,
+  SettleTooEarlyError,
+  SettleUnfinishedError,
+  SettleUnseenError,
+} from './settle-errors.ts'
+export type { KnownDecision } from './settle-rules.ts'
 export { assertMeant, type Meant, standingOf } from './settle-rules.ts'
 export type { EndedBranch, ForceAnswer, ForceStanding, SettleAnswer, SettlementsAnswer } from './settle-view.ts'
 export type {

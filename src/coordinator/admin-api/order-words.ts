@@ -1,4 +1,4 @@
-import type { Decision } from '../ledger/index.ts'
+import type { Decision } from '../../protocol/index.ts'
 import type { ForceStanding } from './settle-view.ts'
 
 /** What an order does, for the second person who approves it. */

@@ -1,5 +1,5 @@
 import type { Txid } from '../../base/index.ts'
-import type { Decision, Knowledge } from '../ledger/index.ts'
+import type { Decision, Knowledge } from '../../protocol/index.ts'
 import { SettleAgainstDecisionError, SettleNoDecisionError, SettleTooEarlyError } from './settle-errors.ts'
 import type { ForceStanding } from './settle-view.ts'
 

@@ -1,6 +1,6 @@
 import type { Evidence } from '../../databases/sql/index.ts'
-import type { TransactionTimesView } from '../admin/transaction-times.ts'
-import type { Decision, Knowledge, Settlement, TransactionView } from '../ledger/index.ts'
+import type { Decision, Knowledge, Settlement, TransactionView } from '../../protocol/index.ts'
+import type { TransactionTimesView } from '../admin/index.ts'
 import type { InDoubtBranch } from './in-doubt-view.ts'
 
 /** How an order for a branch compares to the transaction's decision. */

@@ -1,6 +1,5 @@
 import type { MemberProblem } from '../../consensus/replica/index.ts'
-import type { LateDecisions } from '../admin/late-decisions.ts'
-import type { DecisionRates } from '../admin/recent-decisions.ts'
+import type { DecisionRates, LateDecisions } from '../admin/index.ts'
 
 /** The answer to `status`: one coordinator's own view. Times in milliseconds, sizes in bytes. */
 export interface NodeStatus {

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { systemClock } from '../../base/index.ts'
 import {
   type Connection,
@@ -9,7 +10,6 @@ import {
   type ServerMessage,
   tcpNetwork,
 } from '../../protocol/wire/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 import { configSchema } from '../config/config.ts'
 import { CoordinatorServer } from '../server/server.ts'
 

@@ -1,5 +1,5 @@
 import { type Clock, ConcordatError, RecentMap } from '../../base/index.ts'
-import { type OrderWords, wordsOfOrder } from '../admin-api/order-words.ts'
+import { type OrderWords, wordsOfOrder } from '../admin-api/index.ts'
 
 /** How long an order waits for a second person. */
 const WAIT_MS = 900_000

@@ -1,4 +1,4 @@
-import { NotLeaderError } from '../../consensus/replica/index.ts'
+import { NotLeaderError } from '../../consensus/decision-log/index.ts'
 import type { Coordinator } from '../commit/index.ts'
 
 /** @throws NotLeaderError that names the leader, on a follower */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
-import type { SnapshotStream } from '../../consensus/replica/index.ts'
+import type { SnapshotStream } from '../../consensus/decision-log/index.ts'
 import { BackupHandler } from './backup-handler.ts'
 
 /** Gives these pieces, and notes that it was closed. */

@@ -1,5 +1,5 @@
 import { type Clock, ConcordatError, type Timer } from '../../base/index.ts'
-import type { FleetLog, SnapshotStream } from '../../consensus/replica/index.ts'
+import type { FleetLog, SnapshotStream } from '../../consensus/decision-log/index.ts'
 
 /** An idle backup ends after this time, because it keeps a frozen state in memory. */
 const IDLE_MS = 30_000

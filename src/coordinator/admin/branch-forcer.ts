@@ -1,17 +1,17 @@
 import { type BranchId, parseGid, type Txid, toError } from '../../base/index.ts'
 import type { BranchIdentity, Evidence, Resource, SettleResult } from '../../databases/sql/index.ts'
-import type { Asked } from '../admin-api/admin-questions.ts'
-import type { InDoubtBranch } from '../admin-api/in-doubt-view.ts'
+import { type BranchRecord, type Decision, databaseOf, type Settlement } from '../../protocol/index.ts'
+import type { Asked, ForceAnswer, InDoubtBranch, SettleAnswer } from '../admin-api/index.ts'
 import {
+  assertMeant,
+  type KnownDecision,
   SettleBusyError,
   SettleNotPreparedError,
   SettleNotRecordedError,
   SettleUnfinishedError,
   SettleUnseenError,
-} from '../admin-api/settle-errors.ts'
-import { assertMeant, type KnownDecision, standingOf } from '../admin-api/settle-rules.ts'
-import type { ForceAnswer, SettleAnswer } from '../admin-api/settle-view.ts'
-import { type BranchRecord, type Decision, databaseOf, type Settlement } from '../ledger/index.ts'
+  standingOf,
+} from '../admin-api/index.ts'
 import type { SecondPerson } from './approvals.ts'
 import { assertLeading } from './assert-leading.ts'
 import type { OrderGiver } from './order-author.ts'

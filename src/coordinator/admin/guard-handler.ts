@@ -1,5 +1,5 @@
 import { ConcordatError } from '../../base/index.ts'
-import type { DecisionLog } from '../../consensus/replica/index.ts'
+import type { DecisionLog } from '../../consensus/decision-log/index.ts'
 import type { Coordinator } from '../commit/index.ts'
 import type { Guard } from '../ledger/index.ts'
 import { assertLeading } from './assert-leading.ts'

@@ -1,5 +1,5 @@
+import type { TransactionView } from '../../protocol/index.ts'
 import type { Coordinator } from '../commit/index.ts'
-import type { TransactionView } from '../ledger/index.ts'
 
 /** Limit of the open transactions that are searched. */
 const LOOKED_AT_MAX = 10_000

@@ -1,5 +1,5 @@
+import { databaseOf } from '../../protocol/index.ts'
 import type { Coordinator } from '../commit/index.ts'
-import { databaseOf } from '../ledger/index.ts'
 
 /** Overdue acknowledgements of one participant. */
 export interface LateDecisions {

@@ -1,12 +1,7 @@
 import { ConcordatError, type NodeId } from '../../base/index.ts'
-import {
-  type ChangeOptions,
-  type FleetLog,
-  type MembersRequest,
-  type MembersView,
-  NotLeaderError,
-} from '../../consensus/replica/index.ts'
-import type { Asked } from '../admin-api/admin-questions.ts'
+import { type FleetLog, type MembersRequest, NotLeaderError } from '../../consensus/decision-log/index.ts'
+import type { ChangeOptions, MembersView } from '../../consensus/replica/index.ts'
+import type { Asked } from '../admin-api/index.ts'
 import type { OrderGiver } from './order-author.ts'
 
 export type MemberLog = Pick<FleetLog, 'members' | 'changeMembers' | 'transferLeadership'>

@@ -1,7 +1,7 @@
 import * as z from 'zod'
-import { actionOf, type Caller, type Denial, type InboundAccess } from '../access/authorization.ts'
-import type { Credentials } from '../access/credentials.ts'
-import type { AccessConfig } from '../config/access-config.ts'
+import type { Credentials } from '../access/index.ts'
+import { actionOf, type Caller, type Denial, type InboundAccess } from '../access/index.ts'
+import type { AccessConfig } from '../config/index.ts'
 import type { Approvals, SecondPerson } from './approvals.ts'
 
 const credentials = z.object({

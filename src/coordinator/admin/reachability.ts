@@ -1,6 +1,7 @@
-import { type Clock, type NodeId, resourceOfJoined } from '../../base/index.ts'
+import type { Clock, NodeId } from '../../base/index.ts'
 import type { Outside } from '../../consensus/replica/index.ts'
-import type { ParticipantRegistry } from '../participants/participant-registry.ts'
+import { resourceOfJoined } from '../../protocol/index.ts'
+import type { ParticipantRegistry } from '../participants/index.ts'
 import type { ResourceChecks } from './resource-checks.ts'
 
 /** How long a report counts that an application can't reach a member. Until then, that member is a worse leader. */

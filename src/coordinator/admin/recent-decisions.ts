@@ -1,6 +1,6 @@
 import type { Clock, Txid } from '../../base/index.ts'
+import type { Outcome } from '../../protocol/index.ts'
 import type { CoordinatorObserver } from '../commit/index.ts'
-import type { Outcome } from '../ledger/index.ts'
 
 const SLOT_MS = 10_000
 const SLOTS = 6

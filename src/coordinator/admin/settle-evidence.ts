@@ -1,5 +1,5 @@
-import type { InDoubtBranch } from '../admin-api/in-doubt-view.ts'
-import type { Knowledge, TransactionView } from '../ledger/index.ts'
+import type { Knowledge, TransactionView } from '../../protocol/index.ts'
+import type { InDoubtBranch } from '../admin-api/index.ts'
 
 /** Limit of the text in a record. */
 const CHARACTERS_MAX = 4_000

@@ -1,10 +1,7 @@
 import { type ClusterId, ConcordatError, type Txid } from '../../base/index.ts'
-import type { Asked } from '../admin-api/admin-questions.ts'
-import type { InDoubtBranch } from '../admin-api/in-doubt-view.ts'
-import { NothingToAcknowledgeError } from '../admin-api/settle-errors.ts'
-import { standingOf } from '../admin-api/settle-rules.ts'
-import type { EndedBranch, SettleAnswer, SettlementsAnswer } from '../admin-api/settle-view.ts'
-import { databaseOf } from '../ledger/index.ts'
+import { databaseOf } from '../../protocol/index.ts'
+import type { Asked, EndedBranch, InDoubtBranch, SettleAnswer, SettlementsAnswer } from '../admin-api/index.ts'
+import { NothingToAcknowledgeError, standingOf } from '../admin-api/index.ts'
 import { assertLeading } from './assert-leading.ts'
 import { SettleLog, type SettleParts } from './settle-log.ts'
 

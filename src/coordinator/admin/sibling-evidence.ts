@@ -1,6 +1,7 @@
-import { type Clock, parseGid, type Txid, type WitnessEvidence } from '../../base/index.ts'
+import { type Clock, parseGid, type Txid } from '../../base/index.ts'
 import { committedSiblings } from '../../databases/sql/index.ts'
-import type { InDoubtBranch } from '../admin-api/in-doubt-view.ts'
+import type { WitnessEvidence } from '../../protocol/index.ts'
+import type { InDoubtBranch } from '../admin-api/index.ts'
 
 /** Limit of the transactions to look up, because each takes a query in every database. */
 const LOOKED_UP_MAX = 50

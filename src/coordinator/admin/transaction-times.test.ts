@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { BranchId, Clock } from '../../base/index.ts'
-import type { Outcome } from '../ledger/index.ts'
+import type { Outcome } from '../../protocol/index.ts'
 import { RecentDecisions } from './recent-decisions.ts'
 import { TransactionTimes } from './transaction-times.ts'
 

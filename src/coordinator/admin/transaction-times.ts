@@ -1,6 +1,6 @@
 import { type BranchId, type Clock, RecentMap, type Txid } from '../../base/index.ts'
+import type { BranchRecord, Outcome, Vote } from '../../protocol/index.ts'
 import type { CoordinatorObserver } from '../commit/index.ts'
-import type { BranchRecord, Outcome, Vote } from '../ledger/index.ts'
 
 /** A committed transaction that ended sooner is forgotten at once. */
 const SLOW_MS = 250

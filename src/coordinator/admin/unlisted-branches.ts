@@ -1,6 +1,6 @@
 import type { BranchId, Txid } from '../../base/index.ts'
+import { type BranchRecord, databaseOf } from '../../protocol/index.ts'
 import type { Coordinator } from '../commit/index.ts'
-import { type BranchRecord, databaseOf } from '../ledger/index.ts'
 
 /** A branch that is open according to the log, but that no database or participant lists. */
 export interface UnlistedBranch {

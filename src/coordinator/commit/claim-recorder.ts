@@ -1,9 +1,9 @@
 import type { Clock, IssuerId, Logger, NodeId, Txid } from '../../base/index.ts'
-import type { DecisionLog } from '../../consensus/replica/index.ts'
-import { refusal } from '../../protocol/refusals.ts'
-import type { ClaimReply, ClaimRequest } from '../../protocol/requests.ts'
+import type { DecisionLog } from '../../consensus/decision-log/index.ts'
+import type { Claim, ClaimReply, ClaimRequest } from '../../protocol/index.ts'
+import { refusal } from '../../protocol/index.ts'
 import { CLAIMS_MINOR } from '../../protocol/wire/index.ts'
-import type { Claim, Ledger, LogIdentity } from '../ledger/index.ts'
+import type { Ledger, LogIdentity } from '../ledger/index.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { Proposal } from './proposal-queue.ts'
 

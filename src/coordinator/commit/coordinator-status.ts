@@ -1,5 +1,5 @@
 import type { ClusterId, NodeId } from '../../base/index.ts'
-import type { DecisionLogStatus } from '../../consensus/replica/index.ts'
+import type { DecisionLogStatus } from '../../consensus/decision-log/index.ts'
 import type { Guard } from '../ledger/index.ts'
 
 /** The status that a coordinator reports. Counts of the ledger are those of the records that this node has applied. */

@@ -14,31 +14,31 @@ import {
   txidTimeMs,
   withPoints,
 } from '../../base/index.ts'
-import type { DecisionLog, StateRestore } from '../../consensus/replica/index.ts'
-import { refusal } from '../../protocol/refusals.ts'
+import type { DecisionLog, StateRestore } from '../../consensus/decision-log/index.ts'
 import type {
   AbortRequest,
+  BranchRecord,
   ClaimReply,
   ClaimRequest,
   CommitRequest,
+  Decision,
   InquireRequest,
+  Knowledge,
+  Outcome,
   Refusal,
   Reply,
-} from '../../protocol/requests.ts'
+  Settlement,
+  TransactionView,
+  Vote,
+} from '../../protocol/index.ts'
+import { refusal } from '../../protocol/index.ts'
 import {
-  type BranchRecord,
-  type Decision,
   decodeCommands,
   type Guard,
-  type Knowledge,
   Ledger,
   type LedgerCommand,
   type LedgerEffect,
   type ListFilter,
-  type Outcome,
-  type Settlement,
-  type TransactionView,
-  type Vote,
   type WitnessedBranch,
 } from '../ledger/index.ts'
 import type { CoordinatorStatus } from './coordinator-status.ts'

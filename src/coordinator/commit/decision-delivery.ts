@@ -1,6 +1,13 @@
-import { type BranchId, ChurnMap, type Clock, type Prng, type Timer, type Txid } from '../../base/index.ts'
-import { resendDelayMs } from '../../base/resend-delay.ts'
-import type { BranchRecord, Decision, Outcome } from '../ledger/index.ts'
+import {
+  type BranchId,
+  ChurnMap,
+  type Clock,
+  type Prng,
+  resendDelayMs,
+  type Timer,
+  type Txid,
+} from '../../base/index.ts'
+import type { BranchRecord, Decision, Outcome } from '../../protocol/index.ts'
 import type { CoordinatorObserver } from './observer.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'

@@ -6,7 +6,7 @@ import type {
   PreparedBranches,
   SettleResult,
 } from '../../databases/sql/index.ts'
-import type { Decision, Vote } from '../ledger/index.ts'
+import type { Decision, Vote } from '../../protocol/index.ts'
 
 /** A holder's answer to a decision. `endedOtherwise`: the branch had already ended against it, or in an unknown way (`none`). */
 export type HolderAnswer = SettleResult | { readonly kind: 'endedOtherwise'; readonly found: Evidence }

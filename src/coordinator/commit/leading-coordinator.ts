@@ -12,18 +12,22 @@ import {
   txidTimeMs,
   unreachable,
 } from '../../base/index.ts'
-import type { DecisionLog } from '../../consensus/replica/index.ts'
-import { guardedRefusal, ledgerRefusal, refusal } from '../../protocol/refusals.ts'
+import type { DecisionLog } from '../../consensus/decision-log/index.ts'
 import type {
   AbortRequest,
+  BranchRecord,
   ClaimReply,
   ClaimRequest,
   CommitRequest,
   InquireRequest,
+  Knowledge,
+  Outcome,
   Refusal,
   Reply,
-} from '../../protocol/requests.ts'
-import type { BranchRecord, Knowledge, Ledger, LedgerCommand, LedgerEffect, Outcome, Vote } from '../ledger/index.ts'
+  Vote,
+} from '../../protocol/index.ts'
+import { guardedRefusal, refusal } from '../../protocol/index.ts'
+import type { Ledger, LedgerCommand, LedgerEffect } from '../ledger/index.ts'
 import { ClaimRecorder } from './claim-recorder.ts'
 import { DecisionDelivery, isRemote } from './decision-delivery.ts'
 import type { CoordinatorObserver } from './observer.ts'
@@ -31,7 +35,13 @@ import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
 import { type OnDropped, PendingDecision, type ReplyTo } from './pending-decision.ts'
 import { ProposalQueue, type Schedule } from './proposal-queue.ts'
-import { causeName, checkAbortBranches, checkCommitBranches, nameSameBranches } from './request-checks.ts'
+import {
+  causeName,
+  checkAbortBranches,
+  checkCommitBranches,
+  ledgerRefusal,
+  nameSameBranches,
+} from './request-checks.ts'
 import type { RunningTransactions } from './running-transactions.ts'
 import { TxidTimes } from './txid-times.ts'
 import { type VoteResult, VoteRound, type VoteRoundParts } from './vote-round.ts'

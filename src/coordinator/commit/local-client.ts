@@ -1,6 +1,6 @@
 import { type Clock, deferred, waitAtMost } from '../../base/index.ts'
-import { refusal } from '../../protocol/refusals.ts'
-import type { ClaimReply, CoordinatorClient, Refusal, Reply, WaitListener } from '../../protocol/requests.ts'
+import type { ClaimReply, CoordinatorClient, Refusal, Reply, WaitListener } from '../../protocol/index.ts'
+import { refusal } from '../../protocol/index.ts'
 import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
 import type { Coordinator } from './coordinator.ts'
 

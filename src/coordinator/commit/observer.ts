@@ -1,6 +1,5 @@
 import type { BranchId, NodeId, TraceContext, Txid } from '../../base/index.ts'
-import type { RefusalCode } from '../../protocol/requests.ts'
-import type { BranchRecord, Decision, Outcome, Vote } from '../ledger/index.ts'
+import type { BranchRecord, Decision, Outcome, RefusalCode, Vote } from '../../protocol/index.ts'
 
 /**
  * Observers of a coordinator: metrics, the resolver, tests. They are called synchronously, must be fast and must not

@@ -1,5 +1,6 @@
 import type { BranchId, Txid } from '../../base/index.ts'
-import type { LedgerCommand, Settlement } from '../ledger/index.ts'
+import type { Settlement } from '../../protocol/index.ts'
+import type { LedgerCommand } from '../ledger/index.ts'
 
 /** The records of operators. They change no decision. */
 export type OperatorRecord = Extract<LedgerCommand, { kind: 'settle' | 'settled' | 'acknowledged' | 'guard' }>

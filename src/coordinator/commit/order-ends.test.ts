@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { LOCAL, newTxid, settle, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
 import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import type { BranchId, Txid } from '../../base/index.ts'
-import type { Decision } from '../ledger/index.ts'
+import type { Decision } from '../../protocol/index.ts'
 import { Resolver } from '../resolver/resolver.ts'
 import { databaseHolder } from './holder.ts'
 

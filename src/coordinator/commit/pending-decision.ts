@@ -1,6 +1,5 @@
 import type { Txid } from '../../base/index.ts'
-import type { Reply } from '../../protocol/requests.ts'
-import type { BranchRecord } from '../ledger/index.ts'
+import type { BranchRecord, Reply } from '../../protocol/index.ts'
 import type { Proposer } from './proposal-queue.ts'
 import type { VoteRound } from './vote-round.ts'
 

@@ -1,5 +1,5 @@
 import { ByteWriter, type Clock, isArmed, type NodeId, type Timer } from '../../base/index.ts'
-import type { DecisionLog, ProposeResult } from '../../consensus/replica/index.ts'
+import type { DecisionLog, ProposeResult } from '../../consensus/decision-log/index.ts'
 import { encodeCommands, type LedgerCommand } from '../ledger/index.ts'
 import type { CoordinatorOptions } from './options.ts'
 import { hitRecord } from './record-points.ts'

@@ -1,7 +1,7 @@
-import { BRANCHES_MAX, joinedName, resourceOfJoined } from '../../base/index.ts'
-import { refusal } from '../../protocol/refusals.ts'
-import type { Refusal } from '../../protocol/requests.ts'
-import type { BranchRecord } from '../ledger/index.ts'
+import { BRANCHES_MAX } from '../../base/index.ts'
+import type { BranchRecord, Refusal } from '../../protocol/index.ts'
+import { guardedRefusal, joinedName, refusal, resourceOfJoined } from '../../protocol/index.ts'
+import type { RefusalReason } from '../ledger/index.ts'
 
 /** The limits of a participant's name and its evidence in the log, in characters. */
 const PARTICIPANT_CHARACTERS_MAX = 255
@@ -63,4 +63,18 @@ export function causeName(participant: string | undefined): string | undefined {
 
 function incomplete(what: string): Refusal {
   return refusal('TXN_VOTES_INCOMPLETE', undefined, `${what}. Nothing was done`)
+}
+
+/** The answer to a caller whose record the ledger refused. */
+export function ledgerRefusal(reason: RefusalReason): Refusal {
+  switch (reason) {
+    case 'olderThanWatermark':
+      return refusal('TXN_TOO_OLD')
+    case 'otherBranches':
+      return refusal('TXN_OTHER_BRANCHES')
+    case 'noBranches':
+      return refusal('TXN_VOTES_INCOMPLETE')
+    case 'guarded':
+      return guardedRefusal()
+  }
 }

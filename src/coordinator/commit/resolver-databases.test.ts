@@ -2,22 +2,16 @@ import { randomBytes } from 'node:crypto'
 import promiseMysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { CLUSTER } from '../../../lab/support/coordinator/coordinator.ts'
 import { type BranchId, makeTxid, type NodeId, silentLogger, systemClock, type Txid } from '../../base/index.ts'
 import { Replica } from '../../consensus/replica/index.ts'
-import {
-  type BranchSession,
-  mysql,
-  mysqlInDoubtFromUrl,
-  type PreparedBranches,
-  postgres,
-  postgresInDoubtFromUrl,
-  type Resource,
-} from '../../databases/sql/index.ts'
+import { mysql, mysqlInDoubtFromUrl } from '../../databases/mysql/index.ts'
+import { postgres, postgresInDoubtFromUrl } from '../../databases/postgres/index.ts'
+import type { BranchSession, PreparedBranches, Resource } from '../../databases/sql/index.ts'
 import { findMariadb, type LocalServer, LocalServers, MARIADB_INSTALL_HINT } from '../../demo/local-databases/index.ts'
+import type { BranchRecord } from '../../protocol/index.ts'
 import type { CoordinatorClient } from '../../protocol/requests.ts'
-import { MemoryDisk } from '../../wal/index.ts'
-import type { BranchRecord } from '../ledger/index.ts'
 import { Resolver } from '../resolver/resolver.ts'
 import { Coordinator } from './coordinator.ts'
 import { databaseHolder } from './holder.ts'

@@ -1,5 +1,5 @@
 import type { CallPoints, SeamPoints, Txid } from '../../base/index.ts'
-import type { Reply } from '../../protocol/requests.ts'
+import type { Reply } from '../../protocol/index.ts'
 import type { Holder } from './holder.ts'
 import type { LeadingCoordinator } from './leading-coordinator.ts'
 import type { ParticipantClient } from './participant-client.ts'

@@ -1,6 +1,6 @@
 import { type Clock, type TrustedTime, type Txid, txidTimeMs } from '../../base/index.ts'
-import { refusal } from '../../protocol/refusals.ts'
-import type { Refusal } from '../../protocol/requests.ts'
+import type { Refusal } from '../../protocol/index.ts'
+import { refusal } from '../../protocol/index.ts'
 import type { Ledger } from '../ledger/index.ts'
 import type { CoordinatorOptions } from './options.ts'
 

@@ -1,6 +1,5 @@
-import { type BranchId, type Clock, hit, type Prng, type Timer, type Txid } from '../../base/index.ts'
-import { resendDelayMs } from '../../base/resend-delay.ts'
-import type { AbortReason, BranchRecord, Vote } from '../ledger/index.ts'
+import { type BranchId, type Clock, hit, type Prng, resendDelayMs, type Timer, type Txid } from '../../base/index.ts'
+import type { AbortReason, BranchRecord, Vote } from '../../protocol/index.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
 

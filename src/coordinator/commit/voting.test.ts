@@ -7,7 +7,8 @@ import {
   settle,
   TestCoordinator,
 } from '../../../lab/support/coordinator/coordinator.ts'
-import { type BranchId, joinedName } from '../../base/index.ts'
+import type { BranchId } from '../../base/index.ts'
+import { joinedName } from '../../protocol/index.ts'
 
 test('PREPARE goes out in the moment in which `prepared` is proposed, only to branches without a vote', async () => {
   const bench = await TestCoordinator.leading()

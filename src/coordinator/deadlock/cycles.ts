@@ -1,6 +1,6 @@
 import { type BranchId, type Txid, WaitForGraph } from '../../base/index.ts'
 import type { LockWait } from '../../databases/sql/index.ts'
-import type { BlockingSession, TransactionWait, WaitingTransaction } from '../../protocol/wire/index.ts'
+import type { BlockingSession, TransactionWait, WaitingTransaction } from '../../protocol/index.ts'
 
 /** All waits at one time. */
 export interface WaitSnapshot {

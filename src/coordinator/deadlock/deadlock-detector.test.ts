@@ -3,9 +3,9 @@ import { TXIDS } from '../../../lab/support/base/txids.ts'
 import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
 import { parseBranchId, silentLogger, type Txid } from '../../base/index.ts'
 import type { LockWait } from '../../databases/sql/index.ts'
-import type { BlockingSession, WaitingTransaction } from '../../protocol/wire/index.ts'
+import type { BlockingSession, DeadlockVictim, WaitingTransaction } from '../../protocol/index.ts'
 import { cyclesOf, edgesOf, type WaitEdge } from './cycles.ts'
-import { DeadlockDetector, type DeadlockVictim } from './index.ts'
+import { DeadlockDetector } from './index.ts'
 
 const [OLD, YOUNG, THIRD] = TXIDS as [Txid, Txid, Txid]
 

@@ -1,10 +1,6 @@
 import type { Timer, Txid } from '../../base/index.ts'
-import {
-  type BlockingSession,
-  type TransactionWait,
-  WAITS_MAX,
-  type WaitingTransaction,
-} from '../../protocol/wire/index.ts'
+import type { BlockingSession, TransactionWait, WaitingTransaction } from '../../protocol/index.ts'
+import { WAITS_MAX } from '../../protocol/wire/index.ts'
 import { type Cycle, cyclesOf, describeCycle, edgesOf, unownedBlockers, type WaitSnapshot } from './cycles.ts'
 import { LockWaitClient, type LockWaitClientParts } from './lock-wait-client.ts'
 import { type ReportedTransaction, WaitRegistry, type WaitSource } from './wait-registry.ts'

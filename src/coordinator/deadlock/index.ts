@@ -1,2 +1,2 @@
 export { DeadlockDetector, type DeadlockStatus, type SessionOwners } from './deadlock-detector.ts'
-export type { DeadlockVictim, WaitSource } from './wait-registry.ts'
+export type { WaitSource } from './wait-registry.ts'

@@ -1,18 +1,11 @@
 import type { Txid } from '../../base/index.ts'
-import { type TransactionWait, WAITS_MAX, type WaitingTransaction } from '../../protocol/wire/index.ts'
+import type { DeadlockVictim, TransactionWait, WaitingTransaction } from '../../protocol/index.ts'
+import { WAITS_MAX } from '../../protocol/wire/index.ts'
 
 /** One connection of an application that reports waits. */
 export interface WaitSource {
   /** Tells the application to abort a transaction. @returns false when the message was not sent */
   condemn(verdict: DeadlockVictim): boolean
-}
-
-/** A transaction that must abort if this statement still waits. */
-export interface DeadlockVictim extends Pick<WaitingTransaction, 'txid'> {
-  readonly branch: WaitingTransaction['branches'][number]['branch']
-  readonly statement: number
-  /** The cycle in words. */
-  readonly cycle: string
 }
 
 /** A waiting transaction, or a part of it, and the processes that reported it. */

@@ -1,4 +1,5 @@
 import { assert, type Txid, unreachable } from '../../base/index.ts'
+import type { BranchRecord, Outcome } from '../../protocol/transaction.ts'
 import { branchesDigest, phaseTwoBranches, sameBranches, unionOfBranches, withLaterVotes } from './branches.ts'
 import { applyGuard } from './guard.ts'
 import { addFinding, withFinding } from './heuristics.ts'
@@ -7,7 +8,7 @@ import { COMMITTED } from './outcome-word.ts'
 import { applyClaim, applyIdentity } from './ownership.ts'
 import { acknowledge, compareSettlements, endSettlement, orderSettlement } from './settlements.ts'
 import type { LedgerState, OpenTransaction } from './state.ts'
-import type { BranchRecord, CommandOf, LedgerCommand, LedgerEffect, Outcome, RefusalReason } from './types.ts'
+import type { CommandOf, LedgerCommand, LedgerEffect, RefusalReason } from './types.ts'
 import { witnessList } from './witnessed.ts'
 
 /**

@@ -1,6 +1,5 @@
-import { resourceOfJoined } from '../../base/index.ts'
+import type { BranchKind, BranchRecord } from '../../protocol/transaction.ts'
 import { fold32, hashText, mix32 } from './hash.ts'
-import type { BranchKind, BranchRecord } from './types.ts'
 
 /** Every branch kind. Its index is its number in log entries and in branch digests, so only append. */
 export const BRANCH_KINDS = ['local', 'service', 'kv'] as const satisfies readonly BranchKind[]
@@ -86,10 +85,4 @@ export function branchesDigest(branches: readonly BranchRecord[]): number {
     sum = (sum + hashText(participant, fold32(branch, BRANCH_KINDS.indexOf(kind)))) | 0
   }
   return sum
-}
-
-/** The configured name of the database that contains the branch; undefined when only its participant can reach it. */
-export function databaseOf({ kind, participant }: Pick<BranchRecord, 'kind' | 'participant'>): string | undefined {
-  if (kind === 'local') return participant
-  return kind === 'service' ? resourceOfJoined(participant) : undefined
 }

@@ -13,7 +13,8 @@ import {
   txidOf,
   watermark,
 } from '../../../lab/support/ledger/fixtures.ts'
-import type { BranchRecord, LedgerCommand } from './types.ts'
+import type { BranchRecord } from '../../protocol/transaction.ts'
+import type { LedgerCommand } from './types.ts'
 
 const txid = txidOf(1)
 const flights = (more: Partial<BranchRecord> = {}) => [branchOf(0, 'flights', more)]

@@ -13,9 +13,10 @@ import {
   u53,
   word,
 } from '../../base/index.ts'
+import type { BranchRecord, Claim, Decision } from '../../protocol/transaction.ts'
 import { BRANCH_KINDS, branchesAreDistinct } from './branches.ts'
 import { ABORT_REASONS } from './outcome-word.ts'
-import type { BranchRecord, Claim, Decision, LogIdentity } from './types.ts'
+import type { LogIdentity } from './types.ts'
 
 // The fields that log entries (command-codec.ts) and snapshots (snapshot-format.ts) share:
 //

@@ -1,7 +1,7 @@
 import type { Txid } from '../../base/index.ts'
+import type { Outcome } from '../../protocol/transaction.ts'
 import { isBehindWatermark } from './knowledge.ts'
 import type { HeuristicOutcome, LedgerState, NotedTransaction } from './state.ts'
-import type { Outcome } from './types.ts'
 
 /**
  * Keeps how a branch was found to have ended until an operator has seen it (X/Open XA §3.3, heuristic branch

@@ -1,4 +1,5 @@
 import { assert, type ByteReader, CodecError } from '../../base/index.ts'
+import type { Settlement } from '../../protocol/transaction.ts'
 import { BlockReader } from './block-reader.ts'
 import { phaseTwoBranches } from './branches.ts'
 import { digestOfParts, partsOf, TransactionSums } from './digest.ts'
@@ -18,7 +19,6 @@ import {
 } from './snapshot-format.ts'
 import { emptyLedgerState, type LedgerState, type NotedTransaction, type OpenTransaction } from './state.ts'
 import { TxidKey } from './txid-key.ts'
-import type { Settlement } from './types.ts'
 
 /**
  * Restores a ledger from a snapshot (snapshot-format.ts). For any bytes, the result either satisfies the invariants of

@@ -1,4 +1,5 @@
 import type { Txid } from '../../base/index.ts'
+import type { Knowledge, OrderedBranch, Outcome, Settlement, TransactionView } from '../../protocol/transaction.ts'
 import { applyCommand } from './apply.ts'
 import { phaseTwoBranches } from './branches.ts'
 import { digestOf } from './digest.ts'
@@ -8,17 +9,7 @@ import { LedgerSnapshot } from './ledger-snapshot.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
 import { needsOperator, orderedOutcome } from './settlements.ts'
 import { emptyLedgerState, type LedgerState } from './state.ts'
-import type {
-  Guard,
-  Knowledge,
-  LedgerCommand,
-  LedgerEffect,
-  LogIdentity,
-  OrderedBranch,
-  Outcome,
-  Settlement,
-  TransactionView,
-} from './types.ts'
+import type { Guard, LedgerCommand, LedgerEffect, LogIdentity } from './types.ts'
 import { validateState } from './validate.ts'
 import { type ListFilter, listViews, viewOf } from './views.ts'
 import { suggestWatermark, type WatermarkPolicy } from './watermark.ts'

@@ -1,5 +1,5 @@
 import { assert } from '../../base/index.ts'
-import type { AbortReason, Outcome } from './types.ts'
+import type { AbortReason, Outcome } from '../../protocol/transaction.ts'
 
 /**
  * Every abort reason. Its index is its number in log entries (command-codec.ts) and outcome words, so only append: a

@@ -13,11 +13,11 @@ import {
   u53,
   word,
 } from '../../base/index.ts'
+import type { Outcome, Settlement } from '../../protocol/transaction.ts'
 import { branchesAreDistinct } from './branches.ts'
 import { action, branches, claimLayout, found, foundOrNot, identityLayout, optionalText, wholeMs } from './fields.ts'
 import { ABORT_REASONS, COMMITTED, NAME_UNITS_MAX, NAMES_MAX } from './outcome-word.ts'
 import type { HeuristicOutcome, NotedTransaction, OpenTransaction } from './state.ts'
-import type { Outcome, Settlement } from './types.ts'
 
 /**
  * The ledger in a snapshot: blocks, in this order.

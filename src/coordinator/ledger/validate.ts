@@ -1,11 +1,11 @@
 import { assert, BRANCHES_MAX } from '../../base/index.ts'
+import type { BranchRecord } from '../../protocol/transaction.ts'
 import { branchesAreDistinct, phaseTwoBranches } from './branches.ts'
 import { isBehindWatermark } from './knowledge.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
 import { CLAIMS_MAX } from './ownership.ts'
 import { countUndecided } from './settlements.ts'
 import type { LedgerState, NotedTransaction, OpenTransaction } from './state.ts'
-import type { BranchRecord } from './types.ts'
 
 /**
  * Checks the numbered invariants of LedgerState. It reads the whole state, so it runs after each step in tests and in

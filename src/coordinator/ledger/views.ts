@@ -1,7 +1,7 @@
 import type { Txid } from '../../base/index.ts'
+import type { Outcome, TransactionView } from '../../protocol/transaction.ts'
 import { isMixed } from './heuristics.ts'
 import type { LedgerState, NotedTransaction, OpenTransaction } from './state.ts'
-import type { Outcome, TransactionView } from './types.ts'
 
 /** Options of `Ledger.list`. */
 export interface ListFilter {

@@ -1,8 +1,9 @@
-import { type BranchId, type Txid, txidTimeMs, witnessTableOf } from '../../base/index.ts'
-import { databaseOf } from './branches.ts'
+import { type BranchId, type Txid, txidTimeMs } from '../../base/index.ts'
+import type { BranchRecord } from '../../protocol/transaction.ts'
+import { databaseOf } from '../../protocol/transaction.ts'
+import { witnessTableOf } from '../../protocol/witness-mark.ts'
 import { COMMITTED, NAME_UNITS_MAX } from './outcome-word.ts'
 import type { LedgerState } from './state.ts'
-import type { BranchRecord } from './types.ts'
 
 /** A committed branch that left a witness row in its database. */
 export interface WitnessedBranch {

@@ -1,6 +1,7 @@
-import { type ClusterId, resourceOfJoined } from '../../base/index.ts'
+import type { ClusterId } from '../../base/index.ts'
 import type { InDoubtReport } from '../../databases/sql/index.ts'
-import type { HeldBranches } from '../server/participant-session.ts'
+import { resourceOfJoined } from '../../protocol/index.ts'
+import type { HeldBranches } from '../server/index.ts'
 import { bareBranch, type Inspected, reportOf } from './inspected.ts'
 import type { Instance, ParticipantRegistry } from './participant-registry.ts'
 

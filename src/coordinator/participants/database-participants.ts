@@ -1,6 +1,6 @@
-import { joinedName } from '../../base/index.ts'
-import type { CommitRequest, Coordinator, Reply } from '../commit/index.ts'
-import type { BranchRecord } from '../ledger/index.ts'
+import type { BranchRecord, CommitRequest, Reply } from '../../protocol/index.ts'
+import { joinedName } from '../../protocol/index.ts'
+import type { Coordinator } from '../commit/index.ts'
 
 /** How long a caller waits for its branches to end after the decision. */
 const END_MS_MAX = 2_000

@@ -1,7 +1,7 @@
 import { type ClusterId, type Gid, type Logger, type Txid, toError } from '../../base/index.ts'
 import { type BranchIdentity, ResourceUnavailableError } from '../../databases/sql/index.ts'
+import type { Decision } from '../../protocol/index.ts'
 import type { Coordinator, Holder, ParticipantMessage } from '../commit/index.ts'
-import type { Decision } from '../ledger/index.ts'
 import { CallLane } from './call-lane.ts'
 import type { Instance, ParticipantRegistry } from './participant-registry.ts'
 

@@ -1,10 +1,9 @@
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { pemFile } from '../../../lab/support/certificates/index.ts'
-import { sleep, systemClock } from '../../base/index.ts'
+import { silentLogger, sleep, systemClock } from '../../base/index.ts'
 import { type Connection, dial, PROTOCOL_MAJOR, PROTOCOL_MINOR, tcpNetwork } from '../../protocol/wire/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
-import { silentLogger } from '../commit/index.ts'
 import { configSchema } from '../config/config.ts'
 import { CoordinatorServer } from '../server/server.ts'
 

@@ -1,6 +1,6 @@
 import { isParticipantName } from '../../base/index.ts'
 import type { Rejected, RemoteParty } from '../../protocol/wire/index.ts'
-import type { ServerConfig } from '../config/config.ts'
+import type { ServerConfig } from '../config/index.ts'
 import { isDatabaseParticipant } from './database-participants.ts'
 
 /**

@@ -1,8 +1,8 @@
-import { type BranchId, type Gid, RecentMap, resourceOfJoined, type Txid } from '../../base/index.ts'
-import type { ParticipantStatus } from '../admin-api/status.ts'
+import { type BranchId, type Gid, RecentMap, type Txid } from '../../base/index.ts'
+import { resourceOfJoined } from '../../protocol/index.ts'
+import type { ParticipantStatus } from '../admin-api/index.ts'
 import type { ParticipantClient, ParticipantMessage } from '../commit/index.ts'
-import type { HeldBranches, InstanceRegistry } from '../server/participant-session.ts'
-import type { ServerSeams } from '../server/seams.ts'
+import type { HeldBranches, InstanceRegistry, ServerSeams } from '../server/index.ts'
 import { isDatabaseParticipant } from './database-participants.ts'
 
 /** One process of a participant: a connection (`ParticipantSession`), or a holder that the coordinators call (`HolderInstance`). */

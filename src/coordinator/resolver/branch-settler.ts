@@ -1,9 +1,7 @@
 import { assert, type Clock, type ClusterId, type Logger, type Txid, unreachable } from '../../base/index.ts'
 import type { Evidence, PreparedBranch } from '../../databases/sql/index.ts'
-import type { Coordinator } from '../commit/coordinator.ts'
-import type { UndeliveredDecision } from '../commit/decision-delivery.ts'
-import type { Holder } from '../commit/holder.ts'
-import type { BranchRecord, Decision, Knowledge } from '../ledger/index.ts'
+import type { BranchRecord, Decision, Knowledge } from '../../protocol/index.ts'
+import type { Coordinator, Holder, UndeliveredDecision } from '../commit/index.ts'
 import type { ResolverOptions } from './resolver-options.ts'
 
 /** The parts of a coordinator that the resolver uses. */

@@ -6,15 +6,14 @@ import {
   type Logger,
   makeGid,
   type Prng,
+  resendDelayMs,
   type Timer,
   toError,
   withinTime,
 } from '../../base/index.ts'
-import { resendDelayMs } from '../../base/resend-delay.ts'
 import { type PreparedBranch, ResourceUnavailableError } from '../../databases/sql/index.ts'
-import type { OverdueBranch } from '../commit/decision-delivery.ts'
-import type { Holder } from '../commit/holder.ts'
-import { databaseOf } from '../ledger/index.ts'
+import { databaseOf } from '../../protocol/index.ts'
+import type { Holder, OverdueBranch } from '../commit/index.ts'
 import { forEachLimited } from './bounded-work.ts'
 import { BranchSettler, type ResolverCoordinator } from './branch-settler.ts'
 import { LostBranches } from './lost-branches.ts'

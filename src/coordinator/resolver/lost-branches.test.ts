@@ -3,20 +3,15 @@ import { setTimeout as pause } from 'node:timers/promises'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { isLongRun } from '../../../lab/support/base/extent.ts'
 import { CLUSTER } from '../../../lab/support/coordinator/coordinator.ts'
 import { type BranchId, makeTxid, type NodeId, silentLogger, systemClock, type Txid } from '../../base/index.ts'
 import { Replica } from '../../consensus/replica/index.ts'
-import {
-  type BranchSession,
-  mysql,
-  mysqlFromUrl,
-  postgres,
-  postgresFromUrl,
-  type Resource,
-} from '../../databases/sql/index.ts'
+import { mysql, mysqlFromUrl } from '../../databases/mysql/index.ts'
+import { postgres, postgresFromUrl } from '../../databases/postgres/index.ts'
+import type { BranchSession, Resource } from '../../databases/sql/index.ts'
 import { findMariadb, findMysql, type LocalServer, LocalServers, standbyOf } from '../../demo/local-databases/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 import { Coordinator } from '../commit/coordinator.ts'
 import { databaseHolder } from '../commit/holder.ts'
 import { localClient } from '../commit/local-client.ts'

@@ -2,17 +2,16 @@ import {
   type BranchId,
   type Clock,
   type ClusterId,
-  describeSiblings,
   type Logger,
   makeGid,
   type Timer,
   type Txid,
   txidTimeMs,
-  untilOrphanMs,
   warn,
 } from '../../base/index.ts'
 import { committedSiblings } from '../../databases/sql/index.ts'
-import type { Holder } from '../commit/holder.ts'
+import { describeSiblings, untilOrphanMs } from '../../protocol/index.ts'
+import type { Holder } from '../commit/index.ts'
 
 export interface OrphansParts {
   readonly holders: readonly Holder[]

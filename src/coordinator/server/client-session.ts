@@ -1,19 +1,12 @@
 import { makeGid } from '../../base/index.ts'
+import { type BranchRecord, type ClaimReply, type DeadlockVictim, databaseOf, refusal } from '../../protocol/index.ts'
 import { type Connection, type Message, UNCONFIGURED_MAX } from '../../protocol/wire/index.ts'
-import type { Caller, Denial, InboundAccess } from '../access/authorization.ts'
-import { type ClientLimits, ClientQuota } from '../access/client-quota.ts'
-import type { AdminHandler } from '../admin/admin-handler.ts'
-import {
-  type ClaimReply,
-  type Coordinator,
-  type DeadlockDetector,
-  type DeadlockVictim,
-  type ParticipantClient,
-  refusal,
-  type WaitSource,
-} from '../commit/index.ts'
-import { type BranchRecord, databaseOf } from '../ledger/index.ts'
-import { whenDatabasesEnded } from '../participants/database-participants.ts'
+import type { Caller, Denial, InboundAccess } from '../access/index.ts'
+import { type ClientLimits, ClientQuota } from '../access/index.ts'
+import type { AdminHandler } from '../admin/index.ts'
+import type { Coordinator, ParticipantClient } from '../commit/index.ts'
+import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
+import { whenDatabasesEnded } from '../participants/index.ts'
 import { type HintOf, Session } from './session.ts'
 
 /** Commands send one request at a time. Thousands in one packet would keep this thread from sending heartbeats. */

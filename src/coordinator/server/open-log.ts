@@ -1,8 +1,9 @@
 import { ByteWriter } from '../../base/index.ts'
+import type { FleetLog } from '../../consensus/decision-log/index.ts'
 import type { EtcdLogOptions } from '../../consensus/etcd/index.ts'
-import { type FleetLog, Replica, type ReplicaOptions, type ReplicaTuning } from '../../consensus/replica/index.ts'
-import { parseAddress } from '../config/address.ts'
-import type { ServerConfig } from '../config/config.ts'
+import { Replica, type ReplicaOptions, type ReplicaTuning } from '../../consensus/replica/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import { parseAddress } from '../config/index.ts'
 import { encodeCommands } from '../ledger/index.ts'
 import { type ChosenSeams, drawSeed } from './seams.ts'
 

@@ -1,6 +1,7 @@
-import { type Resource, resourceFromUrl } from '../../databases/sql/index.ts'
-import type { ServerConfig } from '../config/config.ts'
-import { ConfigError } from '../config/config-error.ts'
+import { resourceFromUrl } from '../../databases/from-url.ts'
+import type { Resource } from '../../databases/sql/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import { ConfigError } from '../config/index.ts'
 
 /**
  * Creates the configured databases for the resolver, without connecting to them.

@@ -1,19 +1,19 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
+import { memoryNetwork } from '../../../lab/fakes/memory-network.ts'
 import { makeTxid, parseBranchId, parseClusterId, sleep, systemClock, type Txid } from '../../base/index.ts'
+import type { BranchRecord, Reply } from '../../protocol/index.ts'
 import {
   type Connection,
   dial,
   type Message,
-  memoryNetwork,
   PROTOCOL_MAJOR,
   PROTOCOL_MINOR,
   type ServerMessage,
 } from '../../protocol/wire/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 import type { InDoubtAnswer } from '../admin-api/in-doubt-view.ts'
-import type { Coordinator, Reply } from '../commit/index.ts'
+import type { Coordinator } from '../commit/index.ts'
 import { configSchema } from '../config/config.ts'
-import type { BranchRecord } from '../ledger/index.ts'
 import { ParticipantSession } from './participant-session.ts'
 import { CoordinatorServer } from './server.ts'
 

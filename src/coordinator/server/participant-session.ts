@@ -1,15 +1,10 @@
-import { type BranchId, type Deferred, deferred, resourceOfJoined, type Txid } from '../../base/index.ts'
+import { type BranchId, type Deferred, deferred, type Txid } from '../../base/index.ts'
+import type { BranchRecord, DeadlockVictim, Reply } from '../../protocol/index.ts'
+import { resourceOfJoined } from '../../protocol/index.ts'
 import type { Connection, HeldBranch, Hello, Message } from '../../protocol/wire/index.ts'
-import type {
-  Coordinator,
-  DeadlockDetector,
-  DeadlockVictim,
-  ParticipantMessage,
-  Reply,
-  Resolver,
-  WaitSource,
-} from '../commit/index.ts'
-import type { BranchRecord } from '../ledger/index.ts'
+import type { Coordinator, ParticipantMessage } from '../commit/index.ts'
+import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
+import type { Resolver } from '../resolver/index.ts'
 import { type HintOf, Session } from './session.ts'
 
 /** With more bytes queued for one instance, messages go to another one or wait until the coordinator resends them. */

@@ -5,7 +5,7 @@ import type { Resource } from '../../databases/sql/index.ts'
 import { type Network, type TlsOptions, tcpNetwork } from '../../protocol/wire/index.ts'
 import { type Disk, nodeDisk } from '../../wal/index.ts'
 import type { CoordinatorObserver, CoordinatorOptions, ParticipantClient, ParticipantMessage } from '../commit/index.ts'
-import type { HttpExchange, HttpPlace } from '../participants/http/http-exchange.ts'
+import type { HttpExchange, HttpPlace } from '../participants/index.ts'
 
 /**
  * Everything that a coordinator takes from its machine. Production uses the defaults. The simulator replaces all of it,

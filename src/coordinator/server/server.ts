@@ -1,6 +1,8 @@
-import { deferred, isLoopback, type Logger, type NodeId, resourceOfJoined, sleep, truncate } from '../../base/index.ts'
-import type { FleetLog, StopReason } from '../../consensus/replica/index.ts'
+import { deferred, isLoopback, type Logger, type NodeId, sleep, truncate } from '../../base/index.ts'
+import type { FleetLog } from '../../consensus/decision-log/index.ts'
+import type { StopReason } from '../../consensus/replica/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
+import { resourceOfJoined } from '../../protocol/index.ts'
 import {
   type Connection,
   type Endpoint,
@@ -16,33 +18,43 @@ import {
   type Welcome,
   welcomeOf,
 } from '../../protocol/wire/index.ts'
-import { accessDigest } from '../access/access-change.ts'
-import { type Denial, InboundAccess } from '../access/authorization.ts'
-import { CallerLog } from '../access/caller-log.ts'
-import { checkOwnCertificate, hasTokens, tlsOptionsOf } from '../access/tls-options.ts'
-import { refuseViewer } from '../access/viewer-limit.ts'
-import { AdminHandler } from '../admin/admin-handler.ts'
-import { Approvals } from '../admin/approvals.ts'
-import { BackupHandler } from '../admin/backup-handler.ts'
-import { lateDecisions } from '../admin/late-decisions.ts'
-import { makeStatus } from '../admin/make-status.ts'
-import { OutsideView } from '../admin/reachability.ts'
-import { RecentDecisions } from '../admin/recent-decisions.ts'
-import { ResourceChecks } from '../admin/resource-checks.ts'
-import { TransactionTimes } from '../admin/transaction-times.ts'
-import { askReleases } from '../admin-api/feature-probe.ts'
-import type { NodeStatus } from '../admin-api/status.ts'
-import { Coordinator, DeadlockDetector, Resolver } from '../commit/index.ts'
-import { parseAddress } from '../config/address.ts'
-import type { ServerConfig } from '../config/config.ts'
-import { ConfigError } from '../config/config-error.ts'
-import { NO_DATA } from '../config/log-config.ts'
-import { ConfiguredHolders } from '../participants/configured-holders.ts'
-import { connectedParticipants } from '../participants/connected-participants.ts'
-import { type OpenedService, openHttpServices } from '../participants/http/http-services.ts'
-import type { InspectedDatabase } from '../participants/inspected.ts'
-import { refuseParticipant } from '../participants/participant-admission.ts'
-import { ParticipantRegistry } from '../participants/participant-registry.ts'
+import {
+  accessDigest,
+  CallerLog,
+  checkOwnCertificate,
+  type Denial,
+  hasTokens,
+  InboundAccess,
+  refuseViewer,
+  tlsOptionsOf,
+} from '../access/index.ts'
+import {
+  AdminHandler,
+  Approvals,
+  BackupHandler,
+  lateDecisions,
+  makeStatus,
+  OutsideView,
+  RecentDecisions,
+  ResourceChecks,
+  TransactionTimes,
+} from '../admin/index.ts'
+import type { NodeStatus } from '../admin-api/index.ts'
+import { askReleases } from '../admin-api/index.ts'
+import { Coordinator } from '../commit/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import { ConfigError, NO_DATA, parseAddress } from '../config/index.ts'
+import { DeadlockDetector } from '../deadlock/index.ts'
+import type { InspectedDatabase } from '../participants/index.ts'
+import {
+  ConfiguredHolders,
+  connectedParticipants,
+  type OpenedService,
+  openHttpServices,
+  ParticipantRegistry,
+  refuseParticipant,
+} from '../participants/index.ts'
+import { Resolver } from '../resolver/index.ts'
 import { ClientSession } from './client-session.ts'
 import { openLog } from './open-log.ts'
 import { openResources } from './open-resources.ts'

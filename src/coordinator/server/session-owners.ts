@@ -1,6 +1,6 @@
-import { resourceOfJoined } from '../../base/index.ts'
-import type { BlockingSession } from '../../protocol/wire/index.ts'
-import type { DeadlockVictim, SessionOwners } from '../commit/index.ts'
+import type { BlockingSession, DeadlockVictim } from '../../protocol/index.ts'
+import { resourceOfJoined } from '../../protocol/index.ts'
+import type { SessionOwners } from '../deadlock/index.ts'
 import { ClientSession } from './client-session.ts'
 import type { ParticipantSession } from './participant-session.ts'
 

@@ -1,6 +1,6 @@
 import type { NodeId, Txid } from '../../base/index.ts'
-import type { BlockingSession, Connection, LeaderHint, Message, RequestId } from '../../protocol/wire/index.ts'
-import type { Reply } from '../commit/index.ts'
+import type { BlockingSession, Reply } from '../../protocol/index.ts'
+import type { Connection, LeaderHint, Message, RequestId } from '../../protocol/wire/index.ts'
 
 /** The address at which a leader accepts connections. */
 export type HintOf = (leader: NodeId | undefined) => LeaderHint | undefined

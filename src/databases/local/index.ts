@@ -1,8 +1,9 @@
 /** Short transactions in one database, over a pool of the application. */
-import { mysqlDriver } from '../mysql/driver.ts'
+
 import type { MysqlPool, MysqlSession } from '../mysql/index.ts'
+import { mysqlDriver } from '../mysql/index.ts'
 import type { PostgresPool, PostgresSession } from '../postgres/index.ts'
-import { postgresDriver } from '../postgres/postgres.ts'
+import { postgresDriver } from '../postgres/index.ts'
 import type { LocalDriver } from './local-database.ts'
 import { mysqlLocal } from './mysql-local.ts'
 import { postgresLocal } from './postgres-local.ts'

@@ -1,9 +1,12 @@
 import { type Clock, type Gid, toError } from '../../base/index.ts'
-import type { ErrorReading, PooledSession } from '../sql/access.ts'
-import type { StatementRules } from '../sql/branch-work.ts'
-import { BranchAbortedError, BranchEscapedError, ResourceUnavailableError } from '../sql/errors.ts'
-import { StatementQueue } from '../sql/statement-queue.ts'
-import { withinCallTime } from '../sql/waiting.ts'
+import type { ErrorReading, PooledSession, StatementRules } from '../sql/index.ts'
+import {
+  BranchAbortedError,
+  BranchEscapedError,
+  ResourceUnavailableError,
+  StatementQueue,
+  withinCallTime,
+} from '../sql/index.ts'
 
 export type Rows = readonly Readonly<Record<string, unknown>>[]
 

@@ -1,9 +1,7 @@
 import type { Gid } from '../../base/index.ts'
-import { isMariadb } from '../mysql/check.ts'
-import type { MysqlDriver, MysqlPooledSession } from '../mysql/driver.ts'
-import { errnoOf, MYSQL_ERRORS, provesNoCommit } from '../mysql/errors.ts'
-import { BranchEscapedError } from '../sql/errors.ts'
-import { LEADING } from '../sql/statement-head.ts'
+import type { MysqlDriver, MysqlPooledSession } from '../mysql/index.ts'
+import { errnoOf, isMariadb, MYSQL_ERRORS, provesNoCommit } from '../mysql/index.ts'
+import { BranchEscapedError, LEADING } from '../sql/index.ts'
 import type { LocalDriver, LocalSession, Rows } from './local-database.ts'
 
 /** Lock wait timeout, deadlock, NOWAIT, and MariaDB's limit of a statement's time. */

@@ -1,8 +1,7 @@
 import type { Gid } from '../../base/index.ts'
-import { POSTGRES_STATEMENTS } from '../postgres/branch.ts'
-import type { DriverSession, PostgresDriver } from '../postgres/driver.ts'
-import { POSTGRES_ERRORS, sqlStateOf } from '../postgres/errors.ts'
-import { BranchEscapedError } from '../sql/errors.ts'
+import type { DriverSession, PostgresDriver } from '../postgres/index.ts'
+import { POSTGRES_ERRORS, POSTGRES_STATEMENTS, sqlStateOf } from '../postgres/index.ts'
+import { BranchEscapedError } from '../sql/index.ts'
 import type { LocalDriver, LocalSession, Rows } from './local-database.ts'
 
 /** Serialization failure, deadlock, lock timeout, cancelled by a time limit. */

@@ -1,11 +1,21 @@
-import { BorrowedConnection, borrow, type Lender, runBorrowed } from '../sql/ambient/borrowed-connection.ts'
-import { ambientTransaction } from '../sql/ambient/context.ts'
-import { callbackOf, calling, facade, inContext, type Method, view } from '../sql/ambient/facade.ts'
-import { LENDABLE } from '../sql/ambient/gate.ts'
-import { type Loan, lending } from '../sql/ambient/loans.ts'
-import { type AmbientTransaction, inBranch } from '../sql/ambient/transaction.ts'
-import type { Resource } from '../sql/resource.ts'
-import { callSite, leadToCall } from '../sql/stacks.ts'
+import { type AmbientTransaction, ambientTransaction, inBranch, LENDABLE } from '../sql/ambient/index.ts'
+import type { Resource } from '../sql/index.ts'
+import {
+  BorrowedConnection,
+  borrow,
+  callbackOf,
+  calling,
+  callSite,
+  facade,
+  inContext,
+  type Lender,
+  type Loan,
+  leadToCall,
+  lending,
+  type Method,
+  runBorrowed,
+  view,
+} from '../sql/index.ts'
 import { answered, type MysqlResult, mysqlCall, type QueryMethod } from './commands.ts'
 import { isPromisePool } from './driver.ts'
 import { connectionView } from './session.ts'

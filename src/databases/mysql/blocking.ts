@@ -1,5 +1,4 @@
-import { type Blocked, type BlockedSession, blocked, type LockedTable } from '../sql/inspection.ts'
-import { statementHead } from '../sql/statement-head.ts'
+import { type Blocked, type BlockedSession, blocked, type LockedTable, statementHead } from '../sql/index.ts'
 import type { Row, Run } from './driver.ts'
 import { errnoOf } from './errors.ts'
 

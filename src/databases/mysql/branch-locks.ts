@@ -1,5 +1,5 @@
-import type { IsolationLevel, UnpreparedLocks } from '../sql/resource.ts'
-import { LEADING } from '../sql/statement-head.ts'
+import type { IsolationLevel, UnpreparedLocks } from '../sql/index.ts'
+import { LEADING } from '../sql/index.ts'
 import { isMariadb } from './check.ts'
 import type { MysqlPooledSession, Run } from './driver.ts'
 import { SHOW_SETTINGS } from './session-overrides.ts'

@@ -1,14 +1,25 @@
 import { type Gid, toError } from '../../base/index.ts'
-import type { Access } from '../sql/access.ts'
-import { BranchLife, type BranchSteps, type Verb } from '../sql/branch-life.ts'
-import { START, type StatementRules } from '../sql/branch-work.ts'
-import { BranchAbortedError } from '../sql/errors.ts'
-import type { BranchIdentity, SettleResult } from '../sql/prepared-branches.ts'
-import type { BranchSession, PrepareResult } from '../sql/resource.ts'
-import type { SlotGate } from '../sql/slot-gate.ts'
-import { BLANK, LEADING } from '../sql/statement-head.ts'
-import { type DecisiveStep, decisive } from '../sql/statement-points.ts'
-import type { StatementQueue } from '../sql/statement-queue.ts'
+import type {
+  Access,
+  BranchIdentity,
+  BranchSession,
+  PrepareResult,
+  SettleResult,
+  SlotGate,
+  StatementQueue,
+} from '../sql/index.ts'
+import {
+  BLANK,
+  BranchAbortedError,
+  BranchLife,
+  type BranchSteps,
+  type DecisiveStep,
+  decisive,
+  LEADING,
+  START,
+  type StatementRules,
+  type Verb,
+} from '../sql/index.ts'
 import type { BranchLocks } from './branch-locks.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { isHealed } from './errors.ts'

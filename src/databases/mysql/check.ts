@@ -1,4 +1,4 @@
-import type { SetupProblem } from '../sql/resource.ts'
+import type { SetupProblem } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { Errno, errnoOf, RECOVER_REFUSED } from './errors.ts'
 import { xaRecover } from './settle.ts'

@@ -1,7 +1,6 @@
 import { toError } from '../../base/index.ts'
-import type { ErrorReading } from '../sql/access.ts'
-import { ResourceMisconfiguredError, ResourceUnavailableError } from '../sql/errors.ts'
-import { isRetryable } from '../sql/retryable.ts'
+import type { ErrorReading } from '../sql/index.ts'
+import { isRetryable, ResourceMisconfiguredError, ResourceUnavailableError } from '../sql/index.ts'
 
 /** The server's error numbers that Concordat interprets. */
 export const Errno = {

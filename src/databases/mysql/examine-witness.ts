@@ -1,6 +1,6 @@
 import { toError } from '../../base/index.ts'
-import type { Observation } from '../sql/inspection.ts'
-import { error, ok, warning } from '../sql/observations.ts'
+import type { Observation } from '../sql/index.ts'
+import { error, ok, warning } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { errnoOf } from './errors.ts'
 import { WITHOUT_ROWS, type Witness } from './witness.ts'

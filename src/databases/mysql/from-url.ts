@@ -1,6 +1,5 @@
-import { DriverMissingError } from '../sql/errors.ts'
-import type { PreparedBranches } from '../sql/prepared-branches.ts'
-import type { Resource } from '../sql/resource.ts'
+import type { PreparedBranches, Resource } from '../sql/index.ts'
+import { DriverMissingError } from '../sql/index.ts'
 import { mysqlDriver } from './driver.ts'
 import { type MysqlOptions, MysqlResource } from './mysql.ts'
 

@@ -1,5 +1,4 @@
 import { type ClusterId, type Gid, makeGid } from '../../base/index.ts'
-import { type Access, callIn } from '../sql/access.ts'
 import type {
   BranchIdentity,
   Evidence,
@@ -7,9 +6,8 @@ import type {
   PreparedBranches,
   SettleResult,
   WitnessRows,
-} from '../sql/prepared-branches.ts'
-import { decisive } from '../sql/statement-points.ts'
-import { CALL_MS_MAX } from '../sql/waiting.ts'
+} from '../sql/index.ts'
+import { type Access, CALL_MS_MAX, callIn, decisive } from '../sql/index.ts'
 import type { MysqlPooledSession, Run } from './driver.ts'
 import { settlePrepared, xaRecover } from './settle.ts'
 import type { Witness } from './witness.ts'

@@ -1,6 +1,6 @@
 import type { ClusterId } from '../../base/index.ts'
-import { type Blocked, type InDoubtReport, NOTHING_BLOCKED } from '../sql/inspection.ts'
-import type { PreparedBranch } from '../sql/prepared-branches.ts'
+import type { PreparedBranch } from '../sql/index.ts'
+import { type Blocked, type InDoubtReport, NOTHING_BLOCKED } from '../sql/index.ts'
 import { type InnodbBlocking, innodbBlocking, metadataWaiters } from './blocking.ts'
 import { isMariadb } from './check.ts'
 import type { Run } from './driver.ts'

@@ -1,4 +1,4 @@
-import { type LockWait, sessionNumbers } from '../sql/lock-waits.ts'
+import { type LockWait, sessionNumbers } from '../sql/index.ts'
 import { isMariadb } from './check.ts'
 import type { Run } from './driver.ts'
 import { MARIADB_WAITS, mariadbWaitsIn } from './mariadb-waits.ts'

@@ -1,4 +1,4 @@
-import type { LockWait } from '../sql/lock-waits.ts'
+import type { LockWait } from '../sql/index.ts'
 import type { Row } from './driver.ts'
 import { NO_LIMIT } from './session-overrides.ts'
 

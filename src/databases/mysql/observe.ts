@@ -1,6 +1,7 @@
 import type { EventEmitter } from 'node:events'
-import { announceUse, type PoolWatch } from '../sql/ambient/pool-watch.ts'
-import { track, trackerOf } from '../sql/ambient/transaction-tracker.ts'
+import type { PoolWatch } from '../sql/ambient/index.ts'
+import { track, trackerOf } from '../sql/ambient/index.ts'
+import { announceUse } from '../sql/index.ts'
 
 /** Reports the transactions in the sessions of mysql2's callback pool. */
 export function observeMysqlPool(pool: object, watch: PoolWatch): void {

@@ -1,4 +1,4 @@
-import { LEADING } from '../sql/statement-head.ts'
+import { LEADING } from '../sql/index.ts'
 
 const FIRST_WORD = new RegExp(`${LEADING}(\\w+)`)
 

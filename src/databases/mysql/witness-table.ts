@@ -1,6 +1,6 @@
 import { type ClusterId, GID_PREFIX, type Gid, parseGid, txidTimeMs } from '../../base/index.ts'
-import { ResourceMisconfiguredError } from '../sql/errors.ts'
-import type { BranchIdentity } from '../sql/prepared-branches.ts'
+import type { BranchIdentity } from '../sql/index.ts'
+import { ResourceMisconfiguredError } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { Errno, errnoOf, isDenied, isOutOfReach } from './errors.ts'
 import { NO_LIMIT, WITHOUT_SAFE_UPDATES } from './session-overrides.ts'

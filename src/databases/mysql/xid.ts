@@ -1,5 +1,5 @@
 import { type ClusterId, type Gid, parseGid } from '../../base/index.ts'
-import type { BranchIdentity, PreparedBranch } from '../sql/prepared-branches.ts'
+import type { BranchIdentity, PreparedBranch } from '../sql/index.ts'
 
 /** Concordat's XA format id. Branches of other transaction managers have other formats or prefixes. */
 const FORMAT_ID = 1

@@ -1,4 +1,4 @@
-import { type Blocked, type BlockedSession, blocked, type LockedTable } from '../sql/inspection.ts'
+import { type Blocked, type BlockedSession, blocked, type LockedTable } from '../sql/index.ts'
 
 /** Identifies a locked object: the columns of pg_locks before `virtualtransaction`, joined. */
 export type LockTag = string

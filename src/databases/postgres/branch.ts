@@ -1,14 +1,26 @@
-import { type Gid, withWitnessMark } from '../../base/index.ts'
-import type { Access } from '../sql/access.ts'
-import { BranchLife, type BranchSteps, type Verb } from '../sql/branch-life.ts'
-import type { StatementRules } from '../sql/branch-work.ts'
-import { BranchAbortedError, BranchEscapedError, BranchOutcomeUnknownError } from '../sql/errors.ts'
-import type { SettleResult } from '../sql/prepared-branches.ts'
-import type { BranchSession, IsolationLevel, PrepareResult } from '../sql/resource.ts'
-import type { SlotGate, Slots } from '../sql/slot-gate.ts'
-import { LEADING } from '../sql/statement-head.ts'
-import { decisive } from '../sql/statement-points.ts'
-import type { StatementQueue } from '../sql/statement-queue.ts'
+import type { Gid } from '../../base/index.ts'
+import { withWitnessMark } from '../../protocol/index.ts'
+import type {
+  Access,
+  BranchSession,
+  IsolationLevel,
+  PrepareResult,
+  SettleResult,
+  SlotGate,
+  Slots,
+  StatementQueue,
+  StatementRules,
+} from '../sql/index.ts'
+import {
+  BranchAbortedError,
+  BranchEscapedError,
+  BranchLife,
+  BranchOutcomeUnknownError,
+  type BranchSteps,
+  decisive,
+  LEADING,
+  type Verb,
+} from '../sql/index.ts'
 import type { DriverSession, PostgresDriver, PostgresResult } from './driver.ts'
 import { explainPrepare } from './errors.ts'
 import type { FirstLook } from './first-look.ts'

@@ -1,4 +1,4 @@
-import type { SetupProblem } from '../sql/resource.ts'
+import type { SetupProblem } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { PREPARED_OFF } from './errors.ts'
 

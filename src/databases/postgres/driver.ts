@@ -1,5 +1,4 @@
-import type { PooledSession } from '../sql/access.ts'
-import type { StatementQueue } from '../sql/statement-queue.ts'
+import type { PooledSession, StatementQueue } from '../sql/index.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 

@@ -1,11 +1,11 @@
 import { type Gid, toError } from '../../base/index.ts'
-import type { ErrorReading } from '../sql/access.ts'
+import type { ErrorReading } from '../sql/index.ts'
 import {
   BranchNotPreparableError,
   ResourceExhaustedError,
   ResourceMisconfiguredError,
   ResourceUnavailableError,
-} from '../sql/errors.ts'
+} from '../sql/index.ts'
 
 /** The SQLSTATE of an error that the server sent. Undefined means that the connection failed. */
 export function sqlStateOf(error: unknown): string | undefined {

@@ -1,6 +1,6 @@
 import { toError } from '../../base/index.ts'
-import type { Observation } from '../sql/inspection.ts'
-import { error, ok } from '../sql/observations.ts'
+import type { Observation } from '../sql/index.ts'
+import { error, ok } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 import type { PostgresWitness } from './witness.ts'

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/index.ts'
-import type { Observation } from '../sql/inspection.ts'
-import { clockObservation, error, ok, warning } from '../sql/observations.ts'
+import type { Observation } from '../sql/index.ts'
+import { clockObservation, error, ok, warning } from '../sql/index.ts'
 import { surveyPostgres } from './check.ts'
 import type { Row, Run } from './driver.ts'
 import { mayActAs } from './privileges.ts'

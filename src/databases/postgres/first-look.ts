@@ -1,4 +1,4 @@
-import { tellsSession } from '../sql/access.ts'
+import { tellsSession } from '../sql/index.ts'
 import type { DriverSession } from './driver.ts'
 import { tellsPlace, WITH_PLACE, WITH_RUN } from './history.ts'
 import { powerlessCoordinators } from './privileges.ts'

@@ -1,16 +1,15 @@
-import { type ClusterId, type Gid, makeGid, parseGid, withoutWitnessMark } from '../../base/index.ts'
-import { type Access, callIn } from '../sql/access.ts'
-import type { Verb } from '../sql/branch-life.ts'
+import { type ClusterId, type Gid, makeGid, parseGid } from '../../base/index.ts'
+import { withoutWitnessMark } from '../../protocol/index.ts'
 import type {
   BranchIdentity,
   Evidence,
   PreparedBranch,
   PreparedBranches,
   SettleResult,
+  Verb,
   WitnessRows,
-} from '../sql/prepared-branches.ts'
-import { decisive } from '../sql/statement-points.ts'
-import { CALL_MS_MAX } from '../sql/waiting.ts'
+} from '../sql/index.ts'
+import { type Access, CALL_MS_MAX, callIn, decisive } from '../sql/index.ts'
 import type { DriverSession, Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 import { isOfThisServer, WITH_PLACE, WITH_RUN } from './history.ts'

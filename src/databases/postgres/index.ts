@@ -1,4 +1,8 @@
 /** `concordat/postgres`: PostgreSQL databases as participants. */
+
+export { POSTGRES_STATEMENTS } from './branch.ts'
+export type { DriverSession, PostgresDriver } from './driver.ts'
+export { POSTGRES_ERRORS, sqlStateOf } from './errors.ts'
 export { postgresFromUrl, postgresInDoubtFromUrl } from './from-url.ts'
 export {
   type PostgresDatabase,
@@ -6,4 +10,6 @@ export {
   type PostgresPool,
   type PostgresSession,
   postgres,
+  postgresDriver,
 } from './postgres.ts'
+export { OWN_TYPES, postgresValue } from './reading.ts'

@@ -1,6 +1,5 @@
 import { type ClusterId, type Gid, parseGid } from '../../base/index.ts'
-import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED } from '../sql/inspection.ts'
-import { statementHead } from '../sql/statement-head.ts'
+import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, statementHead } from '../sql/index.ts'
 import { blockedBy, type PreparedLock, type Waiter } from './blocking.ts'
 import type { Row, Run } from './driver.ts'
 import { elementsOf } from './reading.ts'

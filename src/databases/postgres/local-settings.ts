@@ -1,6 +1,5 @@
-import type { BranchSettings, Call, LocalSettings } from '../sql/ambient/gate.ts'
-import { START } from '../sql/branch-work.ts'
-import { BLANK } from '../sql/statement-head.ts'
+import type { BranchSettings, Call, LocalSettings } from '../sql/index.ts'
+import { BLANK, START } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 
 const MAY_SET = /\bset_config\b|\blocal\b|(?:^|;)\s*set\b/i

@@ -1,4 +1,4 @@
-import { type LockWait, sessionNumbers } from '../sql/lock-waits.ts'
+import { type LockWait, sessionNumbers } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { literal } from './settle.ts'
 

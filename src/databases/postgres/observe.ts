@@ -1,7 +1,8 @@
 import type { EventEmitter } from 'node:events'
-import type { Method } from '../sql/ambient/facade.ts'
-import { announceUse, type PoolWatch } from '../sql/ambient/pool-watch.ts'
-import { inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from '../sql/ambient/transaction-tracker.ts'
+import type { PoolWatch } from '../sql/ambient/index.ts'
+import { TransactionTracker, track, trackerOf } from '../sql/ambient/index.ts'
+import type { Method } from '../sql/index.ts'
+import { announceUse, inTrackedScope, setTracker } from '../sql/index.ts'
 import { isQuery } from './postgres-js/query.ts'
 
 const UTF8 = /^(?:utf-?8|unicode)$/i

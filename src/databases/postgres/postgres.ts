@@ -1,18 +1,40 @@
 import { type Clock, makeGid, systemClock } from '../../base/index.ts'
-import { type Access, assertUsable, beginIn, callIn, checkIn, examineIn } from '../sql/access.ts'
-import { PoolWatch } from '../sql/ambient/pool-watch.ts'
-import { watchRawPool } from '../sql/ambient/raw-pool.ts'
-import { LazyBeginOptions } from '../sql/cancellation.ts'
-import type { DatabaseInspector } from '../sql/inspection.ts'
-import { LOOK_MS_MAX, type LockWaitSource } from '../sql/lock-waits.ts'
-import { assertPool } from '../sql/pool-kinds.ts'
-import type { BranchIdentity, PreparedBranches } from '../sql/prepared-branches.ts'
-import type { BeginOptions, BranchSession, Resource, SetupProblem } from '../sql/resource.ts'
-import { isSequelize, overSequelize, type SequelizeShape } from '../sql/sequelize.ts'
-import { type SharedPool, sessionShares, sharedPool } from '../sql/session-shares.ts'
-import { checkPreparedMax, limitOf, SlotGate, type Slots } from '../sql/slot-gate.ts'
-import { StatementQueue } from '../sql/statement-queue.ts'
-import { CALL_MS_MAX, once } from '../sql/waiting.ts'
+import { PoolWatch } from '../sql/ambient/index.ts'
+import type {
+  BeginOptions,
+  BranchIdentity,
+  BranchSession,
+  DatabaseInspector,
+  PreparedBranches,
+  Resource,
+  SetupProblem,
+} from '../sql/index.ts'
+import {
+  type Access,
+  assertPool,
+  assertUsable,
+  beginIn,
+  CALL_MS_MAX,
+  callIn,
+  checkIn,
+  checkPreparedMax,
+  examineIn,
+  isSequelize,
+  LazyBeginOptions,
+  LOOK_MS_MAX,
+  type LockWaitSource,
+  limitOf,
+  once,
+  overSequelize,
+  type SequelizeShape,
+  type SharedPool,
+  SlotGate,
+  type Slots,
+  StatementQueue,
+  sessionShares,
+  sharedPool,
+  watchRawPool,
+} from '../sql/index.ts'
 import { openingStatements, POSTGRES_STATEMENTS, postgresBranch, SLOTS } from './branch.ts'
 import { surveyPostgres } from './check.ts'
 import type { DriverSession, PostgresDriver } from './driver.ts'

@@ -1,7 +1,6 @@
 import type { Gid } from '../../base/index.ts'
-import type { Verb } from '../sql/branch-life.ts'
-import type { SettleResult } from '../sql/prepared-branches.ts'
-import { decisive, stepOf } from '../sql/statement-points.ts'
+import type { SettleResult, Verb } from '../sql/index.ts'
+import { decisive, stepOf } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 

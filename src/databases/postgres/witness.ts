@@ -1,7 +1,6 @@
 import { type ClusterId, GID_PREFIX, type Gid } from '../../base/index.ts'
-import { ResourceMisconfiguredError } from '../sql/errors.ts'
-import type { WitnessRows } from '../sql/prepared-branches.ts'
-import type { SetupProblem } from '../sql/resource.ts'
+import type { SetupProblem, WitnessRows } from '../sql/index.ts'
+import { ResourceMisconfiguredError } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { isReadOnly, isRefusal } from './errors.ts'
 

@@ -1,4 +1,5 @@
-import { BRANCHES_MAX, type BranchId, type Clock, makeGid, type WitnessEvidence, waitAtMost } from '../../base/index.ts'
+import { BRANCHES_MAX, type BranchId, type Clock, makeGid, waitAtMost } from '../../base/index.ts'
+import type { WitnessEvidence } from '../../protocol/index.ts'
 import type { BranchIdentity, PreparedBranches } from './prepared-branches.ts'
 
 /** The branches of a transaction whose witness rows prove that they committed. Never rejects. */

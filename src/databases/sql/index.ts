@@ -1,35 +1,22 @@
 /** Databases that take part in transactions: the seam, its errors, and the adapters. */
 
-export { type ResourceFromUrlOptions, resourceFromUrl } from '../from-url.ts'
-export { NO_GUARD } from '../mysql/branch-locks.ts'
 export {
-  type MysqlDatabase,
-  type MysqlOptions,
-  type MysqlPool,
-  type MysqlSession,
-  mysql,
-  mysqlFromUrl,
-  mysqlInDoubtFromUrl,
-} from '../mysql/index.ts'
-export { ownValue as mysqlValue } from '../mysql/reading.ts'
-export {
-  NO_LIMIT,
-  overridesFor,
-  type SessionOverrides,
-  SHOW_SETTINGS,
-  WITHOUT_SAFE_UPDATES,
-} from '../mysql/session-overrides.ts'
-export {
-  type PostgresDatabase,
-  type PostgresOptions,
-  type PostgresPool,
-  type PostgresSession,
-  postgres,
-  postgresFromUrl,
-  postgresInDoubtFromUrl,
-} from '../postgres/index.ts'
-export { OWN_TYPES, postgresValue } from '../postgres/reading.ts'
-export { type Access, beginIn, callIn, type ErrorReading, type PooledSession } from './access.ts'
+  type Access,
+  assertUsable,
+  beginIn,
+  callIn,
+  checkIn,
+  type ErrorReading,
+  examineIn,
+  type PooledSession,
+  tellsSession,
+} from './access.ts'
+export type { Lender } from './ambient/borrowed-connection.ts'
+export { BorrowedConnection, borrow, runBorrowed } from './ambient/borrowed-connection.ts'
+export type { Method, Own } from './ambient/facade.ts'
+export { callbackOf, calling, facade, inContext, keepContext, snapshot, view } from './ambient/facade.ts'
+export type { BranchSettings, Call, Gate, LocalSettings } from './ambient/gate.ts'
+export { refuseCall, sessionGate } from './ambient/gate.ts'
 export {
   type AmbientTransaction,
   ambience,
@@ -48,12 +35,20 @@ export {
   type RawUse,
   type RunStatement,
   supervised,
-  type TransactionTracker,
+  TransactionTracker,
   track,
   trackerOf,
   within,
 } from './ambient/index.ts'
+export { LEVEL_OPTION, levelStatement } from './ambient/levels.ts'
+export { Loan, lending } from './ambient/loans.ts'
+export { announceUse } from './ambient/pool-watch.ts'
+export { rawUse, watchRawPool } from './ambient/raw-pool.ts'
+export type { UsedSession } from './ambient/raw-use.ts'
+export { inTrackedScope, setTracker } from './ambient/transaction-tracker.ts'
 export { BranchLife, type BranchSteps, type Verb } from './branch-life.ts'
+export type { StatementRules } from './branch-work.ts'
+export { START } from './branch-work.ts'
 export { Cancellation, LazyBeginOptions } from './cancellation.ts'
 export { committedSiblings } from './committed-siblings.ts'
 export {
@@ -80,8 +75,11 @@ export type {
   Observation,
   VacuumHold,
 } from './inspection.ts'
-export { NOTHING_BLOCKED } from './inspection.ts'
+export { blocked, NOTHING_BLOCKED } from './inspection.ts'
 export type { LockWait, LockWaitSource } from './lock-waits.ts'
+export { LOOK_MS_MAX, sessionNumbers } from './lock-waits.ts'
+export { clockObservation, error, ok, warning } from './observations.ts'
+export { assertPool, unsupportedPool } from './pool-kinds.ts'
 export type {
   BranchIdentity,
   Evidence,
@@ -98,10 +96,27 @@ export type {
   Resource,
   ResourceKind,
   SetupProblem,
+  UnpreparedLocks,
 } from './resource.ts'
 export { ISOLATION_LEVELS } from './resource.ts'
 export { databaseCodesOf, isFromDatabase, isRetryable, sayRetryable } from './retryable.ts'
-export { callSite, neededSite, usualSite } from './stacks.ts'
+export type { SequelizeShape } from './sequelize.ts'
+export { isSequelize, overSequelize } from './sequelize.ts'
+export type { SharedPool } from './session-shares.ts'
+export { sessionShares, sharedPool } from './session-shares.ts'
+export type { Slots } from './slot-gate.ts'
+export { checkPreparedMax, limitOf, SlotGate } from './slot-gate.ts'
+export { callSite, leadToCall, neededSite, usualSite } from './stacks.ts'
+export { BLANK, LEADING, statementHead } from './statement-head.ts'
+export type { DecisiveStep } from './statement-points.ts'
 export { decisive, stepOf } from './statement-points.ts'
 export { StatementQueue } from './statement-queue.ts'
-export { CALL_MS_MAX } from './waiting.ts'
+export type { Ask, SessionFacts } from './tables/catalog.ts'
+export { askThrough, readFacts } from './tables/catalog.ts'
+export type { SqlKind } from './tables/dialect.ts'
+export { columnsOf, findSession, insertNew, nowOf, quoted, sessionOf } from './tables/dialect.ts'
+export type { Frequent, Send, SqlResult, Value } from './tables/statement.ts'
+export { filled, frequent, numbered, textOf } from './tables/statement.ts'
+export { TableLocation } from './tables/table-location.ts'
+export { databaseOption, tableOptions } from './tables/table-options.ts'
+export { CALL_MS_MAX, once, withinCallTime } from './waiting.ts'

@@ -4,8 +4,9 @@ import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
 import { findMariadb, type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
+import { mysql } from '../mysql/index.ts'
+import { postgres } from '../postgres/index.ts'
 import { changesSession } from './branch-work.ts'
-import { mysql, postgres } from './index.ts'
 import type { BranchSession } from './resource.ts'
 
 test.each([

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { stringify } from 'yaml'
-import { askStatus, type NodeStatus } from '../../coordinator/server/index.ts'
+import { askStatus, type NodeStatus } from '../../coordinator/admin-api/index.ts'
 import { freePorts } from '../local-databases/index.ts'
 import { type ProcessPlan, ServerProcess } from './server-process.ts'
 import { until } from './until.ts'

@@ -1,4 +1,3 @@
-export { freePorts } from '../local-databases/index.ts'
 export { Coordinators, type CoordinatorsPlan, freeAddresses, type Member } from './coordinators.ts'
 export { Killer, type Victim } from './killer.ts'
 export { Namespaces, whyNoNamespaces } from './namespaces.ts'

@@ -1,14 +1,14 @@
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { ConcordatError, systemClock, toError } from '../../base/index.ts'
-import type { BackupBegin, BackupPiece } from '../../coordinator/admin/backup-handler.ts'
+import type { BackupBegin, BackupPiece } from '../../coordinator/admin/index.ts'
 import {
   AdminRefusedError,
   type AskOptions,
   answerOf,
   CoordinatorUnreachableError,
   connect,
-} from '../../coordinator/admin-api/admin-client.ts'
+} from '../../coordinator/admin-api/index.ts'
 import type { Connection } from '../../protocol/wire/index.ts'
 import { FileDraft, nodeDisk } from '../../wal/index.ts'
 import { type BackupSummary, verifyBackup } from './offline.ts'

@@ -13,11 +13,10 @@ import {
   type Restored,
   restoreBackup,
 } from '../../consensus/replica/index.ts'
-import { parseAddress } from '../../coordinator/config/address.ts'
-import type { ServerConfig } from '../../coordinator/config/config.ts'
-import { ConfigError } from '../../coordinator/config/config-error.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
+import { ConfigError, parseAddress } from '../../coordinator/config/index.ts'
 import { Ledger } from '../../coordinator/ledger/index.ts'
-import { etcdPlaceOf, etcdPrefixOf, guard } from '../../coordinator/server/open-log.ts'
+import { etcdPlaceOf, etcdPrefixOf, guard } from '../../coordinator/server/index.ts'
 import { nodeDisk, WalNotEmptyError } from '../../wal/index.ts'
 import { atPath } from './path-error.ts'
 

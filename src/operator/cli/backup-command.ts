@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
-import { printLine, stderrColors } from '../../base/terminal-index.ts'
-import type { BackupSummary } from '../../coordinator/server/index.ts'
+import { stderrColors } from '../../base/colors.ts'
+import { printLine } from '../../base/lines.ts'
+import type { BackupSummary } from '../backup/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { describeBytes, report } from './output.ts'
 
@@ -17,13 +18,13 @@ export function addBackupCommand(program: Command): void {
     .argument('<file>')
     .option('--json', 'print one line of JSON')
     .action(async (file: string, flags: { readonly json?: boolean }) => {
-      const { verifyBackup } = await import('../../coordinator/server/index.ts')
+      const { verifyBackup } = await import('../backup/index.ts')
       report(flags, await verifyBackup(file), print)
     })
 }
 
 async function take(file: string, flags: CoordinatorFlags): Promise<void> {
-  const { takeBackup } = await import('../../coordinator/server/index.ts')
+  const { takeBackup } = await import('../backup/index.ts')
   const taken = await takeBackup(flags.coordinators, file, askOptions(flags), printProgress)
   if (process.stderr.isTTY) process.stderr.write('\r\u001b[K')
   report(flags, taken, print)

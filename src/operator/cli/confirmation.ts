@@ -1,5 +1,5 @@
+import { stderrColors } from '../../base/colors.ts'
 import { printable } from '../../base/index.ts'
-import { stderrColors } from '../../base/terminal-index.ts'
 import { askTerminal, isAtTerminal, NotConfirmedError } from './ask-terminal.ts'
 
 /**

@@ -1,7 +1,8 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { ConcordatError, toError } from '../../base/index.ts'
-import { printLine } from '../../base/terminal-index.ts'
-import { type AskOptions, CoordinatorUnreachableError, sendOnce } from '../../coordinator/admin-api/index.ts'
+import { printLine } from '../../base/lines.ts'
+import { type AskOptions, CoordinatorUnreachableError } from '../../coordinator/admin-api/index.ts'
+import { sendOnce } from '../../coordinator/participants/index.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { wholeNumber } from './flag-values.ts'
 

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { bold, cyan, dim, green, printLine, red, yellow } from '../../base/terminal-index.ts'
+import { bold, cyan, dim, green, printLine, red, yellow } from '../../base/lines.ts'
 import type { DoctorOptions, DoctorReport, Finding, Level } from '../doctor/index.ts'
 import { ExitCode } from './exit-code.ts'
 import { wholeNumber } from './flag-values.ts'
@@ -40,7 +40,7 @@ export function addDoctorCommand(program: Command): void {
 async function examine(file: string, options: DoctorOptions): Promise<DoctorReport> {
   const [{ runDoctor, diagnoseKeyValue }, { configKeys, loadConfig, loadConfigAs }] = await Promise.all([
     import('../doctor/index.ts'),
-    import('../../coordinator/server/index.ts'),
+    import('../../coordinator/config/index.ts'),
   ])
   // Only a participant's configuration has the key `coordinators`; a coordinator's has `members`.
   if (!configKeys(file).includes('coordinators')) return runDoctor(loadConfig(file), options)

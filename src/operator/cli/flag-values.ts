@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
 import { type BranchId, decodeText, parseGid, parseTxid, type Txid, toError } from '../../base/index.ts'
-import { parseAddress, typedPath } from '../../coordinator/admin-api/index.ts'
+import { parseAddress, typedPath } from '../../coordinator/config/index.ts'
 
 /** Makes a parser report its errors as mistakes on the command line. */
 export function flagValue<T>(parse: (text: string) => T): (text: string) => T {

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import { ConcordatError } from '../../base/index.ts'
-import { printStderr, red } from '../../base/terminal-index.ts'
+import { printStderr, red } from '../../base/lines.ts'
 import { askTerminal, isAtTerminal } from './ask-terminal.ts'
 
 /** The flags of commands whose safeguards can be skipped. */

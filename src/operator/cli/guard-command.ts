@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { bold, printLine, printLines } from '../../base/terminal-index.ts'
+import { bold, printLine, printLines } from '../../base/lines.ts'
 import type { LeaderQuestions } from '../../coordinator/admin-api/index.ts'
 import { askElected, insist } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import type { NodeStatus, StatusAnswer } from '../../coordinator/server/index.ts'
+import type { NodeStatus, StatusAnswer } from '../../coordinator/admin-api/index.ts'
 import { explainLeaderless } from './leaderless.ts'
 
 const addressOf = (node: number) => `127.0.0.1:${7400 + node}`

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
-import { printLine } from '../../base/terminal-index.ts'
-import type { TransactionView } from '../../coordinator/ledger/index.ts'
+import { printLine } from '../../base/lines.ts'
+import type { TransactionView } from '../../protocol/index.ts'
 import { askElected } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { wholeNumber } from './flag-values.ts'

@@ -1,14 +1,15 @@
 import { type Command, InvalidArgumentError } from 'commander'
+import { stderrColors } from '../../base/colors.ts'
 import { printable, toError } from '../../base/index.ts'
-import { printLine, printLines, printStderr, red, stderrColors } from '../../base/terminal-index.ts'
+import { printLine, printLines, printStderr, red } from '../../base/lines.ts'
 import {
   AdminRefusedError,
   askOwnMembers,
   CoordinatorUnreachableError,
   type LeaderQuestions,
-  parseAddress,
   problemsOf,
 } from '../../coordinator/admin-api/index.ts'
+import { parseAddress } from '../../coordinator/config/index.ts'
 import { askOnce, insist } from './ask-fleet.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'

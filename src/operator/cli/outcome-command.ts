@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { printLine } from '../../base/terminal-index.ts'
-import type { Knowledge } from '../../coordinator/ledger/index.ts'
+import { printLine } from '../../base/lines.ts'
+import type { Knowledge } from '../../protocol/index.ts'
 import { askElected } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'

@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
 import { pino } from 'pino'
 import { LOG_HOOKS } from '../../base/index.ts'
-import { bold, printLine, red } from '../../base/terminal-index.ts'
-import { parseAddress } from '../../coordinator/admin-api/index.ts'
+import { bold, printLine, red } from '../../base/lines.ts'
+import { parseAddress } from '../../coordinator/config/index.ts'
 import type { KvStatus } from '../../databases/kv/index.ts'
 import { addCheckCommand } from './check-command.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
@@ -44,9 +44,10 @@ export function addParticipantCommand(program: Command): void {
 async function run({ config: file, logLevel }: RunFlags): Promise<void> {
   const reloads = new ReloadSignal()
   const levels = logLevel === undefined ? [] : [{ path: ['log', 'level'], value: logLevel, flag: '--log-level' }]
-  const [{ keyValueParticipant, kvConfigSchema, optionsOf }, { checkTlsFile, loadConfigAs }] = await Promise.all([
+  const [{ keyValueParticipant, kvConfigSchema, optionsOf }, { checkTlsFile }, { loadConfigAs }] = await Promise.all([
     import('../../participant/index.ts'),
-    import('../../coordinator/server/index.ts'),
+    import('../../coordinator/access/index.ts'),
+    import('../../coordinator/config/index.ts'),
   ])
   const config = loadConfigAs(kvConfigSchema, file, levels)
   const logger = pino({

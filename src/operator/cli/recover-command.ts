@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { bold, printLine, printLines, printStderr, red } from '../../base/terminal-index.ts'
-import type { DirectoryReport, Forced } from '../../coordinator/server/index.ts'
+import { bold, printLine, printLines, printStderr, red } from '../../base/lines.ts'
+import type { DirectoryReport, Forced } from '../backup/index.ts'
 import { confirmCluster } from './confirmation.ts'
 import { ExitCode } from './exit-code.ts'
 import { describeBytes, printJson } from './output.ts'
@@ -31,7 +31,7 @@ export function addRecoverCommand(program: Command): void {
 }
 
 async function recover(flags: RecoverFlags): Promise<void> {
-  const { checkRecoverable, inspectData, recoverData } = await import('../../coordinator/server/index.ts')
+  const { checkRecoverable, inspectData, recoverData } = await import('../backup/index.ts')
   const report = await inspectData(flags.data)
   if (flags.forceNewCluster !== true) {
     if (flags.json) printJson(plain(report))

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { printLines } from '../../base/terminal-index.ts'
+import { printLines } from '../../base/lines.ts'
 import { wholeNumber } from './flag-values.ts'
 import { printJson } from './output.ts'
 
@@ -41,7 +41,8 @@ export function addRestoreToEtcdCommand(program: Command): void {
 }
 
 async function restoreToEtcd(flags: Pick<RestoreFlags, 'from' | 'reason' | 'json'> & { readonly config: string }) {
-  const { loadConfig, restoreDataIntoEtcd } = await import('../../coordinator/server/index.ts')
+  const { loadConfig } = await import('../../coordinator/config/index.ts')
+  const { restoreDataIntoEtcd } = await import('../backup/index.ts')
   const config = loadConfig(flags.config)
   const backup = await restoreDataIntoEtcd({ file: flags.from, config, reason: flags.reason })
   if (flags.json) return printJson(backup)
@@ -58,7 +59,7 @@ async function restoreToEtcd(flags: Pick<RestoreFlags, 'from' | 'reason' | 'json
 async function restore(flags: RestoreFlags): Promise<void> {
   const { from: file, data: directory, node, address, reason } = flags
   const isOldFleetDestroyed = flags.oldFleetDestroyed === true
-  const { restoreData } = await import('../../coordinator/server/index.ts')
+  const { restoreData } = await import('../backup/index.ts')
   const { backup, retired } = await restoreData({ file, directory, node, address, isOldFleetDestroyed, reason })
   const { clusterId: cluster, position, takenAtMs } = backup
   if (flags.json) {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { printLine } from '../../base/terminal-index.ts'
+import { printLine } from '../../base/lines.ts'
 import { insist } from './ask-fleet.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { wholeNumber } from './flag-values.ts'

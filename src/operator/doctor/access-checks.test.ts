@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { statusOf } from '../../../lab/support/doctor/statuses.ts'
-import { accessDigest, type ServerConfig } from '../../coordinator/server/index.ts'
+import { accessDigest } from '../../coordinator/access/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { checkSameAccess } from './access-checks.ts'
 import { Findings } from './finding.ts'
 

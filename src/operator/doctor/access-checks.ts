@@ -1,4 +1,6 @@
-import { accessDigest, type NodeStatus, type ServerConfig } from '../../coordinator/server/index.ts'
+import { accessDigest } from '../../coordinator/access/index.ts'
+import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
 import type { Findings } from './finding.ts'
 
 /** Compares the access rules that are in force on the coordinators with those of the configuration file. */

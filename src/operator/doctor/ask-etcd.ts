@@ -1,7 +1,7 @@
 import { systemClock, toError } from '../../base/index.ts'
 import type { EtcdMember } from '../../consensus/etcd/index.ts'
-import type { ServerConfig } from '../../coordinator/config/config.ts'
-import { etcdPlaceOf, etcdPrefixOf } from '../../coordinator/server/open-log.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
+import { etcdPlaceOf, etcdPrefixOf } from '../../coordinator/server/index.ts'
 
 export type { EtcdMember }
 

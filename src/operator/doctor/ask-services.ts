@@ -1,6 +1,6 @@
 import { systemClock, toError } from '../../base/index.ts'
-import type { ServerConfig } from '../../coordinator/config/config.ts'
-import { openHttpServices } from '../../coordinator/participants/http/http-services.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
+import { openHttpServices } from '../../coordinator/participants/index.ts'
 
 /** A service's answer to the request for its branches. */
 export interface ServiceAnswer {

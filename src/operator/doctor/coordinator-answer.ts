@@ -1,4 +1,4 @@
-import { type AskOptions, type NodeStatus, type StatusAnswer, tryStatus } from '../../coordinator/server/index.ts'
+import { type AskOptions, type NodeStatus, type StatusAnswer, tryStatus } from '../../coordinator/admin-api/index.ts'
 
 export interface CoordinatorAnswer extends StatusAnswer {
   /** This machine's clock before the question and after the answer. */

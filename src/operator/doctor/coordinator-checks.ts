@@ -1,4 +1,4 @@
-import type { NodeStatus } from '../../coordinator/server/index.ts'
+import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import { type Finding, Findings } from './finding.ts'
 

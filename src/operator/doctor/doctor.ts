@@ -1,5 +1,6 @@
-import { askEtcd, type ServerConfig } from '../../coordinator/server/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
 import type { KvConfig } from '../../participant/index.ts'
+import { askEtcd } from './ask-etcd.ts'
 import { checkServedCertificates } from './certificate-checks.ts'
 import { askCoordinators } from './coordinator-answer.ts'
 import { checkCoordinator, checkReached } from './coordinator-checks.ts'

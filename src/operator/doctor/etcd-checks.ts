@@ -1,4 +1,4 @@
-import type { EtcdMember } from '../../coordinator/server/index.ts'
+import type { EtcdMember } from './ask-etcd.ts'
 import { type Finding, Findings } from './finding.ts'
 
 /** The first release whose messages Concordat uses. */

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { addressOf, answerOf, silent, statusOf, worse } from '../../../lab/support/doctor/statuses.ts'
-import type { MemberStatus, NodeStatus, ServerConfig } from '../../coordinator/server/index.ts'
+import type { MemberStatus, NodeStatus } from '../../coordinator/admin-api/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { checkFleetAnswers } from './fleet-checks.ts'
 
 function configOf(...nodes: readonly number[]): ServerConfig {

@@ -1,9 +1,5 @@
-import {
-  type ConfiguredResource,
-  type NodeStatus,
-  problemsOf,
-  type ServerConfig,
-} from '../../coordinator/server/index.ts'
+import { type ConfiguredResource, type NodeStatus, problemsOf } from '../../coordinator/admin-api/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { checkSameAccess } from './access-checks.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import { type Finding, Findings } from './finding.ts'

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { pemFile } from '../../../lab/support/certificates/index.ts'
 import { worse } from '../../../lab/support/doctor/statuses.ts'
-import type { ServerConfig } from '../../coordinator/server/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { timeDurableWrites } from './disk-probe.ts'
 import { checkAccess, checkMachine } from './machine-checks.ts'
 

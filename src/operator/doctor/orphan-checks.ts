@@ -1,11 +1,8 @@
-import { parseGid, txidTimeMs, untilOrphanMs } from '../../base/index.ts'
-import {
-  DirectDatabases,
-  describeSiblingsOf,
-  type InDoubtBranch,
-  leaderOf,
-  type ServerConfig,
-} from '../../coordinator/server/index.ts'
+import { parseGid, txidTimeMs } from '../../base/index.ts'
+import { describeSiblingsOf, type InDoubtBranch, leaderOf } from '../../coordinator/admin-api/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
+import { untilOrphanMs } from '../../protocol/index.ts'
+import { DirectDatabases } from '../direct-databases/index.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import { type Finding, Findings } from './finding.ts'
 

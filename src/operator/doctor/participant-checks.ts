@@ -1,4 +1,4 @@
-import type { NodeStatus, ParticipantStatus } from '../../coordinator/server/index.ts'
+import type { NodeStatus, ParticipantStatus } from '../../coordinator/admin-api/index.ts'
 import type { Findings } from './finding.ts'
 
 /** A decision is normally acknowledged long before this. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { answerOf, silent } from '../../../lab/support/doctor/statuses.ts'
-import type { ServerConfig } from '../../coordinator/server/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { checkNoResources } from './resource-checks.ts'
 
 function configOf(resources: readonly string[], participants: readonly string[]): ServerConfig {

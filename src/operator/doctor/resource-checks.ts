@@ -1,6 +1,8 @@
-import { resourceOfJoined, toError } from '../../base/index.ts'
-import type { ServerConfig } from '../../coordinator/server/index.ts'
-import { type Resource, resourceFromUrl } from '../../databases/sql/index.ts'
+import { toError } from '../../base/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
+import { resourceFromUrl } from '../../databases/from-url.ts'
+import type { Resource } from '../../databases/sql/index.ts'
+import { resourceOfJoined } from '../../protocol/index.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import { type Finding, Findings } from './finding.ts'
 

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { worse } from '../../../lab/support/doctor/statuses.ts'
-import type { ServerConfig } from '../../coordinator/server/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { httpParticipant } from '../../participant/http/index.ts'
 import { checkServices } from './service-checks.ts'
 

@@ -1,5 +1,6 @@
 import { toError } from '../../base/index.ts'
-import { askServices, type ServerConfig, type ServiceAnswer } from '../../coordinator/server/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
+import { askServices, type ServiceAnswer } from './ask-services.ts'
 import { type Finding, Findings } from './finding.ts'
 
 /**

@@ -1,6 +1,7 @@
 import { type Logger, systemClock } from '../../base/index.ts'
 import { RemoteCoordinators, RunningReporter, TxidSource } from '../../client/index.ts'
-import { type InboundAccess, parseAddress, type ServerConfig, tlsOptionsOf } from '../../coordinator/server/index.ts'
+import { type InboundAccess, tlsOptionsOf } from '../../coordinator/access/index.ts'
+import { parseAddress, type ServerConfig } from '../../coordinator/config/index.ts'
 import { tcpNetwork } from '../../protocol/wire/index.ts'
 import { consoleRoutes } from './console/console-routes.ts'
 import { renderRefusal } from './console/render.tsx'

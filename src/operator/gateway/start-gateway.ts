@@ -1,6 +1,7 @@
 import type { Logger } from '../../base/index.ts'
 import { packageFile } from '../../base/package-files.ts'
-import { type DurationSeries, HttpThread, type ServerConfig } from '../../coordinator/server/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
+import { type DurationSeries, HttpThread } from '../http-thread/index.ts'
 
 /**
  * Starts the gateway's thread.

@@ -2,7 +2,9 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { pino } from 'pino'
 import { LOG_HOOKS } from '../../base/index.ts'
-import { Durations, InboundAccess, type ServerConfig } from '../../coordinator/server/index.ts'
+import { InboundAccess } from '../../coordinator/access/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
+import { Durations } from '../http-thread/index.ts'
 import { serveGateway } from './serve-gateway.ts'
 
 /** Each report wakes the coordinator's thread. */

@@ -1,5 +1,5 @@
 import { systemClock, type Timer } from '../../base/index.ts'
-import type { InspectedDatabase } from '../../coordinator/server/index.ts'
+import type { InspectedDatabase } from '../../coordinator/participants/index.ts'
 
 /** Each look asks the database which sessions wait for which. */
 const LOOK_MS = 5_000

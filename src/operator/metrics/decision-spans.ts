@@ -1,14 +1,7 @@
-import {
-  type BranchId,
-  idsOf,
-  parseTraceContext,
-  RecentMap,
-  resourceOfJoined,
-  type TraceContext,
-  type Txid,
-} from '../../base/index.ts'
+import { type BranchId, idsOf, parseTraceContext, RecentMap, type TraceContext, type Txid } from '../../base/index.ts'
 import type { CoordinatorObserver, ParticipantMessage } from '../../coordinator/commit/index.ts'
-import type { BranchRecord, Decision, Outcome, Vote } from '../../coordinator/ledger/index.ts'
+import type { BranchRecord, Decision, Outcome, Vote } from '../../protocol/index.ts'
+import { resourceOfJoined } from '../../protocol/index.ts'
 import { newSpanId, type Span } from './span.ts'
 
 /** Sampled transactions without a decision yet. A leader that loses its office forgets them. */

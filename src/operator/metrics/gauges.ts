@@ -1,5 +1,5 @@
-import { resourceOfJoined } from '../../base/index.ts'
-import type { NodeStatus } from '../../coordinator/server/index.ts'
+import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
+import { resourceOfJoined } from '../../protocol/index.ts'
 import type { DatabaseLook } from './database-looks.ts'
 import { PARTICIPANTS_MAX } from './participant-labels.ts'
 

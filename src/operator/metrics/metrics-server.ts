@@ -1,16 +1,12 @@
 import { statfs } from 'node:fs/promises'
 import { type Logger, systemClock } from '../../base/index.ts'
 import { packageFile } from '../../base/package-files.ts'
+import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
 import type { CoordinatorObserver } from '../../coordinator/commit/index.ts'
-import {
-  type CoordinatorServer,
-  type DurationSeries,
-  HttpThread,
-  type NodeStatus,
-  parseAddress,
-  type ServerConfig,
-} from '../../coordinator/server/index.ts'
+import { parseAddress, type ServerConfig } from '../../coordinator/config/index.ts'
+import type { CoordinatorServer } from '../../coordinator/server/index.ts'
 import { type Disk, nodeDisk } from '../../wal/index.ts'
+import { type DurationSeries, HttpThread } from '../http-thread/index.ts'
 import { CatchUpCheck } from './catch-up-check.ts'
 import { DatabaseLooks } from './database-looks.ts'
 import { measuredDisk } from './measured-disk.ts'

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
-import { type BranchId, joinedName, makeTxid, systemClock } from '../../base/index.ts'
-import type { NodeStatus } from '../../coordinator/server/index.ts'
+import { type BranchId, makeTxid, systemClock } from '../../base/index.ts'
+import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
+import { joinedName } from '../../protocol/index.ts'
 import { Metrics } from './metrics.ts'
 
 const status = {

@@ -1,4 +1,5 @@
-import { isParticipantName, resourceOfJoined } from '../../base/index.ts'
+import { isParticipantName } from '../../base/index.ts'
+import { resourceOfJoined } from '../../protocol/index.ts'
 
 /** More names than these become `other`, because each one is a series of its own in the monitoring. */
 export const PARTICIPANTS_MAX = 50

@@ -3,7 +3,7 @@ import { type ExportResult, ExportResultCode, millisToHrTime, TraceState } from 
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
 import { type Resource, resourceFromAttributes } from '@opentelemetry/resources'
 import { type Clock, type Logger, systemClock, type Timer, toError, waitAtMost } from '../../base/index.ts'
-import type { ServerConfig } from '../../coordinator/server/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
 import type { Span } from './span.ts'
 
 type Collector = NonNullable<ServerConfig['traces']>

@@ -1,6 +1,6 @@
 import { type BranchId, type Clock, RecentMap, type Txid } from '../../base/index.ts'
-import type { BranchRecord } from '../../coordinator/ledger/index.ts'
-import { Durations, REQUEST_SECONDS } from '../../coordinator/server/index.ts'
+import type { BranchRecord } from '../../protocol/index.ts'
+import { Durations, REQUEST_SECONDS } from '../http-thread/index.ts'
 
 /** A request that is refused, or repeated after its decision, stays until it is the oldest. */
 const GATHERING_MAX = 20_000

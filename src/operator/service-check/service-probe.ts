@@ -2,18 +2,10 @@ import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { rootCertificates } from 'node:tls'
-import {
-  BRANCH_HEADER,
-  type Clock,
-  type ClusterId,
-  formatBranchTicket,
-  makeTxid,
-  parseBranchId,
-  systemClock,
-  type Txid,
-} from '../../base/index.ts'
-import { HttpService, HttpStatusError, sendOnce } from '../../coordinator/server/index.ts'
+import { type Clock, type ClusterId, makeTxid, parseBranchId, systemClock, type Txid } from '../../base/index.ts'
+import { HttpService, HttpStatusError, sendOnce } from '../../coordinator/participants/index.ts'
 import type { ListedBranch, ServiceCredentials } from '../../protocol/http/index.ts'
+import { BRANCH_HEADER, formatBranchTicket } from '../../protocol/index.ts'
 
 type PlainRequest = Omit<Parameters<typeof sendOnce>[1], 'timeoutMs'>
 

@@ -1,6 +1,6 @@
 import { type ClusterId, type Logger, parseClusterId, type TraceContext, withPoints } from '../../base/index.ts'
 import { type ConcordatOptions, connectParticipant, type ParticipantOrder } from '../../client/index.ts'
-import type { Decision } from '../../coordinator/ledger/index.ts'
+import type { Decision } from '../../protocol/index.ts'
 import type { Connection } from '../../protocol/wire/index.ts'
 import { INQUIRY_POINTS } from '../seam-points.ts'
 import { drawFraction, type ParticipantSeams } from '../seams.ts'

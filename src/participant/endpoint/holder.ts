@@ -1,5 +1,5 @@
 import type { FailpointName } from '../../base/index.ts'
-import type { Decision, Vote } from '../../coordinator/ledger/index.ts'
+import type { Decision, Vote } from '../../protocol/index.ts'
 import type { HeldBranch } from '../../protocol/wire/index.ts'
 import type { BranchKey } from './branch-key.ts'
 

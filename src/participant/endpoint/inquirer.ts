@@ -1,6 +1,5 @@
 import { type Clock, type ClusterId, type Logger, type Timer, toError } from '../../base/index.ts'
-import type { CoordinatorClient, Reply } from '../../coordinator/commit/index.ts'
-import type { Decision } from '../../coordinator/ledger/index.ts'
+import type { CoordinatorClient, Decision, Reply } from '../../protocol/index.ts'
 import type { BranchKey } from './branch-key.ts'
 import type { Holder, OpenBranchState } from './holder.ts'
 import type { EndpointOptions } from './options.ts'

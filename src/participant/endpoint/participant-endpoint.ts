@@ -1,6 +1,6 @@
 import { type Clock, hit, type Logger, type TraceContext, toError, waitAtMost } from '../../base/index.ts'
 import { type TracedStep, traceStep } from '../../client/index.ts'
-import type { Decision } from '../../coordinator/ledger/index.ts'
+import type { Decision } from '../../protocol/index.ts'
 import type { BranchKey } from './branch-key.ts'
 import { CONTRADICTIONS } from './contradictions.ts'
 import { type BranchEnd, type CastVote, type Holder, VOTE_OF } from './holder.ts'

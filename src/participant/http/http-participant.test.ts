@@ -9,10 +9,10 @@ import fastify from 'fastify'
 import { Hono } from 'hono'
 import pg from 'pg'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
-import { formatBranchTicket, makeGid, makeTxid, parseBranchId, parseClusterId, type Txid } from '../../base/index.ts'
-import { InvalidOptionsError } from '../../client/index.ts'
+import { InvalidOptionsError, makeGid, makeTxid, parseBranchId, parseClusterId, type Txid } from '../../base/index.ts'
 import { LocalServers } from '../../demo/local-databases/index.ts'
 import { credentialHeaders, type ServiceCredentials, voteProof } from '../../protocol/http/index.ts'
+import { formatBranchTicket } from '../../protocol/index.ts'
 import { type HttpParticipant, type HttpParticipantOptions, httpParticipant, postgresJournal } from './index.ts'
 
 const clusterId = parseClusterId('trips')

@@ -1,12 +1,6 @@
-import {
-  awake,
-  type BranchTicket,
-  InvalidOptionsError,
-  option,
-  parseBranchTicket,
-  parseClusterId,
-} from '../../base/index.ts'
+import { awake, InvalidOptionsError, option, parseClusterId } from '../../base/index.ts'
 import type { ServiceCredentials } from '../../protocol/http/index.ts'
+import { type BranchTicket, parseBranchTicket } from '../../protocol/index.ts'
 import { participantSeams } from '../seams.ts'
 import { INSTANCE_OPTIONS, type InstanceOptions, type InstanceSeams } from '../service/instance-options.ts'
 import { type OpenedInstance, openInstance } from '../service/open-instance.ts'

@@ -1,18 +1,14 @@
 import type * as z from 'zod'
 import {
-  type BranchTicket,
   type Clock,
   type ClusterId,
-  formatVote,
   type Logger,
   parseBranchId,
   parseJson,
   parseTraceContext,
   parseTxid,
   type TraceContext,
-  VOTE_HEADER,
 } from '../../base/index.ts'
-import type { Decision, Vote } from '../../coordinator/ledger/index.ts'
 import {
   checkCredentials,
   type DecisionRequest,
@@ -25,6 +21,8 @@ import {
   type ServiceOperation,
   voteProof,
 } from '../../protocol/http/index.ts'
+import type { Decision, Vote } from '../../protocol/index.ts'
+import { type BranchTicket, formatVote, VOTE_HEADER } from '../../protocol/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
 import type { CastVote } from '../endpoint/holder.ts'
 import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'

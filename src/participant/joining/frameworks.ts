@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { BRANCH_HEADER, REPORT_HEADER } from '../../base/index.ts'
 import type { JoinedTransaction } from '../../client/index.ts'
+import { BRANCH_HEADER, REPORT_HEADER } from '../../protocol/index.ts'
 import { headerOf } from '../http/service-request.ts'
 import type { Admitted, Gate } from './gate.ts'
 

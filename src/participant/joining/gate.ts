@@ -1,12 +1,12 @@
+import type { ClusterId, Logger } from '../../base/index.ts'
+import type { JoinedTransaction, LockWaitReporter } from '../../client/index.ts'
 import {
   BRANCH_HEADER,
   type CallTicket,
-  type ClusterId,
   formatCallReport,
   parseCallTicket,
   REPORT_HEADER,
-} from '../../base/index.ts'
-import type { JoinedTransaction, LockWaitReporter, Logger } from '../../client/index.ts'
+} from '../../protocol/index.ts'
 import { ANSWER_HEADERS } from '../http/service-response.ts'
 import type { JoinedCalls } from './joined-calls.ts'
 

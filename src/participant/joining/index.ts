@@ -1,4 +1,3 @@
 /** `concordat/joining`: for services that join the transactions of their callers. */
-export type { Transaction } from '../../client/index.ts'
 export { Joining, joining } from './joining.ts'
 export type { JoiningOptions } from './options.ts'

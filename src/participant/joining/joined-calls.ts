@@ -1,5 +1,6 @@
-import type { BranchId, CallTicket, Clock, Txid } from '../../base/index.ts'
+import type { BranchId, Clock, Txid } from '../../base/index.ts'
 import { type JoinedResource, JoinedTransaction, type JoinedWork } from '../../client/index.ts'
+import type { CallTicket } from '../../protocol/index.ts'
 import { JOINING_DEFAULTS } from './options.ts'
 
 /**

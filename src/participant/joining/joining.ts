@@ -1,6 +1,6 @@
-import { awake, type Clock, joinedName, parseClusterId, sleep, withPoints } from '../../base/index.ts'
+import { awake, type Clock, parseClusterId, silentLogger, sleep, withPoints } from '../../base/index.ts'
 import { type JoinedResource, JoinedWork, LockWaitReporter, type Transaction } from '../../client/index.ts'
-import { silentLogger } from '../../coordinator/commit/index.ts'
+import { joinedName } from '../../protocol/index.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
 import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'
 import { JOINED_ACK_POINTS } from '../seam-points.ts'

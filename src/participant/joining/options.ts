@@ -1,6 +1,7 @@
-import { JOINED_RESOURCE_CHARACTERS_MAX, option } from '../../base/index.ts'
-import { type ConcordatOptions, InvalidOptionsError, type Logger } from '../../client/index.ts'
+import { InvalidOptionsError, type Logger, option } from '../../base/index.ts'
+import type { ConcordatOptions } from '../../client/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
+import { JOINED_RESOURCE_CHARACTERS_MAX } from '../../protocol/index.ts'
 
 /** Options of `joining`. */
 export interface JoiningOptions {

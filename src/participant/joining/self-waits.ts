@@ -1,5 +1,6 @@
+import type { Logger } from '../../base/index.ts'
 import { type Clock, type Timer, type Txid, toError } from '../../base/index.ts'
-import { type JoinedTransaction, type Logger, TransactionAbortedError } from '../../client/index.ts'
+import { type JoinedTransaction, TransactionAbortedError } from '../../client/index.ts'
 
 /** A statement that is still running at the next check may be waiting for a lock. */
 const LOOK_EVERY_MS = 250

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
+import { DiskStore } from '../../../lab/fakes/disk-store.ts'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
+import { memoryNetwork } from '../../../lab/fakes/memory-network.ts'
 import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
 import { settle } from '../../../lab/support/kv/participant.ts'
-import { DiskStore } from '../../databases/kv/index.ts'
-import { memoryNetwork } from '../../protocol/wire/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 import { keyValueParticipant } from './key-value-participant.ts'
 
 const DAY_MS = 86_400_000

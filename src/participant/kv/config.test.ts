@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
-import { ConfigError, loadConfigAs } from '../../coordinator/server/index.ts'
+import { ConfigError, loadConfigAs } from '../../coordinator/config/index.ts'
 import { kvConfigSchema, optionsOf } from './config.ts'
 import { checkKeyValueOptions, type KeyValueParticipantOptions } from './options.ts'
 

@@ -1,6 +1,6 @@
 import type { Clock, Logger, Txid } from '../../base/index.ts'
-import type { Decision } from '../../coordinator/ledger/index.ts'
 import { type KvBranchRegistry, type KvParticipant, type KvStatus, refusalOfVote } from '../../databases/kv/index.ts'
+import type { Decision } from '../../protocol/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../protocol/wire/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd, CastVote, Holder, OpenBranchState, SendPoints } from '../endpoint/holder.ts'

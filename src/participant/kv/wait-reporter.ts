@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../base/index.ts'
 import type { KvParticipant } from '../../databases/kv/index.ts'
-import { type TransactionWait, WAITS_MAX } from '../../protocol/wire/index.ts'
+import type { TransactionWait } from '../../protocol/index.ts'
+import { WAITS_MAX } from '../../protocol/wire/index.ts'
 
 export interface WaitReporterParts {
   readonly kv: Pick<KvParticipant, 'lockWaits'>

@@ -1,5 +1,5 @@
-import { type BranchTicket, type Clock, type ClusterId, hit, type Logger, RecentMap } from '../../base/index.ts'
-import type { Decision, Vote } from '../../coordinator/ledger/index.ts'
+import { type Clock, type ClusterId, hit, type Logger, RecentMap } from '../../base/index.ts'
+import type { BranchTicket, Decision, Vote } from '../../protocol/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../protocol/wire/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
 import { type BranchEnd, type CastVote, type Holder, type SendPoints, VOTE_OF } from '../endpoint/holder.ts'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { TestInstance, ticketOf, txidOf } from '../../../lab/support/participant/branch-manager.ts'
 import { Prng, type Txid } from '../../base/index.ts'
-import { MemoryDisk } from '../../wal/index.ts'
 
 /** The journal is compacted often, so that crashes also happen during that. */
 const OFTEN = { rewriteRecords: 2, options: { endedMax: 100 } }

@@ -1,6 +1,5 @@
-import { type Clock, type Logger, Prng, sleep, toError } from '../../base/index.ts'
-import { resendDelayMs } from '../../coordinator/commit/index.ts'
-import type { Decision, Vote } from '../../coordinator/ledger/index.ts'
+import { type Clock, type Logger, Prng, resendDelayMs, sleep, toError } from '../../base/index.ts'
+import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd } from '../endpoint/holder.ts'
 import type { ServiceHandlers } from './handlers.ts'

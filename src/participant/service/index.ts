@@ -1,4 +1,3 @@
-export type { BranchKey } from '../endpoint/branch-key.ts'
 export { BranchOverError, ParticipantBusyError, WrongTicketError } from './errors.ts'
 export type { ServiceHandlers } from './handlers.ts'
 export type { InstanceSeams } from './instance-options.ts'

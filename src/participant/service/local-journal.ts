@@ -1,5 +1,5 @@
 import { toError } from '../../base/index.ts'
-import type { Decision, Vote } from '../../coordinator/ledger/index.ts'
+import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd } from '../endpoint/holder.ts'
 import {

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { FakeFleet } from '../../../lab/support/client/fake-coordinators.ts'
-import { formatBranchTicket, makeTxid, parseBranchId, type Txid } from '../../base/index.ts'
-import { InvalidOptionsError } from '../../client/index.ts'
+import { InvalidOptionsError, makeTxid, parseBranchId, type Txid } from '../../base/index.ts'
+import { formatBranchTicket } from '../../protocol/index.ts'
 import { type Participant, type ParticipantOptions, participant } from './participant.ts'
 
 const branch = parseBranchId(2)

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest'
 import { BRANCH, TestInstance, TXID, ticketOf, txidOf } from '../../../lab/support/participant/branch-manager.ts'
-import { parseBranchTicket } from '../../base/index.ts'
+import { parseBranchTicket } from '../../protocol/index.ts'
 
 let mail: TestInstance
 beforeEach(async () => {

@@ -1,4 +1,5 @@
-import type { BranchTicket, ClusterId } from '../../base/index.ts'
+import type { ClusterId } from '../../base/index.ts'
+import type { BranchTicket } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import { BranchOverError, ParticipantBusyError, WrongTicketError } from './errors.ts'
 

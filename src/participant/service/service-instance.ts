@@ -1,4 +1,5 @@
-import { awake, type BranchTicket, parseBranchTicket } from '../../base/index.ts'
+import { awake } from '../../base/index.ts'
+import { type BranchTicket, parseBranchTicket } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchManager } from './branch-manager.ts'
 import { type OpenBranchView, openBranchViewOf } from './open-branch-view.ts'

@@ -1,4 +1,4 @@
-import { nowOf } from '../../workflows/sql-tables/index.ts'
+import { nowOf } from '../../databases/sql/index.ts'
 import { mysqlSchema, postgresSchema, type TableNames, tableNames } from './schema.ts'
 
 /** A row to insert, unless it exists. */

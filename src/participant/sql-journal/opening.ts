@@ -6,8 +6,9 @@ import {
   postgresLocalDriver,
   type Rows,
 } from '../../databases/local/index.ts'
-import type { MysqlPool, MysqlSession, PostgresPool, PostgresSession } from '../../databases/sql/index.ts'
-import { readFacts, type SqlKind, TableLocation, tableOptions } from '../../workflows/sql-tables/index.ts'
+import type { MysqlPool, MysqlSession } from '../../databases/mysql/index.ts'
+import type { PostgresPool, PostgresSession } from '../../databases/postgres/index.ts'
+import { readFacts, type SqlKind, TableLocation, tableOptions } from '../../databases/sql/index.ts'
 import type { Journal } from '../service/journal.ts'
 import { type Dialect, mysqlDialect, postgresDialect } from './dialect.ts'
 import { JournalUnusableError } from './errors.ts'

@@ -4,8 +4,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { ContractInstance, gidOf, newTxid } from '../../../lab/contracts/journal.contract.ts'
 import { type Send, SqlWorld, WORK_TABLE } from '../../../lab/support/participant/sql-world.ts'
 import type { Txid } from '../../base/index.ts'
-import type { Vote } from '../../coordinator/ledger/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
+import type { Vote } from '../../protocol/index.ts'
 import { postgresJournal } from './opening.ts'
 
 const servers = new LocalServers()

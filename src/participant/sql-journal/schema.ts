@@ -1,4 +1,4 @@
-import { quoted, type SqlKind } from '../../workflows/sql-tables/index.ts'
+import { quoted, type SqlKind } from '../../databases/sql/index.ts'
 
 /** The version of the tables, stored in the single row of `…_meta`. A release refuses any other version. */
 export const SCHEMA_VERSION = 1

@@ -1,6 +1,6 @@
 import { type Gid, makeGid, parseGid, type Timer, toError, txidTimeMs } from '../../base/index.ts'
-import type { Decision, Vote } from '../../coordinator/ledger/index.ts'
 import type { LocalDatabase, LocalEnd, LocalTransaction } from '../../databases/local/index.ts'
+import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import { type BranchEnd, VOTE_OF } from '../endpoint/holder.ts'
 import { BranchOverError } from '../service/errors.ts'

@@ -1,5 +1,5 @@
 import { assert, type ByteReader, type ByteWriter, CodecError, type Field, nodeIdField } from '../../base/index.ts'
-import type { AppendEntries, Entry, EntryKind, LogIndex, Term } from '../../consensus/raft/index.ts'
+import type { AppendEntries, Entry, EntryKind, LogIndex, Term } from '../raft-messages.ts'
 
 // AppendEntries is on the hot path, so it is no table of fields: its size is computed first, then every byte is written
 // directly into the batch buffer.

@@ -2,15 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { anyMessage, arbitraries } from '../../../lab/support/wire/arbitraries.ts'
 import { type BranchId, ByteWriter, CodecError, InvariantError, makeTxid, parseClusterId } from '../../base/index.ts'
-import type {
-  AppendEntries,
-  AppendEntriesResponse,
-  Entry,
-  InstallSnapshot,
-  LogIndex,
-  RequestVote,
-  Term,
-} from '../../consensus/raft/index.ts'
+import type { Entry, InstallSnapshot, LogIndex, Term } from '../index.ts'
+import type { AppendEntries, AppendEntriesResponse, RequestVote } from '../raft-messages.ts'
 import { decodeFrame, encodeFrame } from './codec.ts'
 import { FrameTooLargeError } from './errors.ts'
 import { FRAME_BODY_BYTES_MAX, FrameKind, SNAPSHOT_CHUNK_BYTES_MAX } from './frame.ts'

@@ -12,7 +12,7 @@ import {
   welcome,
 } from '../../../lab/support/wire/world.ts'
 import { ByteWriter, CodecError, makeTxid, type NodeId } from '../../base/index.ts'
-import { type LogIndex, NO_INDEX, NO_TERM, type ReadKey, type Term } from '../../consensus/raft/index.ts'
+import { type LogIndex, NO_INDEX, NO_TERM, type ReadKey, type Term } from '../index.ts'
 import { encodeFrame } from './codec.ts'
 import type { Connection } from './connection.ts'
 import { ConnectionClosedError, FrameTooLargeError, PeerSilentError, ProtocolError } from './errors.ts'

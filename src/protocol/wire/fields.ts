@@ -16,7 +16,7 @@ import {
   u53,
   word,
 } from '../../base/index.ts'
-import type { BranchRecord, Knowledge } from '../../coordinator/ledger/index.ts'
+import type { BranchRecord, Knowledge } from '../transaction.ts'
 import type { LeaderHint, NodeIdentity } from './messages.ts'
 
 // Fields that several kinds of messages share. A word's index is on the wire, so only append to the lists.

@@ -1,4 +1,3 @@
-export { type MemoryNetwork, type MemoryNetworkOptions, memoryNetwork } from '../../../lab/fakes/memory-network.ts'
 export { decodeFrame, encodeFrame } from './codec.ts'
 export type { Connection } from './connection.ts'
 export { ConnectionLimit } from './connection-limit.ts'

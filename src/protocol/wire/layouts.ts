@@ -18,7 +18,8 @@ import {
   u53,
   word,
 } from '../../base/index.ts'
-import type { InstallSnapshot, LogIndex, ReadKey, SnapshotPosition, Term } from '../../consensus/raft/index.ts'
+import type { BlockingSession, TransactionWait, WaitingBranch, WaitingTransaction } from '../lock-waits.ts'
+import type { InstallSnapshot, LogIndex, ReadKey, SnapshotPosition, Term } from '../raft-messages.ts'
 import { appendEntries } from './append-entries.ts'
 import {
   addedFlag,
@@ -35,16 +36,12 @@ import {
 import { SNAPSHOT_CHUNK_BYTES_MAX } from './frame.ts'
 import { hello, rejected, welcome } from './handshake-codec.ts'
 import {
-  type BlockingSession,
   type HeldBranch,
   IN_DOUBT_LISTED_MAX,
   type Message,
   RUNNING_MAX,
-  type TransactionWait,
   UNCONFIGURED_MAX,
   WAITS_MAX,
-  type WaitingBranch,
-  type WaitingTransaction,
 } from './messages.ts'
 
 const term = u53 as Field<Term>

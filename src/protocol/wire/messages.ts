@@ -1,6 +1,7 @@
 import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../../base/index.ts'
-import type { RaftMessage } from '../../consensus/raft/index.ts'
-import type { BranchRecord, Claim, Decision, Knowledge, Outcome, Vote } from '../../coordinator/ledger/index.ts'
+import type { BlockingSession, TransactionWait, WaitingTransaction } from '../lock-waits.ts'
+import type { RaftMessage } from '../raft-messages.ts'
+import type { BranchRecord, Claim, Decision, Knowledge, Outcome, Vote } from '../transaction.ts'
 
 /** The protocol's version. A newer minor version is accepted; another major version is refused with a clear error. */
 export const PROTOCOL_MAJOR = 1
@@ -86,44 +87,6 @@ export const WAITS_MAX = 1_000
 
 /** Limit of the transactions in one report of running ones; if there are more, the oldest are reported. */
 export const RUNNING_MAX = 10_000
-
-/** A transaction that waits for a lock, with all branches in which its application works. */
-export interface WaitingTransaction {
-  readonly txid: Txid
-  /**
-   * The transaction can only abort, but keeps its sessions until its statements have ended. The coordinators may end
-   * the sessions.
-   */
-  readonly isDying: boolean
-  readonly branches: readonly WaitingBranch[]
-}
-
-export interface WaitingBranch {
-  readonly branch: BranchId
-  /** The database's or participant's name. */
-  readonly participant: string
-  /** The database's own id of the session; empty where the txid identifies it, or where it is unknown. */
-  readonly session: string
-  /** The number of the statement that has been waiting for long, from 1; 0 if there is none. */
-  readonly statement: number
-}
-
-/** A database session that others wait for. */
-export interface BlockingSession {
-  /** The database's name. */
-  readonly participant: string
-  /** The database's own id of the session. */
-  readonly session: string
-}
-
-/** One wait in a key-value store. */
-export interface TransactionWait {
-  readonly txid: Txid
-  /** The id of this wait, unique in this participant. */
-  readonly wait: number
-  /** The transactions that hold the lock, or requested it earlier. */
-  readonly blockers: readonly Txid[]
-}
 
 /** Limit of the branches in doubt in one answer. */
 export const IN_DOUBT_LISTED_MAX = 1_000

@@ -1,4 +1,4 @@
-import { withoutWitnessMark } from '../../base/index.ts'
+import { withoutWitnessMark } from '../witness-mark.ts'
 import { CLAIMS_MINOR, type Message } from './messages.ts'
 
 /**

@@ -1,10 +1,9 @@
 import { createHash } from 'node:crypto'
 import type { Concordat } from '../../client/index.ts'
-import { NO_GUARD, type Resource } from '../../databases/sql/index.ts'
+import { NO_GUARD } from '../../databases/mysql/index.ts'
+import type { Resource } from '../../databases/sql/index.ts'
 import {
-  ApplicationTables,
   columnsOf,
-  deleteByKey,
   type Frequent,
   frequent,
   insertNew,
@@ -12,7 +11,8 @@ import {
   quoted,
   type Send,
   type SqlKind,
-} from '../sql-tables/index.ts'
+} from '../../databases/sql/index.ts'
+import { ApplicationTables, deleteByKey } from '../sql-tables/index.ts'
 import { MessageTablesError } from './errors.ts'
 
 const VERSION = 1

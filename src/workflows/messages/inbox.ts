@@ -1,16 +1,8 @@
-import { option, systemClock } from '../../base/index.ts'
-import { type Concordat, consoleLogger, InvalidOptionsError, type Logger } from '../../client/index.ts'
-import type { Resource } from '../../databases/sql/index.ts'
-import {
-  checkConcordat,
-  databaseOption,
-  isOutcomeUnknown,
-  type JoinOptions,
-  Retention,
-  retentionOption,
-  type Send,
-  tableOptions,
-} from '../sql-tables/index.ts'
+import { consoleLogger, InvalidOptionsError, type Logger, option, systemClock } from '../../base/index.ts'
+import type { Concordat } from '../../client/index.ts'
+import type { Resource, Send } from '../../databases/sql/index.ts'
+import { databaseOption, tableOptions } from '../../databases/sql/index.ts'
+import { checkConcordat, isOutcomeUnknown, type JoinOptions, Retention, retentionOption } from '../sql-tables/index.ts'
 import { InboxSweep } from './inbox-sweep.ts'
 import { InboxTable } from './inbox-table.ts'
 import { checkText } from './message.ts'

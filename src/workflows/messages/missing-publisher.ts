@@ -1,5 +1,4 @@
-import type { Clock, Timer } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
+import type { Clock, Logger, Timer } from '../../base/index.ts'
 import type { OutboxTable } from './storage/outbox-table.ts'
 
 export interface MissingPublisherParts {

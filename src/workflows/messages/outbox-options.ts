@@ -1,7 +1,6 @@
-import { option } from '../../base/index.ts'
-import { consoleLogger, type Logger } from '../../client/index.ts'
+import { consoleLogger, type Logger, option } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
-import { databaseOption, tableOptions } from '../sql-tables/index.ts'
+import { databaseOption, tableOptions } from '../../databases/sql/index.ts'
 import type { Publish } from './publishing/delivery.ts'
 
 export interface OutboxOptions {

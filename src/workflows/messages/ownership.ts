@@ -1,4 +1,4 @@
-import type { Send } from '../sql-tables/index.ts'
+import type { Send } from '../../databases/sql/index.ts'
 import { MessageTablesError } from './errors.ts'
 import type { OutboxSettings } from './outbox-options.ts'
 import { formatProgram, isOtherApplication, parseProgram, thisProgram } from './program.ts'

@@ -1,6 +1,6 @@
 import { beforePrepare, commitLast, hasCommittedEverywhere, type Transaction } from '../../client/index.ts'
-import type { Resource } from '../../databases/sql/index.ts'
-import type { JoinOptions, Send } from '../sql-tables/index.ts'
+import type { Resource, Send } from '../../databases/sql/index.ts'
+import type { JoinOptions } from '../sql-tables/index.ts'
 import type { WaitingMessage } from './message.ts'
 import type { OutboxTable } from './storage/outbox-table.ts'
 

@@ -1,4 +1,5 @@
-import { currentTransaction, InvalidOptionsError, type Logger } from '../../client/index.ts'
+import { InvalidOptionsError, type Logger } from '../../base/index.ts'
+import { currentTransaction } from '../../client/index.ts'
 import { SagaNestedError } from './errors.ts'
 import type { Owned } from './journal/saga-rows.ts'
 import { checkMs, checkName } from './json-values.ts'

@@ -1,5 +1,4 @@
-import { ConcordatError } from '../../base/index.ts'
-import { InvalidOptionsError } from '../../client/index.ts'
+import { ConcordatError, InvalidOptionsError } from '../../base/index.ts'
 
 /**
  * A permanent failure: the seat is taken, the card was declined. Throw it in a step. The saga then compensates, unless its function

@@ -1,4 +1,4 @@
-import { InvalidOptionsError } from '../../client/index.ts'
+import { InvalidOptionsError } from '../../base/index.ts'
 import { checkKeys } from './call-checks.ts'
 import { SagaCompensatedError } from './errors.ts'
 import type { SagaDefinition } from './saga-definition.ts'

@@ -1,5 +1,5 @@
-import { InvalidOptionsError } from '../../client/index.ts'
-import type { Send } from '../sql-tables/index.ts'
+import { InvalidOptionsError } from '../../base/index.ts'
+import type { Send } from '../../databases/sql/index.ts'
 import { SagaOverrideError } from './errors.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
 import { type Override, type OverrideAuthor, type PlannedOverride, planOverride } from './override-plan.ts'

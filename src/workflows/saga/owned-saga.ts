@@ -1,6 +1,7 @@
 import { toError, withCauses } from '../../base/index.ts'
 import { CoordinatorUnavailableError, RequestRefusedError, TransactionAbortedError } from '../../client/index.ts'
-import { isOutcomeUnknown, type Send } from '../sql-tables/index.ts'
+import type { Send } from '../../databases/sql/index.ts'
+import { isOutcomeUnknown } from '../sql-tables/index.ts'
 import { CommitBarrier } from './commit-barrier.ts'
 import { NotWritten, Refused } from './errors.ts'
 import { type Note, rowOf, type StepNote, stepNote, stepNoteIn } from './journal/notes.ts'

@@ -1,7 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
-import { awake, type Clock, ConcordatError, sleep, waitAtMost } from '../../base/index.ts'
-import { InvalidOptionsError, type Transaction } from '../../client/index.ts'
-import type { JoinOptions, Send } from '../sql-tables/index.ts'
+import { awake, type Clock, ConcordatError, InvalidOptionsError, sleep, waitAtMost } from '../../base/index.ts'
+import type { Transaction } from '../../client/index.ts'
+import type { Send } from '../../databases/sql/index.ts'
+import type { JoinOptions } from '../sql-tables/index.ts'
 import { isHeaderValue, plainKey } from './call-keys.ts'
 import { assertNotChecking } from './checking.ts'
 import {

@@ -1,5 +1,5 @@
-import type { Clock } from '../../base/index.ts'
-import type { Concordat, Logger } from '../../client/index.ts'
+import type { Clock, Logger } from '../../base/index.ts'
+import type { Concordat } from '../../client/index.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
 import type { Slots } from './slots.ts'
 

@@ -1,7 +1,16 @@
-import { awake, type Clock, option, systemClock } from '../../base/index.ts'
-import { type Concordat, consoleLogger, InvalidOptionsError, type Logger } from '../../client/index.ts'
+import {
+  awake,
+  type Clock,
+  consoleLogger,
+  InvalidOptionsError,
+  type Logger,
+  option,
+  systemClock,
+} from '../../base/index.ts'
+import type { Concordat } from '../../client/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
-import { checkConcordat, databaseOption, type Retention, retentionOption, tableOptions } from '../sql-tables/index.ts'
+import { databaseOption, tableOptions } from '../../databases/sql/index.ts'
+import { checkConcordat, type Retention, retentionOption } from '../sql-tables/index.ts'
 import { checkSagaOptions } from './call-checks.ts'
 import { checkSagas, type SagaCheck } from './check.ts'
 import { assertNotChecking, checking } from './checking.ts'

@@ -1,5 +1,5 @@
 import type { Transaction } from '../../client/index.ts'
-import type { Send } from '../sql-tables/index.ts'
+import type { Send } from '../../databases/sql/index.ts'
 import { databaseAt, type NamedDatabase } from './database-at.ts'
 import { SagaOverrideError, SagaTablesError } from './errors.ts'
 import { unlessMissing } from './journal/missing-table.ts'

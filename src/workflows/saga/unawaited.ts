@@ -1,5 +1,5 @@
+import type { Logger } from '../../base/index.ts'
 import { toError } from '../../base/index.ts'
-import type { Logger } from '../../client/index.ts'
 import { Refused } from './errors.ts'
 import { refusalOf } from './refusal.ts'
 

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Send } from '../../databases/sql/index.ts'
 import { ambience } from '../../databases/sql/index.ts'
-import type { Send } from './statement.ts'
 
 /** Application code that a call runs in an ORM's or a driver's own transaction: the work of `once`. */
 interface Scope {

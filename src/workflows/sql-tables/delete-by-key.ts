@@ -1,6 +1,5 @@
-import type { SqlKind } from '../../databases/sql/dialect.ts'
-import { WITHOUT_SAFE_UPDATES } from '../../databases/sql/index.ts'
-import type { Send, Value } from './statement.ts'
+import { WITHOUT_SAFE_UPDATES } from '../../databases/mysql/index.ts'
+import type { Send, SqlKind, Value } from '../../databases/sql/index.ts'
 
 /** The keys in one statement. */
 const KEYS_MAX = 500

@@ -1,8 +1,7 @@
 import { withCauses } from '../../base/index.ts'
-import type { Resource } from '../../databases/sql/index.ts'
-import { askThrough } from './catalog.ts'
+import type { Resource, Send } from '../../databases/sql/index.ts'
+import { askThrough } from '../../databases/sql/index.ts'
 import { connectionOf, ENDED, type HandleConnection, OTHER_DATABASE, refusedHandle } from './handles.ts'
-import type { Send } from './statement.ts'
 import type { TableSessions } from './table-sessions.ts'
 
 /** How PostgreSQL, MySQL, postgres.js, Prisma and a branch say that there is no transaction. */

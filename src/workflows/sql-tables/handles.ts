@@ -1,9 +1,8 @@
 import { InvalidOptionsError } from '../../base/index.ts'
-import type { SqlKind } from '../../databases/sql/dialect.ts'
+import type { Send, SqlKind } from '../../databases/sql/index.ts'
 import { LENDABLE, type Lendable, type TransactionTracker, track, trackerOf } from '../../databases/sql/index.ts'
 import { type MysqlConnection, mysqlSend } from './mysql-send.ts'
 import { rawSqlSend } from './postgres-send.ts'
-import type { Send } from './statement.ts'
 
 /** What is behind the handle of an ORM's or a driver's transaction. */
 export interface HandleConnection {

@@ -1,6 +1,6 @@
 import { option } from '../../base/index.ts'
 import type { Transaction } from '../../client/index.ts'
-import type { Send } from './statement.ts'
+import type { Send } from '../../databases/sql/index.ts'
 
 /** The last argument of `send`, `once`, `begin` and `tell`. */
 export interface JoinOptions {

@@ -1,4 +1,5 @@
 import { isJoined, type Transaction, TransactionEndedError } from '../../client/index.ts'
+import type { Send } from '../../databases/sql/index.ts'
 import {
   type AmbientTransaction,
   ambience,
@@ -11,7 +12,6 @@ import { inheritedHandle, inSavepoint } from './application-scope.ts'
 import { HandleTransaction } from './handle-transaction.ts'
 import { ENDED, refusedHandle } from './handles.ts'
 import { handleOf, type JoinedCall } from './join.ts'
-import type { Send } from './statement.ts'
 import type { TableSessions } from './table-sessions.ts'
 
 export interface JoinerParts {

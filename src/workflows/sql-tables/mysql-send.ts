@@ -1,14 +1,20 @@
 import {
-  ambientTransaction,
-  LENDABLE,
-  type Lendable,
-  mysqlValue,
+  ownValue as mysqlValue,
   NO_LIMIT,
   overridesFor,
   type SessionOverrides,
   SHOW_SETTINGS,
+} from '../../databases/mysql/index.ts'
+import {
+  ambientTransaction,
+  filled,
+  LENDABLE,
+  type Lendable,
+  type Send,
+  type SqlResult,
+  textOf,
+  type Value,
 } from '../../databases/sql/index.ts'
-import { filled, type Send, type SqlResult, textOf, type Value } from './statement.ts'
 
 interface Changes {
   readonly affectedRows: number

@@ -1,5 +1,13 @@
-import { OWN_TYPES, postgresValue } from '../../databases/sql/index.ts'
-import { type Frequent, filled, numbered, type Send, type SqlResult, textOf, type Value } from './statement.ts'
+import { OWN_TYPES, postgresValue } from '../../databases/postgres/index.ts'
+import {
+  type Frequent,
+  filled,
+  numbered,
+  type Send,
+  type SqlResult,
+  textOf,
+  type Value,
+} from '../../databases/sql/index.ts'
 
 interface PgClient {
   query(query: object): Promise<{ readonly rows: unknown[][]; readonly rowCount: number | null }>

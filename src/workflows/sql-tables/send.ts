@@ -1,7 +1,6 @@
-import type { SqlKind } from '../../databases/sql/dialect.ts'
+import type { Send, SqlKind } from '../../databases/sql/index.ts'
 import { mysqlSend } from './mysql-send.ts'
 import { type PostgresQuirks, postgresSend } from './postgres-send.ts'
-import type { Send } from './statement.ts'
 
 const NO_QUIRKS: PostgresQuirks = { mayRecode: () => false, transformsRows: false }
 

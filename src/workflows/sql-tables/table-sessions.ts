@@ -1,17 +1,20 @@
 import { systemClock, waitAtMost } from '../../base/index.ts'
+import type { Send } from '../../databases/sql/index.ts'
 import {
+  type Ask,
   ambientTransaction,
+  askThrough,
   type IsolationLevel,
   outside,
   PoolWatch,
   type Resource,
+  readFacts,
+  type SessionFacts,
+  TableLocation,
 } from '../../databases/sql/index.ts'
-import { type Ask, askThrough, readFacts, type SessionFacts } from './catalog.ts'
 import { mysqlPoolSend } from './mysql-send.ts'
 import { type PostgresQuirks, postgresSend } from './postgres-send.ts'
 import { sendIn } from './send.ts'
-import type { Send } from './statement.ts'
-import { TableLocation } from './table-location.ts'
 
 /** How long a transaction waits for a second session. All of them may be held by transactions that wait in the same way. */
 export const SECOND_SESSION_MS = 1_000

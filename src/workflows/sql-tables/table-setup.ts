@@ -1,8 +1,14 @@
 import { type ConcordatError, systemClock, waitAtMost } from '../../base/index.ts'
-import { insertNew, type SqlKind } from '../../databases/sql/dialect.ts'
-import { isRetryable, outside, type RunStatement } from '../../databases/sql/index.ts'
-import { type Ask, askThrough } from './catalog.ts'
-import type { Send } from './statement.ts'
+import type { Send } from '../../databases/sql/index.ts'
+import {
+  type Ask,
+  askThrough,
+  insertNew,
+  isRetryable,
+  outside,
+  type RunStatement,
+  type SqlKind,
+} from '../../databases/sql/index.ts'
 import { SECOND_SESSION_MS, type TableSessions } from './table-sessions.ts'
 
 export interface TablesPlan {

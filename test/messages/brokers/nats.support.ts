@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { freePorts } from '../../../src/demo/local-fleet/index.ts'
+import { freePorts } from '../../../src/demo/local-databases/index.ts'
 import type { WaitingMessage } from '../../../src/workflows/messages/index.ts'
 import type { Broker, BrokerSetting, Received } from './broker.support.ts'
 import { Server } from './server.support.ts'

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '../../../src/demo/local-fleet/index.ts'
+import { freePorts } from '../../../src/demo/local-databases/index.ts'
 import type { WaitingMessage } from '../../../src/workflows/messages/index.ts'
 import type { Broker, BrokerSetting, Received } from './broker.support.ts'
 import { Server } from './server.support.ts'

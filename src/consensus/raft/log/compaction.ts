@@ -1,7 +1,7 @@
 import { assert } from '../../../base/index.ts'
+import type { LogIndex } from '../../../protocol/raft-messages.ts'
 import type { Core } from '../core.ts'
 import { replicateTo } from '../replication.ts'
-import type { LogIndex } from '../types.ts'
 import { offset } from './positions.ts'
 
 /**

@@ -1,5 +1,6 @@
 import { assert } from '../../../base/index.ts'
-import { type LogIndex, NO_INDEX, type Term, type WriteId } from '../types.ts'
+import { type LogIndex, NO_INDEX, type Term } from '../../../protocol/raft-messages.ts'
+import type { WriteId } from '../types.ts'
 import { higher, lower, offset } from './positions.ts'
 
 interface PendingWrite {

@@ -1,5 +1,5 @@
 import { assert } from '../../../base/index.ts'
-import { type Entry, EntryKind, type LogIndex, NO_INDEX, NO_TERM } from '../types.ts'
+import { type Entry, EntryKind, type LogIndex, NO_INDEX, NO_TERM } from '../../../protocol/raft-messages.ts'
 import { entryBytes, offset } from './positions.ts'
 
 /** Replaces evicted entries, so that their memory is free at once and not only when the array is trimmed. */

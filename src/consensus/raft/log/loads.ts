@@ -1,7 +1,8 @@
 import { assert } from '../../../base/index.ts'
+import type { Entry, LogIndex } from '../../../protocol/raft-messages.ts'
 import type { Core } from '../core.ts'
 import type { PendingLoad } from '../progress.ts'
-import type { Entry, LoadId, LogIndex } from '../types.ts'
+import type { LoadId } from '../types.ts'
 import { ENTRY_OVERHEAD_BYTES, lower, offset } from './positions.ts'
 
 /**

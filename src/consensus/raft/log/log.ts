@@ -1,5 +1,6 @@
 import { assert } from '../../../base/index.ts'
-import type { Entry, LogIndex, RecoveredState, SnapshotPosition, Term } from '../types.ts'
+import type { Entry, LogIndex, SnapshotPosition, Term } from '../../../protocol/raft-messages.ts'
+import type { RecoveredState } from '../types.ts'
 import { EntryCache } from './entry-cache.ts'
 import { offset } from './positions.ts'
 import { TermRuns } from './term-runs.ts'

@@ -1,4 +1,4 @@
-import type { Entry, LogIndex } from '../types.ts'
+import type { Entry, LogIndex } from '../../../protocol/raft-messages.ts'
 
 /**
  * Counted for each entry in addition to its data. At least as large as the header that a codec writes per entry, so

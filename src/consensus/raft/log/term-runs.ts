@@ -1,5 +1,6 @@
 import { assert } from '../../../base/index.ts'
-import type { LogIndex, Term, TermRun } from '../types.ts'
+import type { LogIndex, Term } from '../../../protocol/raft-messages.ts'
+import type { TermRun } from '../types.ts'
 import { offset } from './positions.ts'
 
 /**

@@ -16,7 +16,8 @@ import {
   voteResponse,
   writesOf,
 } from '../../../../lab/raft/one-node.ts'
-import { type Configuration, type Entry, EntryKind, type RaftEffect } from '../types.ts'
+import { type Entry, EntryKind } from '../../../protocol/raft-messages.ts'
+import type { Configuration, RaftEffect } from '../types.ts'
 import { simpleConfiguration } from './configuration.ts'
 import { decodeConfiguration, encodeConfiguration } from './configuration-codec.ts'
 

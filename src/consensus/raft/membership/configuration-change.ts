@@ -1,4 +1,5 @@
 import type { NodeId } from '../../../base/index.ts'
+import { type Entry, EntryKind, type LogIndex } from '../../../protocol/raft-messages.ts'
 import { advanceLeaderCommit } from '../commit.ts'
 import type { Core } from '../core.ts'
 import type { Leadership } from '../leadership.ts'
@@ -9,14 +10,7 @@ import { broadcastAppend } from '../replication.ts'
 import { becomeFollower } from '../roles.ts'
 import { broadcastHeartbeat, sendAppend } from '../sending.ts'
 import { reviewTransfer, transferAfterRemoval } from '../transfer.ts'
-import {
-  type Configuration,
-  type ConfigurationRefusal,
-  type ConfigurationTarget,
-  type Entry,
-  EntryKind,
-  type LogIndex,
-} from '../types.ts'
+import type { Configuration, ConfigurationRefusal, ConfigurationTarget } from '../types.ts'
 import {
   configurationTowards,
   isJoint,

@@ -1,7 +1,8 @@
+import type { LogIndex } from '../../../protocol/raft-messages.ts'
 import type { Core } from '../core.ts'
 import { offset } from '../log/positions.ts'
 import { clearDoubt } from '../lost-log.ts'
-import type { Configuration, LogIndex } from '../types.ts'
+import type { Configuration } from '../types.ts'
 import { assertConfiguration, sameConfiguration } from './configuration.ts'
 import type { ConfigurationData } from './configuration-codec.ts'
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { append, appendsOf, at, id, OneNode, only, recoveredLog, sentOf, term } from '../../../../lab/raft/one-node.ts'
 import { Script } from '../../../../lab/raft/script.ts'
+import type { ReadIndexRequest, ReadIndexResponse, ReadKey } from '../../../protocol/raft-messages.ts'
 import { simpleConfiguration } from '../membership/configuration.ts'
-import type { ReadIndexRequest, ReadIndexResponse, ReadKey } from '../types.ts'
 
 const key = (value: number) => value as ReadKey
 

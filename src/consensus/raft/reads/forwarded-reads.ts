@@ -1,4 +1,5 @@
-import type { ReadId, ReadKey } from '../types.ts'
+import type { ReadKey } from '../../../protocol/raft-messages.ts'
+import type { ReadId } from '../types.ts'
 
 /**
  * The unanswered reads that this node forwarded to its leader (thesis §6.4, end). An answer can come late, twice or

@@ -1,6 +1,7 @@
+import type { ReadIndexResponse } from '../../../protocol/raft-messages.ts'
 import type { Core } from '../core.ts'
 import { noteDoubtFloor } from '../lost-log.ts'
-import type { ReadId, ReadIndexResponse } from '../types.ts'
+import type { ReadId } from '../types.ts'
 
 /** Asks the leader for the index at which a read may be served. This node's own commitIndex may be too low. */
 export function forwardRead(core: Core, readId: ReadId): void {

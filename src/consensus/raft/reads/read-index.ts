@@ -1,8 +1,9 @@
 import type { NodeId } from '../../../base/index.ts'
+import type { ReadIndexRequest } from '../../../protocol/raft-messages.ts'
 import type { Core } from '../core.ts'
 import { hasQuorum } from '../membership/quorum.ts'
 import { broadcastHeartbeat } from '../sending.ts'
-import type { ReadId, ReadIndexRequest } from '../types.ts'
+import type { ReadId } from '../types.ts'
 import { forwardRead } from './read-forwarding.ts'
 import { answerForwarded } from './refusing-reads.ts'
 

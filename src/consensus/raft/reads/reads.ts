@@ -1,6 +1,7 @@
 import type { NodeId } from '../../../base/index.ts'
 import { assert } from '../../../base/index.ts'
-import { type LogIndex, NO_INDEX, type ReadId, type ReadKey } from '../types.ts'
+import { type LogIndex, NO_INDEX, type ReadKey } from '../../../protocol/raft-messages.ts'
+import type { ReadId } from '../types.ts'
 
 /** A read of this node, or one that another node forwarded. */
 export type WaitingRead =

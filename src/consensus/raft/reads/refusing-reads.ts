@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../base/index.ts'
+import { type LogIndex, NO_INDEX, type ReadKey } from '../../../protocol/raft-messages.ts'
 import type { Core } from '../core.ts'
-import { type LogIndex, NO_INDEX, type ReadKey } from '../types.ts'
 import type { Reads } from './reads.ts'
 
 /** Answers a forwarded read with the index at which it may be served; `undefined` refuses the read. */

@@ -1,16 +1,12 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
+import { memoryNetwork } from '../../../../lab/fakes/memory-network.ts'
 import { CLUSTER, membersOn, replicaOptions } from '../../../../lab/support/replica/replica-group.ts'
 import { parseNodeId } from '../../../base/index.ts'
-import {
-  type Hello,
-  memoryNetwork,
-  type NodeIdentity,
-  PROTOCOL_MAJOR,
-  PROTOCOL_MINOR,
-} from '../../../protocol/wire/index.ts'
-import { MemoryDisk } from '../../../wal/index.ts'
+import type { LogIndex } from '../../../protocol/index.ts'
+import { type Hello, type NodeIdentity, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../../protocol/wire/index.ts'
 import { MemberList } from '../../decision-log/member-list.ts'
-import { type LogIndex, simpleConfiguration } from '../../raft/index.ts'
+import { simpleConfiguration } from '../../raft/index.ts'
 import { Admission } from './admission.ts'
 import { PeerIdentities } from './peer-identities.ts'
 

@@ -1,9 +1,13 @@
 import type { NodeId } from '../../../base/index.ts'
 import type { Hello, NodeIdentity, Rejected } from '../../../protocol/wire/index.ts'
 import { rejectionOf } from '../../../protocol/wire/index.ts'
-import { NodeNotMemberError, type NodeStoreChangedError } from '../../decision-log/errors.ts'
-import { NodeRemovedError, NodeRunsTwiceError } from '../../decision-log/member-errors.ts'
-import type { MemberList } from '../../decision-log/member-list.ts'
+import type { MemberList } from '../../decision-log/index.ts'
+import {
+  NodeNotMemberError,
+  NodeRemovedError,
+  NodeRunsTwiceError,
+  type NodeStoreChangedError,
+} from '../../decision-log/index.ts'
 import type { ReplicaOptions } from '../options.ts'
 import { type IdentityError, type PeerIdentities, storeChanged } from './peer-identities.ts'
 

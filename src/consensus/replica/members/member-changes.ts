@@ -1,13 +1,18 @@
 import type { NodeId } from '../../../base/index.ts'
-import { NotLeaderError } from '../../decision-log/errors.ts'
-import { encodeMemberContext } from '../../decision-log/member-context.ts'
-import { MembersOutcomeUnknownError, MembersRefusedError } from '../../decision-log/member-errors.ts'
-import type { MemberList } from '../../decision-log/member-list.ts'
-import { type MembersPlan, type MembersRequest, planMembers } from '../../decision-log/members-request.ts'
+import type { LogIndex } from '../../../protocol/index.ts'
+import type { MemberList } from '../../decision-log/index.ts'
+import {
+  encodeMemberContext,
+  MembersOutcomeUnknownError,
+  type MembersPlan,
+  MembersRefusedError,
+  type MembersRequest,
+  NotLeaderError,
+  planMembers,
+} from '../../decision-log/index.ts'
 import {
   type ConfigurationTarget,
   isJoint,
-  type LogIndex,
   membersOf,
   type RaftEffect,
   type RaftStatus,

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../../base/index.ts'
-import type { MemberList } from '../../decision-log/member-list.ts'
+import type { MemberList } from '../../decision-log/index.ts'
 import { isJoint, type RaftStatus } from '../../raft/index.ts'
 import type { MemberProblem } from '../health/index.ts'
 import type { PeerLinks } from './peer-links.ts'

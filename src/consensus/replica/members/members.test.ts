@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
+import { type MemoryNetwork, memoryNetwork } from '../../../../lab/fakes/memory-network.ts'
 import { eventually, membersUpTo, ReplicaGroup, type TestNode } from '../../../../lab/support/replica/replica-group.ts'
 import { type NodeId, parseNodeId, systemClock } from '../../../base/index.ts'
-import { type MemoryNetwork, memoryNetwork } from '../../../protocol/wire/index.ts'
 import type { MembersRequest } from '../../decision-log/members-request.ts'
 import type { ReplicaTuning } from '../options.ts'
 

@@ -1,8 +1,12 @@
 import type { NodeId } from '../../../base/index.ts'
 import type { Endpoint, HandshakeRejectedError, Hello, NodeIdentity, Rejected } from '../../../protocol/wire/index.ts'
-import { FleetSplitError, NodeNotMemberError } from '../../decision-log/errors.ts'
-import { isSameEndpoint, MemberList } from '../../decision-log/member-list.ts'
-import { randomName } from '../../decision-log/randomness.ts'
+import {
+  FleetSplitError,
+  isSameEndpoint,
+  MemberList,
+  NodeNotMemberError,
+  randomName,
+} from '../../decision-log/index.ts'
 import type { RaftEffect, RaftStatus } from '../../raft/index.ts'
 import type { NodeContext } from '../node-context.ts'
 import type { ReplicaOptions } from '../options.ts'

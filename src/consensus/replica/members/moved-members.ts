@@ -1,7 +1,7 @@
 import type { NodeId } from '../../../base/index.ts'
 import { dial, type Endpoint, helloOf } from '../../../protocol/wire/index.ts'
-import { formatEndpoint, isSameEndpoint, type MemberList } from '../../decision-log/member-list.ts'
-import type { MembersRequest } from '../../decision-log/members-request.ts'
+import type { MembersRequest } from '../../decision-log/index.ts'
+import { formatEndpoint, isSameEndpoint, type MemberList } from '../../decision-log/index.ts'
 import type { Member, ReplicaOptions } from '../options.ts'
 
 /**

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../base/index.ts'
 import type { NodeIdentity } from '../../../protocol/wire/index.ts'
-import { NodeStoreChangedError, NodeStoreOldError } from '../../decision-log/errors.ts'
+import { NodeStoreChangedError, NodeStoreOldError } from '../../decision-log/index.ts'
 import type { PeerRecord } from '../storage/records.ts'
 
 /**

@@ -10,8 +10,7 @@ import {
   type NodeIdentity,
   type Welcome,
 } from '../../../protocol/wire/index.ts'
-import { NodeNotMemberError } from '../../decision-log/errors.ts'
-import { formatEndpoint, isSameEndpoint } from '../../decision-log/member-list.ts'
+import { formatEndpoint, isSameEndpoint, NodeNotMemberError } from '../../decision-log/index.ts'
 import type { ReplicaOptions } from '../options.ts'
 import type { PeerIdentities } from './peer-identities.ts'
 

@@ -1,18 +1,18 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
+import { memoryNetwork } from '../../../../lab/fakes/memory-network.ts'
 import { CLUSTER, eventually, membersOn, replicaOptions } from '../../../../lab/support/replica/replica-group.ts'
 import { type NodeId, parseNodeId, systemClock } from '../../../base/index.ts'
+import type { LogIndex, Term } from '../../../protocol/index.ts'
 import {
   type Connection,
   dial,
   type Listener,
   listen,
-  memoryNetwork,
   type NodeIdentity,
   PROTOCOL_MAJOR,
   PROTOCOL_MINOR,
 } from '../../../protocol/wire/index.ts'
-import { MemoryDisk } from '../../../wal/index.ts'
-import type { LogIndex, Term } from '../../raft/index.ts'
 import { PeerIdentities } from './peer-identities.ts'
 import { PeerLinks } from './peer-links.ts'
 

@@ -1,4 +1,5 @@
 import type { NodeId } from '../../../base/index.ts'
+import type { RaftMessage } from '../../../protocol/index.ts'
 import {
   type Connection,
   type Endpoint,
@@ -8,9 +9,7 @@ import {
   type NodeIdentity,
   PROTOCOL_MINOR,
 } from '../../../protocol/wire/index.ts'
-import { NodeRunsTwiceError } from '../../decision-log/member-errors.ts'
-import { formatEndpoint } from '../../decision-log/member-list.ts'
-import type { RaftMessage } from '../../raft/index.ts'
+import { formatEndpoint, NodeRunsTwiceError } from '../../decision-log/index.ts'
 import { PeerLink, type PeerLinkOptions } from './peer-link.ts'
 
 export interface PeerLinksOptions extends Pick<PeerLinkOptions, 'replica' | 'identities' | 'identity'> {

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../base/index.ts'
 import type { HandshakeRejectedError } from '../../../protocol/wire/index.ts'
-import { NodeStoreChangedError, NodeStoreOldError } from '../../decision-log/errors.ts'
+import { NodeStoreChangedError, NodeStoreOldError } from '../../decision-log/index.ts'
 import { type Configuration, hasQuorum, votersOf } from '../../raft/index.ts'
 import type { IdentityError } from './peer-identities.ts'
 

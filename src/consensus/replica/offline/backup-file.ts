@@ -1,7 +1,6 @@
 import type { Disk, DiskFile } from '../../../wal/index.ts'
-import { SnapshotVersionError } from '../../decision-log/errors.ts'
-import type { SnapshotHeader } from '../../decision-log/snapshot-format.ts'
-import { SnapshotParser } from '../../decision-log/snapshot-parser.ts'
+import type { SnapshotHeader } from '../../decision-log/index.ts'
+import { SnapshotParser, SnapshotVersionError } from '../../decision-log/index.ts'
 import { BackupDamagedError } from './errors.ts'
 
 const READ_BYTES = 256 * 1024

@@ -1,21 +1,14 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
+import type { MemoryDiskOptions } from '../../../../lab/fakes/memory-faults.ts'
 import { CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
 import { crashEverywhere } from '../../../../lab/support/replica/crash-everywhere.ts'
 import { CLUSTER } from '../../../../lab/support/replica/replica-group.ts'
 import { parseNodeId, systemClock } from '../../../base/index.ts'
-import { MemoryDisk, type MemoryDiskOptions, setAsideDamagedLog } from '../../../wal/index.ts'
+import { type Entry, EntryKind, type LogIndex, type SnapshotPosition, type Term } from '../../../protocol/index.ts'
+import { setAsideDamagedLog } from '../../../wal/index.ts'
 import { encodeMemberContext } from '../../decision-log/member-context.ts'
-import {
-  type ConfigurationData,
-  type Entry,
-  EntryKind,
-  type HardState,
-  type LogIndex,
-  type SnapshotPosition,
-  simpleConfiguration,
-  type Term,
-  type WriteId,
-} from '../../raft/index.ts'
+import { type ConfigurationData, type HardState, simpleConfiguration, type WriteId } from '../../raft/index.ts'
 import { RaftStorage } from '../storage/raft-storage.ts'
 import type { PeerRecord } from '../storage/records.ts'
 import { type Forced, forceNewCluster } from './force-new-cluster.ts'

@@ -1,16 +1,9 @@
 import { assert, type Clock, deferred, systemClock } from '../../../base/index.ts'
+import { type Entry, type LogIndex, NO_INDEX, NO_TERM } from '../../../protocol/index.ts'
 import type { Endpoint } from '../../../protocol/wire/index.ts'
 import { type Disk, setAsideDamagedLog, surveyLog, UNFINISHED, WalDamagedError } from '../../../wal/index.ts'
-import { BEFORE_ALL } from '../../decision-log/snapshot-format.ts'
-import {
-  type ConfigurationData,
-  type Entry,
-  type LogIndex,
-  NO_INDEX,
-  NO_TERM,
-  type WriteEffect,
-  type WriteId,
-} from '../../raft/index.ts'
+import { BEFORE_ALL } from '../../decision-log/index.ts'
+import type { ConfigurationData, WriteEffect, WriteId } from '../../raft/index.ts'
 import type { EntryIndex } from '../storage/entry-index.ts'
 import { EntryLoad } from '../storage/entry-load.ts'
 import { RaftStorage } from '../storage/raft-storage.ts'

@@ -1,18 +1,14 @@
 import type { NodeId } from '../../../base/index.ts'
+import { type Entry, EntryKind, type LogIndex, type SnapshotPosition, type Term } from '../../../protocol/index.ts'
 import type { Endpoint } from '../../../protocol/wire/index.ts'
-import { encodeMemberContext } from '../../decision-log/member-context.ts'
-import type { MemberList } from '../../decision-log/member-list.ts'
+import type { MemberList } from '../../decision-log/index.ts'
+import { encodeMemberContext } from '../../decision-log/index.ts'
 import {
   type ConfigurationData,
-  type Entry,
-  EntryKind,
   encodeConfiguration,
   type HardState,
-  type LogIndex,
   membersOf,
-  type SnapshotPosition,
   simpleConfiguration,
-  type Term,
 } from '../../raft/index.ts'
 
 /** A configuration with only this node, in which all other ids are retired. */

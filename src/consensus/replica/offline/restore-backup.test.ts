@@ -1,10 +1,11 @@
 import { afterEach, expect, test } from 'vitest'
+import type { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
+import { memoryNetwork } from '../../../../lab/fakes/memory-network.ts'
 import { BACKUP_FILE, backUp } from '../../../../lab/support/replica/back-up.ts'
 import { crashEverywhere } from '../../../../lab/support/replica/crash-everywhere.ts'
 import { ReplicaGroup, type TestNode } from '../../../../lab/support/replica/replica-group.ts'
 import { parseNodeId } from '../../../base/index.ts'
-import { memoryNetwork } from '../../../protocol/wire/index.ts'
-import { type MemoryDisk, WalNotEmptyError } from '../../../wal/index.ts'
+import { WalNotEmptyError } from '../../../wal/index.ts'
 import { BackupReading } from './backup-file.ts'
 import { type RestoreOptions, restoreBackup } from './restore-backup.ts'
 

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { parseNodeId } from '../../../base/index.ts'
-import type { LogIndex, RaftStatus } from '../../raft/index.ts'
+import type { LogIndex } from '../../../protocol/index.ts'
+import type { RaftStatus } from '../../raft/index.ts'
 import { type CompactionView, compactionPoint } from './compaction.ts'
 
 type Follower = RaftStatus['followers'][number]

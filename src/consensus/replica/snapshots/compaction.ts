@@ -1,4 +1,5 @@
-import type { LogIndex, RaftStatus } from '../../raft/index.ts'
+import type { LogIndex } from '../../../protocol/index.ts'
+import type { RaftStatus } from '../../raft/index.ts'
 import type { ReplicaTuning } from '../options.ts'
 import type { RaftStorage } from '../storage/raft-storage.ts'
 

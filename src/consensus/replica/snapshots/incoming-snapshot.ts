@@ -1,6 +1,6 @@
+import type { InstallSnapshot } from '../../../protocol/index.ts'
 import { FileDraft } from '../../../wal/index.ts'
-import { SnapshotParser } from '../../decision-log/snapshot-parser.ts'
-import type { InstallSnapshot } from '../../raft/index.ts'
+import { SnapshotParser } from '../../decision-log/index.ts'
 import { receivedName } from './snapshot-names.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 

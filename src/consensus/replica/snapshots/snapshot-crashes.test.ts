@@ -1,21 +1,18 @@
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
 import { CLUSTER, silentLogger } from '../../../../lab/support/replica/replica-group.ts'
 import { Prng, parseNodeId, systemClock } from '../../../base/index.ts'
-import { MemoryDisk } from '../../../wal/index.ts'
 import {
   type Entry,
   EntryKind,
   type InstallSnapshot,
   type LogIndex,
-  type RaftEvent,
   type SnapshotPosition,
-  simpleConfiguration,
   type Term,
-  type WriteEffect,
-  type WriteId,
-} from '../../raft/index.ts'
+} from '../../../protocol/index.ts'
+import { type RaftEvent, simpleConfiguration, type WriteEffect, type WriteId } from '../../raft/index.ts'
 import { RaftStorage } from '../storage/raft-storage.ts'
 import { SnapshotReceiver } from './snapshot-receiver.ts'
 import type { StoredSnapshot } from './snapshot-store.ts'

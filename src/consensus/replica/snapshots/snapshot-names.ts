@@ -1,4 +1,4 @@
-import type { LogIndex, SnapshotPosition, Term } from '../../raft/index.ts'
+import type { LogIndex, SnapshotPosition, Term } from '../../../protocol/index.ts'
 
 const NAME = /^snapshot-(\d{1,16})-(\d{1,16})(?:-([0-9a-f]{1,14}))?\.snap$/
 

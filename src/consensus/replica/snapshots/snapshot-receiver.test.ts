@@ -1,15 +1,10 @@
 import { crc32 } from 'node:zlib'
 import { afterEach, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { CLUSTER, silentLogger } from '../../../../lab/support/replica/replica-group.ts'
 import { parseNodeId, systemClock } from '../../../base/index.ts'
-import { MemoryDisk } from '../../../wal/index.ts'
-import {
-  EMPTY_CONFIGURATION,
-  type InstallSnapshot,
-  type LogIndex,
-  type RaftEvent,
-  type Term,
-} from '../../raft/index.ts'
+import type { InstallSnapshot, LogIndex, Term } from '../../../protocol/index.ts'
+import { EMPTY_CONFIGURATION, type RaftEvent } from '../../raft/index.ts'
 import { SnapshotReceiver } from './snapshot-receiver.ts'
 import { SnapshotStore } from './snapshot-store.ts'
 

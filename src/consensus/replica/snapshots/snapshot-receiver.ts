@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { toError } from '../../../base/index.ts'
+import type { InstallSnapshot } from '../../../protocol/index.ts'
 import { isOutOfSpace } from '../../../wal/index.ts'
-import type { InstallSnapshot } from '../../raft/index.ts'
 import type { NodeContext } from '../node-context.ts'
 import { IncomingSnapshot } from './incoming-snapshot.ts'
 import type { SnapshotStore } from './snapshot-store.ts'

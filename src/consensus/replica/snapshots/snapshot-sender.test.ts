@@ -1,16 +1,11 @@
 import { afterEach, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
 import { CLUSTER, silentLogger } from '../../../../lab/support/replica/replica-group.ts'
 import { parseNodeId, systemClock } from '../../../base/index.ts'
-import { MemoryDisk } from '../../../wal/index.ts'
-import {
-  EMPTY_CONFIGURATION,
-  type InstallSnapshot,
-  type InstallSnapshotResponse,
-  type LogIndex,
-  type RaftEvent,
-  type Term,
-} from '../../raft/index.ts'
+import type { InstallSnapshot, LogIndex, Term } from '../../../protocol/index.ts'
+import type { InstallSnapshotResponse } from '../../../protocol/raft-messages.ts'
+import { EMPTY_CONFIGURATION, type RaftEvent } from '../../raft/index.ts'
 import { SnapshotSender } from './snapshot-sender.ts'
 import { SnapshotStore, type StoredSnapshot } from './snapshot-store.ts'
 

@@ -1,6 +1,6 @@
 import { type NodeId, type Timer, toError } from '../../../base/index.ts'
-import { SnapshotDamagedError } from '../../decision-log/errors.ts'
-import type { InstallSnapshot, InstallSnapshotResponse, LogIndex, Term } from '../../raft/index.ts'
+import type { InstallSnapshot, InstallSnapshotResponse, LogIndex, Term } from '../../../protocol/index.ts'
+import { SnapshotDamagedError } from '../../decision-log/index.ts'
 import type { NodeContext } from '../node-context.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 import { SnapshotTransfer } from './snapshot-transfer.ts'

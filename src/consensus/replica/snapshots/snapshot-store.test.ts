@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { CLUSTER } from '../../../../lab/support/replica/replica-group.ts'
 import { parseClusterId, parseNodeId, systemClock } from '../../../base/index.ts'
-import { MemoryDisk } from '../../../wal/index.ts'
+import type { LogIndex, Term } from '../../../protocol/index.ts'
 import type { FrozenState } from '../../decision-log/decision-log.ts'
-import { type LogIndex, simpleConfiguration, type Term } from '../../raft/index.ts'
+import { simpleConfiguration } from '../../raft/index.ts'
 import { SnapshotStore, type StoredSnapshot } from './snapshot-store.ts'
 
 const DIRECTORY = '/log/snapshots'

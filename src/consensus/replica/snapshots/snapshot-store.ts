@@ -1,12 +1,19 @@
 import { assert, type Clock, type ClusterId, hit } from '../../../base/index.ts'
+import type { SnapshotPosition } from '../../../protocol/index.ts'
 import { type Disk, listFiles, readPieces, removeDraft, removeDurably, writeDrafted } from '../../../wal/index.ts'
-import { SnapshotDamagedError, SnapshotVersionError } from '../../decision-log/errors.ts'
-import { Slices } from '../../decision-log/slices.ts'
-import type { SnapshotHeader } from '../../decision-log/snapshot-format.ts'
-import { BEFORE_ALL, decodeFooter, FOOTER_BYTES, snapshotIdOf } from '../../decision-log/snapshot-format.ts'
-import { SnapshotParser } from '../../decision-log/snapshot-parser.ts'
-import { encodeSnapshot, type PieceSource } from '../../decision-log/snapshot-writer.ts'
-import type { SnapshotPosition } from '../../raft/index.ts'
+import type { SnapshotHeader } from '../../decision-log/index.ts'
+import {
+  BEFORE_ALL,
+  decodeFooter,
+  encodeSnapshot,
+  FOOTER_BYTES,
+  type PieceSource,
+  Slices,
+  SnapshotDamagedError,
+  SnapshotParser,
+  SnapshotVersionError,
+  snapshotIdOf,
+} from '../../decision-log/index.ts'
 import { parseSnapshotName, receivedName, takenName } from './snapshot-names.ts'
 
 /** A complete snapshot on disk, checked at least once since this node started. */

@@ -1,15 +1,10 @@
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { CLUSTER } from '../../../../lab/support/replica/replica-group.ts'
 import { parseNodeId } from '../../../base/index.ts'
-import { MemoryDisk } from '../../../wal/index.ts'
-import {
-  EMPTY_CONFIGURATION,
-  type InstallSnapshot,
-  type InstallSnapshotResponse,
-  type LogIndex,
-  type Term,
-} from '../../raft/index.ts'
+import type { InstallSnapshot, InstallSnapshotResponse, LogIndex, Term } from '../../../protocol/index.ts'
+import { EMPTY_CONFIGURATION } from '../../raft/index.ts'
 import type { StoredSnapshot } from './snapshot-store.ts'
 import { SnapshotTransfer } from './snapshot-transfer.ts'
 

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { assert, type NodeId } from '../../../base/index.ts'
+import type { InstallSnapshot, InstallSnapshotResponse, Term } from '../../../protocol/index.ts'
 import type { DiskFile } from '../../../wal/index.ts'
-import type { InstallSnapshot, InstallSnapshotResponse, Term } from '../../raft/index.ts'
 import type { StoredSnapshot } from './snapshot-store.ts'
 
 /** Limit of unacknowledged chunks. */

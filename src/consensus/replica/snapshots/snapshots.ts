@@ -1,10 +1,14 @@
 import { CodecError, hit, toError } from '../../../base/index.ts'
+import type { InstallSnapshot, SnapshotPosition, Term } from '../../../protocol/index.ts'
 import { removeDurably, WalClosedError } from '../../../wal/index.ts'
-import type { Applier } from '../../decision-log/applier.ts'
-import type { DecisionLogHandler, SnapshotStatus, StateRestore } from '../../decision-log/decision-log.ts'
-import { ReplicaLogMalformedError, SnapshotDamagedError, SnapshotVersionError } from '../../decision-log/errors.ts'
-import { MemberList } from '../../decision-log/member-list.ts'
-import type { InstallSnapshot, RaftEffect, SnapshotPosition, Term } from '../../raft/index.ts'
+import type { Applier, DecisionLogHandler, SnapshotStatus, StateRestore } from '../../decision-log/index.ts'
+import {
+  MemberList,
+  ReplicaLogMalformedError,
+  SnapshotDamagedError,
+  SnapshotVersionError,
+} from '../../decision-log/index.ts'
+import type { RaftEffect } from '../../raft/index.ts'
 import type { NodeContext } from '../node-context.ts'
 import type { ReplicaTuning } from '../options.ts'
 import type { RaftStorage } from '../storage/raft-storage.ts'

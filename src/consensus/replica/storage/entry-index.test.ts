@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import type { LogIndex } from '../../../protocol/index.ts'
 import type { Position } from '../../../wal/index.ts'
-import type { LogIndex } from '../../raft/index.ts'
 import { EntryIndex } from './entry-index.ts'
 
 const at = (index: number) => index as LogIndex

@@ -1,6 +1,6 @@
 import { assert } from '../../../base/index.ts'
+import { type LogIndex, NO_INDEX } from '../../../protocol/index.ts'
 import type { Position } from '../../../wal/index.ts'
-import { type LogIndex, NO_INDEX } from '../../raft/index.ts'
 
 /** Rows per chunk. Growing by chunks needs no copy, and never twice the memory. */
 const CHUNK_ROWS = 16_384

@@ -1,5 +1,5 @@
+import type { Entry, LogIndex } from '../../../protocol/index.ts'
 import type { StoredRecord } from '../../../wal/index.ts'
-import type { Entry, LogIndex } from '../../raft/index.ts'
 import type { EntryIndex } from './entry-index.ts'
 import { decodeEntries } from './records.ts'
 

@@ -1,5 +1,6 @@
+import { EntryKind, type LogIndex } from '../../../protocol/index.ts'
 import type { WalRecord } from '../../../wal/index.ts'
-import { type ConfigurationData, decodeConfiguration, EntryKind, type LogIndex } from '../../raft/index.ts'
+import { type ConfigurationData, decodeConfiguration } from '../../raft/index.ts'
 import { decodeEntries, decodeRecord, RecordType } from './records.ts'
 
 /** Collects the configurations among the entries of a log, without those that later records replace. */

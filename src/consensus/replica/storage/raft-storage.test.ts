@@ -1,18 +1,12 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { afterEach, expect, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { CLUSTER, eventually } from '../../../../lab/support/replica/replica-group.ts'
 import { type NodeId, parseNodeId, systemClock } from '../../../base/index.ts'
-import { MemoryDisk, Wal } from '../../../wal/index.ts'
-import {
-  type Entry,
-  EntryKind,
-  type HardState,
-  type LogIndex,
-  type Term,
-  type WriteEffect,
-  type WriteId,
-} from '../../raft/index.ts'
+import { type Entry, EntryKind, type LogIndex, type Term } from '../../../protocol/index.ts'
+import { Wal } from '../../../wal/index.ts'
+import type { HardState, WriteEffect, WriteId } from '../../raft/index.ts'
 import { RaftStorage } from './raft-storage.ts'
 import { encodeEntries, encodeRecord, RecordType } from './records.ts'
 

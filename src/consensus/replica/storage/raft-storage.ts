@@ -1,12 +1,10 @@
 import { assert, hit, type NodeId } from '../../../base/index.ts'
+import type { Entry, LogIndex, SnapshotPosition } from '../../../protocol/index.ts'
 import { type Position, type Wal, type WalRecord, WalRemovedError } from '../../../wal/index.ts'
 import {
   type ConfigurationData,
-  type Entry,
   type HardState,
-  type LogIndex,
   type RecoveredState,
-  type SnapshotPosition,
   TermRuns,
   type WriteEffect,
 } from '../../raft/index.ts'

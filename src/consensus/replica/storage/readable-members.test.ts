@@ -1,16 +1,13 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { CLUSTER } from '../../../../lab/support/replica/replica-group.ts'
 import { parseNodeId, systemClock } from '../../../base/index.ts'
-import { MemoryDisk } from '../../../wal/index.ts'
+import { type Entry, EntryKind, type LogIndex, type Term } from '../../../protocol/index.ts'
 import {
   type Configuration,
   EMPTY_CONFIGURATION,
-  type Entry,
-  EntryKind,
   encodeConfiguration,
-  type LogIndex,
   simpleConfiguration,
-  type Term,
   type WriteId,
 } from '../../raft/index.ts'
 import { SnapshotStore } from '../snapshots/snapshot-store.ts'

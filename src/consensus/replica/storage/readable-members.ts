@@ -1,5 +1,5 @@
 import { type Disk, salvageLog } from '../../../wal/index.ts'
-import { ReplicaLogMalformedError } from '../../decision-log/errors.ts'
+import { ReplicaLogMalformedError } from '../../decision-log/index.ts'
 import { type Configuration, votersOf } from '../../raft/index.ts'
 import type { SnapshotStore } from '../snapshots/snapshot-store.ts'
 import { LoggedConfigurations } from './logged-configurations.ts'

@@ -12,20 +12,17 @@ import {
   text,
   u53,
 } from '../../../base/index.ts'
-import type { WalRecord } from '../../../wal/index.ts'
-import { ReplicaLogMalformedError } from '../../decision-log/errors.ts'
 import {
-  type ConfigurationData,
-  decodeConfiguration,
   type Entry,
   type EntryKind,
-  encodeConfiguration,
-  type HardState,
   type LogIndex,
   NO_INDEX,
   type SnapshotPosition,
   type Term,
-} from '../../raft/index.ts'
+} from '../../../protocol/index.ts'
+import type { WalRecord } from '../../../wal/index.ts'
+import { ReplicaLogMalformedError } from '../../decision-log/index.ts'
+import { type ConfigurationData, decodeConfiguration, encodeConfiguration, type HardState } from '../../raft/index.ts'
 
 /**
  * The replica's records in the durable log. Numbers are big-endian; u53 is a whole number in eight bytes.

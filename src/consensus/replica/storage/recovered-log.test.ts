@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import { parseNodeId } from '../../../base/index.ts'
+import { EntryKind, type LogIndex, type SnapshotPosition, type Term } from '../../../protocol/index.ts'
 import type { Position } from '../../../wal/index.ts'
-import { EntryKind, type LogIndex, type SnapshotPosition, simpleConfiguration, type Term } from '../../raft/index.ts'
+import { simpleConfiguration } from '../../raft/index.ts'
 import { encodeEntries, encodeRecord, RecordType } from './records.ts'
 import { RecoveredLog } from './recovered-log.ts'
 

@@ -1,18 +1,8 @@
 import type { NodeId } from '../../../base/index.ts'
+import { type LogIndex, NO_INDEX, NO_TERM, type SnapshotPosition, type Term } from '../../../protocol/index.ts'
 import type { Position, WalRecord } from '../../../wal/index.ts'
-import { ReplicaLogMalformedError } from '../../decision-log/errors.ts'
-import { BEFORE_ALL } from '../../decision-log/snapshot-format.ts'
-import {
-  type ConfigurationData,
-  type HardState,
-  type LogIndex,
-  NO_INDEX,
-  NO_TERM,
-  type RecoveredState,
-  type SnapshotPosition,
-  type Term,
-  type TermRun,
-} from '../../raft/index.ts'
+import { BEFORE_ALL, ReplicaLogMalformedError } from '../../decision-log/index.ts'
+import type { ConfigurationData, HardState, RecoveredState, TermRun } from '../../raft/index.ts'
 import { EntryIndex } from './entry-index.ts'
 import { type BaseRecord, decodeEntries, decodeRecord, type PeerRecord, RecordType } from './records.ts'
 

@@ -1,3 +1,4 @@
+import type { SnapshotPosition, Term } from '../../../protocol/index.ts'
 import {
   type Position,
   setAsideDamagedLog,
@@ -6,8 +7,8 @@ import {
   type WalRecord,
   WalSetAsideError,
 } from '../../../wal/index.ts'
-import { SnapshotDamagedError } from '../../decision-log/errors.ts'
-import { type HardState, type RecoveredState, type SnapshotPosition, type Term, votersOf } from '../../raft/index.ts'
+import { SnapshotDamagedError } from '../../decision-log/index.ts'
+import { type HardState, type RecoveredState, votersOf } from '../../raft/index.ts'
 import { takenName } from '../snapshots/snapshot-names.ts'
 import { openSnapshots, type SnapshotStore } from '../snapshots/snapshot-store.ts'
 import { readMembers } from './readable-members.ts'

@@ -23,7 +23,7 @@ import {
   type ServiceCredentials,
   voteAnswer,
 } from '../../../protocol/http/index.ts'
-import type { Decision, Vote } from '../../ledger/index.ts'
+import type { Decision, Vote } from '../../../protocol/index.ts'
 import { type HttpAnswer, HttpCaller, type HttpCallerOptions, problemOf } from './http-call.ts'
 
 /** The service's answer to a decision. */

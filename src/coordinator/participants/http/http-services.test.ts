@@ -1,6 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
+import { memoryNetwork } from '../../../../lab/fakes/memory-network.ts'
 import { pemFile } from '../../../../lab/support/certificates/index.ts'
 import {
   type Answerer,
@@ -15,16 +17,15 @@ import {
   makeTxid,
   parseBranchId,
   parseClusterId,
+  silentLogger,
   sleep,
   systemClock,
   type Txid,
 } from '../../../base/index.ts'
 import { checkCredentials, voteProof } from '../../../protocol/http/index.ts'
-import { dial, memoryNetwork, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../../protocol/wire/index.ts'
-import { MemoryDisk } from '../../../wal/index.ts'
-import { type Reply, silentLogger } from '../../commit/index.ts'
+import type { BranchRecord, Reply } from '../../../protocol/index.ts'
+import { dial, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../../protocol/wire/index.ts'
 import { configSchema } from '../../config/config.ts'
-import type { BranchRecord } from '../../ledger/index.ts'
 import { CoordinatorServer } from '../../server/server.ts'
 
 const clusterId = parseClusterId('trips')

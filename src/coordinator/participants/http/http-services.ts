@@ -1,9 +1,9 @@
 import { toError } from '../../../base/index.ts'
 import { credentialsOf } from '../../../protocol/http/index.ts'
 import { TlsMaterial } from '../../../protocol/wire/index.ts'
-import type { ServerConfig } from '../../config/config.ts'
-import { ConfigError } from '../../config/config-error.ts'
-import type { ChosenSeams } from '../../server/seams.ts'
+import type { ServerConfig } from '../../config/index.ts'
+import { ConfigError } from '../../config/index.ts'
+import type { ChosenSeams } from '../../server/index.ts'
 import { HttpService } from './http-service.ts'
 
 /** One URL of a configured service. */

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
+import { memoryNetwork } from '../../../../lab/fakes/memory-network.ts'
 import { fresh, settle, type TestParticipant } from '../../../../lab/support/kv/participant.ts'
 import { makeTxid, parseBranchId, parseClusterId, systemClock, type Txid } from '../../../base/index.ts'
-import { memoryNetwork } from '../../../protocol/wire/index.ts'
 import { KV_LISTENER_LIMITS, KvBranchRegistry } from '../server/index.ts'
 import { listenForKv } from '../server/kv-listener.ts'
 import type { KvAnswer, KvRequest } from '../wire/index.ts'

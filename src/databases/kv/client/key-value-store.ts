@@ -1,14 +1,5 @@
-import {
-  awake,
-  type BranchTicket,
-  type Clock,
-  formatBranchTicket,
-  parseBranchId,
-  systemClock,
-  type Txid,
-  toError,
-  waitAtMost,
-} from '../../../base/index.ts'
+import { awake, type Clock, parseBranchId, systemClock, type Txid, toError, waitAtMost } from '../../../base/index.ts'
+import { type BranchTicket, formatBranchTicket } from '../../../protocol/index.ts'
 import { ambientTransaction, inBranch } from '../../sql/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { ScanOptions, ScanResult } from '../engine/branch.ts'

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
 import { TXIDS } from '../../../../lab/support/base/txids.ts'
 import { openOn, settle, type TestParticipant } from '../../../../lab/support/kv/participant.ts'
 import { Prng, type Txid } from '../../../base/index.ts'
-import { MemoryDisk } from '../../../wal/index.ts'
 import type { KvParticipant } from './kv-participant.ts'
 
 type Effects = Readonly<Record<string, string | undefined>>

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { storeContract } from '../../../../lab/contracts/store.contract.ts'
 import { DiskStore } from '../../../../lab/fakes/disk-store.ts'
-import { MemoryDisk } from '../../../wal/index.ts'
+import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { KvStoreFailedError } from './errors.ts'
 import { LmdbStore } from './lmdb-store.ts'
 

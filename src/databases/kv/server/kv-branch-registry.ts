@@ -3,11 +3,11 @@ import {
   type Clock,
   type ClusterId,
   parseBranchId,
-  parseBranchTicket,
   RecentMap,
   type Timer,
   type Txid,
 } from '../../../base/index.ts'
+import { parseBranchTicket } from '../../../protocol/index.ts'
 import type { KvBranch } from '../engine/branch.ts'
 import type { KvParticipant } from '../engine/kv-participant.ts'
 import type { KvRefusal } from '../wire/index.ts'

@@ -1,14 +1,15 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { memoryNetwork } from '../../../../lab/fakes/memory-network.ts'
 import { TXIDS } from '../../../../lab/support/base/txids.ts'
 import { fresh, type TestParticipant } from '../../../../lab/support/kv/participant.ts'
-import { formatBranchTicket, parseBranchId, parseClusterId, systemClock, type Txid } from '../../../base/index.ts'
+import { parseBranchId, parseClusterId, systemClock, type Txid } from '../../../base/index.ts'
+import { formatBranchTicket } from '../../../protocol/index.ts'
 import {
   type Connection,
   dial,
   type Hello,
   type Listener,
   type Message,
-  memoryNetwork,
   PROTOCOL_MAJOR,
   PROTOCOL_MINOR,
   type Welcome,

@@ -1,8 +1,16 @@
-import { borrow, type Lender, runBorrowed } from '../../sql/ambient/borrowed-connection.ts'
-import { ambientTransaction } from '../../sql/ambient/context.ts'
-import { callbackOf, calling, facade, inContext, type Method } from '../../sql/ambient/facade.ts'
-import { lending } from '../../sql/ambient/loans.ts'
-import type { Resource } from '../../sql/resource.ts'
+import { ambientTransaction } from '../../sql/ambient/index.ts'
+import type { Resource } from '../../sql/index.ts'
+import {
+  borrow,
+  callbackOf,
+  calling,
+  facade,
+  inContext,
+  type Lender,
+  lending,
+  type Method,
+  runBorrowed,
+} from '../../sql/index.ts'
 import { answered, clientMembers, commandsOf, pgCall } from './session.ts'
 import type { PgClientShape } from './shapes.ts'
 

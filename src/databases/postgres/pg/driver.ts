@@ -1,4 +1,4 @@
-import type { StatementQueue } from '../../sql/statement-queue.ts'
+import type { StatementQueue } from '../../sql/index.ts'
 import type { DriverSession, PostgresDriver, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'

@@ -1,5 +1,17 @@
-import { callbackOf, calling, keepContext, type Method, type Own, snapshot, view } from '../../sql/ambient/facade.ts'
-import { type Call, type Gate, LENDABLE, type Lendable, refuseCall, sessionGate } from '../../sql/ambient/gate.ts'
+import { LENDABLE, type Lendable } from '../../sql/ambient/index.ts'
+import {
+  type Call,
+  callbackOf,
+  calling,
+  type Gate,
+  keepContext,
+  type Method,
+  type Own,
+  refuseCall,
+  sessionGate,
+  snapshot,
+  view,
+} from '../../sql/index.ts'
 import { withParameters } from '../local-settings.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
 

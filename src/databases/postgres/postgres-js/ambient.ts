@@ -1,12 +1,17 @@
-import { type BorrowedConnection, borrow, type Lender, runBorrowed } from '../../sql/ambient/borrowed-connection.ts'
-import { ambience, ambientTransaction, detached } from '../../sql/ambient/context.ts'
-import type { Method, Own } from '../../sql/ambient/facade.ts'
-import { LEVEL_OPTION, levelStatement } from '../../sql/ambient/levels.ts'
-import type { AmbientTransaction } from '../../sql/ambient/transaction.ts'
-import { inTrackedScope } from '../../sql/ambient/transaction-tracker.ts'
-import { BranchStatementRefusedError } from '../../sql/errors.ts'
-import type { Resource } from '../../sql/resource.ts'
-import { LEADING } from '../../sql/statement-head.ts'
+import type { AmbientTransaction } from '../../sql/ambient/index.ts'
+import { ambience, ambientTransaction, detached } from '../../sql/ambient/index.ts'
+import type { Method, Own, Resource } from '../../sql/index.ts'
+import {
+  type BorrowedConnection,
+  BranchStatementRefusedError,
+  borrow,
+  inTrackedScope,
+  LEADING,
+  LEVEL_OPTION,
+  type Lender,
+  levelStatement,
+  runBorrowed,
+} from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
 import { isInCursor, onlyReads } from './cursor.ts'
 import { commandsOf, relay, textOf } from './query.ts'

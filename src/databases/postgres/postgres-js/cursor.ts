@@ -1,7 +1,6 @@
-import { ambientTransaction, calledWithin } from '../../sql/ambient/context.ts'
-import { facade, type Method } from '../../sql/ambient/facade.ts'
-import type { AmbientTransaction } from '../../sql/ambient/transaction.ts'
-import { LEADING } from '../../sql/statement-head.ts'
+import type { AmbientTransaction } from '../../sql/ambient/index.ts'
+import { ambientTransaction, calledWithin } from '../../sql/ambient/index.ts'
+import { facade, LEADING, type Method } from '../../sql/index.ts'
 
 /** A transaction as the callback of a cursor sees it. */
 interface InCursor extends AmbientTransaction {

@@ -1,6 +1,5 @@
-import { DriverMissingError } from '../../sql/errors.ts'
-import { unsupportedPool } from '../../sql/pool-kinds.ts'
-import type { StatementQueue } from '../../sql/statement-queue.ts'
+import type { StatementQueue } from '../../sql/index.ts'
+import { DriverMissingError, unsupportedPool } from '../../sql/index.ts'
 import type { DriverSession, PostgresDriver, PostgresResult, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'

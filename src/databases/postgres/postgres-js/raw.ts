@@ -1,7 +1,7 @@
-import { ambientTransaction } from '../../sql/ambient/context.ts'
-import { rawUse } from '../../sql/ambient/raw-pool.ts'
-import type { RawUse, UsedSession } from '../../sql/ambient/raw-use.ts'
-import { usualSite } from '../../sql/stacks.ts'
+import type { RawUse } from '../../sql/ambient/index.ts'
+import { ambientTransaction } from '../../sql/ambient/index.ts'
+import type { UsedSession } from '../../sql/index.ts'
+import { rawUse, usualSite } from '../../sql/index.ts'
 import { intercept } from './query.ts'
 import type { JsHandler, JsQueryShape } from './shapes.ts'
 

@@ -1,4 +1,5 @@
-import { LENDABLE, type Lendable, sessionGate } from '../../sql/ambient/gate.ts'
+import { LENDABLE, type Lendable } from '../../sql/ambient/index.ts'
+import { sessionGate } from '../../sql/index.ts'
 import { commandsOf, isQuery, keepOrigin, leadRejectionToCall, redirect, relay } from './query.ts'
 import type { JsReservedShape } from './shapes.ts'
 

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import { printLine } from '../../../base/terminal-index.ts'
+import { printLine } from '../../../base/lines.ts'
 import type { StoredSagas } from '../../../workflows/saga/index.ts'
 import { ExitCode } from '../exit-code.ts'
 import { printJson } from '../output.ts'
@@ -27,7 +27,7 @@ export function addDatabaseOptions(command: Command): Command {
 export async function within(flags: SagaFlags, work: (sagas: StoredSagas) => Promise<void>): Promise<void> {
   const [{ StoredSagas }, { readDatabaseUrl }] = await Promise.all([
     import('../../../workflows/saga/index.ts'),
-    import('../../../coordinator/server/index.ts'),
+    import('../../../coordinator/config/index.ts'),
   ])
   const sagas = await StoredSagas.at(readDatabaseUrl(flags.database) ?? flags.database, flags.table)
   try {

@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from 'commander'
-import { printLine } from '../../../base/terminal-index.ts'
+import { printLine } from '../../../base/lines.ts'
 import type { Override } from '../../../workflows/saga/index.ts'
 import { confirmWords } from '../confirmation.ts'
 import { type OperatorFlags, reasonOf, whoIs } from '../operator.ts'

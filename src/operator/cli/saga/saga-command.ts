@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import { printLine } from '../../../base/terminal-index.ts'
+import { printLine } from '../../../base/lines.ts'
 import type { SagaState, SagaView, StoredSaga, StoredSagas } from '../../../workflows/saga/index.ts'
 import { wholeNumber } from '../flag-values.ts'
 import { type OperatorFlags, whoIs } from '../operator.ts'

@@ -1,7 +1,8 @@
 import type { Command } from 'commander'
 import { type Logger, pino } from 'pino'
 import { LOG_HOOKS, systemClock } from '../../../base/index.ts'
-import type { CoordinatorServer, ServerConfig } from '../../../coordinator/server/index.ts'
+import type { ServerConfig } from '../../../coordinator/config/index.ts'
+import type { CoordinatorServer } from '../../../coordinator/server/index.ts'
 import { StopRequests, supervised, untilStopped } from '../stop-request.ts'
 import { armFromEnvironment } from './armed-failpoint.ts'
 import { ReloadSignal } from './reload-signal.ts'
@@ -29,7 +30,11 @@ export function addServeCommand(program: Command): void {
 /** Runs until SIGTERM or SIGINT, which drain it and end it with exit code 0, or until a fatal error. */
 async function serve(flags: ServeFlags): Promise<void> {
   const reloads = new ReloadSignal()
-  const { AccessReloader, CoordinatorServer, loadConfig } = await import('../../../coordinator/server/index.ts')
+  const [{ AccessReloader }, { loadConfig }, { CoordinatorServer }] = await Promise.all([
+    import('../../../coordinator/access/index.ts'),
+    import('../../../coordinator/config/index.ts'),
+    import('../../../coordinator/server/index.ts'),
+  ])
   const load = (): ServerConfig => loadConfig(flags.config, overridesOf(flags))
   const config = load()
   const logger = pino({

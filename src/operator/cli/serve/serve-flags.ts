@@ -1,5 +1,5 @@
 import { type Command, Option, type OptionValues } from 'commander'
-import type { Override } from '../../../coordinator/server/index.ts'
+import type { Override } from '../../../coordinator/config/index.ts'
 
 /** The flags of `serve`, each with the key of the configuration that it sets, and its help. */
 const CONFIG_FLAGS: readonly (readonly [flag: string, key: string, help: string])[] = [

@@ -1,11 +1,11 @@
-import { bold, dim, printLine, printLines, red } from '../../../base/terminal-index.ts'
+import { bold, dim, printLine, printLines, red } from '../../../base/lines.ts'
 import {
   describeSiblingsOf,
   type InDoubtAnswer,
   type InDoubtBranch,
   type InDoubtResource,
 } from '../../../coordinator/admin-api/index.ts'
-import type { Settlement } from '../../../coordinator/ledger/index.ts'
+import type { Settlement } from '../../../protocol/index.ts'
 import { describeMs, printTable } from '../output.ts'
 import { describeFinding, describeSettlement } from './settle-words.ts'
 

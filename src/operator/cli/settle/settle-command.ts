@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Command, Option } from 'commander'
 import { type BranchId, ConcordatError, parseBranchId } from '../../../base/index.ts'
-import { printLine } from '../../../base/terminal-index.ts'
+import { printLine } from '../../../base/lines.ts'
 import {
   assertMeant,
   type ForceAnswer,
@@ -9,7 +9,7 @@ import {
   type SettleAnswer,
   wordsFor,
 } from '../../../coordinator/admin-api/index.ts'
-import type { Decision } from '../../../coordinator/ledger/index.ts'
+import type { Decision } from '../../../protocol/index.ts'
 import { askOnce, insist, ORDER_STEPS, waitMsOf } from '../ask-fleet.ts'
 import { confirmWords } from '../confirmation.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from '../coordinator-option.ts'

@@ -1,6 +1,6 @@
-import { bold, printLine, red } from '../../../base/terminal-index.ts'
+import { bold, printLine, red } from '../../../base/lines.ts'
 import type { ForceAnswer, ForceStanding, InDoubtBranch, SettleAnswer } from '../../../coordinator/admin-api/index.ts'
-import type { BranchRecord, Decision, Knowledge, Settlement } from '../../../coordinator/ledger/index.ts'
+import type { BranchRecord, Decision, Knowledge, Settlement } from '../../../protocol/index.ts'
 import { describeMs, printTable } from '../output.ts'
 import { describeHeld, ORPHAN, printDetails, printSiblings } from './in-doubt-print.ts'
 import { describeAbort, describeSettlement, FOUND } from './settle-words.ts'

@@ -1,4 +1,4 @@
-import type { Knowledge, Settlement } from '../../../coordinator/ledger/index.ts'
+import type { Knowledge, Settlement } from '../../../protocol/index.ts'
 
 /** How a branch ended. */
 export const FOUND = { committed: 'committed', aborted: 'rolled back', none: 'ended, result unknown' } as const

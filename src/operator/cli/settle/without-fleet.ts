@@ -1,6 +1,6 @@
 import { Option } from 'commander'
 import { BRANCHES_MAX, type BranchId, parseGid } from '../../../base/index.ts'
-import { printLine, printLines, red } from '../../../base/terminal-index.ts'
+import { printLine, printLines, red } from '../../../base/lines.ts'
 import {
   assertMeant,
   type Meant,
@@ -11,8 +11,8 @@ import {
   standingOf,
   wordsFor,
 } from '../../../coordinator/admin-api/index.ts'
-import type { Decision } from '../../../coordinator/ledger/index.ts'
-import type { DirectAnswer, DirectDatabases } from '../../../coordinator/server/index.ts'
+import type { Decision } from '../../../protocol/index.ts'
+import type { DirectAnswer, DirectDatabases } from '../../direct-databases/index.ts'
 import { confirmWords } from '../confirmation.ts'
 import { ExitCode } from '../exit-code.ts'
 import type { Target } from '../flag-values.ts'
@@ -148,7 +148,7 @@ function knownOf(txid: Target['txid'], { branches, resources }: DirectAnswer): K
 }
 
 async function within(flags: DirectFlags, work: (databases: DirectDatabases) => Promise<void>): Promise<void> {
-  const { DirectDatabases } = await import('../../../coordinator/server/index.ts')
+  const { DirectDatabases } = await import('../../direct-databases/index.ts')
   const databases = await DirectDatabases.open(flags.database, flags.timeout)
   try {
     await work(databases)

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { type Txid, toError } from '../../../base/index.ts'
-import { askLeader, CoordinatorUnreachableError } from '../../../coordinator/server/index.ts'
+import { askLeader, CoordinatorUnreachableError } from '../../../coordinator/admin-api/index.ts'
 import { assetRoutes } from '../assets.ts'
 import { type Answer, InvalidRequestError, json } from '../http/answer.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'

@@ -1,17 +1,17 @@
 import type { Clock } from '../../../base/index.ts'
+import type { InboundAccess } from '../../../coordinator/access/index.ts'
+import type { ApprovableOrder } from '../../../coordinator/admin/index.ts'
 import {
-  type ApprovableOrder,
   type AskOptions,
   askLeader,
   askOwnInDoubt,
-  type InboundAccess,
   type InDoubtAnswer,
   leaderOf,
   type NodeStatus,
-  type ServerConfig,
   type StatusAnswer,
   tryStatus,
-} from '../../../coordinator/server/index.ts'
+} from '../../../coordinator/admin-api/index.ts'
+import type { ServerConfig } from '../../../coordinator/config/index.ts'
 
 export interface SeenCoordinator extends StatusAnswer {
   readonly node: number

@@ -5,7 +5,7 @@ import {
   CoordinatorUnreachableError,
   type LeaderQuestionName,
   type LeaderQuestions,
-} from '../../../coordinator/server/index.ts'
+} from '../../../coordinator/admin-api/index.ts'
 import { type Answer, json, problem, read } from '../http/answer.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'
 import { acknowledgeRequest, branchNumberSchema, settleRequest, txidSchema } from '../transactions/schemas.ts'

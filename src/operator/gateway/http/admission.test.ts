@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { systemClock } from '../../../base/index.ts'
-import { InboundAccess } from '../../../coordinator/server/index.ts'
+import { InboundAccess } from '../../../coordinator/access/index.ts'
 import { Admission } from './admission.ts'
 import { SignIns } from './sign-ins.ts'
 

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { isIP } from 'node:net'
-import type { Caller, InboundAccess } from '../../../coordinator/server/index.ts'
+import type { Caller, InboundAccess } from '../../../coordinator/access/index.ts'
 import type { RemoteParty } from '../../../protocol/wire/index.ts'
 import { type Answer, problem } from './answer.ts'
 import type { SignIns } from './sign-ins.ts'

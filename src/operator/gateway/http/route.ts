@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Caller } from '../../../coordinator/server/index.ts'
+import type { Caller } from '../../../coordinator/access/index.ts'
 import type { Answer } from './answer.ts'
 
 /** A request whose caller may do what it asks for. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Clock } from '../../../base/index.ts'
-import type { Caller } from '../../../coordinator/server/index.ts'
+import type { Caller } from '../../../coordinator/access/index.ts'
 import { SignIns } from './sign-ins.ts'
 
 const anna: Caller = {

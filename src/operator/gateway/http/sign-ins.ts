@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { type Clock, RecentMap } from '../../../base/index.ts'
-import type { Caller } from '../../../coordinator/server/index.ts'
+import type { Caller } from '../../../coordinator/access/index.ts'
 
 /** A code is for the moment between the command and the browser. */
 const CODE_MS = 60_000

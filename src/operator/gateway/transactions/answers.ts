@@ -1,6 +1,6 @@
-import { resourceOfJoined, type Txid } from '../../../base/index.ts'
-import type { Reply } from '../../../coordinator/commit/index.ts'
-import type { AbortReason, Knowledge, Outcome } from '../../../coordinator/ledger/index.ts'
+import type { Txid } from '../../../base/index.ts'
+import type { AbortReason, Knowledge, Outcome, Reply } from '../../../protocol/index.ts'
+import { resourceOfJoined } from '../../../protocol/index.ts'
 import { type Answer, json } from '../http/answer.ts'
 
 type Aborted = Extract<Outcome, { kind: 'aborted' }>

@@ -1,5 +1,5 @@
 import { type BranchId, type ClusterId, makeGid, type Txid, txidTimeMs } from '../../../base/index.ts'
-import { type ServerConfig, witnessTableOf } from '../../../coordinator/server/index.ts'
+import { type ServerConfig, witnessTableOf } from '../../../coordinator/config/index.ts'
 
 /** The SQL with which a caller begins and prepares its branch. The ids have only characters that are safe in quotes. */
 export function statementsFor(

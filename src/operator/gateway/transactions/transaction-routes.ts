@@ -1,16 +1,9 @@
-import {
-  type BranchId,
-  type Clock,
-  type ClusterId,
-  formatBranchTicket,
-  parseTraceContext,
-  sleep,
-  type Txid,
-} from '../../../base/index.ts'
+import { type BranchId, type Clock, type ClusterId, parseTraceContext, sleep, type Txid } from '../../../base/index.ts'
 import type { TxidSource } from '../../../client/index.ts'
-import { type CoordinatorClient, type Reply, refusal } from '../../../coordinator/commit/index.ts'
-import type { BranchRecord } from '../../../coordinator/ledger/index.ts'
-import { databaseParticipant, type ServerConfig } from '../../../coordinator/server/index.ts'
+import type { ServerConfig } from '../../../coordinator/config/index.ts'
+import { databaseParticipant } from '../../../coordinator/participants/index.ts'
+import type { BranchRecord } from '../../../protocol/index.ts'
+import { type CoordinatorClient, formatBranchTicket, type Reply, refusal } from '../../../protocol/index.ts'
 import { type Answer, InvalidRequestError, json, problem, read } from '../http/answer.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'
 import { answerToAbort, answerToCommit, answerToQuestion } from './answers.ts'

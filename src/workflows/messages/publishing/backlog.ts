@@ -1,4 +1,4 @@
-import type { Send } from '../../sql-tables/index.ts'
+import type { Send } from '../../../databases/sql/index.ts'
 import type { OutboxTable } from '../storage/outbox-table.ts'
 import type { RowHead, WaitingRow } from '../storage/rows.ts'
 import type { CommitGate } from './commit-gate.ts'

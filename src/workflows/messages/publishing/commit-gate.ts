@@ -1,5 +1,5 @@
+import type { Logger } from '../../../base/index.ts'
 import { type Clock, type Deferred, deferred, sleep, toError, waitAtMost } from '../../../base/index.ts'
-import type { Logger } from '../../../client/index.ts'
 import { headOf, type RowHead, type WaitingRow } from '../storage/rows.ts'
 import type { OtherBranches, Uncommitted } from './other-branches.ts'
 

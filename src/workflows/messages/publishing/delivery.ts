@@ -1,5 +1,5 @@
+import type { Logger } from '../../../base/index.ts'
 import { type Clock, toError, withinTime } from '../../../base/index.ts'
-import type { Logger } from '../../../client/index.ts'
 import type { WaitingMessage } from '../message.ts'
 import type { RowHead, WaitingRow } from '../storage/rows.ts'
 import type { Backlog } from './backlog.ts'

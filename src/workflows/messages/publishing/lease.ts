@@ -1,5 +1,6 @@
 import type { Clock } from '../../../base/index.ts'
-import { BEAT_MS, type Send } from '../../sql-tables/index.ts'
+import type { Send } from '../../../databases/sql/index.ts'
+import { BEAT_MS } from '../../sql-tables/index.ts'
 import type { OutboxMeta } from '../storage/outbox-meta.ts'
 
 /** When a process has been silent for this long, another one publishes. Sooner if its session has ended. */

@@ -1,4 +1,6 @@
-import { deleteByKey, type Frequent, frequent, type Send, type SqlKind } from '../../sql-tables/index.ts'
+import type { SqlKind } from '../../../databases/sql/index.ts'
+import { type Frequent, frequent, type Send } from '../../../databases/sql/index.ts'
+import { deleteByKey } from '../../sql-tables/index.ts'
 import { placeholders } from './placeholders.ts'
 
 /** The rows that one clean-up deletes. */

@@ -1,4 +1,6 @@
-import { insertNew, MISSED_MS, nowOf, type Send, type SqlKind, sessionOf } from '../../sql-tables/index.ts'
+import type { Send } from '../../../databases/sql/index.ts'
+import { insertNew, nowOf, type SqlKind, sessionOf } from '../../../databases/sql/index.ts'
+import { MISSED_MS } from '../../sql-tables/index.ts'
 
 /** Row 1 has the version and the lease. Version 0.3.0 reads no other row. These have their value in the column `publisher`. */
 const ROWS = {

@@ -1,15 +1,7 @@
 import type { Concordat } from '../../../client/index.ts'
 import type { Resource } from '../../../databases/sql/index.ts'
-import {
-  ApplicationTables,
-  columnsOf,
-  deleteByKey,
-  type Frequent,
-  frequent,
-  quoted,
-  type Send,
-  type SqlKind,
-} from '../../sql-tables/index.ts'
+import { columnsOf, type Frequent, frequent, quoted, type Send, type SqlKind } from '../../../databases/sql/index.ts'
+import { ApplicationTables, deleteByKey } from '../../sql-tables/index.ts'
 import { MessageTablesError } from '../errors.ts'
 import type { WaitingMessage } from '../message.ts'
 import { KEYS_MAX, KeyLocks } from './key-locks.ts'

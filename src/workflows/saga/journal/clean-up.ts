@@ -1,4 +1,5 @@
-import { type ApplicationTables, deleteByKey, type Send, type SqlKind } from '../../sql-tables/index.ts'
+import type { Send, SqlKind } from '../../../databases/sql/index.ts'
+import { type ApplicationTables, deleteByKey } from '../../sql-tables/index.ts'
 import type { SagaTables } from './tables.ts'
 
 /** No index has the time at which a saga ended. So one scan of the table finds many, and each transaction deletes few. */

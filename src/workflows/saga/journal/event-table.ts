@@ -1,4 +1,4 @@
-import { frequent, type Send } from '../../sql-tables/index.ts'
+import { frequent, type Send } from '../../../databases/sql/index.ts'
 import { NotWritten } from '../errors.ts'
 import { isNote, type Note } from './notes.ts'
 import type { EventRow, EventState, Owned } from './saga-rows.ts'

@@ -1,4 +1,5 @@
-import { frequent, type SqlKind } from '../../sql-tables/index.ts'
+import type { SqlKind } from '../../../databases/sql/index.ts'
+import { frequent } from '../../../databases/sql/index.ts'
 import { DIVERGED, sagaColumns } from './saga-rows.ts'
 import { OPEN, type SagaTables } from './tables.ts'
 

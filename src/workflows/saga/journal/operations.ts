@@ -1,4 +1,4 @@
-import type { Send } from '../../sql-tables/index.ts'
+import type { Send } from '../../../databases/sql/index.ts'
 import { DIVERGED, type SagaRow, type SagaState, type StepRow, sagaColumns, sagaOf, UNCONFIRMED } from './saga-rows.ts'
 import type { SagaTables } from './tables.ts'
 

@@ -1,4 +1,4 @@
-import type { Send } from '../../sql-tables/index.ts'
+import type { Send } from '../../../databases/sql/index.ts'
 import type { SagaTables } from './tables.ts'
 
 /** What a person decided about a step, as it is stored. */

@@ -1,4 +1,4 @@
-import { columnsOf, insertNew, nowOf, quoted, type SqlKind, sessionOf } from '../../sql-tables/index.ts'
+import { columnsOf, insertNew, nowOf, quoted, type SqlKind, sessionOf } from '../../../databases/sql/index.ts'
 
 /**
  * The version of the tables. A release refuses any other one. Later releases add only tables, never columns: so releases work side by side

@@ -1,11 +1,11 @@
-import type { Decision, Knowledge } from '../../../../coordinator/ledger/index.ts'
 import {
   describeSiblingsOf,
   type ForceStanding,
   type InDoubtBranch,
   type InDoubtResource,
   wordsFor,
-} from '../../../../coordinator/server/index.ts'
+} from '../../../../coordinator/admin-api/index.ts'
+import type { Decision, Knowledge } from '../../../../protocol/index.ts'
 import { type Obstacle, obstacleOf } from './obstacle.ts'
 
 /** A branch in doubt, as pages show it. */

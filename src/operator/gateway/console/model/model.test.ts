@@ -1,6 +1,11 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import type { InDoubtAnswer, InDoubtBranch, InDoubtResource, NodeStatus } from '../../../../coordinator/server/index.ts'
+import type {
+  InDoubtAnswer,
+  InDoubtBranch,
+  InDoubtResource,
+  NodeStatus,
+} from '../../../../coordinator/admin-api/index.ts'
 import type { Observation } from '../fleet-observer.ts'
 import { renderPage } from '../render.tsx'
 import { branchCard, type Forcing } from './branch-card.ts'

@@ -1,4 +1,4 @@
-import type { InDoubtResource } from '../../../../coordinator/server/index.ts'
+import type { InDoubtResource } from '../../../../coordinator/admin-api/index.ts'
 
 /** Why a branch is still prepared although its transaction is decided, and how to fix that. */
 export interface Obstacle {

@@ -1,12 +1,9 @@
-import { resourceOfJoined, txidTimeMs } from '../../../../base/index.ts'
-import type { Knowledge, Settlement } from '../../../../coordinator/ledger/index.ts'
-import {
-  type Caller,
-  type DecisionRates,
-  leaderOf,
-  type SettleAnswer,
-  type SettlementsAnswer,
-} from '../../../../coordinator/server/index.ts'
+import { txidTimeMs } from '../../../../base/index.ts'
+import type { Caller } from '../../../../coordinator/access/index.ts'
+import type { DecisionRates } from '../../../../coordinator/admin/index.ts'
+import { leaderOf, type SettleAnswer, type SettlementsAnswer } from '../../../../coordinator/admin-api/index.ts'
+import type { Knowledge, Settlement } from '../../../../protocol/index.ts'
+import { resourceOfJoined } from '../../../../protocol/index.ts'
 import type { Observation } from '../fleet-observer.ts'
 import { type BranchCard, branchCard } from './branch-card.ts'
 import { type NodeRow, nodeRows, type PlaceRow, placeRows, YOUNG_MS } from './rows.ts'

@@ -1,4 +1,4 @@
-import { leaderOf } from '../../../../coordinator/server/index.ts'
+import { leaderOf } from '../../../../coordinator/admin-api/index.ts'
 import type { Observation, SeenCoordinator } from '../fleet-observer.ts'
 
 /** Younger branches are normal: every transaction is prepared for some milliseconds. */

@@ -1,6 +1,6 @@
-import { resourceOfJoined } from '../../../../base/index.ts'
-import type { Knowledge } from '../../../../coordinator/ledger/index.ts'
-import type { TransactionTimesView } from '../../../../coordinator/server/index.ts'
+import type { TransactionTimesView } from '../../../../coordinator/admin/index.ts'
+import type { Knowledge } from '../../../../protocol/index.ts'
+import { resourceOfJoined } from '../../../../protocol/index.ts'
 
 /** What happened to a transaction, in order. */
 export interface Timeline {

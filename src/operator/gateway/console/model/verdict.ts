@@ -4,7 +4,7 @@ import {
   leaderOf,
   type NodeStatus,
   problemsOf,
-} from '../../../../coordinator/server/index.ts'
+} from '../../../../coordinator/admin-api/index.ts'
 import type { Observation } from '../fleet-observer.ts'
 import { obstacleOf } from './obstacle.ts'
 import { count, list } from './words.ts'

@@ -1,4 +1,4 @@
-import type { Settlement } from '../../../../coordinator/ledger/index.ts'
+import type { Settlement } from '../../../../protocol/index.ts'
 
 /** `1 session`, `5 sessions`. */
 export function count(n: number, word: string, plural = word.endsWith('ch') ? `${word}es` : `${word}s`): string {

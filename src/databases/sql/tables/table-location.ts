@@ -1,4 +1,4 @@
-import type { SqlKind } from '../../databases/sql/dialect.ts'
+import type { SqlKind } from '../index.ts'
 import { type Ask, findTables, type SessionFacts } from './catalog.ts'
 import { type Frequent, frequent } from './statement.ts'
 

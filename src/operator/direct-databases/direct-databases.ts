@@ -1,17 +1,13 @@
-import { parseGid, systemClock, type Txid, toError, txidTimeMs, untilOrphanMs } from '../../../base/index.ts'
-import { withCommittedSiblings } from '../../../coordinator/admin/sibling-evidence.ts'
-import { withTimeout } from '../../../coordinator/admin/with-timeout.ts'
-import type { InDoubtBranch, InDoubtResource } from '../../../coordinator/admin-api/in-doubt-view.ts'
-import {
-  SettleBusyError,
-  SettleNotPreparedError,
-  SettleUnfinishedError,
-} from '../../../coordinator/admin-api/settle-errors.ts'
-import { ConfigError } from '../../../coordinator/config/config-error.ts'
-import { databasePlaceOf, readDatabaseUrl } from '../../../coordinator/config/database-url.ts'
-import type { Decision } from '../../../coordinator/ledger/index.ts'
-import { reportOf } from '../../../coordinator/participants/inspected.ts'
-import { type BranchInDoubt, type InDoubtReport, type Resource, resourceFromUrl } from '../../../databases/sql/index.ts'
+import { parseGid, systemClock, type Txid, toError, txidTimeMs } from '../../base/index.ts'
+import { withCommittedSiblings, withTimeout } from '../../coordinator/admin/index.ts'
+import type { InDoubtBranch, InDoubtResource } from '../../coordinator/admin-api/index.ts'
+import { SettleBusyError, SettleNotPreparedError, SettleUnfinishedError } from '../../coordinator/admin-api/index.ts'
+import { ConfigError, databasePlaceOf, readDatabaseUrl } from '../../coordinator/config/index.ts'
+import { reportOf } from '../../coordinator/participants/index.ts'
+import { resourceFromUrl } from '../../databases/from-url.ts'
+import type { BranchInDoubt, InDoubtReport, Resource } from '../../databases/sql/index.ts'
+import type { Decision } from '../../protocol/index.ts'
+import { untilOrphanMs } from '../../protocol/index.ts'
 
 /** The prepared branches of every cluster in some databases. */
 export interface DirectAnswer {

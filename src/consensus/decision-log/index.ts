@@ -1,0 +1,46 @@
+export type { FrozenAt } from './applier.ts'
+export { Applier } from './applier.ts'
+export type {
+  DecisionLog,
+  DecisionLogHandler,
+  DecisionLogStatus,
+  FrozenState,
+  ProposeOptions,
+  ProposeResult,
+  SnapshotStatus,
+  StateRestore,
+} from './decision-log.ts'
+export {
+  FleetSplitError,
+  FreezeFailedError,
+  NodeNotMemberError,
+  NodeStoreChangedError,
+  NodeStoreOldError,
+  NotLeaderError,
+  ProposalTooLargeError,
+  ReplicaLogMalformedError,
+  SnapshotDamagedError,
+  SnapshotVersionError,
+} from './errors.ts'
+export type { FleetLog } from './fleet-log.ts'
+export { encodeMemberContext } from './member-context.ts'
+export {
+  MembersOutcomeUnknownError,
+  MembersRefusedError,
+  NodeRemovedError,
+  NodeRunsTwiceError,
+  TransferFailedError,
+} from './member-errors.ts'
+export { formatEndpoint, isSameEndpoint, MemberList } from './member-list.ts'
+export type { MembersPlan, MembersRequest } from './members-request.ts'
+export { planMembers } from './members-request.ts'
+export { hitWrites, MESSAGE_POINTS } from './raft-points.ts'
+export { randomBytes, randomName } from './randomness.ts'
+export { ReadBarriers } from './read-barriers.ts'
+export { Slices } from './slices.ts'
+export type { SnapshotHeader } from './snapshot-format.ts'
+export { BEFORE_ALL, decodeFooter, FOOTER_BYTES, snapshotIdOf } from './snapshot-format.ts'
+export { SnapshotParser } from './snapshot-parser.ts'
+export { SnapshotStream } from './snapshot-stream.ts'
+export type { PieceSource } from './snapshot-writer.ts'
+export { encodeSnapshot } from './snapshot-writer.ts'

@@ -1,0 +1,2 @@
+export { Resolver } from './resolver.ts'
+export type { ResolverStatus } from './resolver-status.ts'

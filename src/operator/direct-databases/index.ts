@@ -1,0 +1,2 @@
+export type { DirectAnswer } from './direct-databases.ts'
+export { DirectDatabases } from './direct-databases.ts'

@@ -1,0 +1,60 @@
+export type { BranchTicket } from './branch-ticket.ts'
+export {
+  BRANCH_HEADER,
+  formatBranchTicket,
+  formatVote,
+  parseBranchTicket,
+  proofOfVote,
+  VOTE_HEADER,
+} from './branch-ticket.ts'
+export type { CallReport, ReportedBranch } from './call-report.ts'
+export { formatCallReport, parseCallReport, REPORT_HEADER } from './call-report.ts'
+export type { CallTicket } from './call-ticket.ts'
+export { formatCallTicket, parseCallTicket } from './call-ticket.ts'
+export { JOINED_RESOURCE_CHARACTERS_MAX, joinedName, resourceOfJoined } from './joined-name.ts'
+export type {
+  BlockingSession,
+  DeadlockVictim,
+  TransactionWait,
+  WaitingBranch,
+  WaitingTransaction,
+  WaitListener,
+} from './lock-waits.ts'
+export type { Sibling, WitnessEvidence } from './orphans.ts'
+export { describeSiblings, untilOrphanMs } from './orphans.ts'
+export type {
+  Entry,
+  InstallSnapshot,
+  InstallSnapshotResponse,
+  LogIndex,
+  RaftMessage,
+  ReadKey,
+  SnapshotPosition,
+  Term,
+} from './raft-messages.ts'
+export { EntryKind, NO_INDEX, NO_TERM } from './raft-messages.ts'
+export { guardedRefusal, refusal } from './refusals.ts'
+export type {
+  AbortRequest,
+  ClaimReply,
+  ClaimRequest,
+  CommitRequest,
+  CoordinatorClient,
+  InquireRequest,
+  Refusal,
+  RefusalCode,
+  Reply,
+} from './requests.ts'
+export type {
+  AbortReason,
+  BranchRecord,
+  Claim,
+  Decision,
+  Knowledge,
+  Outcome,
+  Settlement,
+  TransactionView,
+  Vote,
+} from './transaction.ts'
+export { databaseOf } from './transaction.ts'
+export { withoutWitnessMark, withWitnessMark } from './witness-mark.ts'

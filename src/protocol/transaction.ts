@@ -1,0 +1,115 @@
+import type { BranchId, IssuerId, Txid } from '../base/index.ts'
+import { resourceOfJoined } from './joined-name.ts'
+
+/** How a transaction was decided. It has at most one decision (P2). */
+export type Decision = 'commit' | 'abort'
+
+/** What a participant promises. `readOnly`: it wrote nothing and takes no part in phase two. */
+export type Vote = 'commit' | 'abort' | 'readOnly'
+
+/**
+ * Where a branch is: `local` in a database session of the application's process, `service` in another process, `kv` in
+ * the built-in store.
+ */
+export type BranchKind = 'local' | 'service' | 'kv'
+
+/** One participant's share of a transaction, as the log stores it. */
+export interface BranchRecord {
+  readonly branch: BranchId
+  readonly kind: BranchKind
+  /** The participant's name: a configured resource or a service. */
+  readonly participant: string
+  /** The vote that came with the commit request; undefined when PREPARE must still ask. An `abort` vote is never recorded here: it decides at once. */
+  readonly vote: 'commit' | 'readOnly' | undefined
+  /** Opaque data that helps to find out later how the branch ended (PostgreSQL: its xid). */
+  readonly evidence: string | undefined
+}
+
+/** Why a transaction was aborted. The words are stable, because clients act on them. */
+export type AbortReason =
+  /** A participant voted abort or its PREPARE failed. */
+  | 'votedAbort'
+  /** The deadline passed before every vote was there. */
+  | 'deadline'
+  /** The application asked for it. */
+  | 'requested'
+  /**
+   * A participant or an operator asked for the outcome of a transaction that no coordinator knew (presumed abort, P5).
+   */
+  | 'presumed'
+  /** A participant could not be reached for its vote. */
+  | 'unreachable'
+
+/** The txids of `issuer` whose time is at least `fromMs` and less than `beforeMs`. */
+export interface Claim {
+  readonly issuer: IssuerId
+  readonly fromMs: number
+  readonly beforeMs: number
+}
+
+export type Outcome =
+  | { readonly kind: 'committed' }
+  | { readonly kind: 'aborted'; readonly reason: AbortReason; readonly participant: string | undefined }
+
+/** What the ledger knows of a txid. */
+export type Knowledge =
+  | Outcome
+  /** Votes are being gathered. */
+  | { readonly kind: 'preparing' }
+  /**
+   * No record of it, and it is younger than the watermark: presumed abort, as soon as that is written. Or it is
+   * guarded, or belongs to another log.
+   */
+  | { readonly kind: 'unknown' }
+  /**
+   * Older than the watermark and not open: it was aborted, or committed and acknowledged by every branch. So a branch
+   * that is still prepared belongs to an aborted transaction.
+   */
+  | { readonly kind: 'forgotten' }
+
+/** Selects an operator's order by the branch's number, by the name of the place that holds it, or by both. */
+export interface OrderedBranch {
+  readonly branch?: BranchId
+  readonly name?: string
+}
+
+/** An operator's order for one branch. Immutable and replicated. */
+export interface Settlement {
+  readonly txid: Txid
+  readonly branch: BranchId
+  /** What was ordered. `acknowledge`: an operator has seen how the branch ended. */
+  readonly action: Decision | 'acknowledge'
+  /** The operator's name as given to the command, and the address from which the coordinator was called. */
+  readonly by: string
+  readonly reason: string
+  /** What was known then, as JSON; empty for an acknowledgement. */
+  readonly evidence: string
+  /** The leader's clock in milliseconds since 1970, only for people. */
+  readonly atMs: number
+  /** How the branch ended; undefined while the order is not known to have been carried out. */
+  readonly found: 'committed' | 'aborted' | 'none' | undefined
+  /**
+   * `ordered`: not known to have been carried out. `asDecided`, `against`: as decided, or against the decision.
+   * `undecided`: there was no decision. `unclear`: how it ended is unknown. Undefined for an acknowledgement.
+   */
+  readonly standing: 'ordered' | 'asDecided' | 'against' | 'undecided' | 'unclear' | undefined
+  /** An operator has seen it. */
+  readonly acknowledged: boolean
+}
+
+/** One transaction as operators see it. */
+export interface TransactionView {
+  readonly txid: Txid
+  readonly state: 'preparing' | 'committed' | 'aborted' | 'completed'
+  readonly outcome: Outcome | undefined
+  readonly branches: readonly BranchRecord[]
+  readonly heuristics: readonly { readonly branch: BranchId; readonly found: 'committed' | 'aborted' | 'none' }[]
+  /** P1: branches have different outcomes, because an operator forced one or a database ended it. */
+  readonly heuristicMixed: boolean
+}
+
+/** The configured name of the database that contains the branch; undefined when only its participant can reach it. */
+export function databaseOf({ kind, participant }: Pick<BranchRecord, 'kind' | 'participant'>): string | undefined {
+  if (kind === 'local') return participant
+  return kind === 'service' ? resourceOfJoined(participant) : undefined
+}
