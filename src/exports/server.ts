@@ -58,20 +58,17 @@ export {
   /** @deprecated a part of the `concordat` command */
   type TransactionCounts,
 } from '../coordinator/admin-api/index.ts'
-export {
-  ConfigError,
-  /** @deprecated a part of the `concordat` command */
-  configKeys,
-  loadConfig,
-  /** @deprecated a part of the `concordat` command */
-  loadConfigAs,
-  /** @deprecated a part of the `concordat` command */
-  type Override,
-  /** @deprecated a part of the `concordat` command */
-  parseAddress,
-  type ServerConfig,
-  type ServerConfigInput,
-} from '../coordinator/config/index.ts'
+export { ConfigError } from '../base/index.ts'
+export { 
+/** @deprecated a part of the `concordat` command */
+configKeys, loadConfig, 
+/** @deprecated a part of the `concordat` command */
+loadConfigAs, 
+/** @deprecated a part of the `concordat` command */
+type Override, type ServerConfig, type ServerConfigInput } from '../coordinator/config/index.ts'
+export { 
+/** @deprecated a part of the `concordat` command */
+parseAddress } from '../protocol/wire/index.ts'
 export {
   /** @deprecated a part of the coordinators */
   type HttpExchange,

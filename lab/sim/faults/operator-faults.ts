@@ -1,7 +1,7 @@
 import type { NodeId } from '../../../src/base/index.ts'
 import type { MembersRequest } from '../../../src/consensus/decision-log/members-request.ts'
 import type { ChangeOptions } from '../../../src/consensus/replica/index.ts'
-import { parseAddress } from '../../../src/coordinator/config/address.ts'
+import { parseAddress } from '../../../src/protocol/wire/parse-endpoint.ts'
 import type { SimNode } from '../fleet/node.ts'
 import type { FaultContext } from './context.ts'
 import type { ActionOf } from './fault.ts'

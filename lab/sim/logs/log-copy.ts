@@ -1,6 +1,6 @@
 import { ByteWriter, type NodeId } from '../../../src/base/index.ts'
 import { forceNewCluster } from '../../../src/consensus/replica/index.ts'
-import { parseAddress } from '../../../src/coordinator/config/address.ts'
+import { parseAddress } from '../../../src/protocol/wire/parse-endpoint.ts'
 import { encodeCommands } from '../../../src/coordinator/ledger/index.ts'
 import { SimDisk } from '../disk/sim-disk.ts'
 import type { FleetOrigin } from '../fleet/fleet.ts'

@@ -1,14 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { ServerConfig } from '../config/index.ts'
-import {
-  type AccessConfig,
-  type CallerRole,
-  ConfigError,
-  checkAccess,
-  checkGateway,
-  isReserved,
-  ROLES,
-} from '../config/index.ts'
+import { type AccessConfig, type CallerRole, checkAccess, checkGateway, isReserved, ROLES } from '../config/index.ts'
+import { ConfigError } from '../../base/index.ts'
 
 export interface AccessChange {
   readonly access: AccessConfig | undefined

@@ -2,14 +2,8 @@ import { timingSafeEqual, type X509Certificate } from 'node:crypto'
 import { type NodeId, truncate } from '../../base/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
 import type { Connection, Hello, RemoteParty } from '../../protocol/wire/index.ts'
-import {
-  type AccessConfig,
-  type AccessKeys,
-  type CallerRole,
-  isReserved,
-  parseAddress,
-  ROLES,
-} from '../config/index.ts'
+import { type AccessConfig, type AccessKeys, type CallerRole, isReserved, ROLES } from '../config/index.ts'
+import { parseAddress } from '../../protocol/wire/index.ts'
 import { type Credentials, covers, credentialsOf, matches } from './credentials.ts'
 
 /** The proven identity of the other side of a connection. */

@@ -3,7 +3,7 @@ import { accessSync, constants } from 'node:fs'
 import { type Logger, toError } from '../../base/index.ts'
 import { logReloads, TlsMaterial, type TlsOptions } from '../../protocol/wire/index.ts'
 import type { ServerConfig } from '../config/index.ts'
-import { ConfigError } from '../config/index.ts'
+import { ConfigError } from '../../base/index.ts'
 import { credentialsOf, matches } from './credentials.ts'
 
 /**

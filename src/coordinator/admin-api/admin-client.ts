@@ -10,7 +10,7 @@ import {
   tcpNetwork,
 } from '../../protocol/wire/index.ts'
 import type { Credentials } from '../access/index.ts'
-import { parseAddress } from '../config/index.ts'
+import { parseAddress } from '../../protocol/wire/index.ts'
 import type { InDoubtAnswer } from './in-doubt-view.ts'
 import type { LeaderQuestionName, LeaderQuestions } from './leader-questions.ts'
 import type { NodeStatus } from './status.ts'

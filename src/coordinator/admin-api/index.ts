@@ -12,8 +12,8 @@ export {
   CoordinatorUnreachableError,
   connect,
 } from './admin-client.ts'
-export type { AdminMethod, Asked } from './admin-questions.ts'
-export { QUESTIONS } from './admin-questions.ts'
+export type { AdminMethod, Asked } from './schemas/request-schemas.ts'
+export { QUESTIONS } from './schemas/request-schemas.ts'
 export type { Release } from './feature-probe.ts'
 export { askReleases, SETTLEMENTS } from './feature-probe.ts'
 export { describeSiblingsOf, type InDoubtAnswer, type InDoubtBranch, type InDoubtResource } from './in-doubt-view.ts'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { silentLogger, systemClock } from '../../base/index.ts'
 import { type Caller, InboundAccess } from '../access/authorization.ts'
-import { CallerLog } from '../access/caller-log.ts'
+import { CallerLog } from './caller-log.ts'
 import { AdminHandler } from './admin-handler.ts'
 import { receiveOrder } from './order-author.ts'
 

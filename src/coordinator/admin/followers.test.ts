@@ -5,7 +5,7 @@ import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { makeTxid, silentLogger, systemClock } from '../../base/index.ts'
 import { freePorts } from '../../demo/local-databases/index.ts'
 import { answerOf, connect } from '../admin-api/admin-client.ts'
-import type { AdminMethod, QUESTIONS } from '../admin-api/admin-questions.ts'
+import type { AdminMethod, QUESTIONS } from '../admin-api/schemas/request-schemas.ts'
 import { configSchema } from '../config/config.ts'
 import { CoordinatorServer } from '../server/server.ts'
 

@@ -11,7 +11,7 @@ import {
 import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import { type BranchId, type IssuerId, issueTxid, makeGid, type Txid } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
-import { QUESTIONS } from '../admin-api/admin-questions.ts'
+import { QUESTIONS } from '../admin-api/schemas/request-schemas.ts'
 import type { Release } from '../admin-api/feature-probe.ts'
 import { databaseHolder } from '../commit/index.ts'
 import { inspectedPlace } from '../participants/inspected.ts'

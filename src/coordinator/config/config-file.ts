@@ -3,11 +3,11 @@ import { dirname, resolve } from 'node:path'
 import type * as z from 'zod'
 import { decodeText, toError } from '../../base/index.ts'
 import { configSchema, type ServerConfig } from './config.ts'
-import { ConfigError } from './config-error.ts'
+import { ConfigError } from '../../base/index.ts'
 import { type ConfigIssue, ConfigSource, type Override } from './config-source.ts'
 import { convertTypes, fillIn, mapTexts } from './config-values.ts'
 import { NO_DATA } from './log-config.ts'
-import { typedPath } from './typed-path.ts'
+import { typedPath } from '../../base/index.ts'
 
 const FILE_BYTES_MAX = 4 * 1024 * 1024
 

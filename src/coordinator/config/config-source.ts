@@ -1,5 +1,5 @@
 import { type Document, isMap, isNode, isScalar, LineCounter } from 'yaml'
-import { ConfigError } from './config-error.ts'
+import { ConfigError } from '../../base/index.ts'
 import { parseYaml } from './config-yaml.ts'
 
 export type Path = readonly PropertyKey[]

@@ -1,6 +1,6 @@
 import { type Document, isAlias, isScalar, type LineCounter, parseDocument, visit, type YAMLError } from 'yaml'
 import { toError, truncate } from '../../base/index.ts'
-import { ConfigError } from './config-error.ts'
+import { ConfigError } from '../../base/index.ts'
 
 interface YamlMistake {
   readonly offset: number

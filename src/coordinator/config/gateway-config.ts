@@ -1,7 +1,7 @@
 import * as z from 'zod'
 import { isLoopback } from '../../base/index.ts'
 import type { AccessKeys } from './access-config.ts'
-import { parseAddress } from './address.ts'
+import { parseAddress } from '../../protocol/wire/index.ts'
 import { address, type Mistake, oneOrMore } from './config-parts.ts'
 
 const hostName = z.string().regex(/^[\w.-]+$/, 'expected a host name without a port, for example concordat.internal')

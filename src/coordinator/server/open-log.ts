@@ -3,7 +3,7 @@ import type { FleetLog } from '../../consensus/decision-log/index.ts'
 import type { EtcdLogOptions } from '../../consensus/etcd/index.ts'
 import { Replica, type ReplicaOptions, type ReplicaTuning } from '../../consensus/replica/index.ts'
 import type { ServerConfig } from '../config/index.ts'
-import { parseAddress } from '../config/index.ts'
+import { parseAddress } from '../../protocol/wire/index.ts'
 import { encodeCommands } from '../ledger/index.ts'
 import { type ChosenSeams, drawSeed } from './seams.ts'
 

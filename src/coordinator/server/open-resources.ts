@@ -1,7 +1,7 @@
 import { resourceFromUrl } from '../../databases/from-url.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import type { ServerConfig } from '../config/index.ts'
-import { ConfigError } from '../config/index.ts'
+import { ConfigError } from '../../base/index.ts'
 
 /**
  * Creates the configured databases for the resolver, without connecting to them.

@@ -18,16 +18,8 @@ import {
   type Welcome,
   welcomeOf,
 } from '../../protocol/wire/index.ts'
-import {
-  accessDigest,
-  CallerLog,
-  checkOwnCertificate,
-  type Denial,
-  hasTokens,
-  InboundAccess,
-  refuseViewer,
-  tlsOptionsOf,
-} from '../access/index.ts'
+import { accessDigest, checkOwnCertificate, type Denial, hasTokens, InboundAccess, refuseViewer, tlsOptionsOf } from '../access/index.ts'
+import { CallerLog } from '../admin/index.ts'
 import {
   AdminHandler,
   Approvals,
@@ -43,7 +35,9 @@ import type { NodeStatus } from '../admin-api/index.ts'
 import { askReleases } from '../admin-api/index.ts'
 import { Coordinator } from '../commit/index.ts'
 import type { ServerConfig } from '../config/index.ts'
-import { ConfigError, NO_DATA, parseAddress } from '../config/index.ts'
+import { ConfigError } from '../../base/index.ts'
+import { NO_DATA } from '../config/index.ts'
+import { parseAddress } from '../../protocol/wire/index.ts'
 import { DeadlockDetector } from '../deadlock/index.ts'
 import type { InspectedDatabase } from '../participants/index.ts'
 import {

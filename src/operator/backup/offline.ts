@@ -14,7 +14,8 @@ import {
   restoreBackup,
 } from '../../consensus/replica/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import { ConfigError, parseAddress } from '../../coordinator/config/index.ts'
+import { ConfigError } from '../../base/index.ts'
+import { parseAddress } from '../../protocol/wire/index.ts'
 import { Ledger } from '../../coordinator/ledger/index.ts'
 import { etcdPlaceOf, etcdPrefixOf, guard } from '../../coordinator/server/index.ts'
 import { nodeDisk, WalNotEmptyError } from '../../wal/index.ts'

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { ConcordatError } from '../../base/index.ts'
 import { CoordinatorUnreachableError } from '../../coordinator/admin-api/index.ts'
-import { ConfigError } from '../../coordinator/config/index.ts'
+import { ConfigError } from '../../base/index.ts'
 import { ConnectFailedError, TlsFailedError } from '../../protocol/wire/index.ts'
 import { exitCodeOf } from './exit-code.ts'
 

@@ -1,7 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
 import { type BranchId, decodeText, parseGid, parseTxid, type Txid, toError } from '../../base/index.ts'
-import { parseAddress, typedPath } from '../../coordinator/config/index.ts'
+import { parseAddress } from '../../protocol/wire/index.ts'
+import { typedPath } from '../../base/index.ts'
 
 /** Makes a parser report its errors as mistakes on the command line. */
 export function flagValue<T>(parse: (text: string) => T): (text: string) => T {

@@ -9,7 +9,7 @@ import {
   type LeaderQuestions,
   problemsOf,
 } from '../../coordinator/admin-api/index.ts'
-import { parseAddress } from '../../coordinator/config/index.ts'
+import { parseAddress } from '../../protocol/wire/index.ts'
 import { askOnce, insist } from './ask-fleet.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'

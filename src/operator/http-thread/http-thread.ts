@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads'
 import { type Logger, systemClock, type Timer, waitAtMost } from '../../base/index.ts'
-import { ConfigError } from '../../coordinator/config/index.ts'
+import { ConfigError } from '../../base/index.ts'
 
 /** A thread that fails must not take the coordinator's memory along. */
 const MEMORY_MB_MAX = 512

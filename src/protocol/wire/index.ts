@@ -39,3 +39,4 @@ export { minorOf } from './protocol-minor.ts'
 
 export { tcpNetwork } from './tcp-network.ts'
 export { logReloads, TlsMaterial } from './tls-material.ts'
+export { parseAddress } from './parse-endpoint.ts'

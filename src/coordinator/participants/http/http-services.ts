@@ -2,7 +2,7 @@ import { toError } from '../../../base/index.ts'
 import { credentialsOf } from '../../../protocol/http/index.ts'
 import { TlsMaterial } from '../../../protocol/wire/index.ts'
 import type { ServerConfig } from '../../config/index.ts'
-import { ConfigError } from '../../config/index.ts'
+import { ConfigError } from '../../../base/index.ts'
 import type { ChosenSeams } from '../../server/index.ts'
 import { HttpService } from './http-service.ts'
 

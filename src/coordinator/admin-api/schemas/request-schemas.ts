@@ -1,6 +1,6 @@
 import * as z from 'zod'
-import { parseBranchId, parseNodeId, parseTxid } from '../../base/index.ts'
-import { address, checkedBy } from '../config/index.ts'
+import { parseBranchId, parseNodeId, parseTxid } from '../../../base/index.ts'
+import { address, checkedBy } from '../../config/index.ts'
 
 const txid = checkedBy(z.string(), parseTxid)
 const branch = checkedBy(z.number(), parseBranchId)

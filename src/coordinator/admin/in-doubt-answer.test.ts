@@ -4,11 +4,11 @@ import { type BranchId, type ClusterId, makeGid, makeTxid, systemClock, type Txi
 import { NotLeaderError } from '../../consensus/decision-log/index.ts'
 import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, type Resource } from '../../databases/sql/index.ts'
 import type { Knowledge } from '../../protocol/transaction.ts'
-import { InDoubtSurvey } from '../admin/in-doubt-survey.ts'
+import { InDoubtSurvey } from './in-doubt-survey.ts'
 import { databaseHolder } from '../commit/index.ts'
 import { inspectedPlace } from '../participants/inspected.ts'
-import { QUESTIONS } from './admin-questions.ts'
-import type { InDoubtAnswer } from './in-doubt-view.ts'
+import { QUESTIONS } from '../admin-api/schemas/request-schemas.ts'
+import type { InDoubtAnswer } from '../admin-api/in-doubt-view.ts'
 
 const CLUSTER = 'trips' as ClusterId
 const BRANCH = 0 as BranchId

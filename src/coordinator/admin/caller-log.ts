@@ -1,6 +1,6 @@
 import { type Clock, type Logger, RecentMap, truncate } from '../../base/index.ts'
 import type { AdminAnswer } from '../admin-api/index.ts'
-import type { Caller } from './authorization.ts'
+import type { Caller } from '../access/index.ts'
 
 /** Methods that change the fleet or copy its state. A backup is logged once, at its beginning. */
 const COMMANDS = /^(members\.(?!list)|transfer$|backup\.begin$|guard\.lift$|settle\.(force|acknowledge)$|approve$)/

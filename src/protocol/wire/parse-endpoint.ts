@@ -1,5 +1,5 @@
-import type { Endpoint } from '../../protocol/wire/index.ts'
-import { ConfigError } from './config-error.ts'
+import type { Endpoint } from './index.ts'
+import { ConfigError } from '../../base/index.ts'
 
 /**
  * Parses `host:port`, with IPv6 hosts in brackets.
