@@ -3,10 +3,11 @@
 // Names marked as deprecated are parts of Concordat itself. Earlier releases exported them by accident, so programs may import them.
 
 export type { Logger as ServerLogger } from '../base/index.ts'
+export { ConfigError } from '../base/index.ts'
 export type {
   /** @deprecated a part of the `concordat` command */
   LateDecisions,
-} from '../coordinator/admin/index.ts'
+} from '../coordinator/admin-api/index.ts'
 export {
   /** @deprecated a part of the `concordat` command */
   AdminRefusedError,
@@ -58,17 +59,17 @@ export {
   /** @deprecated a part of the `concordat` command */
   type TransactionCounts,
 } from '../coordinator/admin-api/index.ts'
-export { ConfigError } from '../base/index.ts'
-export { 
-/** @deprecated a part of the `concordat` command */
-configKeys, loadConfig, 
-/** @deprecated a part of the `concordat` command */
-loadConfigAs, 
-/** @deprecated a part of the `concordat` command */
-type Override, type ServerConfig, type ServerConfigInput } from '../coordinator/config/index.ts'
-export { 
-/** @deprecated a part of the `concordat` command */
-parseAddress } from '../protocol/wire/index.ts'
+export {
+  /** @deprecated a part of the `concordat` command */
+  configKeys,
+  loadConfig,
+  /** @deprecated a part of the `concordat` command */
+  loadConfigAs,
+  /** @deprecated a part of the `concordat` command */
+  type Override,
+  type ServerConfig,
+  type ServerConfigInput,
+} from '../coordinator/config/index.ts'
 export {
   /** @deprecated a part of the coordinators */
   type HttpExchange,
@@ -118,3 +119,7 @@ export {
   /** @deprecated a part of the `concordat` command */
   type ServiceAnswer,
 } from '../operator/doctor/index.ts'
+export {
+  /** @deprecated a part of the `concordat` command */
+  parseEndpoint as parseAddress,
+} from '../protocol/wire/index.ts'

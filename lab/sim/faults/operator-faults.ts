@@ -1,7 +1,7 @@
 import type { NodeId } from '../../../src/base/index.ts'
 import type { MembersRequest } from '../../../src/consensus/decision-log/members-request.ts'
 import type { ChangeOptions } from '../../../src/consensus/replica/index.ts'
-import { parseAddress } from '../../../src/protocol/wire/parse-endpoint.ts'
+import { parseEndpoint } from '../../../src/protocol/wire/parse-endpoint.ts'
 import type { SimNode } from '../fleet/node.ts'
 import type { FaultContext } from './context.ts'
 import type { ActionOf } from './fault.ts'
@@ -159,7 +159,7 @@ class Procedure {
 }
 
 function addAs(node: SimNode): MembersRequest {
-  return { kind: 'add', nodeId: node.nodeId, ...parseAddress(node.address) }
+  return { kind: 'add', nodeId: node.nodeId, ...parseEndpoint(node.address) }
 }
 
 /** The operator switches off a removed machine some time later. Until then it may disturb the fleet. */

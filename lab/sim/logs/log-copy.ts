@@ -1,7 +1,7 @@
 import { ByteWriter, type NodeId } from '../../../src/base/index.ts'
 import { forceNewCluster } from '../../../src/consensus/replica/index.ts'
-import { parseAddress } from '../../../src/protocol/wire/parse-endpoint.ts'
 import { encodeCommands } from '../../../src/coordinator/ledger/index.ts'
+import { parseEndpoint } from '../../../src/protocol/wire/parse-endpoint.ts'
 import { SimDisk } from '../disk/sim-disk.ts'
 import type { FleetOrigin } from '../fleet/fleet.ts'
 import { DATA_DIRECTORY } from '../fleet/node.ts'
@@ -54,7 +54,7 @@ export class LogCopy {
         const { clock, later } = process
         const guard = new ByteWriter()
         encodeCommands([{ kind: 'guard', beforeMs: clock.wallMs(), reason }], guard)
-        const place = { disk: disk.attach(process), directory: DATA_DIRECTORY, endpoint: parseAddress(address) }
+        const place = { disk: disk.attach(process), directory: DATA_DIRECTORY, endpoint: parseEndpoint(address) }
         const { after } = await forceNewCluster({ ...place, payloads: [guard.finish()], reason, clock, later })
         process.exit()
         this.#world.after(0, () => start({ disks: this.#disks, index: after.last.index }))

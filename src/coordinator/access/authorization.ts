@@ -2,8 +2,8 @@ import { timingSafeEqual, type X509Certificate } from 'node:crypto'
 import { type NodeId, truncate } from '../../base/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
 import type { Connection, Hello, RemoteParty } from '../../protocol/wire/index.ts'
+import { parseEndpoint } from '../../protocol/wire/index.ts'
 import { type AccessConfig, type AccessKeys, type CallerRole, isReserved, ROLES } from '../config/index.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
 import { type Credentials, covers, credentialsOf, matches } from './credentials.ts'
 
 /** The proven identity of the other side of a connection. */
@@ -158,7 +158,7 @@ export class InboundAccess {
       return this.denialOf(caller, isJoined ? 'as joined participant' : `as ${hello.role}`)
     }
     const address = hello.node === undefined ? undefined : addressOf(hello.node.nodeId)
-    const host = address === undefined ? undefined : parseAddress(address).host
+    const host = address === undefined ? undefined : parseEndpoint(address).host
     return this.#denialOfPeer(caller, remote.certificate, host)
   }
 

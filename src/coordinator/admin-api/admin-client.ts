@@ -5,12 +5,12 @@ import {
   dial,
   helloOf,
   isAccessDenied,
+  parseEndpoint,
   type ServerMessage,
   type TlsOptions,
   tcpNetwork,
 } from '../../protocol/wire/index.ts'
 import type { Credentials } from '../access/index.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
 import type { InDoubtAnswer } from './in-doubt-view.ts'
 import type { LeaderQuestionName, LeaderQuestions } from './leader-questions.ts'
 import type { NodeStatus } from './status.ts'
@@ -138,7 +138,7 @@ export async function connect(address: string, options: AskOptions, clock: Clock
   try {
     return await dial({
       network: tcpNetwork(options.tls),
-      ...parseAddress(address),
+      ...parseEndpoint(address),
       clock,
       limits: { connectTimeoutMs: options.timeoutMs, handshakeTimeoutMs: options.timeoutMs },
       hello: helloOf({ role: 'client', name: 'concordat-cli', token: options.token }),

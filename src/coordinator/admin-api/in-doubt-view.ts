@@ -1,9 +1,8 @@
 import type { Gid, Txid } from '../../base/index.ts'
-import type { Blocked, BranchInDoubt, InDoubtReport } from '../../databases/sql/index.ts'
+import type { Blocked, BranchInDoubt, InDoubtReport, ResourceKind } from '../../databases/sql/index.ts'
 import type { Knowledge, Settlement, TransactionView } from '../../protocol/index.ts'
 import { describeSiblings, type Sibling } from '../../protocol/index.ts'
 import type { Guard } from '../ledger/index.ts'
-import type { Inspected } from '../participants/index.ts'
 
 /** The answer to `in-doubt`: every branch in doubt in databases, services and key-value stores. */
 export interface InDoubtAnswer {
@@ -85,7 +84,7 @@ export interface InDoubtResource {
    * `service`: has a URL; `participant`: connects to the coordinators; `unconfigured`: a database missing in
    * `resources`.
    */
-  readonly kind: Inspected['kind'] | 'unconfigured'
+  readonly kind: ResourceKind | 'service' | 'participant' | 'unconfigured'
   /** Prepared branches of this cluster, and orphans of others. */
   readonly inDoubt: number
   readonly slots: InDoubtReport['slots']

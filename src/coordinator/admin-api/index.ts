@@ -1,6 +1,6 @@
 /** The client side of the command line. It loads no server code, so that commands start quickly. */
 
-export type { AdminAnswer } from './admin-answer.ts'
+export type { AdminAnswer, BackupBegin, BackupPiece, GuardAnswer, TransferAnswer } from './admin-answer.ts'
 export {
   AdminRefusedError,
   type AskOptions,
@@ -12,13 +12,11 @@ export {
   CoordinatorUnreachableError,
   connect,
 } from './admin-client.ts'
-export type { AdminMethod, Asked } from './schemas/request-schemas.ts'
-export { QUESTIONS } from './schemas/request-schemas.ts'
 export type { Release } from './feature-probe.ts'
 export { askReleases, SETTLEMENTS } from './feature-probe.ts'
 export { describeSiblingsOf, type InDoubtAnswer, type InDoubtBranch, type InDoubtResource } from './in-doubt-view.ts'
 export type { AnswerTo, LeaderQuestionName, LeaderQuestions } from './leader-questions.ts'
-export type { OrderWords } from './order-words.ts'
+export type { ApprovableOrder, ApprovalsAnswer, OrderWords } from './order-words.ts'
 export { wordsFor, wordsOfOrder } from './order-words.ts'
 export {
   NothingToAcknowledgeError,
@@ -32,9 +30,18 @@ export {
 } from './settle-errors.ts'
 export type { KnownDecision } from './settle-rules.ts'
 export { assertMeant, type Meant, standingOf } from './settle-rules.ts'
-export type { EndedBranch, ForceAnswer, ForceStanding, SettleAnswer, SettlementsAnswer } from './settle-view.ts'
+export type {
+  EndedBranch,
+  ForceAnswer,
+  ForceStanding,
+  SettleAnswer,
+  SettlementsAnswer,
+  TransactionTimesView,
+} from './settle-view.ts'
 export type {
   ConfiguredResource,
+  DecisionRates,
+  LateDecisions,
   MemberStatus,
   NodeStatus,
   ParticipantStatus,

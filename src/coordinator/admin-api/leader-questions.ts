@@ -1,9 +1,10 @@
 import type * as z from 'zod'
 import type { MembersView } from '../../consensus/replica/index.ts'
 import type { Knowledge, TransactionView } from '../../protocol/index.ts'
-import type { ApprovalsAnswer, GuardAnswer, TransferAnswer } from '../admin/index.ts'
-import type { AdminMethod, QUESTIONS } from './schemas/request-schemas.ts'
+import type { GuardAnswer, TransferAnswer } from './admin-answer.ts'
 import type { InDoubtAnswer } from './in-doubt-view.ts'
+import type { ApprovalsAnswer } from './order-words.ts'
+import type { AdminMethod, QUESTIONS } from './schemas/request-schemas.ts'
 import type { ForceAnswer, SettleAnswer, SettlementsAnswer } from './settle-view.ts'
 
 /** The answers to the requests that `askLeader` sends. */

@@ -39,3 +39,17 @@ export function wordsFor(action: Decision, resource: string, standing: ForceStan
     standing === 'against' ? ' against the decision' : standing === 'noDecision' ? ' without the decision' : ''
   return `${action} ${resource}${how}`
 }
+
+/** An order that waits, as other operators see it. */
+export interface ApprovableOrder extends OrderWords {
+  readonly code: string
+  /** Who gave it. */
+  readonly by: string
+  /** How long it still waits, in ms. */
+  readonly leftMs: number
+}
+
+/** The answer to `approvals`. */
+export interface ApprovalsAnswer {
+  readonly orders: readonly ApprovableOrder[]
+}

@@ -1,6 +1,5 @@
 import type { Evidence } from '../../databases/sql/index.ts'
 import type { Decision, Knowledge, Settlement, TransactionView } from '../../protocol/index.ts'
-import type { TransactionTimesView } from '../admin/index.ts'
 import type { InDoubtBranch } from './in-doubt-view.ts'
 
 /** How an order for a branch compares to the transaction's decision. */
@@ -63,4 +62,19 @@ export interface ForceAnswer {
 /** Orders of operators, oldest first. */
 export interface SettlementsAnswer {
   readonly settlements: readonly Settlement[]
+}
+
+/** When each step of a transaction happened, as this leader saw it. All in ms after the request to commit. */
+export interface TransactionTimesView {
+  /** When the commit was requested, in ms since 1970. */
+  readonly requestedAtMs: number
+  readonly decidedMs: number | undefined
+  readonly branches: readonly {
+    readonly branch: number
+    readonly participant: string
+    /** 0: its vote came with the request. */
+    readonly votedMs: number | undefined
+    /** When it was known to have carried out the decision. */
+    readonly endedMs: number | undefined
+  }[]
 }

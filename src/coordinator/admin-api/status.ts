@@ -1,5 +1,4 @@
 import type { MemberProblem } from '../../consensus/replica/index.ts'
-import type { DecisionRates, LateDecisions } from '../admin/index.ts'
 
 /** The answer to `status`: one coordinator's own view. Times in milliseconds, sizes in bytes. */
 export interface NodeStatus {
@@ -111,4 +110,20 @@ export interface ResourceStatus {
   readonly oldestMs: number | undefined
   /** Why it can't be read, or why transactions fail on it until an operator changes its settings. */
   readonly error: string | undefined
+}
+
+/** Overdue acknowledgements of one participant. */
+export interface LateDecisions {
+  readonly count: number
+  /** How long the leader has known the oldest of them. */
+  readonly oldestMs: number
+}
+
+/** How the leader has decided in the last minute. */
+export interface DecisionRates {
+  readonly perSecond: number
+  /** 0 to 1. */
+  readonly abortedShare: number
+  /** Between a request and its decision, for 99 of 100. Undefined without a request. */
+  readonly p99Ms: number | undefined
 }

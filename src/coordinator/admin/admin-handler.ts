@@ -2,15 +2,15 @@ import * as z from 'zod'
 import { type NodeId, parseJson, parseTxid, toError, truncate } from '../../base/index.ts'
 import type { FleetLog } from '../../consensus/decision-log/index.ts'
 import type { Reply, TransactionView } from '../../protocol/index.ts'
+import { parseEndpoint } from '../../protocol/wire/index.ts'
 import type { Caller, InboundAccess } from '../access/index.ts'
-import type { CallerLog } from './caller-log.ts'
 import type { AdminAnswer, AnswerTo, NodeStatus } from '../admin-api/index.ts'
-import { type AdminMethod, type Asked, QUESTIONS } from '../admin-api/index.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
+import { type AdminMethod, type Asked, QUESTIONS } from '../admin-api/schemas/index.ts'
 import type { Approvals, SecondPerson } from './approvals.ts'
 import { assertLeading } from './assert-leading.ts'
 import type { BackupHandler } from './backup-handler.ts'
 import { BranchForcer } from './branch-forcer.ts'
+import type { CallerLog } from './caller-log.ts'
 import { liftGuard, showGuard } from './guard-handler.ts'
 import { heuristicsOf } from './heuristics.ts'
 import { InDoubtSurvey, type InDoubtSurveyParts } from './in-doubt-survey.ts'
@@ -67,7 +67,7 @@ export class AdminHandler {
       'in-doubt': (asked) => inDoubt.look(asked),
       'members.list': (asked) => members.list(asked),
       'members.add': ({ node, address, force }, giver) =>
-        members.change({ kind: 'add', nodeId: node, ...parseAddress(address) }, force, giver),
+        members.change({ kind: 'add', nodeId: node, ...parseEndpoint(address) }, force, giver),
       'members.promote': ({ node, replaces, force }, giver) =>
         members.change({ kind: 'promote', nodeId: node, replaces }, force, giver),
       'members.demote': ({ node, force }, giver) => members.change({ kind: 'demote', nodeId: node }, force, giver),

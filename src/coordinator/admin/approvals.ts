@@ -1,5 +1,6 @@
 import { type Clock, ConcordatError, RecentMap } from '../../base/index.ts'
-import { type OrderWords, wordsOfOrder } from '../admin-api/index.ts'
+import type { ApprovalsAnswer } from '../admin-api/index.ts'
+import { wordsOfOrder } from '../admin-api/index.ts'
 
 /** How long an order waits for a second person. */
 const WAIT_MS = 900_000
@@ -39,20 +40,6 @@ export interface WaitingOrder {
  * @returns who that was, for the log; empty where none is needed @throws ApprovalNeededError
  */
 export type SecondPerson = () => string
-
-/** An order that waits, as other operators see it. */
-export interface ApprovableOrder extends OrderWords {
-  readonly code: string
-  /** Who gave it. */
-  readonly by: string
-  /** How long it still waits, in ms. */
-  readonly leftMs: number
-}
-
-/** The answer to `approvals`. */
-export interface ApprovalsAnswer {
-  readonly orders: readonly ApprovableOrder[]
-}
 
 interface ApprovalsParts {
   readonly clock: Clock

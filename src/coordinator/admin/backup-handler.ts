@@ -1,5 +1,6 @@
 import { type Clock, ConcordatError, type Timer } from '../../base/index.ts'
 import type { FleetLog, SnapshotStream } from '../../consensus/decision-log/index.ts'
+import type { BackupBegin, BackupPiece } from '../admin-api/index.ts'
 
 /** An idle backup ends after this time, because it keeps a frozen state in memory. */
 const IDLE_MS = 30_000
@@ -14,19 +15,6 @@ class BackupBusyError extends ConcordatError {
 class BackupGoneError extends ConcordatError {
   readonly code = 'BACKUP_GONE'
   override readonly retryable = true
-}
-
-/** The answer to `backup.begin`. */
-export interface BackupBegin {
-  readonly id: string
-  readonly cluster: string
-  readonly index: number
-  readonly takenAtMs: number
-}
-
-/** The next bytes, in base64; null at the end. */
-export interface BackupPiece {
-  readonly data: string | null
 }
 
 interface RunningBackup {

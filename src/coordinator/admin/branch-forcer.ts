@@ -1,7 +1,7 @@
 import { type BranchId, parseGid, type Txid, toError } from '../../base/index.ts'
 import type { BranchIdentity, Evidence, Resource, SettleResult } from '../../databases/sql/index.ts'
 import { type BranchRecord, type Decision, databaseOf, type Settlement } from '../../protocol/index.ts'
-import type { Asked, ForceAnswer, InDoubtBranch, SettleAnswer } from '../admin-api/index.ts'
+import type { ForceAnswer, InDoubtBranch, SettleAnswer } from '../admin-api/index.ts'
 import {
   assertMeant,
   type KnownDecision,
@@ -12,6 +12,7 @@ import {
   SettleUnseenError,
   standingOf,
 } from '../admin-api/index.ts'
+import type { Asked } from '../admin-api/schemas/index.ts'
 import type { SecondPerson } from './approvals.ts'
 import { assertLeading } from './assert-leading.ts'
 import type { OrderGiver } from './order-author.ts'

@@ -1,13 +1,8 @@
 import { ConcordatError } from '../../base/index.ts'
 import type { DecisionLog } from '../../consensus/decision-log/index.ts'
+import type { GuardAnswer } from '../admin-api/index.ts'
 import type { Coordinator } from '../commit/index.ts'
-import type { Guard } from '../ledger/index.ts'
 import { assertLeading } from './assert-leading.ts'
-
-/** The guarded span of txids; null without a guard. */
-export interface GuardAnswer {
-  readonly guard: Guard | null
-}
 
 /** The leadership was lost, so the guard may or may not be lifted. */
 class GuardNotLiftedError extends ConcordatError {

@@ -1,12 +1,6 @@
 import { databaseOf } from '../../protocol/index.ts'
+import type { LateDecisions } from '../admin-api/index.ts'
 import type { Coordinator } from '../commit/index.ts'
-
-/** Overdue acknowledgements of one participant. */
-export interface LateDecisions {
-  readonly count: number
-  /** How long the leader has known the oldest of them. */
-  readonly oldestMs: number
-}
 
 /** A decision is normally acknowledged within milliseconds, and resent several times a second. */
 const LATE_MS = 1_000

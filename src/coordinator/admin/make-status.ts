@@ -1,14 +1,12 @@
 import { packageVersion } from '../../base/package-files.ts'
 import type { MembersView, MemberView } from '../../consensus/replica/index.ts'
-import type { MemberStatus, NodeStatus, ParticipantStatus } from '../admin-api/index.ts'
+import type { DecisionRates, LateDecisions, MemberStatus, NodeStatus, ParticipantStatus } from '../admin-api/index.ts'
 import { SETTLEMENTS } from '../admin-api/index.ts'
 import type { CoordinatorStatus } from '../commit/index.ts'
 import type { ServerConfig } from '../config/index.ts'
 import { databasePlaceOf } from '../config/index.ts'
 import type { DeadlockStatus } from '../deadlock/index.ts'
 import type { ResolverStatus } from '../resolver/index.ts'
-import type { LateDecisions } from './late-decisions.ts'
-import type { DecisionRates } from './recent-decisions.ts'
 
 const version = packageVersion()
 

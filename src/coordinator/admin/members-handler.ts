@@ -1,16 +1,11 @@
 import { ConcordatError, type NodeId } from '../../base/index.ts'
 import { type FleetLog, type MembersRequest, NotLeaderError } from '../../consensus/decision-log/index.ts'
 import type { ChangeOptions, MembersView } from '../../consensus/replica/index.ts'
-import type { Asked } from '../admin-api/index.ts'
+import type { TransferAnswer } from '../admin-api/index.ts'
+import type { Asked } from '../admin-api/schemas/index.ts'
 import type { OrderGiver } from './order-author.ts'
 
 export type MemberLog = Pick<FleetLog, 'members' | 'changeMembers' | 'transferLeadership'>
-
-export interface TransferAnswer {
-  readonly leader: number
-  /** The node was already the leader. */
-  readonly already?: true
-}
 
 /** The node that should lead is not a voter. Nothing was changed. */
 class NoVoterError extends ConcordatError {

@@ -1,5 +1,6 @@
 import type { Clock, Txid } from '../../base/index.ts'
 import type { Outcome } from '../../protocol/index.ts'
+import type { DecisionRates } from '../admin-api/index.ts'
 import type { CoordinatorObserver } from '../commit/index.ts'
 
 const SLOT_MS = 10_000
@@ -13,15 +14,6 @@ interface Slot {
   committed: number
   aborted: number
   readonly durations: Uint32Array
-}
-
-/** How the leader has decided in the last minute. */
-export interface DecisionRates {
-  readonly perSecond: number
-  /** 0 to 1. */
-  readonly abortedShare: number
-  /** Between a request and its decision, for 99 of 100. Undefined without a request. */
-  readonly p99Ms: number | undefined
 }
 
 /** Counts decisions in slots of ten seconds. */

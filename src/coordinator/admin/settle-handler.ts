@@ -1,7 +1,8 @@
 import { type ClusterId, ConcordatError, type Txid } from '../../base/index.ts'
 import { databaseOf } from '../../protocol/index.ts'
-import type { Asked, EndedBranch, InDoubtBranch, SettleAnswer, SettlementsAnswer } from '../admin-api/index.ts'
+import type { EndedBranch, InDoubtBranch, SettleAnswer, SettlementsAnswer } from '../admin-api/index.ts'
 import { NothingToAcknowledgeError, standingOf } from '../admin-api/index.ts'
+import type { Asked } from '../admin-api/schemas/index.ts'
 import { assertLeading } from './assert-leading.ts'
 import { SettleLog, type SettleParts } from './settle-log.ts'
 

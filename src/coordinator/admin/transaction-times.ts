@@ -1,5 +1,6 @@
 import { type BranchId, type Clock, RecentMap, type Txid } from '../../base/index.ts'
 import type { BranchRecord, Outcome, Vote } from '../../protocol/index.ts'
+import type { TransactionTimesView } from '../admin-api/index.ts'
 import type { CoordinatorObserver } from '../commit/index.ts'
 
 /** A committed transaction that ended sooner is forgotten at once. */
@@ -22,21 +23,6 @@ interface Times {
   readonly requestedMs: number
   decidedMs: number | undefined
   outcome: Outcome['kind'] | undefined
-}
-
-/** When each step of a transaction happened, as this leader saw it. All in ms after the request to commit. */
-export interface TransactionTimesView {
-  /** When the commit was requested, in ms since 1970. */
-  readonly requestedAtMs: number
-  readonly decidedMs: number | undefined
-  readonly branches: readonly {
-    readonly branch: number
-    readonly participant: string
-    /** 0: its vote came with the request. */
-    readonly votedMs: number | undefined
-    /** When it was known to have carried out the decision. */
-    readonly endedMs: number | undefined
-  }[]
 }
 
 /**

@@ -1,13 +1,11 @@
 import { closeSync, openSync, readSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import type * as z from 'zod'
-import { decodeText, toError } from '../../base/index.ts'
+import { ConfigError, decodeText, resolveUserPath, toError } from '../../base/index.ts'
 import { configSchema, type ServerConfig } from './config.ts'
-import { ConfigError } from '../../base/index.ts'
 import { type ConfigIssue, ConfigSource, type Override } from './config-source.ts'
 import { convertTypes, fillIn, mapTexts } from './config-values.ts'
 import { NO_DATA } from './log-config.ts'
-import { typedPath } from '../../base/index.ts'
 
 const FILE_BYTES_MAX = 4 * 1024 * 1024
 
@@ -85,7 +83,7 @@ function withAbsolutePaths<Config>(config: Config, base: string, source: ConfigS
     const name = /^\$(\w+)/.exec(text)?.[1]
     if (name !== undefined)
       issues.push({ path, message: `$${name} is not replaced; to use the environment variable, write \${${name}}` })
-    return typedPath(text, base)
+    return resolveUserPath(text, base)
   })
   if (issues.length > 0) throw source.error(issues)
   return absolute

@@ -1,7 +1,7 @@
 import * as z from 'zod'
 import { isLoopback } from '../../base/index.ts'
+import { parseEndpoint } from '../../protocol/wire/index.ts'
 import type { AccessKeys } from './access-config.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
 import { address, type Mistake, oneOrMore } from './config-parts.ts'
 
 const hostName = z.string().regex(/^[\w.-]+$/, 'expected a host name without a port, for example concordat.internal')
@@ -23,7 +23,7 @@ export function checkGateway({ http, tls, access }: GatewayKeys, mistake: Mistak
   const key = 'http.listen'
   if (access !== undefined && tls?.ca === undefined)
     return mistake(key, 'needs tls.ca where access is set: the coordinators recognize each other by their certificates')
-  if (isLoopback(parseAddress(http.listen).host) || (tls !== undefined && access !== undefined)) return
+  if (isLoopback(parseEndpoint(http.listen).host) || (tls !== undefined && access !== undefined)) return
   const missing = [...(tls === undefined ? ['tls'] : []), ...(access === undefined ? ['access'] : [])].join(' and ')
   mistake(
     key,

@@ -1,9 +1,8 @@
 import type { ClusterId } from '../../base/index.ts'
 import type { InDoubtReport } from '../../databases/sql/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
-import type { HeldBranches } from '../server/index.ts'
 import { bareBranch, type Inspected, reportOf } from './inspected.ts'
-import type { Instance, ParticipantRegistry } from './participant-registry.ts'
+import type { HeldBranches, Instance, ParticipantRegistry } from './participant-registry.ts'
 
 /**
  * The participants that connect to the coordinators (services and key-value stores), so that `in-doubt` can ask

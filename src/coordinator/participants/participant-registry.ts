@@ -1,8 +1,8 @@
 import { type BranchId, type Gid, RecentMap, type Txid } from '../../base/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
+import type { HeldBranch } from '../../protocol/wire/index.ts'
 import type { ParticipantStatus } from '../admin-api/index.ts'
 import type { ParticipantClient, ParticipantMessage } from '../commit/index.ts'
-import type { HeldBranches, InstanceRegistry, ServerSeams } from '../server/index.ts'
 import { isDatabaseParticipant } from './database-participants.ts'
 
 /** One process of a participant: a connection (`ParticipantSession`), or a holder that the coordinators call (`HolderInstance`). */
@@ -17,6 +17,16 @@ export interface Instance {
   /** Its branches in doubt. Undefined for holders, which the coordinators ask directly. */
   inDoubt?(): Promise<HeldBranches>
 }
+
+/** The branches in doubt of one instance; `branches` may list only the first of `count`. */
+export interface HeldBranches {
+  readonly count: number
+  readonly branches: readonly HeldBranch[]
+  readonly unvoted?: readonly HeldBranch[] | undefined
+}
+
+/** Adds the leader's span to a message. */
+type WithTrace = (message: ParticipantMessage) => ParticipantMessage
 
 /** The instance that gets a branch's decision, and how often it was sent. */
 interface Addressee {
@@ -40,15 +50,15 @@ const SENDS_MAX = 4
  *
  * Nothing is stored on disk: every instance connects to every coordinator, so a new leader knows them all.
  */
-export class ParticipantRegistry implements ParticipantClient, InstanceRegistry {
+export class ParticipantRegistry implements ParticipantClient {
   readonly #configured: ReadonlySet<string>
   /** By name, in the order of registration. An empty list: the name is known, but no instance is connected. */
   readonly #instances = new Map<string, Instance[]>()
   readonly #addressees = new RecentMap<string, Addressee>(ADDRESSEES_MAX)
-  readonly #withTrace: ServerSeams['withTrace']
+  readonly #withTrace: WithTrace | undefined
 
   /** @param configured names that are known before an instance connects */
-  constructor(configured: Iterable<string>, withTrace?: ServerSeams['withTrace']) {
+  constructor(configured: Iterable<string>, withTrace?: WithTrace) {
     this.#withTrace = withTrace
     this.#configured = new Set(configured)
   }
@@ -105,6 +115,7 @@ export class ParticipantRegistry implements ParticipantClient, InstanceRegistry 
     else this.#decide(instances, message)
   }
 
+  /** Records that `instance` answered PREPARE, and therefore has the branch. */
   voted(txid: Txid, branch: BranchId, instance: Instance): void {
     this.#address(keyOf(txid, branch), { instance, sends: 0 })
   }

@@ -2,8 +2,8 @@ import { ByteWriter } from '../../base/index.ts'
 import type { FleetLog } from '../../consensus/decision-log/index.ts'
 import type { EtcdLogOptions } from '../../consensus/etcd/index.ts'
 import { Replica, type ReplicaOptions, type ReplicaTuning } from '../../consensus/replica/index.ts'
+import { parseEndpoint } from '../../protocol/wire/index.ts'
 import type { ServerConfig } from '../config/index.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
 import { encodeCommands } from '../ledger/index.ts'
 import { type ChosenSeams, drawSeed } from './seams.ts'
 
@@ -17,7 +17,7 @@ const ETCD_LOG_BATCHES_MAX = 20_000
 
 /** Opens the log of the configuration's kind. @throws the errors of `Replica.open` */
 export async function openLog(config: ServerConfig, seams: ChosenSeams, given: Given): Promise<FleetLog> {
-  const members = config.members.map(({ id, address }) => ({ nodeId: id, ...parseAddress(address) }))
+  const members = config.members.map(({ id, address }) => ({ nodeId: id, ...parseEndpoint(address) }))
   const shared = { nodeId: config.node, clusterId: config.cluster, members, clock: seams.clock, later: seams.later }
   if (config.log.kind === 'etcd') {
     const { EtcdLog } = await import('../../consensus/etcd/index.ts')

@@ -1,39 +1,25 @@
 import { type BranchId, type Deferred, deferred, type Txid } from '../../base/index.ts'
 import type { BranchRecord, DeadlockVictim, Reply } from '../../protocol/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
-import type { Connection, HeldBranch, Hello, Message } from '../../protocol/wire/index.ts'
+import type { Connection, Hello, Message } from '../../protocol/wire/index.ts'
 import type { Coordinator, ParticipantMessage } from '../commit/index.ts'
 import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
+import type { HeldBranches, ParticipantRegistry } from '../participants/index.ts'
 import type { Resolver } from '../resolver/index.ts'
 import { type HintOf, Session } from './session.ts'
 
 /** With more bytes queued for one instance, messages go to another one or wait until the coordinator resends them. */
 const QUEUE_BYTES_MAX = 1024 * 1024
 
-/** The part of `ParticipantRegistry` that a session updates. */
-export interface InstanceRegistry {
-  /** This instance answered PREPARE, so it has the branch. */
-  voted(txid: Txid, branch: BranchId, session: ParticipantSession): void
-  /** These branches have acknowledged their decision. */
-  acknowledged(txid: Txid, branches: readonly BranchId[]): void
-}
-
 export interface ParticipantServices {
   readonly coordinator: Pick<Coordinator, 'vote' | 'ack' | 'inquire' | 'awaited' | 'heuristic'>
   readonly resolver: Pick<Resolver, 'asked'>
-  readonly registry: InstanceRegistry
+  readonly registry: Pick<ParticipantRegistry, 'voted' | 'acknowledged'>
   readonly deadlocks: Pick<DeadlockDetector, 'waiting' | 'lockWaits' | 'leave'>
   /** The applications that began the transactions that a service joined. */
   readonly applications: Pick<WaitSource, 'condemn'>
   readonly hint: HintOf
   readonly onEnd: (session: ParticipantSession, reason: Error) => void
-}
-
-/** The branches in doubt of one instance; `branches` may list only the first of `count`. */
-export interface HeldBranches {
-  readonly count: number
-  readonly branches: readonly HeldBranch[]
-  readonly unvoted?: readonly HeldBranch[] | undefined
 }
 
 /** One connection of a participant's instance: sends PREPARE and decisions, receives votes, ACKs and INQUIREs. */

@@ -1,4 +1,4 @@
-import { deferred, isLoopback, type Logger, type NodeId, sleep, truncate } from '../../base/index.ts'
+import { ConfigError, deferred, isLoopback, type Logger, type NodeId, sleep, truncate } from '../../base/index.ts'
 import type { FleetLog } from '../../consensus/decision-log/index.ts'
 import type { StopReason } from '../../consensus/replica/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
@@ -11,6 +11,7 @@ import {
   type Listener,
   listen,
   ProtocolError,
+  parseEndpoint,
   type Rejected,
   RejectionCode,
   type RemoteParty,
@@ -18,12 +19,20 @@ import {
   type Welcome,
   welcomeOf,
 } from '../../protocol/wire/index.ts'
-import { accessDigest, checkOwnCertificate, type Denial, hasTokens, InboundAccess, refuseViewer, tlsOptionsOf } from '../access/index.ts'
-import { CallerLog } from '../admin/index.ts'
+import {
+  accessDigest,
+  checkOwnCertificate,
+  type Denial,
+  hasTokens,
+  InboundAccess,
+  refuseViewer,
+  tlsOptionsOf,
+} from '../access/index.ts'
 import {
   AdminHandler,
   Approvals,
   BackupHandler,
+  CallerLog,
   lateDecisions,
   makeStatus,
   OutsideView,
@@ -35,9 +44,7 @@ import type { NodeStatus } from '../admin-api/index.ts'
 import { askReleases } from '../admin-api/index.ts'
 import { Coordinator } from '../commit/index.ts'
 import type { ServerConfig } from '../config/index.ts'
-import { ConfigError } from '../../base/index.ts'
 import { NO_DATA } from '../config/index.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
 import { DeadlockDetector } from '../deadlock/index.ts'
 import type { InspectedDatabase } from '../participants/index.ts'
 import {
@@ -457,7 +464,7 @@ export class CoordinatorServer {
   /** Where this fleet's coordinators are. */
   #hosts(): readonly string[] {
     const { members } = this.#replica.members()
-    return members.flatMap(({ address }) => (address === undefined ? [] : [parseAddress(address).host]))
+    return members.flatMap(({ address }) => (address === undefined ? [] : [parseEndpoint(address).host]))
   }
 
   #announceLeader(leader: NodeId | undefined): void {
@@ -473,7 +480,7 @@ export class CoordinatorServer {
 function listenEndpoint(config: ServerConfig, isExposed: boolean): Endpoint {
   const own = config.members.find(({ id }) => id === config.node)
   const address = config.listen ?? own?.address ?? ''
-  const endpoint = parseAddress(address)
+  const endpoint = parseEndpoint(address)
   if (isExposed && config.tls === undefined && !isLoopback(endpoint.host)) {
     throw new ConfigError(
       `without TLS a coordinator listens on loopback only, but its address is ${address}; set tls.key, tls.cert and tls.ca, or listen on 127.0.0.1`,

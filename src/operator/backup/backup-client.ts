@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { ConcordatError, systemClock, toError } from '../../base/index.ts'
-import type { BackupBegin, BackupPiece } from '../../coordinator/admin/index.ts'
+import type { BackupBegin, BackupPiece } from '../../coordinator/admin-api/index.ts'
 import {
   AdminRefusedError,
   type AskOptions,

@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto'
 import { closeSync, existsSync, openSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { CodecError, ConcordatError, parseNodeId, systemClock } from '../../base/index.ts'
+import { CodecError, ConcordatError, ConfigError, parseNodeId, systemClock } from '../../base/index.ts'
 import {
   BackupDamagedError,
   BackupReading,
@@ -14,10 +14,9 @@ import {
   restoreBackup,
 } from '../../consensus/replica/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import { ConfigError } from '../../base/index.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
 import { Ledger } from '../../coordinator/ledger/index.ts'
 import { etcdPlaceOf, etcdPrefixOf, guard } from '../../coordinator/server/index.ts'
+import { parseEndpoint } from '../../protocol/wire/index.ts'
 import { nodeDisk, WalNotEmptyError } from '../../wal/index.ts'
 import { atPath } from './path-error.ts'
 
@@ -50,7 +49,7 @@ export function recoverData({ directory, address, reason }: RecoverOptions): Pro
   return forceNewCluster({
     disk: nodeDisk,
     directory: logDirectory(directory),
-    endpoint: address === undefined ? undefined : parseAddress(address),
+    endpoint: address === undefined ? undefined : parseEndpoint(address),
     payloads: [guard(reason)],
     reason,
   })
@@ -79,7 +78,7 @@ export async function restoreData(options: RestoreDataOptions): Promise<Restored
       file: resolve(file),
       directory: path,
       nodeId: parseNodeId(node),
-      endpoint: parseAddress(address),
+      endpoint: parseEndpoint(address),
       isOldFleetDestroyed,
       payloads: [guard(reason)],
       reason,

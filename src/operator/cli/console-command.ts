@@ -2,7 +2,6 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { ConcordatError, toError } from '../../base/index.ts'
 import { printLine } from '../../base/lines.ts'
 import { type AskOptions, CoordinatorUnreachableError } from '../../coordinator/admin-api/index.ts'
-import { sendOnce } from '../../coordinator/participants/index.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { wholeNumber } from './flag-values.ts'
 
@@ -39,6 +38,7 @@ export function addConsoleCommand(program: Command): void {
 /** @throws CoordinatorUnreachableError, SignInRefusedError */
 async function askForCode(url: URL, { tls, token, timeoutMs }: AskOptions): Promise<string> {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
+  const { sendOnce } = await import('../../coordinator/participants/index.ts')
   const { status, text } = await sendOnce(url.href, { method: 'POST', headers, ...tls, timeoutMs }).catch((error) => {
     const cause: NodeJS.ErrnoException = toError(error.cause ?? error)
     const advice = ADVICE.find(([sign]) => sign.test(cause.code ?? ''))?.[1] ?? CHECK_URL

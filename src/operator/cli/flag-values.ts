@@ -1,8 +1,15 @@
 import { readFileSync } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
-import { type BranchId, decodeText, parseGid, parseTxid, type Txid, toError } from '../../base/index.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
-import { typedPath } from '../../base/index.ts'
+import {
+  type BranchId,
+  decodeText,
+  parseGid,
+  parseTxid,
+  resolveUserPath,
+  type Txid,
+  toError,
+} from '../../base/index.ts'
+import { parseEndpoint } from '../../protocol/wire/index.ts'
 
 /** Makes a parser report its errors as mistakes on the command line. */
 export function flagValue<T>(parse: (text: string) => T): (text: string) => T {
@@ -17,7 +24,7 @@ export function flagValue<T>(parse: (text: string) => T): (text: string) => T {
 
 /** Checks `host:port`. */
 export const oneAddress = flagValue((text): string => {
-  parseAddress(text)
+  parseEndpoint(text)
   return text
 })
 
@@ -31,7 +38,7 @@ export function wholeNumber(text: string): number {
 /** Reads the file that a flag names. An empty path, as from an empty variable, means no file. */
 export function readPem(path: string): string | undefined {
   try {
-    return path === '' ? undefined : decodeText(readFileSync(typedPath(path)))
+    return path === '' ? undefined : decodeText(readFileSync(resolveUserPath(path)))
   } catch (error) {
     throw new InvalidArgumentError(`It can't be read (${toError(error).message}).`)
   }

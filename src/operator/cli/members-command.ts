@@ -9,7 +9,7 @@ import {
   type LeaderQuestions,
   problemsOf,
 } from '../../coordinator/admin-api/index.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
+import { parseEndpoint } from '../../protocol/wire/index.ts'
 import { askOnce, insist } from './ask-fleet.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'
@@ -188,7 +188,7 @@ interface Member {
 function toMember(text: string): Member {
   const [id = '', address = ''] = text.split('=')
   try {
-    parseAddress(address)
+    parseEndpoint(address)
   } catch (error) {
     throw new InvalidArgumentError(`Expected node=host:port, for example 4=10.0.0.4:7400. ${toError(error).message}`)
   }

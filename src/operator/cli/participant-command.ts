@@ -2,8 +2,8 @@ import type { Command } from 'commander'
 import { pino } from 'pino'
 import { LOG_HOOKS } from '../../base/index.ts'
 import { bold, printLine, red } from '../../base/lines.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
 import type { KvStatus } from '../../databases/kv/index.ts'
+import { parseEndpoint } from '../../protocol/wire/index.ts'
 import { addCheckCommand } from './check-command.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { oneAddress, wholeNumber } from './flag-values.ts'
@@ -74,7 +74,7 @@ async function run({ config: file, logLevel }: RunFlags): Promise<void> {
 
 async function showStatus(flags: StatusFlags): Promise<void> {
   const { askKvStatus } = await import('../../databases/kv/index.ts')
-  report(flags, await askKvStatus(parseAddress(flags.address), askOptions(flags)), print)
+  report(flags, await askKvStatus(parseEndpoint(flags.address), askOptions(flags)), print)
 }
 
 function print(status: KvStatus): void {

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { bold, printLine, red } from '../../base/lines.ts'
-import type { LateDecisions } from '../../coordinator/admin/index.ts'
+import type { LateDecisions } from '../../coordinator/admin-api/index.ts'
 import { leaderOf, type NodeStatus, type StatusAnswer, tryStatus } from '../../coordinator/admin-api/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
 import { ExitCode } from './exit-code.ts'

@@ -2,8 +2,7 @@ import type { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { connect, type TLSSocket } from 'node:tls'
 import type { AskOptions } from '../../coordinator/admin-api/index.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
-import { TlsMaterial } from '../../protocol/wire/index.ts'
+import { parseEndpoint, TlsMaterial } from '../../protocol/wire/index.ts'
 import type { CoordinatorAnswer } from './coordinator-answer.ts'
 import { type Finding, Findings } from './finding.ts'
 
@@ -35,7 +34,7 @@ export async function checkServedCertificates(
 
 /** The certificate that a server presents, trusted or not; undefined if it presents none. */
 function servedAt(address: string, { tls = {}, timeoutMs }: AskOptions): Promise<X509Certificate | undefined> {
-  const { host, port } = parseAddress(address)
+  const { host, port } = parseEndpoint(address)
   return new Promise((resolve) => {
     const end = (socket: TLSSocket | undefined, certificate: X509Certificate | undefined): void => {
       // A clean end: a connection that breaks during the handshake would log a warning on the other side.
@@ -58,7 +57,7 @@ function servedAt(address: string, { tls = {}, timeoutMs }: AskOptions): Promise
 }
 
 function judgeServed(address: string, certificate: X509Certificate, nowMs: number, findings: Findings): void {
-  const { host } = parseAddress(address)
+  const { host } = parseEndpoint(address)
   const covers = isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)
   if (covers === undefined)
     findings.error(

@@ -1,9 +1,8 @@
 import { type Logger, systemClock } from '../../base/index.ts'
 import { RemoteCoordinators, RunningReporter, TxidSource } from '../../client/index.ts'
 import { type InboundAccess, tlsOptionsOf } from '../../coordinator/access/index.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import { tcpNetwork } from '../../protocol/wire/index.ts'
+import { parseEndpoint, tcpNetwork } from '../../protocol/wire/index.ts'
 import { consoleRoutes } from './console/console-routes.ts'
 import { renderRefusal } from './console/render.tsx'
 import { Admission } from './http/admission.ts'
@@ -30,7 +29,7 @@ export async function serveGateway(
 ): Promise<() => Promise<void>> {
   const clock = systemClock
   const tls = tlsOptionsOf(config, logger)
-  const addresses = config.members.map(({ address }) => parseAddress(address))
+  const addresses = config.members.map(({ address }) => parseEndpoint(address))
   const coordinators = new RemoteCoordinators({
     addresses,
     tls,
@@ -68,7 +67,7 @@ export async function serveGateway(
   })
   // Before the first request, because the coordinators must hear in time which transactions run.
   coordinators.connect()
-  await server.listen(parseAddress(config.http?.listen ?? ''))
+  await server.listen(parseEndpoint(config.http?.listen ?? ''))
   return async () => {
     await server.close()
     await coordinators.close()

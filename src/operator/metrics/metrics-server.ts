@@ -3,9 +3,9 @@ import { type Logger, systemClock } from '../../base/index.ts'
 import { packageFile } from '../../base/package-files.ts'
 import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
 import type { CoordinatorObserver } from '../../coordinator/commit/index.ts'
-import { parseAddress } from '../../protocol/wire/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import type { CoordinatorServer } from '../../coordinator/server/index.ts'
+import { parseEndpoint } from '../../protocol/wire/index.ts'
 import { type Disk, nodeDisk } from '../../wal/index.ts'
 import { type DurationSeries, HttpThread } from '../http-thread/index.ts'
 import { CatchUpCheck } from './catch-up-check.ts'
@@ -59,7 +59,7 @@ export class MetricsServer {
       reply({ path, ...answer })
     }
     const names = { name: 'the server of metrics', key: 'metrics', listen }
-    this.#thread = await HttpThread.start({ ...names, program, workerData: parseAddress(listen), onMessage }, logger)
+    this.#thread = await HttpThread.start({ ...names, program, workerData: parseEndpoint(listen), onMessage }, logger)
   }
 
   gatewayAnswered(requests: DurationSeries): void {

@@ -35,8 +35,7 @@ export type {
   StreamHandlers,
   TlsOptions,
 } from './network.ts'
+export { parseEndpoint } from './parse-endpoint.ts'
 export { minorOf } from './protocol-minor.ts'
-
 export { tcpNetwork } from './tcp-network.ts'
 export { logReloads, TlsMaterial } from './tls-material.ts'
-export { parseAddress } from './parse-endpoint.ts'

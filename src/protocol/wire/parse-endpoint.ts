@@ -1,12 +1,12 @@
-import type { Endpoint } from './index.ts'
 import { ConfigError } from '../../base/index.ts'
+import type { Endpoint } from './network.ts'
 
 /**
  * Parses `host:port`, with IPv6 hosts in brackets.
  *
- * @throws ConfigError for any other text
+ * @throws ConfigError for any other string
  */
-export function parseAddress(text: string): Endpoint {
+export function parseEndpoint(text: string): Endpoint {
   const match = /^(?:\[([0-9A-Fa-f:]+)\]|([^:\s]+)):(\d{1,5})$/.exec(text)
   const port = Number(match?.[3])
   if (match === null || port > 65_535)

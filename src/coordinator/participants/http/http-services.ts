@@ -1,9 +1,8 @@
-import { toError } from '../../../base/index.ts'
+import { type Clock, ConfigError, toError } from '../../../base/index.ts'
 import { credentialsOf } from '../../../protocol/http/index.ts'
 import { TlsMaterial } from '../../../protocol/wire/index.ts'
 import type { ServerConfig } from '../../config/index.ts'
-import { ConfigError } from '../../../base/index.ts'
-import type { ChosenSeams } from '../../server/index.ts'
+import type { HttpCallerOptions } from './http-call.ts'
 import { HttpService } from './http-service.ts'
 
 /** One URL of a configured service. */
@@ -22,7 +21,7 @@ export interface OpenedService {
  */
 export function openHttpServices(
   config: ServerConfig,
-  { clock, httpExchange: exchange }: Pick<ChosenSeams, 'clock' | 'httpExchange'>,
+  { clock, httpExchange: exchange }: { readonly clock: Clock; readonly httpExchange?: HttpCallerOptions['exchange'] },
 ): readonly OpenedService[] {
   return config.participants.flatMap((configured, index) => {
     const { name, url: urls, timeoutMs, concurrency } = configured

@@ -1,6 +1,5 @@
 import { printLine, red } from '../../../base/lines.ts'
-import type { ApprovableOrder } from '../../../coordinator/admin/index.ts'
-import type { ForceAnswer } from '../../../coordinator/admin-api/index.ts'
+import type { ApprovableOrder, ForceAnswer } from '../../../coordinator/admin-api/index.ts'
 import { insist, ORDER_STEPS } from '../ask-fleet.ts'
 import { confirmWords } from '../confirmation.ts'
 import type { CoordinatorFlags } from '../coordinator-option.ts'

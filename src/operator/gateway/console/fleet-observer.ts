@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/index.ts'
 import type { InboundAccess } from '../../../coordinator/access/index.ts'
-import type { ApprovableOrder } from '../../../coordinator/admin/index.ts'
+import type { ApprovableOrder } from '../../../coordinator/admin-api/index.ts'
 import {
   type AskOptions,
   askLeader,

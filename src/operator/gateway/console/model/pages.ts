@@ -1,6 +1,6 @@
 import { txidTimeMs } from '../../../../base/index.ts'
 import type { Caller } from '../../../../coordinator/access/index.ts'
-import type { DecisionRates } from '../../../../coordinator/admin/index.ts'
+import type { DecisionRates } from '../../../../coordinator/admin-api/index.ts'
 import { leaderOf, type SettleAnswer, type SettlementsAnswer } from '../../../../coordinator/admin-api/index.ts'
 import type { Knowledge, Settlement } from '../../../../protocol/index.ts'
 import { resourceOfJoined } from '../../../../protocol/index.ts'

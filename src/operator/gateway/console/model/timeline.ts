@@ -1,4 +1,4 @@
-import type { TransactionTimesView } from '../../../../coordinator/admin/index.ts'
+import type { TransactionTimesView } from '../../../../coordinator/admin-api/index.ts'
 import type { Knowledge } from '../../../../protocol/index.ts'
 import { resourceOfJoined } from '../../../../protocol/index.ts'
 
