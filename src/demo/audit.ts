@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { type Companies, type HotelsPool, openPostgres } from './companies.ts'
 import { listPrepared } from './in-doubt-monitor.ts'
-import { MONEY } from './participants.ts'
+import { MONEY } from './participant-processes.ts'
 
 /** What the databases of all companies contain at the end. */
 export interface Audit {

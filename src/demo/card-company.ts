@@ -1,5 +1,5 @@
 import { Refused } from '../workflows/saga/index.ts'
-import { hasMoney } from './participants.ts'
+import { hasMoney } from './participant-processes.ts'
 
 /** Who pays for which booking. */
 interface Payment {

@@ -1,7 +1,7 @@
 import { parseGid } from '../base/index.ts'
 import type { Companies, HotelsPool } from './companies.ts'
-import { Instances } from './instances.ts'
 import { storeStatus } from './local-fleet/index.ts'
+import { Instances } from './round-robin-client.ts'
 
 /** How long a participant may take to answer, in ms. */
 const ASK_MS = 2_000

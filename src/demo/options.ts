@@ -1,4 +1,4 @@
-import type { KillSchedule } from './kills.ts'
+import type { KillSchedule } from './kill-scheduler.ts'
 
 /** How `concordat demo` runs. */
 export interface DemoOptions {

@@ -1,6 +1,6 @@
 import type { Audit } from './audit.ts'
-import { percentile, type Tally } from './tally.ts'
-import { count, describeKills, plural } from './words.ts'
+import { count, describeKills, plural } from './format.ts'
+import { percentile, type Tally } from './statistics.ts'
 
 /** Why bookings were rolled back that no company refused, and how often. */
 type Faults = ReadonlyMap<string, number>

@@ -4,7 +4,7 @@ import { postgres } from '../databases/postgres/index.ts'
 import { Refused, type Sagas, sagas } from '../workflows/saga/index.ts'
 import { CardCompany } from './card-company.ts'
 import type { Companies, HotelsPool } from './companies.ts'
-import { Instances } from './instances.ts'
+import { Instances } from './round-robin-client.ts'
 
 /** One booking. `booking` is unique, and all companies store it, so the audit joins by it. */
 export interface Trip {

@@ -1,8 +1,8 @@
 import type { DemoDatabases } from './demo-databases.ts'
 import type { LocalEtcd, LocalEtcdMember, LocalServer } from './local-databases/index.ts'
 import type { Coordinators, ServerProcess, Victim } from './local-fleet/index.ts'
-import type { Participants } from './participants.ts'
-import type { VictimKind } from './tally.ts'
+import type { Participants } from './participant-processes.ts'
+import type { VictimKind } from './statistics.ts'
 
 export interface DemoVictim extends Victim {
   readonly kind: Exclude<VictimKind, 'leader' | 'application'>

@@ -1,7 +1,7 @@
 import { stdoutColors } from '../base/colors.ts'
 import type { NodeStatus } from '../coordinator/admin-api/index.ts'
-import type { Tally } from './tally.ts'
-import { count, describeKills } from './words.ts'
+import { count, describeKills } from './format.ts'
+import type { Tally } from './statistics.ts'
 
 /** What the view shows; updated several times a second. */
 export interface DemoState {

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
+import { whyNoNamespaces } from '../../lab/support/fleet/namespaces.ts'
 import { LocalEtcd } from '../../src/demo/local-databases/index.ts'
-import { whyNoNamespaces } from '../../src/demo/local-fleet/index.ts'
 import { CutFleet } from '../support/cut-fleet.support.ts'
 import { etcdObstacle } from '../support/etcd-fleet.support.ts'
 import { testNamespaces } from '../support/fixtures.support.ts'

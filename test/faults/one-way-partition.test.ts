@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
-import { whyNoNamespaces } from '../../src/demo/local-fleet/index.ts'
+import { whyNoNamespaces } from '../../lab/support/fleet/namespaces.ts'
 import { CutFleet } from '../support/cut-fleet.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 

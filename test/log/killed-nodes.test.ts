@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { verdictText } from '../../lab/history/index.ts'
 import { isLongRun } from '../../lab/support/base/extent.ts'
-import { whyNoNamespaces } from '../../src/demo/local-fleet/index.ts'
+import { whyNoNamespaces } from '../../lab/support/fleet/namespaces.ts'
 import { testNamespaces } from '../support/fixtures.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { ListClients } from './list-clients.support.ts'

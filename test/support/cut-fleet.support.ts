@@ -1,5 +1,5 @@
+import type { Namespaces } from '../../lab/support/fleet/namespaces.ts'
 import type { NodeStatus } from '../../src/coordinator/admin-api/index.ts'
-import type { Namespaces } from '../../src/demo/local-fleet/index.ts'
 import { newTxid } from './decisions.support.ts'
 import { testNamespaces } from './fixtures.support.ts'
 import { Fleet, type FleetOptions } from './fleet.support.ts'

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished } from 'vitest'
+import { Namespaces } from '../../lab/support/fleet/namespaces.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
-import { Namespaces } from '../../src/demo/local-fleet/index.ts'
 
 /** An empty folder that is removed with the test that runs now. */
 export function testFolder(): string {

@@ -1,5 +1,5 @@
 import type { NodeStatus } from '../../../src/coordinator/admin-api/index.ts'
-import type { CoordinatorAnswer } from '../../../src/operator/doctor/coordinator-answer.ts'
+import type { CoordinatorAnswer } from '../../../src/operator/doctor/ask-coordinators.ts'
 import type { Finding } from '../../../src/operator/doctor/finding.ts'
 
 /** The time at which these tests ask the coordinators. */

@@ -1,8 +1,9 @@
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
+import { standbyOf } from '../../../lab/support/databases/standby.ts'
 import { makeGid } from '../../base/index.ts'
-import { type LocalServer, LocalServers, standbyOf } from '../../demo/local-databases/index.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import type { BranchIdentity } from '../sql/prepared-branches.ts'
 import { postgres, postgresFromUrl } from './index.ts'
 

@@ -1,11 +1,11 @@
 import { existsSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { serverAccount } from './accounts.ts'
+import { runOnce, type ServerCommand } from './database-process.ts'
 import { LocalServerMissingError } from './errors.ts'
 import { findProgram } from './find-program.ts'
 import type { LocalServer, LocalServerOptions } from './local-server.ts'
 import { PrivateServer } from './private-server.ts'
-import { runOnce, type ServerCommand } from './server-process.ts'
+import { serverAccount } from './server-account.ts'
 import { folderFromTemplate } from './templates.ts'
 
 /** Names MySQL's server program where it is not on PATH. */

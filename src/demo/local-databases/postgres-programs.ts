@@ -2,8 +2,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'n
 import { cp } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { basename, dirname, join, relative, resolve } from 'node:path'
-import { isOpenToAll, serverAccount } from './accounts.ts'
 import { LocalServerMissingError } from './errors.ts'
+import { isOpenToAll, serverAccount } from './server-account.ts'
 import { workspace } from './workspace.ts'
 
 /** Where PostgreSQL's programs are. */

@@ -1,9 +1,9 @@
 import { join } from 'node:path'
-import { serverAccount } from './accounts.ts'
+import { runOnce, type ServerCommand } from './database-process.ts'
 import type { LocalServer, LocalServerOptions } from './local-server.ts'
 import { findPostgres, type PostgresPrograms } from './postgres-programs.ts'
 import { PrivateServer } from './private-server.ts'
-import { runOnce, type ServerCommand } from './server-process.ts'
+import { serverAccount } from './server-account.ts'
 import { folderFromTemplate } from './templates.ts'
 
 const SUPERUSER = 'postgres'

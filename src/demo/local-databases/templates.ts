@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { giveTo, serverAccount } from './accounts.ts'
+import { giveTo, serverAccount } from './server-account.ts'
 import { enterWorkspace, leaveWorkspace, workspace } from './workspace.ts'
 
 /** Creates an empty data directory at `data`; `folder` is around it. */

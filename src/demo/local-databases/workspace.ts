@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { isOpenToAll, serverAccount } from './accounts.ts'
+import { isOpenToAll, serverAccount } from './server-account.ts'
 
 /**
  * The watchdog: a shell that outlives this process, however that ends. Its stdin is a pipe that only we hold, so the

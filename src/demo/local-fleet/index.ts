@@ -1,6 +1,5 @@
 export { Coordinators, type CoordinatorsPlan, freeAddresses, type Member } from './coordinators.ts'
 export { Killer, type Victim } from './killer.ts'
-export { Namespaces, whyNoNamespaces } from './namespaces.ts'
 export { type ProcessEnd, type ProcessPlan, ServerProcess, startAll } from './server-process.ts'
 export { type StorePlan, storeProcess, storeStatus } from './store-process.ts'
 export { until } from './until.ts'

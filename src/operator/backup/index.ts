@@ -1,6 +1,4 @@
-export type { TakenBackup } from './backup-client.ts'
-export { takeBackup } from './backup-client.ts'
-export type { BackupSummary, DirectoryReport, Forced, Restored } from './offline.ts'
+export type { BackupSummary, DirectoryReport, Forced, Restored } from './restore-data.ts'
 export {
   checkRecoverable,
   inspectData,
@@ -8,4 +6,6 @@ export {
   restoreData,
   restoreDataIntoEtcd,
   verifyBackup,
-} from './offline.ts'
+} from './restore-data.ts'
+export type { TakenBackup } from './take-backup.ts'
+export { takeBackup } from './take-backup.ts'

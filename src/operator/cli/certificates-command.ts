@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import type { Command } from 'commander'
 import { ConcordatError, toError } from '../../base/index.ts'
 import { bold, printLine } from '../../base/lines.ts'
+import type { Holder, KeyPair } from './certificate-authority.ts'
 import { wholeNumber } from './flag-values.ts'
-import type { Holder, KeyPair } from './fleet-authority.ts'
 import { printTable } from './output.ts'
 
 interface CertificatesFlags {
@@ -44,7 +44,7 @@ async function make(directory: string, names: readonly string[], { days, renew =
     throw new CertificatesCallError(
       `${taken.name}.crt is there already; add --renew to replace it. Nothing was written`,
     )
-  const { FleetAuthority } = await import('./fleet-authority.ts')
+  const { FleetAuthority } = await import('./certificate-authority.ts')
   mkdirSync(directory, { recursive: true })
   const nowMs = Date.now()
   const known = readAuthority(directory)

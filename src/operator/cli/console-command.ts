@@ -2,7 +2,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { ConcordatError, toError } from '../../base/index.ts'
 import { printLine } from '../../base/lines.ts'
 import { type AskOptions, CoordinatorUnreachableError } from '../../coordinator/admin-api/index.ts'
-import { addTlsOptions, askOptions, type CoordinatorFlags } from './coordinator-option.ts'
+import { addTlsOptions, askOptions, type CoordinatorFlags } from './connection-options.ts'
 import { wholeNumber } from './flag-values.ts'
 
 /** A coordinator's gateway did not let the caller in. */

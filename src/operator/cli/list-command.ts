@@ -1,11 +1,11 @@
 import { type Command, Option } from 'commander'
 import { printLine } from '../../base/lines.ts'
 import type { TransactionView } from '../../protocol/index.ts'
-import { askElected } from './ask-fleet.ts'
-import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
+import { addCoordinatorOptions, type CoordinatorFlags } from './connection-options.ts'
 import { wholeNumber } from './flag-values.ts'
+import { askElected } from './leader-requests.ts'
 import { printTable, report } from './output.ts'
-import { describeAbort } from './settle/settle-words.ts'
+import { describeAbort } from './settle/descriptions.ts'
 
 const STATES = ['open', 'preparing', 'committed', 'aborted', 'heuristic'] as const
 

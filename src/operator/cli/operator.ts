@@ -1,6 +1,6 @@
 import { hostname, userInfo } from 'node:os'
 import { askTerminal, isAtTerminal } from './ask-terminal.ts'
-import { ReasonMissingError } from './force-option.ts'
+import { ReasonMissingError } from './override-options.ts'
 
 /** Who gives an order and why, as the flags say it. */
 export interface OperatorFlags {

@@ -1,12 +1,12 @@
 import type { Command } from 'commander'
 import { printLine } from '../../base/lines.ts'
 import type { Knowledge } from '../../protocol/index.ts'
-import { askElected } from './ask-fleet.ts'
-import { addCoordinatorOptions, type CoordinatorFlags } from './coordinator-option.ts'
+import { addCoordinatorOptions, type CoordinatorFlags } from './connection-options.ts'
 import { ExitCode } from './exit-code.ts'
 import { parseTarget } from './flag-values.ts'
+import { askElected } from './leader-requests.ts'
 import { printJson } from './output.ts'
-import { describeAbort } from './settle/settle-words.ts'
+import { describeAbort } from './settle/descriptions.ts'
 
 interface OutcomeFlags extends CoordinatorFlags {
   readonly settle?: boolean

@@ -3,7 +3,7 @@ import { isIP } from 'node:net'
 import { connect, type TLSSocket } from 'node:tls'
 import type { AskOptions } from '../../coordinator/admin-api/index.ts'
 import { parseEndpoint, TlsMaterial } from '../../protocol/wire/index.ts'
-import type { CoordinatorAnswer } from './coordinator-answer.ts'
+import type { CoordinatorAnswer } from './ask-coordinators.ts'
 import { type Finding, Findings } from './finding.ts'
 
 const DAY_MS = 86_400_000

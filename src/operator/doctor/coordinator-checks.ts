@@ -1,5 +1,5 @@
 import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
-import type { CoordinatorAnswer } from './coordinator-answer.ts'
+import type { CoordinatorAnswer } from './ask-coordinators.ts'
 import { type Finding, Findings } from './finding.ts'
 
 /** Operators compare times of several machines; more skew than this misleads them. */

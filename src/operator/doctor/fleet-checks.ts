@@ -1,7 +1,7 @@
 import { type ConfiguredResource, type NodeStatus, problemsOf } from '../../coordinator/admin-api/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { checkSameAccess } from './access-checks.ts'
-import type { CoordinatorAnswer } from './coordinator-answer.ts'
+import type { CoordinatorAnswer } from './ask-coordinators.ts'
 import { type Finding, Findings } from './finding.ts'
 import { checkParticipants } from './participant-checks.ts'
 

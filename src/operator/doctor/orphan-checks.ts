@@ -3,7 +3,7 @@ import { describeSiblingsOf, type InDoubtBranch, leaderOf } from '../../coordina
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { untilOrphanMs } from '../../protocol/index.ts'
 import { DirectDatabases } from '../direct-databases/index.ts'
-import type { CoordinatorAnswer } from './coordinator-answer.ts'
+import type { CoordinatorAnswer } from './ask-coordinators.ts'
 import { type Finding, Findings } from './finding.ts'
 
 /** Limit of the branches that are read, and of the transactions that are named. */

@@ -3,7 +3,7 @@ import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { resourceFromUrl } from '../../databases/from-url.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
-import type { CoordinatorAnswer } from './coordinator-answer.ts'
+import type { CoordinatorAnswer } from './ask-coordinators.ts'
 import { type Finding, Findings } from './finding.ts'
 
 /** Checks every database of the configuration, from this machine. */

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
 import { packageFile } from '../../base/package-files.ts'
-import type { Answer } from './http/answer.ts'
+import type { Answer } from './http/response.ts'
 import type { GatewayRequest, Route } from './http/route.ts'
 
 const TYPES = {

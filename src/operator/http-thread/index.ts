@@ -1,3 +1,3 @@
-export type { DurationSeries } from './durations.ts'
-export { Durations, REQUEST_SECONDS } from './durations.ts'
+export type { DurationSeries } from './duration-histogram.ts'
+export { Durations, REQUEST_SECONDS } from './duration-histogram.ts'
 export { HttpThread } from './http-thread.ts'

@@ -1,6 +1,6 @@
 import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
-import type { DatabaseLook } from './database-looks.ts'
+import type { DatabaseLook } from './database-poller.ts'
 import { PARTICIPANTS_MAX } from './participant-labels.ts'
 
 type Labels = Readonly<Record<string, string | number>>

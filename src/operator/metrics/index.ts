@@ -1,3 +1,3 @@
 export { DecisionSpans } from './decision-spans.ts'
-export { exportSteps, openSpanExporter } from './export-steps.ts'
 export { MetricsServer } from './metrics-server.ts'
+export { exportSteps, openSpanExporter } from './open-span-exporter.ts'

@@ -9,7 +9,7 @@ import { parseEndpoint } from '../../protocol/wire/index.ts'
 import { type Disk, nodeDisk } from '../../wal/index.ts'
 import { type DurationSeries, HttpThread } from '../http-thread/index.ts'
 import { CatchUpCheck } from './catch-up-check.ts'
-import { DatabaseLooks } from './database-looks.ts'
+import { DatabaseLooks } from './database-poller.ts'
 import { measuredDisk } from './measured-disk.ts'
 import { Metrics } from './metrics.ts'
 

@@ -14,7 +14,7 @@ import {
 } from '../../../lab/support/service-check/scripted-wallet.ts'
 import { httpParticipant } from '../../participant/http/index.ts'
 import { checkService } from './check-service.ts'
-import type { CheckResult } from './verdicts.ts'
+import type { CheckResult } from './scenario-runner.ts'
 
 function wrong(verdicts: readonly CheckResult[]): readonly string[] {
   return verdicts.filter(({ level }) => level !== 'ok').map(({ rule, found }) => `${rule}: ${found}`)

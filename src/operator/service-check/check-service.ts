@@ -1,8 +1,8 @@
-import { abortedBranches, committedBranch } from './called-branches.ts'
+import { abortedBranches, committedBranch } from './branch-scenarios.ts'
+import { type CheckResult, type Must, Verdicts } from './scenario-runner.ts'
 import { type ProbeOptions, ServiceProbe } from './service-probe.ts'
 import { unauthorizedCalls } from './unauthorized-calls.ts'
 import { unknownBranches } from './unknown-branches.ts'
-import { type CheckResult, type Must, Verdicts } from './verdicts.ts'
 
 type Story = (probe: ServiceProbe, must: Must) => Promise<void>
 

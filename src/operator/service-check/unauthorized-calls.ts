@@ -1,6 +1,6 @@
 import { systemClock } from '../../base/index.ts'
+import type { Must } from './scenario-runner.ts'
 import type { ServiceProbe } from './service-probe.ts'
-import type { Must } from './verdicts.ts'
 
 const REFUSE =
   'Check the credentials before anything else, and answer 401 if they are wrong. How requests are signed: docs/services.md.'

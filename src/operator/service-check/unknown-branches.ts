@@ -1,5 +1,5 @@
+import { Doubt, type Must } from './scenario-runner.ts'
 import type { ServiceProbe } from './service-probe.ts'
-import { Doubt, type Must } from './verdicts.ts'
 
 /** Asks about branches that the service has never seen. */
 export async function unknownBranches(probe: ServiceProbe, must: Must): Promise<void> {

@@ -4,9 +4,9 @@ import type { SagaState, SagaView, StoredSaga, StoredSagas } from '../../../work
 import { wholeNumber } from '../flag-values.ts'
 import { type OperatorFlags, whoIs } from '../operator.ts'
 import { describeMs, printJson, printTable, report } from '../output.ts'
-import { addCheckCommand } from './check.ts'
-import { addDatabaseOptions, done, type SagaFlags, within } from './database.ts'
-import { addOverrideCommands, BY } from './override.ts'
+import { addCheckCommand } from './check-command.ts'
+import { addDatabaseOptions, done, type SagaFlags, within } from './database-options.ts'
+import { addOverrideCommands, BY } from './override-commands.ts'
 import { addTellCommand } from './tell.ts'
 
 const STATES = ['running', 'waiting', 'turning', 'stuck', 'done', 'compensated'] as const

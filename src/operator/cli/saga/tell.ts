@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { StoredSaga } from '../../../workflows/saga/index.ts'
-import { addDatabaseOptions, done, type SagaFlags, within } from './database.ts'
-import { parseJson } from './override.ts'
+import { addDatabaseOptions, done, type SagaFlags, within } from './database-options.ts'
+import { parseJson } from './override-commands.ts'
 
 interface TellFlags extends SagaFlags {
   readonly data?: string

@@ -3,10 +3,10 @@ import { type Logger, pino } from 'pino'
 import { LOG_HOOKS, systemClock } from '../../../base/index.ts'
 import type { ServerConfig } from '../../../coordinator/config/index.ts'
 import type { CoordinatorServer } from '../../../coordinator/server/index.ts'
-import { StopRequests, supervised, untilStopped } from '../stop-request.ts'
 import { armFromEnvironment } from './armed-failpoint.ts'
 import { ReloadSignal } from './reload-signal.ts'
 import { addConfigFlags, overridesOf } from './serve-flags.ts'
+import { StopRequests, supervised, untilStopped } from './signals.ts'
 
 /** Logged at the start, because a resolver without databases would never report anything. */
 const NO_RESOURCES =

@@ -1,10 +1,10 @@
 import { printLine, red } from '../../../base/lines.ts'
 import type { ApprovableOrder, ForceAnswer } from '../../../coordinator/admin-api/index.ts'
-import { insist, ORDER_STEPS } from '../ask-fleet.ts'
 import { confirmWords } from '../confirmation.ts'
-import type { CoordinatorFlags } from '../coordinator-option.ts'
+import type { CoordinatorFlags } from '../connection-options.ts'
+import { insist, ORDER_STEPS } from '../leader-requests.ts'
 import { describeMs, printJson } from '../output.ts'
-import { printForced } from './settle-print.ts'
+import { printForced } from './settle-output.ts'
 
 export interface ApproveFlags extends CoordinatorFlags {
   readonly yes?: boolean

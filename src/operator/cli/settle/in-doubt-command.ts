@@ -1,12 +1,12 @@
 import type { Command } from 'commander'
 import { askOwnInDoubt, type InDoubtAnswer } from '../../../coordinator/admin-api/index.ts'
-import { insist, waitMsOf } from '../ask-fleet.ts'
-import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from '../coordinator-option.ts'
+import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from '../connection-options.ts'
 import { ExitCode } from '../exit-code.ts'
 import { wholeNumber } from '../flag-values.ts'
+import { insist, waitMsOf } from '../leader-requests.ts'
 import { report } from '../output.ts'
-import { printInDoubt } from './in-doubt-print.ts'
-import { databaseOption, listOrphans } from './without-fleet.ts'
+import { printInDoubt } from './in-doubt-output.ts'
+import { databaseOption, listOrphans } from './orphans.ts'
 
 interface InDoubtFlags extends CoordinatorFlags {
   readonly limit: number

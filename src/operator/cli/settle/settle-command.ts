@@ -10,17 +10,17 @@ import {
   wordsFor,
 } from '../../../coordinator/admin-api/index.ts'
 import type { Decision } from '../../../protocol/index.ts'
-import { askOnce, insist, ORDER_STEPS, waitMsOf } from '../ask-fleet.ts'
 import { confirmWords } from '../confirmation.ts'
-import { addCoordinatorOptions, type CoordinatorFlags } from '../coordinator-option.ts'
+import { addCoordinatorOptions, type CoordinatorFlags } from '../connection-options.ts'
 import { ExitCode } from '../exit-code.ts'
 import { flagValue, parseTarget, type Target, wholeNumber } from '../flag-values.ts'
-import { aloneOf, aloneOption } from '../force-option.ts'
+import { askOnce, insist, ORDER_STEPS, waitMsOf } from '../leader-requests.ts'
 import { reasonOf, whoIs } from '../operator.ts'
 import { printJson, report } from '../output.ts'
+import { aloneOf, aloneOption } from '../override-options.ts'
 import { approve, printWaiting } from './approve.ts'
-import { printForced, printKnown, printSettlements } from './settle-print.ts'
-import { databaseOption, settleOrphan } from './without-fleet.ts'
+import { databaseOption, settleOrphan } from './orphans.ts'
+import { printForced, printKnown, printSettlements } from './settle-output.ts'
 
 interface SettleFlags extends CoordinatorFlags {
   readonly branch?: BranchId

@@ -6,10 +6,10 @@ import {
   type LeaderQuestionName,
   type LeaderQuestions,
 } from '../../../coordinator/admin-api/index.ts'
-import { type Answer, json, problem, read } from '../http/answer.ts'
+import { type Answer, json, problem, read } from '../http/response.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'
 import { acknowledgeRequest, branchNumberSchema, settleRequest, txidSchema } from '../transactions/schemas.ts'
-import { describeResult } from './model/words.ts'
+import { describeResult } from './model/format.ts'
 
 /** An order takes four steps, each of which waits for a database or the log. */
 const ORDER_MS_MAX = 20_000

@@ -8,11 +8,11 @@ import { expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../../../lab/support/base/extent.ts'
 import { deferred, silentLogger, systemClock } from '../../../base/index.ts'
 import { InboundAccess } from '../../../coordinator/access/index.ts'
-import { Admission } from './admission.ts'
-import { json } from './answer.ts'
+import { Admission } from './access-control.ts'
 import { HttpServer } from './http-server.ts'
+import { json } from './response.ts'
 import type { Route } from './route.ts'
-import { SignIns } from './sign-ins.ts'
+import { SignIns } from './sign-in-store.ts'
 
 async function serve(handle: Route['handle']): Promise<{ server: HttpServer; ask: () => Promise<string> }> {
   const server = new HttpServer({

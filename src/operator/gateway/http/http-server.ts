@@ -10,8 +10,8 @@ import {
   TlsMaterial,
   type TlsOptions,
 } from '../../../protocol/wire/index.ts'
-import type { Admission } from './admission.ts'
-import { type Answer, InvalidRequestError, problem } from './answer.ts'
+import type { Admission } from './access-control.ts'
+import { type Answer, InvalidRequestError, problem } from './response.ts'
 import { findRoute, type Route } from './route.ts'
 
 /** The limit of a request's body, in bytes. */

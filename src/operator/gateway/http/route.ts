@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Caller } from '../../../coordinator/access/index.ts'
-import type { Answer } from './answer.ts'
+import type { Answer } from './response.ts'
 
 /** A request whose caller may do what it asks for. */
 export interface GatewayRequest {

@@ -1,7 +1,7 @@
 import * as z from 'zod'
-import { type Answer, json, problem } from './answer.ts'
+import { type Answer, json, problem } from './response.ts'
 import type { Route } from './route.ts'
-import type { SignIns } from './sign-ins.ts'
+import type { SignIns } from './sign-in-store.ts'
 
 const redemption = z.object({ code: z.string() })
 

@@ -9,11 +9,11 @@ import type {
 import type { Observation } from '../fleet-observer.ts'
 import { renderPage } from '../render.tsx'
 import { branchCard, type Forcing } from './branch-card.ts'
+import { verdict } from './fleet-findings.ts'
+import { span } from './format.ts'
 import { obstacleOf } from './obstacle.ts'
 import { fleetPage, frameOf, inDoubtPage, transactionPage } from './pages.ts'
 import { timelineOf } from './timeline.ts'
-import { verdict } from './verdict.ts'
-import { span } from './words.ts'
 
 const TXID = '01a1ff9d-b5a2-7a6e-8dc3-a0e3d0eb4c45'
 const AT_MS = 1_700_000_000_000

@@ -6,9 +6,9 @@ import type { Knowledge, Settlement } from '../../../../protocol/index.ts'
 import { resourceOfJoined } from '../../../../protocol/index.ts'
 import type { Observation } from '../fleet-observer.ts'
 import { type BranchCard, branchCard } from './branch-card.ts'
+import { type Finding, verdict } from './fleet-findings.ts'
 import { type NodeRow, nodeRows, type PlaceRow, placeRows, YOUNG_MS } from './rows.ts'
 import { type Timeline, timelineOf } from './timeline.ts'
-import { type Finding, verdict } from './verdict.ts'
 
 /** What every page shows at its top and bottom. */
 export interface Frame {

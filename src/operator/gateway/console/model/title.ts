@@ -1,5 +1,5 @@
+import { count } from './format.ts'
 import type { Page } from './pages.ts'
-import { count } from './words.ts'
 
 /** A tab's title: it tells what is wrong while the tab is in the background. */
 export function titleOf(page: Page): string {

@@ -1,8 +1,8 @@
 import type { ComponentChildren } from 'preact'
+import { count, list, span } from '../model/format.ts'
 import type { ByHandPage, FleetPage, InDoubtPage, NowPage, Page, TransactionPage } from '../model/pages.ts'
-import { count, list, span } from '../model/words.ts'
-import { Acknowledge, Approvals, Orders } from './orders.tsx'
-import { Branch, Command, Findings, Given, Nodes, type Place, Places, Steps, timeOf } from './parts.tsx'
+import { Branch, Command, Findings, Given, Nodes, type Place, Places, Steps, timeOf } from './components.tsx'
+import { Acknowledge, Approvals, Orders } from './override-forms.tsx'
 
 const PAGES = [
   ['now', '', 'Now'],

@@ -1,0 +1,35 @@
+import type { VictimKind } from './statistics.ts'
+
+/** A whole number with separators between the thousands. */
+export function count(value: number): string {
+  return value.toLocaleString('en-US')
+}
+
+/** `1 leader`, `2 leaders`. */
+export function plural(value: number, noun: string): string {
+  return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
+}
+
+const NOUNS = {
+  leader: 'leader',
+  coordinator: 'follower',
+  application: 'application',
+  participant: 'participant',
+  database: 'database',
+  etcd: 'etcd member',
+} as const satisfies Record<VictimKind, string>
+
+/** The kills as a list in words. */
+export function describeKills(kills: Readonly<Record<VictimKind, number>>): string {
+  const words = Object.entries(NOUNS)
+    .filter(([kind]) => kills[kind as VictimKind] > 0)
+    .map(([kind, noun]) => plural(kills[kind as VictimKind], noun))
+  const last = words.pop() ?? 'nothing'
+  return words.length === 0 ? last : `${words.join(', ')} and ${last}`
+}
+
+/** `http://127.0.0.1:7480, or port 7481 or 7482`: each coordinator has one, and any may be dead. */
+export function describeConsoles([first, ...others]: readonly string[]): string {
+  const ports = others.map((address) => address.split(':').at(-1))
+  return `http://${first}, or port ${ports.join(' or ')}`
+}

@@ -1,0 +1,142 @@
+import type { Prng } from '../base/index.ts'
+import type { NodeStatus } from '../coordinator/admin-api/index.ts'
+import type { Applications } from './application-processes.ts'
+import { type Coordinators, Killer } from './local-fleet/index.ts'
+import { OUTAGE_BEGINS_MS, type Tally } from './statistics.ts'
+import type { DemoVictim } from './victims.ts'
+
+/** The longest time that a killed process stays down, in ms. */
+const DOWN_MS_MAX = 1_500
+
+/** About how long a restarted process needs until it serves, in ms. */
+const WARM_UP_MS = 500
+
+/** How often processes are killed, in ms. */
+export type KillSchedule =
+  /** A separate interval for each kind. */
+  | {
+      readonly leaderEveryMs: number
+      readonly applicationEveryMs: number
+      readonly participantEveryMs: number
+      readonly databaseEveryMs: number
+      readonly etcdEveryMs: number
+    }
+  /** One interval for all processes together. */
+  | { readonly anyEveryMs: number }
+
+interface KillsParts {
+  readonly fleet: Coordinators
+  /** All processes except applications. */
+  readonly victims: readonly DemoVictim[]
+  readonly applications: Applications
+  readonly tally: Tally
+  readonly prng: Prng
+  readonly statuses: () => readonly NodeStatus[]
+  readonly say: (line: string) => void
+  /** Called when a process could not be started again. */
+  readonly onFailure: (line: string) => void
+}
+
+/** Chooses what the demo kills, and counts and announces each kill. */
+export class Kills {
+  readonly #parts: KillsParts
+  readonly #schedule: KillSchedule
+  readonly #killer: Killer
+
+  constructor(parts: KillsParts, schedule: KillSchedule) {
+    this.#parts = parts
+    this.#schedule = schedule
+    this.#killer = new Killer({ victims: parts.victims, onFailure: ({ message }) => parts.onFailure(message) })
+  }
+
+  start(): void {
+    const schedule = this.#schedule
+    const killer = this.#killer
+    if ('anyEveryMs' in schedule) return killer.every(schedule.anyEveryMs, () => this.#killAny())
+    killer.every(schedule.leaderEveryMs, () => this.#killLeader())
+    killer.every(schedule.applicationEveryMs, () => this.#killApplication())
+    killer.every(schedule.participantEveryMs, () => this.#killOneOf('participant'))
+    killer.every(schedule.databaseEveryMs, () => this.#killOneOf('database'))
+    killer.every(schedule.etcdEveryMs, () => this.#killOneOf('etcd'))
+  }
+
+  /** Stops killing. Resolves when all killed processes have been restarted. */
+  stop(): Promise<void> {
+    return this.#killer.stop()
+  }
+
+  /**
+   * With frequent kills, processes stay down for a shorter time, because a trip needs all companies and two
+   * coordinators.
+   */
+  get #downMs(): number {
+    const schedule = this.#schedule
+    return 'anyEveryMs' in schedule ? Math.min(DOWN_MS_MAX, schedule.anyEveryMs / 3) : DOWN_MS_MAX
+  }
+
+  async #killAny(): Promise<void> {
+    const { prng, victims, applications } = this.#parts
+    const running = victims.filter(({ isRunning }) => isRunning)
+    const chosen = prng.between(0, running.length + applications.names.length - 1)
+    const victim = running[chosen]
+    await (victim === undefined ? this.#killApplication() : this.#kill(victim))
+  }
+
+  async #killOneOf(kind: DemoVictim['kind']): Promise<void> {
+    const running = this.#parts.victims.filter((victim) => victim.kind === kind && victim.isRunning)
+    if (running.length > 0) await this.#kill(this.#parts.prng.pick(running))
+  }
+
+  /** Kills nothing else at the same time. A trip needs all companies, so the outage would have more than one cause. */
+  async #killLeader(): Promise<void> {
+    const { fleet, victims, tally } = this.#parts
+    await this.#untilAllWork()
+    const leader = this.#leader()
+    // Without a leader there is nothing to kill until the next turn.
+    if (leader === undefined || this.#killer.isStopped) return
+    const { name } = fleet.processOf(leader.node)
+    const killedMs = Date.now()
+    tally.watchOutage(killedMs)
+    await this.#kill(victims.find((victim) => victim.name === name)!)
+    await this.#killer.until(() => Date.now() > killedMs + OUTAGE_BEGINS_MS + WARM_UP_MS)
+  }
+
+  /** Waits until everything runs and a trip has been booked since. */
+  async #untilAllWork(): Promise<void> {
+    const { victims, tally } = this.#parts
+    let sinceMs = Date.now()
+    await this.#killer.until(() => {
+      if (victims.some(({ isRunning }) => !isRunning)) sinceMs = Date.now()
+      return tally.lastCommitMs > sinceMs + WARM_UP_MS
+    })
+  }
+
+  /** The last known leader, if it runs. */
+  #leader(): NodeStatus | undefined {
+    const { statuses, fleet } = this.#parts
+    const leader = statuses().find((status) => status.serving)
+    return leader !== undefined && fleet.processOf(leader.node).isRunning ? leader : undefined
+  }
+
+  async #kill(victim: DemoVictim): Promise<void> {
+    const { fleet, tally, say } = this.#parts
+    const leader = this.#leader()
+    if (leader !== undefined && fleet.processOf(leader.node).name === victim.name) {
+      say(`kill -9 ${victim.name}, the leader of term ${leader.term}`)
+      tally.countKill('leader', victim.name)
+    } else {
+      say(`kill -9 ${victim.name}`)
+      tally.countKill(victim.kind, victim.name)
+    }
+    await this.#killer.kill(victim)
+    this.#killer.startLater(victim, this.#downMs, () => say(`restarted ${victim.name}`))
+  }
+
+  async #killApplication(): Promise<void> {
+    const { applications, tally, prng, say } = this.#parts
+    const name = await applications.killOne(prng)
+    if (name === undefined) return
+    tally.countKill('application', 'applications')
+    say(`kill -9 application ${name}, in the middle of its bookings`)
+  }
+}

@@ -1,0 +1,67 @@
+import type { Logger } from 'pino'
+import { deferred } from '../../../base/index.ts'
+import { exitCodeOf } from '../exit-code.ts'
+import { printError } from '../output.ts'
+
+const SIGNALS = ['SIGTERM', 'SIGINT'] as const
+
+/** Resolves with the reason when this process should stop. */
+export function stopRequest(): Promise<string> {
+  const requests = new StopRequests()
+  return requests.first.finally(() => requests.release())
+}
+
+/** The requests to stop this process: a first one, and a second one by a caller who will not wait. */
+export class StopRequests {
+  /** Resolves with the reason when this process should stop. */
+  readonly first: Promise<string>
+  /** Resolves when it should stop without waiting for others. */
+  readonly urgent: Promise<void>
+  readonly #request: (why: string) => void
+
+  constructor() {
+    const [first, urgent] = [deferred<string>(), deferred()]
+    this.first = first.promise
+    this.urgent = urgent.promise
+    let requests = 0
+    this.#request = (why) => (requests++ === 0 ? first.resolve(why) : urgent.resolve())
+    const supervisorExited = (): void => {
+      first.resolve('the supervisor exited')
+      urgent.resolve()
+    }
+    for (const signal of SIGNALS) process.on(signal, this.#request)
+    // A supervisor that spawned this process with an IPC channel stops it by exiting.
+    process.once('disconnect', supervisorExited)
+    // The supervisor may have exited while the modules loaded. Without a channel `connected` is undefined.
+    if (process.connected === false) supervisorExited()
+  }
+
+  /** From now on a signal ends the process in the middle of its work. */
+  release(): void {
+    for (const signal of SIGNALS) process.off(signal, this.#request)
+  }
+}
+
+/** Does the work of a process that may have a supervisor. Its open channel would keep the process alive, also after a failed start. */
+export async function supervised(work: () => Promise<void>): Promise<void> {
+  try {
+    await work()
+  } finally {
+    if (process.connected) process.disconnect()
+  }
+}
+
+/** Resolves with the reason of the request to stop. If the server fails first, ends the process. */
+export async function untilStopped(
+  stopped: Promise<string>,
+  failed: Promise<Error>,
+  what: 'coordinator' | 'participant',
+  logger: Logger,
+): Promise<string> {
+  const ending = await Promise.race([stopped, failed])
+  if (typeof ending === 'string') return ending
+  logger.fatal({ err: ending }, `fatal error: this ${what} stops`)
+  printError(ending)
+  // Fail-stop: open sockets would keep the process alive while clients wait for answers that never come.
+  process.exit(exitCodeOf(ending))
+}

@@ -1,0 +1,158 @@
+import { Option } from 'commander'
+import { BRANCHES_MAX, type BranchId, parseGid } from '../../../base/index.ts'
+import { printLine, printLines, red } from '../../../base/lines.ts'
+import {
+  assertMeant,
+  type Meant,
+  type SettleAnswer,
+  SettleNotPreparedError,
+  SettleTooEarlyError,
+  SettleUnseenError,
+  standingOf,
+  wordsFor,
+} from '../../../coordinator/admin-api/index.ts'
+import type { Decision } from '../../../protocol/index.ts'
+import type { DirectAnswer, DirectDatabases } from '../../direct-databases/index.ts'
+import { confirmWords } from '../confirmation.ts'
+import { ExitCode } from '../exit-code.ts'
+import type { Target } from '../flag-values.ts'
+import { type OperatorFlags, reasonOf, whoIs } from '../operator.ts'
+import { describeMs, printJson, report } from '../output.ts'
+import { FOUND } from './descriptions.ts'
+import { printBranchesAndPlaces } from './in-doubt-output.ts'
+import { printKnown } from './settle-output.ts'
+
+// `in-doubt` and `settle` with `--database`: they ask no coordinator, so no decision is known and nothing is recorded.
+
+/** The flags of these commands without a fleet. */
+export interface DirectFlags extends OperatorFlags {
+  readonly database: readonly string[]
+  readonly timeout: number
+  readonly json?: boolean
+  readonly yes?: boolean
+}
+
+/** What the operator wants done with a branch. */
+export interface DirectOrder {
+  readonly branch: BranchId
+  readonly action: Decision
+  readonly mean: Meant
+}
+
+const NO_LOG =
+  'No coordinator was asked. If the log of these branches still exists, start its coordinator instead: it ends them as decided.'
+
+/** `--database URL`, which may be repeated. */
+export function databaseOption(): Option {
+  const text = 'look into this database instead of asking coordinators, for orphans; repeat it for each database'
+  return new Option('--database <url>', text).argParser((url: string, earlier: readonly string[] = []) => [
+    ...earlier,
+    url,
+  ])
+}
+
+export function listOrphans(flags: DirectFlags, limit: number): Promise<void> {
+  return within(flags, async (databases) => {
+    const answer = await databases.look(limit)
+    report(flags, answer, () => {
+      printLines([NO_LOG, ''])
+      printBranchesAndPlaces(answer, answer.young.length === 0 ? undefined : 'No branch is old enough to be an orphan.')
+      if (answer.young.length > 0)
+        printLine(`Not listed: ${answer.young.length} that may belong to running transactions.`)
+    })
+    if (answer.resources.some(({ error }) => error !== undefined)) process.exitCode = ExitCode.failed
+  })
+}
+
+/** Shows a transaction's branches, and ends one if there is an order. */
+export function settleOrphan(
+  flags: DirectFlags,
+  { txid, cluster }: Target,
+  order: DirectOrder | undefined,
+): Promise<void> {
+  return within(flags, async (databases) => {
+    const answer = await databases.look(BRANCHES_MAX, { txid, cluster })
+    if (answer.young.length > 0) {
+      const waitMs = Math.max(...answer.young.map((each) => each.waitMs))
+      throw new SettleTooEarlyError(
+        `${txid} may still be running, so nothing was changed. Look again in ${describeMs(waitMs)}`,
+      )
+    }
+    const known = knownOf(txid, answer)
+    if (!flags.json) {
+      printLines([NO_LOG, ''])
+      if (known.prepared.length + known.unseen.length > 0) printKnown(known)
+      else
+        printLine(
+          `No branch of ${txid}${cluster === undefined ? '' : ` of cluster ${cluster}`} is prepared in these databases.`,
+        )
+    }
+    if (order !== undefined) return await carryOut(databases, known, { ...order, txid }, flags)
+    if (flags.json) printJson(known)
+    if (known.unseen.length > 0) process.exitCode = ExitCode.failed
+  })
+}
+
+async function carryOut(
+  databases: DirectDatabases,
+  known: Known,
+  { txid, branch, action, mean }: DirectOrder & Pick<Target, 'txid'>,
+  flags: DirectFlags,
+): Promise<void> {
+  // A database that can't be read may hold the proof of a commit.
+  if (known.unseen.length > 0)
+    throw new SettleUnseenError(
+      `${known.unseen.map(({ resource }) => resource).join(', ')} could not be read. Nothing was changed. Repeat the command when it answers, or leave it out.`,
+    )
+  const found = known.prepared.find((each) => each.branch === branch)
+  if (found === undefined)
+    throw new SettleNotPreparedError(
+      `branch ${branch} of ${txid} is not prepared in these databases. Nothing was changed.`,
+    )
+  const { unreadWitnesses = [] } = found
+  if (action === 'abort' && unreadWitnesses.length > 0)
+    throw new SettleUnseenError(
+      `the witness rows of ${unreadWitnesses.join(', ')} could not be read, and may prove a commit. Nothing was changed. Name a database in the URL, and a user that may read concordat_witness.`,
+    )
+  assertMeant({ ...known, txid }, action, mean)
+  const reason = await reasonOf(flags, `${action} branch ${branch}`, 'only in the output of this command')
+  await confirmWords(wordsFor(action, found.resource, known.forcing[action]), flags.yes === true)
+  await databases.end(found, action)
+  const result = action === 'commit' ? 'committed' : 'aborted'
+  const settlement = { txid, branch, gid: found.gid, action, found: result, by: whoIs(flags), reason, atMs: Date.now() }
+  if (flags.json) return printJson({ settlement, before: known })
+  const line = `${new Date(settlement.atMs).toISOString()} ${found.gid} in ${found.resource}: ${FOUND[result]} by ${settlement.by}: ${reason}`
+  printLines([red(`\n${line}`), 'No log records this, so keep this output.'])
+}
+
+type Known = Omit<SettleAnswer, 'node'>
+
+function knownOf(txid: Target['txid'], { branches, resources }: DirectAnswer): Known {
+  const isProvenCommitted = branches.some(({ committedSiblings = [] }) => committedSiblings.length > 0)
+  const known = {
+    decision: { kind: 'unknown' },
+    guarded: true,
+    siblingsEnded: isProvenCommitted ? 'commit' : undefined,
+  } as const
+  return {
+    ...known,
+    cluster: parseGid(branches[0]?.gid ?? '')?.cluster ?? '',
+    txid,
+    transaction: null,
+    prepared: branches,
+    ended: [],
+    unseen: resources.flatMap(({ name, error }) => (error === undefined ? [] : [{ resource: name, error }])),
+    forcing: { commit: standingOf(known, 'commit'), abort: standingOf(known, 'abort') },
+    settlements: [],
+  }
+}
+
+async function within(flags: DirectFlags, work: (databases: DirectDatabases) => Promise<void>): Promise<void> {
+  const { DirectDatabases } = await import('../../direct-databases/index.ts')
+  const databases = await DirectDatabases.open(flags.database, flags.timeout)
+  try {
+    await work(databases)
+  } finally {
+    await databases.close()
+  }
+}
