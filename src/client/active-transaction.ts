@@ -12,7 +12,6 @@ import {
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import { Cancellation, detached, type IsolationLevel, type RawUse, type Resource } from '../databases/sql/index.ts'
 import type { DeadlockVictim, ReportedBranch } from '../protocol/index.ts'
-import { refusedAbort } from './aborts.ts'
 import type { Branch, WorkingBranch } from './branches/branch.ts'
 import { DatabaseBranch, databasesIn } from './branches/database-branch.ts'
 import { JoinedBranch } from './branches/joined-branch.ts'
@@ -22,6 +21,8 @@ import type { AnswerHeaders } from './calls/answer-headers.ts'
 import { BranchNumbers } from './calls/branch-numbers.ts'
 import { type CallOptions, OutgoingCalls } from './calls/outgoing-calls.ts'
 import type { Service } from './calls/service.ts'
+import { refusedAbort } from './commit/abort-errors.ts'
+import { noteRawUse } from './direct-pool-calls.ts'
 import {
   TooManyBranchesError,
   TransactionAbortedError,
@@ -30,7 +31,6 @@ import {
 } from './errors.ts'
 import type { Issuer } from './issuer.ts'
 import type { Unawaited } from './not-awaited.ts'
-import { noteRawUse } from './raw-uses.ts'
 import type { Transaction, TransactionOptions } from './transaction.ts'
 
 export interface TransactionParts {

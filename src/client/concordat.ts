@@ -15,13 +15,16 @@ import type { CoordinatorClient } from '../protocol/index.ts'
 import { tcpNetwork } from '../protocol/wire/index.ts'
 import { refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
-import { Committer } from './committer.ts'
+import { Committer } from './commit/committer.ts'
+import { Settler } from './commit/finisher.ts'
+import { GroupCommit } from './commit/group-commit.ts'
+import { IsolationWarning } from './commit/isolation-warning.ts'
+import { uncommittedBy } from './commit/uncommitted.ts'
+import { UnknownOutcomes } from './commit/unknown-outcomes.ts'
 import { RemoteCoordinators } from './connection/remote-coordinators.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
 import { ConcordatClosedError, CoordinatorUnavailableError, RequestRefusedError } from './errors.ts'
-import { GroupCommit } from './group-commit.ts'
-import { IsolationWarning } from './isolation-warning.ts'
 import {
   type CommonOptions,
   type ConcordatOptions,
@@ -30,13 +33,10 @@ import {
   checkTransaction,
   type Settings,
 } from './options.ts'
-import { Settler } from './settler.ts'
 import { Tracing } from './tracing.ts'
 import type { TransactionOptions } from './transaction.ts'
 import { type TransactionCallback, TransactionRunner } from './transaction-runner.ts'
 import { TxidSource } from './txid-source.ts'
-import { uncommittedBy } from './uncommitted.ts'
-import { UnknownOutcomes } from './unknown-outcomes.ts'
 
 /**
  * How a transaction ended.

@@ -7,7 +7,14 @@ export { JoinedTransaction } from './calls/joined-transaction.ts'
 export { type JoinedResource, JoinedWork } from './calls/joined-work.ts'
 export type { CallOptions } from './calls/outgoing-calls.ts'
 export { type Service, service } from './calls/service.ts'
-export { beforePrepare, clusterOf, commitLast, hasCommittedEverywhere, isJoined, uncommitted } from './commit-order.ts'
+export {
+  beforePrepare,
+  clusterOf,
+  commitLast,
+  hasCommittedEverywhere,
+  isJoined,
+  uncommitted,
+} from './commit/commit-order.ts'
 export {
   Concordat,
   type ConcordatSeams,

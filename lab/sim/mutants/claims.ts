@@ -47,7 +47,7 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
     'prepare-before-claim',
     'logs',
     'a client prepares its branches without waiting for the claim',
-    edit('src/client/committer.ts', 'if (!tx.isClaimed && !(await', 'if (false && !(await'),
+    edit('src/client/commit/committer.ts', 'if (!tx.isClaimed && !(await', 'if (false && !(await'),
   ),
   variantOf(
     'confirm-before-claim-is-logged',
@@ -133,7 +133,7 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
     ...mutant(
       'abort-before-claim',
       'a client reports an abort before its txid is claimed',
-      'src/client/settler.ts',
+      'src/client/commit/finisher.ts',
       'if (issuer !== undefined && (await',
       'if (false && (await',
     ),

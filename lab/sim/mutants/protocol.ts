@@ -87,7 +87,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   mutant(
     'lost-prepare-is-an-abort-elsewhere',
     'an application that does not receive the decision rolls its branches back instead of asking',
-    'src/client/committer.ts',
+    'src/client/commit/committer.ts',
     '    this.#parts.unknownOutcomes.resolve(all)\n    return new OutcomeUnknownError(all.txid, what, { cause })',
     "    void this.#parts.settler.finish(all, 'abort').catch(() => undefined)\n    return new OutcomeUnknownError(all.txid, what, { cause })",
   ),
@@ -112,7 +112,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     mistake: 'an error inside a MariaDB branch does not spoil it, so half of its work is prepared',
     edits: [
       {
-        file: 'src/client/committer.ts',
+        file: 'src/client/commit/committer.ts',
         find: '      if (objection !== undefined) throw votedAbort(txid, participant, objection)\n',
         replace: '      void objection\n',
       },

@@ -1,7 +1,7 @@
 import type { BranchId, Clock, Logger, Txid } from '../../base/index.ts'
 import type { CoordinatorClient } from '../../protocol/index.ts'
 import { Background } from '../background.ts'
-import { Settler } from '../settler.ts'
+import { Settler } from '../commit/finisher.ts'
 
 /** The clock and the background work that all joined calls of a process share. */
 export class JoinedWork {

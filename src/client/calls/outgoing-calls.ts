@@ -10,10 +10,10 @@ import {
   type ReportedBranch,
 } from '../../protocol/index.ts'
 import { TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from '../errors.ts'
-import { followSignal } from '../follow-signal.ts'
 import { notAwaited } from '../not-awaited.ts'
 import { type AnswerHeaders, headerIn } from './answer-headers.ts'
 import type { BranchNumbers } from './branch-numbers.ts'
+import { followSignal } from './follow-signal.ts'
 
 /** Options of a call to a service that joins the transaction. */
 export interface CallOptions {

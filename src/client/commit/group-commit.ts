@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../base/index.ts'
+import type { Clock, Timer } from '../../base/index.ts'
 
 /** With fewer other transactions in PREPARE, waiting for them saves too little. */
 const SIBLINGS_MIN = 2

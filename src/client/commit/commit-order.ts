@@ -1,8 +1,8 @@
-import { type ClusterId, parseTxid } from '../base/index.ts'
-import type { Resource } from '../databases/sql/index.ts'
-import { ActiveTransaction } from './active-transaction.ts'
-import type { Concordat } from './concordat.ts'
-import type { Transaction } from './transaction.ts'
+import { type ClusterId, parseTxid } from '../../base/index.ts'
+import type { Resource } from '../../databases/sql/index.ts'
+import { ActiveTransaction } from '../active-transaction.ts'
+import type { Concordat } from '../concordat.ts'
+import type { Transaction } from '../transaction.ts'
 
 // Phase two is not atomic: a row may be visible in one database while another branch is still prepared. Sagas and the outbox start work
 // when they see such a row. They record the txid beside it (`beforePrepare`), and wait until `uncommitted` names no participant.

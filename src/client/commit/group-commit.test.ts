@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { sleep, systemClock } from '../base/index.ts'
+import { sleep, systemClock } from '../../base/index.ts'
 import { GroupCommit } from './group-commit.ts'
 
 beforeEach(() => void vi.useFakeTimers({ now: 0, toFake: ['setTimeout', 'clearTimeout', 'Date'] }))

@@ -1,13 +1,13 @@
-import { type Txid, toError } from '../base/index.ts'
-import type { KvError } from '../databases/kv/index.ts'
-import { isRetryable } from '../databases/sql/index.ts'
-import type { Outcome, Refusal } from '../protocol/index.ts'
+import { type Txid, toError } from '../../base/index.ts'
+import type { KvError } from '../../databases/kv/index.ts'
+import { isRetryable } from '../../databases/sql/index.ts'
+import type { Outcome, Refusal } from '../../protocol/index.ts'
 import {
   CoordinatorUnavailableError,
   RequestRefusedError,
   TransactionAbortedError,
   type TransactionAbortReason,
-} from './errors.ts'
+} from '../errors.ts'
 
 /** A branch can't commit. */
 export function votedAbort(txid: Txid, participant: string, cause: unknown): TransactionAbortedError {

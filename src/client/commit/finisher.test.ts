@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { type MemoryBranch, MemoryResource } from '../../lab/support/client/memory-resource.ts'
-import { refuse, ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
-import type { Logger } from '../base/index.ts'
-import type { SettleResult } from '../databases/sql/index.ts'
-import { Concordat, commitLast, type Transaction } from './index.ts'
+import { type MemoryBranch, MemoryResource } from '../../../lab/support/client/memory-resource.ts'
+import { refuse, ScriptedCoordinators } from '../../../lab/support/client/scripted-coordinators.ts'
+import type { Logger } from '../../base/index.ts'
+import type { SettleResult } from '../../databases/sql/index.ts'
+import { Concordat, commitLast, type Transaction } from '../index.ts'
 
 // Stories in which a database must misbehave at one exact moment. What a real one can be made to do is in concordat.test.ts.
 

@@ -1,9 +1,9 @@
-import type { Txid } from '../base/index.ts'
-import type { Evidence } from '../databases/sql/index.ts'
-import type { CoordinatorClient } from '../protocol/index.ts'
-import type { Background } from './background.ts'
-import { DEFAULTS } from './defaults.ts'
-import type { Settler, TransactionBranches } from './settler.ts'
+import type { Txid } from '../../base/index.ts'
+import type { Evidence } from '../../databases/sql/index.ts'
+import type { CoordinatorClient } from '../../protocol/index.ts'
+import type { Background } from '../background.ts'
+import { DEFAULTS } from '../defaults.ts'
+import type { Settler, TransactionBranches } from './finisher.ts'
 
 export interface UnknownOutcomesParts {
   readonly coordinators: CoordinatorClient

@@ -1,9 +1,9 @@
-import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../base/index.ts'
-import type { CoordinatorClient, Decision } from '../protocol/index.ts'
-import type { Background } from './background.ts'
-import { type Branch, type CommitStage, type InDoubtBranch, isInDoubt } from './branches/branch.ts'
-import { DEFAULTS } from './defaults.ts'
-import type { Issuer } from './issuer.ts'
+import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../../base/index.ts'
+import type { CoordinatorClient, Decision } from '../../protocol/index.ts'
+import type { Background } from '../background.ts'
+import { type Branch, type CommitStage, type InDoubtBranch, isInDoubt } from '../branches/branch.ts'
+import { DEFAULTS } from '../defaults.ts'
+import type { Issuer } from '../issuer.ts'
 
 /** A transaction's branches, and the cluster that decides it. */
 export interface TransactionBranches {

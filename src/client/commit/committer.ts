@@ -7,19 +7,19 @@ import {
   type Txid,
   toError,
   waitAtMost,
-} from '../base/index.ts'
-import type { CoordinatorClient, Outcome, Refusal, Reply } from '../protocol/index.ts'
-import { decidedAbort, refusedAbort, votedAbort } from './aborts.ts'
-import type { ActiveTransaction } from './active-transaction.ts'
-import type { Branch } from './branches/branch.ts'
-import { DEFAULTS } from './defaults.ts'
-import { OutcomeUnknownError, RequestRefusedError } from './errors.ts'
+} from '../../base/index.ts'
+import type { CoordinatorClient, Outcome, Refusal, Reply } from '../../protocol/index.ts'
+import type { ActiveTransaction } from '../active-transaction.ts'
+import type { Branch } from '../branches/branch.ts'
+import { DEFAULTS } from '../defaults.ts'
+import { OutcomeUnknownError, RequestRefusedError } from '../errors.ts'
+import { notAwaited } from '../not-awaited.ts'
+import { contextOf, type Tracing } from '../tracing.ts'
+import type { TxidSource } from '../txid-source.ts'
+import { decidedAbort, refusedAbort, votedAbort } from './abort-errors.ts'
+import type { Settler, TransactionBranches } from './finisher.ts'
 import type { GroupCommit } from './group-commit.ts'
 import type { IsolationWarning } from './isolation-warning.ts'
-import { notAwaited } from './not-awaited.ts'
-import type { Settler, TransactionBranches } from './settler.ts'
-import { contextOf, type Tracing } from './tracing.ts'
-import type { TxidSource } from './txid-source.ts'
 import type { UnknownOutcomes } from './unknown-outcomes.ts'
 
 export interface CommitterParts {

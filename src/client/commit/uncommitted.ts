@@ -1,7 +1,7 @@
-import type { Txid } from '../base/index.ts'
-import type { Resource } from '../databases/sql/index.ts'
-import type { Reply } from '../protocol/index.ts'
-import { CoordinatorUnavailableError, RequestRefusedError } from './errors.ts'
+import type { Txid } from '../../base/index.ts'
+import type { Resource } from '../../databases/sql/index.ts'
+import type { Reply } from '../../protocol/index.ts'
+import { CoordinatorUnavailableError, RequestRefusedError } from '../errors.ts'
 
 /**
  * The participants that have not committed yet, according to the coordinators' reply. If another log has decided the transaction, or the

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { makeTxid, type Txid } from '../base/index.ts'
-import type { Resource } from '../databases/sql/index.ts'
-import type { Reply } from '../protocol/index.ts'
-import { refusal } from '../protocol/refusals.ts'
+import { makeTxid, type Txid } from '../../base/index.ts'
+import type { Resource } from '../../databases/sql/index.ts'
+import type { Reply } from '../../protocol/index.ts'
+import { refusal } from '../../protocol/refusals.ts'
 import { uncommittedBy } from './uncommitted.ts'
 
 const [ours, other] = [1, 2].map((ms) => makeTxid(ms, new Uint8Array(10))) as [Txid, Txid]
