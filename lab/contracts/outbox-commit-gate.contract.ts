@@ -65,12 +65,12 @@ export function otherBranchesContract(driver: string, world: () => MessagesWorld
     await table.open(true)
     const txid = TXIDS[1]!
     const work = new JoinedWork(new VirtualClock(), () => 0, silentLogger)
-    const settler = work.settler({ ack: () => {}, abort: async () => {} } as never)
+    const finisher = work.finisher({ ack: () => {}, abort: async () => {} } as never)
     const joined = new JoinedTransaction({
       ticket: { cluster: parseClusterId('shop'), txid, call: 1, numbers: [parseBranchId(63)], timeoutMs: 30_000 },
       work,
       slackMs: 0,
-      resource: () => ({ participant: 'shop', settler, ack: () => {} }) as never,
+      resource: () => ({ participant: 'shop', finisher, ack: () => {} }) as never,
     })
     onTestFinished(() => joined.expire())
     const rows = await joined.call(async () => {

@@ -12,11 +12,11 @@ import {
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import { Cancellation, detached, type IsolationLevel, type RawUse, type Resource } from '../databases/sql/index.ts'
 import type { DeadlockVictim, ReportedBranch } from '../protocol/index.ts'
-import type { Branch, WorkingBranch } from './branches/branch.ts'
-import { DatabaseBranch, databasesIn } from './branches/database-branch.ts'
-import { JoinedBranch } from './branches/joined-branch.ts'
+import { type Branch, databasesIn, hasSession, joinedBranch } from './branches/branch.ts'
+import { DatabaseBranch } from './branches/database-branch.ts'
 import { type EnlistedBranch, isBranchOf, openBranch, type Participant } from './branches/open-branch.ts'
 import type { ServiceBranch } from './branches/service-branch.ts'
+import type { WorkingBranch } from './branches/session-branch.ts'
 import type { AnswerHeaders } from './calls/answer-headers.ts'
 import { BranchNumbers } from './calls/branch-numbers.ts'
 import { type CallOptions, OutgoingCalls } from './calls/outgoing-calls.ts'
@@ -63,6 +63,8 @@ export class ActiveTransaction implements Transaction {
   readonly txid: Txid
   readonly dueMs: number
   readonly branches: Branch[] = []
+  /** Those of `branches` that `enlist()` opened. */
+  readonly enlisted: EnlistedBranch[] = []
   readonly cancellation = new Cancellation()
   readonly #numbers: BranchNumbers
   #calls: OutgoingCalls | undefined
@@ -163,7 +165,7 @@ export class ActiveTransaction implements Transaction {
 
   /** Adds the branches that a called service reported. */
   accept(branches: readonly ReportedBranch[]): void {
-    this.branches.push(...branches.map((branch) => new JoinedBranch(branch)))
+    this.branches.push(...branches.map(joinedBranch))
   }
 
   /** The id of the cluster that decides the transaction. */
@@ -224,12 +226,12 @@ export class ActiveTransaction implements Transaction {
   /** The branches in which statements may still run, for the deadlock detection. */
   *working(): Generator<WorkingBranch> {
     if (this.#deciding) return
-    for (const { working } of this.branches) if (working !== undefined) yield working
+    for (const { working } of this.branches.filter(hasSession)) if (working !== undefined) yield working
   }
 
   /** A statement that still runs in a branch of this process. */
   get running(): Unawaited | undefined {
-    const busy = this.branches.find(({ isBusy }) => isBusy === true)
+    const busy = this.branches.find((branch) => hasSession(branch) && branch.isBusy)
     return busy && { kind: 'running', participant: busy.record.participant }
   }
 
@@ -362,6 +364,7 @@ export class ActiveTransaction implements Transaction {
     }
     const branch = openBranch(this, participant, number)
     this.branches.push(branch)
+    this.enlisted.push(branch)
     branch.opening.catch((error: unknown) => this.abortWith(this.#enlistFailed(participant.name, toError(error))))
     return branch
   }

@@ -16,7 +16,7 @@ import { tcpNetwork } from '../protocol/wire/index.ts'
 import { refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
 import { Committer } from './commit/committer.ts'
-import { Settler } from './commit/finisher.ts'
+import { Finisher } from './commit/finisher.ts'
 import { GroupCommit } from './commit/group-commit.ts'
 import { IsolationWarning } from './commit/isolation-warning.ts'
 import { uncommittedBy } from './commit/uncommitted.ts'
@@ -97,8 +97,8 @@ export class Concordat {
     const { logger, decisionTimeoutMs, deadlockDetection } = settings
     const tracing = new Tracing(settings.tracer)
     const background = new Background({ clock, random, logger })
-    const settler = new Settler({ coordinators, background, clock, logger })
-    const unknownOutcomes = new UnknownOutcomes({ coordinators, settler, background })
+    const finisher = new Finisher({ coordinators, background, clock, logger })
+    const unknownOutcomes = new UnknownOutcomes({ coordinators, finisher, background })
     const txids = new TxidSource({ coordinators, clock, logger, randomFill })
     this.#txids = txids
     this.#settings = settings
@@ -117,7 +117,7 @@ export class Concordat {
         isolationWarning: new IsolationWarning(logger),
         coordinators,
         txids,
-        settler,
+        finisher,
         unknownOutcomes,
         clock,
         tracing,

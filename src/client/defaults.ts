@@ -12,7 +12,7 @@ export const DEFAULTS = {
   /** How long the other databases may go on with PREPARE once one has refused. */
   otherVotesMs: 100,
   /** How long `transaction()` waits for its branches to end. Afterwards they end in the background. */
-  settleWaitMs: 5_000,
+  finishWaitMs: 5_000,
   /** How long a branch that only locked waits for the commits of the others, or for an unknown outcome. */
   guardWaitMs: 30_000,
   /** How long `close()` waits for running transactions before it aborts them, and again for unfinished branches. */

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/index.ts'
 import { atPlace, type RawUse } from '../databases/sql/index.ts'
 import type { Branch } from './branches/branch.ts'
-import { databasesIn } from './branches/database-branch.ts'
+import { databasesIn } from './branches/branch.ts'
 
 /** The parts of a transaction that this file uses. */
 export interface SurroundingTransaction {

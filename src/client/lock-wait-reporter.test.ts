@@ -3,7 +3,7 @@ import { TXIDS } from '../../lab/support/base/txids.ts'
 import { type BranchId, parseBranchId, type Txid } from '../base/index.ts'
 import type { DeadlockVictim, WaitingTransaction } from '../protocol/index.ts'
 import type { ActiveTransaction } from './active-transaction.ts'
-import type { WorkingBranch } from './branches/branch.ts'
+import type { WorkingBranch } from './branches/session-branch.ts'
 import { LockWaitReporter } from './lock-wait-reporter.ts'
 
 /** A clock whose only timer a test lets fire. */

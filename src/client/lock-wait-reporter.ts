@@ -21,9 +21,9 @@ export interface LockWaitReporterParts {
   readonly running: { readonly size: number; values(): Iterable<WatchedTransaction> }
 }
 
-/** The interval between looks, and between reports of a transaction that still waits. */
+/** The interval between checks, and between reports of a transaction that still waits. */
 const LOOK_MS = 100
-/** A statement that still runs after this many looks (200 to 300 ms) counts as waiting. */
+/** A statement that still runs after this many checks (200 to 300 ms) counts as waiting. */
 const LOOKS_UNTIL_WAITING = 3
 /**
  * How long, in ms, to keep reporting a transaction after a coordinator asked which one runs a session: a few looks at
@@ -34,7 +34,7 @@ const ASKED_MS = 10_000
 const BRANCHES_MAX = 10_000
 const NAMES_BYTES_MAX = 1024 * 1024
 
-/** A statement, and how many looks in a row found it running. */
+/** A statement, and how many checks in a row found it running. */
 interface Seen {
   readonly statement: number
   readonly looks: number
@@ -45,7 +45,7 @@ interface Seen {
  * deadlock waits, so these reports are enough to find it. With joined services, a transaction may wait in one process and hold locks in
  * another. So the coordinators also ask which transactions run the sessions that others wait for.
  *
- * This costs nothing per statement, because a timer looks at the running ones.
+ * This costs nothing per statement, because a timer checks the running ones.
  */
 export class LockWaitReporter implements WaitListener {
   readonly #parts: LockWaitReporterParts
@@ -99,13 +99,13 @@ export class LockWaitReporter implements WaitListener {
     this.#parts.coordinators.waiting?.(transactions)
   }
 
-  /** @param isLook whether to count this as a look at the running statements */
-  *#waiting(isLook = true): Generator<WaitingTransaction> {
+  /** @param isCheck whether to count this as a check of the running statements */
+  *#waiting(isCheck = true): Generator<WaitingTransaction> {
     let transactions = 0
     let branchCount = 0
     let bytes = 0
     for (const tx of this.#parts.running.values()) {
-      const branches = this.#branchesOf(tx, isLook)
+      const branches = this.#branchesOf(tx, isCheck)
       if (!branches.some(({ statement }) => statement > 0) && !this.#isAsked(tx)) continue
       transactions += 1
       branchCount += branches.length
@@ -120,12 +120,12 @@ export class LockWaitReporter implements WaitListener {
     return untilMs !== undefined && tx.mayWaitElsewhere && this.#parts.clock.monotonicMs() < untilMs
   }
 
-  #branchesOf(tx: WatchedTransaction, isLook: boolean): readonly WaitingBranch[] {
+  #branchesOf(tx: WatchedTransaction, isCheck: boolean): readonly WaitingBranch[] {
     const branches: WaitingBranch[] = []
     for (const { branchId, participant, session, underWay, branch } of tx.working()) {
       const before = this.#seen.get(branch)
-      const looks = underWay !== undefined && before?.statement === underWay ? before.looks + (isLook ? 1 : 0) : 1
-      if (underWay !== undefined && isLook) this.#seen.set(branch, { statement: underWay, looks })
+      const looks = underWay !== undefined && before?.statement === underWay ? before.looks + (isCheck ? 1 : 0) : 1
+      if (underWay !== undefined && isCheck) this.#seen.set(branch, { statement: underWay, looks })
       const statement = looks >= LOOKS_UNTIL_WAITING ? (underWay ?? 0) : 0
       // Must come before the report. A coordinator may then end the statement late, when the session would be back in the pool.
       if (tx.isDying && statement > 0) branch.closeAtEnd?.()

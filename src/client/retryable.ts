@@ -1,7 +1,7 @@
 import { withCauses } from '../base/index.ts'
 import { isFromDatabase, isRetryable, sayRetryable } from '../databases/sql/index.ts'
 import type { Branch } from './branches/branch.ts'
-import { databasesIn } from './branches/database-branch.ts'
+import { databasesIn } from './branches/branch.ts'
 
 /**
  * Sets `retryable` on an error that a failed statement caused, even if an ORM or the application wrapped or replaced the database's error.

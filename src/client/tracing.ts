@@ -35,7 +35,7 @@ const ERROR = 2
 /** What subscribers of `tracingChannel('concordat:step')` get: one object for all events of a step. */
 export interface Step {
   readonly name: `concordat.${'transaction' | TracedStep}`
-  /** Those that tell how it ended are added before `asyncStart`. */
+  /** Attributes of the result are added before `asyncStart`. */
   readonly attributes: Record<string, string>
   /** In a participant: the span of the coordinator that asks. */
   readonly traceparent?: string
@@ -54,7 +54,7 @@ export class Tracing {
     this.#tracer = tracer
   }
 
-  /** The whole transaction, with its callback: the spans of drivers and calls lie inside. */
+  /** The whole transaction, with its callback: the spans of drivers and calls are its children. */
   transaction<T>(txid: Txid, run: () => Promise<T>): Promise<T> {
     if (this.#tracer === undefined && !steps.start.hasSubscribers) return run()
     const attributes: Step['attributes'] = { 'concordat.txid': txid }
@@ -106,7 +106,7 @@ export function traceStep<T>(step: Step, run: (span?: TracedSpan) => Promise<T>)
 /**
  * Subscribes to the steps of this process.
  *
- * @returns ends the subscription
+ * @returns a function that ends the subscription
  */
 export function observeSteps(
   ended: (step: Step, durationMs: number) => void,
@@ -126,7 +126,7 @@ export function observeSteps(
   return () => steps.unsubscribe(subscriber)
 }
 
-/** A span as coordinators take it; undefined unless it is sampled. */
+/** The context of a span, for the coordinators; undefined unless it is sampled. */
 export function contextOf(span: TracedSpan | undefined): TraceContext | undefined {
   const context = span?.spanContext?.()
   if (context === undefined) return undefined

@@ -1,7 +1,7 @@
 import { type BranchId, type Clock, parseGid, toError, withinTime } from '../../base/index.ts'
 import type { BranchSession, Evidence, PrepareResult, Resource } from '../../databases/sql/index.ts'
 import type { BranchRecord, Decision } from '../../protocol/index.ts'
-import type { Branch, CommitStage, OnePhaseResult, Settled, WorkingBranch } from './branch.ts'
+import type { OnePhaseResult, SessionBranch, WorkingBranch } from './session-branch.ts'
 
 /**
  * The state of a branch: `open` → `preparing` → `prepared` | `ended` | `unknown`; any but `ended` may go to `ended`.
@@ -12,8 +12,27 @@ import type { Branch, CommitStage, OnePhaseResult, Settled, WorkingBranch } from
  */
 export type BranchPhase = 'open' | 'holding' | 'preparing' | 'prepared' | 'unknown' | 'ended'
 
+/**
+ * The order of phase two. The next owner of a lock, and the reader of a message, must find the rows of the other databases.
+ *
+ * - `rowsAndLocks`: the branch wrote, and asked for locks.
+ * - `locks`: it did nothing but ask for locks.
+ */
+export type CommitStage = 'rows' | 'rowsAndLocks' | 'messages' | 'locks'
+
+/**
+ * The result of phase two.
+ *
+ * - `busy`: the branch's own session still holds it (MariaDB). Try again later.
+ * - `unproven`: the database does not list the branch, and can't prove that it ended as decided.
+ */
+export type Finished =
+  | { readonly kind: 'done' }
+  | { readonly kind: 'busy' }
+  | { readonly kind: 'unproven'; readonly found: Evidence }
+
 /** A branch in a database. The client prepares it, and commits or rolls it back as decided. */
-export class DatabaseBranch implements Branch {
+export class DatabaseBranch implements SessionBranch {
   readonly branchId: BranchId
   readonly resource: Resource<unknown>
   readonly opening: Promise<BranchSession<unknown>>
@@ -70,6 +89,7 @@ export class DatabaseBranch implements Branch {
     return this.isHolding || (this.#phase === 'ended' && !this.#mayBecomePrepared)
   }
 
+  /** Whether the client has sent PREPARE, and has not finished the branch yet. */
   get isInDoubt(): boolean {
     return this.#phase !== 'open' && this.#phase !== 'ended' && !this.isHolding
   }
@@ -80,14 +100,17 @@ export class DatabaseBranch implements Branch {
     return this.session?.hasLocks === true ? 'rowsAndLocks' : 'rows'
   }
 
+  /** Whether it seems to have only locked, and would lose locks at PREPARE. */
   get losesLocksAtPrepare(): boolean {
     return this.session?.unpreparedLocks?.areLostAtPrepare === true
   }
 
+  /** Whether it has no part in the decision, and stays unprepared until the other branches have ended. See `hold`. */
   get isHolding(): boolean {
     return this.#phase === 'holding'
   }
 
+  /** Why a holding branch has lost its session, and so its locks. */
   get lost(): Error | undefined {
     return this.session?.unpreparedLocks?.lost
   }
@@ -100,10 +123,12 @@ export class DatabaseBranch implements Branch {
     this.session?.seal?.()
   }
 
+  /** Whether `prepare` would vote read-only. Call it after `seal`. Never rejects. */
   async isReadOnly(): Promise<boolean> {
     return (await this.session?.isReadOnly?.()) ?? false
   }
 
+  /** Instead of phase one: keeps the branch open if it provably wrote nothing. Never rejects. @returns false if it must be prepared */
   async hold(): Promise<boolean> {
     const wroteNothing = this.#phase === 'open' && (await this.session?.unpreparedLocks?.wroteNothing()) === true
     // The client may have rolled it back meanwhile.
@@ -112,6 +137,7 @@ export class DatabaseBranch implements Branch {
     return wroteNothing
   }
 
+  /** Phase one. */
   async prepare(): Promise<PrepareResult> {
     this.#phase = 'preparing'
     const session = this.session ?? (await this.opening)
@@ -148,7 +174,8 @@ export class DatabaseBranch implements Branch {
     this.#isRollingBack = false
   }
 
-  async settle(decision: Decision): Promise<Settled> {
+  /** Phase two. Repeats are harmless. @throws the database's error; then the caller must try again */
+  async finish(decision: Decision): Promise<Finished> {
     this.#mayBecomePrepared ||= this.#phase === 'preparing' || this.#phase === 'unknown'
     const session = this.session ?? (await this.opening)
     const result = await (decision === 'commit' ? session.commit() : session.abort())
@@ -162,6 +189,7 @@ export class DatabaseBranch implements Branch {
     return { kind: 'done' }
   }
 
+  /** Leaves phase two to the resolver. In MariaDB the resolver can't end a branch while its session lives. */
   async handOver(): Promise<void> {
     await (await this.opening).handOver()
   }
@@ -171,9 +199,4 @@ export class DatabaseBranch implements Branch {
     const { gid } = await this.opening
     return this.resource.inDoubt.evidence(parseGid(gid)!, this.#evidence)
   }
-}
-
-/** The branches in databases of this process. */
-export function databasesIn(branches: readonly Branch[]): readonly DatabaseBranch[] {
-  return branches.filter((branch) => branch instanceof DatabaseBranch)
 }

@@ -2,7 +2,6 @@ import { type BranchId, type ClusterId, makeGid, type Txid } from '../../base/in
 import type { BranchRecord } from '../../protocol/index.ts'
 import { BRANCH_HEADER, formatBranchTicket, proofOfVote, VOTE_HEADER } from '../../protocol/index.ts'
 import { type AnswerHeaders, headerIn } from '../calls/answer-headers.ts'
-import type { Branch } from './branch.ts'
 
 /** The parts of a transaction that this file uses. */
 interface Surrounding {
@@ -12,7 +11,7 @@ interface Surrounding {
 }
 
 /** The branch in which one call to a service does its work. */
-export class ServiceBranch implements Branch {
+export class ServiceBranch {
   readonly txid: Txid
   readonly branch: BranchId
   /** The service's name. */

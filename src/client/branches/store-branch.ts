@@ -2,13 +2,13 @@ import type { BranchId } from '../../base/index.ts'
 import type { KeyValueBranch, KeyValueStore, KvError } from '../../databases/kv/index.ts'
 import type { BranchRecord } from '../../protocol/index.ts'
 import { DEFAULTS } from '../defaults.ts'
-import type { Branch, OnePhaseResult, WorkingBranch } from './branch.ts'
+import type { OnePhaseResult, SessionBranch, WorkingBranch } from './session-branch.ts'
 
 /** How long to wait for the reason of a vote to abort. */
 const EXPLAIN_MS = 1_000
 
 /** A branch in a key-value store. The coordinators send it PREPARE and the decision. */
-export class StoreBranch implements Branch {
+export class StoreBranch implements SessionBranch {
   readonly record: BranchRecord
   readonly opening: Promise<KeyValueBranch>
   hasEnded = false
@@ -67,6 +67,7 @@ export class StoreBranch implements Branch {
     this.hasEnded = session === undefined || (await session.abort())
   }
 
+  /** Asks the store why it voted abort; undefined when it does not know. */
   async explain(): Promise<KvError | undefined> {
     const { txid } = await this.opening
     return this.#store.explain(txid, EXPLAIN_MS)

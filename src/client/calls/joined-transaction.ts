@@ -4,8 +4,9 @@ import type { BranchRecord, Decision, Vote } from '../../protocol/index.ts'
 import { type CallReport, type CallTicket, formatCallReport, type ReportedBranch } from '../../protocol/index.ts'
 import { ActiveTransaction } from '../active-transaction.ts'
 import { Ambient } from '../ambient.ts'
-import type { WorkingBranch } from '../branches/branch.ts'
-import { type DatabaseBranch, databasesIn } from '../branches/database-branch.ts'
+import { databasesIn, hasSession } from '../branches/branch.ts'
+import type { DatabaseBranch } from '../branches/database-branch.ts'
+import type { WorkingBranch } from '../branches/session-branch.ts'
 import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
 import type { Transaction } from '../transaction.ts'
 import type { JoinedResource, JoinedWork } from './joined-work.ts'
@@ -121,7 +122,7 @@ export class JoinedTransaction {
       if (objection !== undefined)
         work.logger.warn({ txid, err: objection }, 'a joined call can not take part in its transaction')
       if (this.#phase === 'failed') this.#rollBack()
-      else for (const branch of this.#tx.branches) branch.seal?.()
+      else for (const branch of this.#tx.branches.filter(hasSession)) branch.seal()
     }
     return formatCallReport(this.#report())
   }
@@ -170,7 +171,7 @@ export class JoinedTransaction {
       this.#decisions.set(branch, decision)
       this.#decidedMs = this.#parts.work.clock.monotonicMs()
       // `finish` sends the ACK.
-      await resource?.settler.finish({ txid: this.txid, branches: [found] }, decision)
+      await resource?.finisher.finish({ txid: this.txid, branches: [found] }, decision)
     } else if (decision === 'abort' || this.#decisions.get(branch) === 'commit') {
       // A repeated decision. A branch that ended without a vote did not commit, so it must not acknowledge a commit.
       resource?.ack(this.txid, [branch])
@@ -212,7 +213,7 @@ export class JoinedTransaction {
       this.seal(false)
     }
     this.giveUp('this process closes')
-    for (const branch of this.branches) this.#parts.resource(branch.resource.name)?.settler.handOver([branch])
+    for (const branch of this.branches) this.#parts.resource(branch.resource.name)?.finisher.handOver([branch])
   }
 
   #objection(): Error | undefined {
@@ -220,12 +221,12 @@ export class JoinedTransaction {
     if (abortCause !== undefined) return abortCause
     const { unawaited } = this.#ambient
     if (unawaited !== undefined) return notAwaited(unawaited)
-    for (const branch of branches) {
+    for (const branch of branches.filter(hasSession)) {
       const { kind, participant } = branch.record
       if (kind === 'local' && this.#parts.resource(participant) === undefined) {
         return new Error(`"${participant}" is not among the resources that were given to joining()`)
       }
-      const objection = branch.objection?.()
+      const objection = branch.objection()
       if (objection !== undefined)
         return objection === 'running' ? notAwaited({ kind: 'running', participant }) : objection
     }
@@ -236,7 +237,7 @@ export class JoinedTransaction {
     const { txid, ticket } = this
     const isFailed = this.#phase === 'failed'
     // After a failed call, the report names only the branches that this process can't roll back itself.
-    const branches = this.#tx.branches.filter(({ rollBackUnprepared }) => !isFailed || rollBackUnprepared === undefined)
+    const branches = this.#tx.branches.filter((branch) => !isFailed || !hasSession(branch))
     const state = isFailed ? 'failed' : 'joined'
     return { txid, call: ticket.call, state, branches: branches.map(({ record }) => this.#reported(record)) }
   }
@@ -266,7 +267,7 @@ export class JoinedTransaction {
   #rollBack(): void {
     this.#rollbacks += 1
     // The coordinators send the abort to key-value stores that were reported. A store that has voted ignores this process.
-    const rollbacks = Promise.all(this.#tx.branches.map((branch) => branch.rollBackUnprepared?.()))
+    const rollbacks = Promise.all(this.#tx.branches.filter(hasSession).map((branch) => branch.rollBackUnprepared()))
     this.#parts.work.background.track(
       rollbacks.finally(() => {
         this.#rollbacks -= 1

@@ -1,7 +1,7 @@
 import type { BranchId, Clock, Logger, Txid } from '../../base/index.ts'
 import type { CoordinatorClient } from '../../protocol/index.ts'
 import { Background } from '../background.ts'
-import { Settler } from '../commit/finisher.ts'
+import { Finisher } from '../commit/finisher.ts'
 
 /** The clock and the background work that all joined calls of a process share. */
 export class JoinedWork {
@@ -15,10 +15,10 @@ export class JoinedWork {
     this.background = new Background({ clock, random, logger })
   }
 
-  /** Creates the settler for one database: it ends branches as decided and sends the ACKs to `coordinators`. */
-  settler(coordinators: Pick<CoordinatorClient, 'abort' | 'ack'>): Settler {
+  /** Creates the finisher for one database: it ends branches as decided and sends the ACKs to `coordinators`. */
+  finisher(coordinators: Pick<CoordinatorClient, 'abort' | 'ack'>): Finisher {
     const { background, clock, logger } = this
-    return new Settler({ coordinators, background, clock, logger })
+    return new Finisher({ coordinators, background, clock, logger })
   }
 }
 
@@ -26,6 +26,6 @@ export class JoinedWork {
 export interface JoinedResource {
   /** The name under which the coordinators ask this process for votes. */
   readonly participant: string
-  readonly settler: Settler
+  readonly finisher: Finisher
   ack(txid: Txid, branches: readonly BranchId[]): void
 }

@@ -1,6 +1,7 @@
 import { type ClusterId, parseTxid } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { ActiveTransaction } from '../active-transaction.ts'
+import { hasEnded } from '../branches/branch.ts'
 import type { Concordat } from '../concordat.ts'
 import type { Transaction } from '../transaction.ts'
 
@@ -36,7 +37,7 @@ export async function beforePrepare(
 
 /** Whether this process has seen every branch of a committed transaction commit. Otherwise ask `uncommitted`. */
 export function hasCommittedEverywhere(tx: Transaction): boolean {
-  return tx instanceof ActiveTransaction && tx.branches.every(({ hasEnded }) => hasEnded === true)
+  return tx instanceof ActiveTransaction && tx.branches.every(hasEnded)
 }
 
 /**

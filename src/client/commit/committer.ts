@@ -10,14 +10,17 @@ import {
 } from '../../base/index.ts'
 import type { CoordinatorClient, Outcome, Refusal, Reply } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
-import type { Branch } from '../branches/branch.ts'
+import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
+import { DatabaseBranch } from '../branches/database-branch.ts'
+import type { SessionBranch } from '../branches/session-branch.ts'
+import { StoreBranch } from '../branches/store-branch.ts'
 import { DEFAULTS } from '../defaults.ts'
 import { OutcomeUnknownError, RequestRefusedError } from '../errors.ts'
 import { notAwaited } from '../not-awaited.ts'
 import { contextOf, type Tracing } from '../tracing.ts'
 import type { TxidSource } from '../txid-source.ts'
 import { decidedAbort, refusedAbort, votedAbort } from './abort-errors.ts'
-import type { Settler, TransactionBranches } from './finisher.ts'
+import type { Finisher, TransactionBranches } from './finisher.ts'
 import type { GroupCommit } from './group-commit.ts'
 import type { IsolationWarning } from './isolation-warning.ts'
 import type { UnknownOutcomes } from './unknown-outcomes.ts'
@@ -25,7 +28,7 @@ import type { UnknownOutcomes } from './unknown-outcomes.ts'
 export interface CommitterParts {
   readonly coordinators: CoordinatorClient
   readonly txids: Pick<TxidSource, 'refused'>
-  readonly settler: Settler
+  readonly finisher: Finisher
   readonly groupCommit: GroupCommit
   readonly unknownOutcomes: UnknownOutcomes
   readonly clock: Clock
@@ -69,9 +72,9 @@ export class Committer {
     await this.#checkWork(tx)
     const [only, second] = tx.branches
     if (only === undefined) return tx.startDecision()
-    const { tracing, settler, groupCommit } = this.#parts
+    const { tracing, finisher, groupCommit } = this.#parts
     const { txid } = tx
-    if (second === undefined && only.commitOnePhase !== undefined)
+    if (second === undefined && hasSession(only))
       return tracing.step('commit', txid, only.record.participant, () => this.#commitOnePhase(tx, only))
 
     this.#parts.isolationWarning.check(tx)
@@ -82,9 +85,9 @@ export class Committer {
 
     const waitMs = this.#decisionWaitMs(tx)
     tx.startDecision()
-    const undecided = tx.branches.filter(({ hasEnded }) => hasEnded !== true)
+    const undecided = tx.branches.filter((branch) => !hasEnded(branch))
     // All branches only read, so there is nothing to decide. Some may still hold locks.
-    if (undecided.length === 0) return settler.finish(tx, 'commit')
+    if (undecided.length === 0) return finisher.finish(tx, 'commit')
     const outcome = await tracing.step('decide', txid, undefined, (span) =>
       this.#requestDecision(tx, undecided, waitMs, contextOf(span)),
     )
@@ -92,7 +95,7 @@ export class Committer {
 
     const [step, decision] =
       outcome.kind === 'committed' ? (['commit', 'commit'] as const) : (['rollback', 'abort'] as const)
-    await tracing.step(step, txid, undefined, () => settler.finish(tx, decision))
+    await tracing.step(step, txid, undefined, () => finisher.finish(tx, decision))
     if (outcome.kind === 'aborted') throw await this.#explain(tx, outcome)
   }
 
@@ -100,8 +103,8 @@ export class Committer {
   async rollBack(tx: ActiveTransaction): Promise<void> {
     const branches = this.#branchesOf(tx)
     if (tx.isDeciding || branches === undefined) return
-    const { tracing, settler } = this.#parts
-    await tracing.step('rollback', tx.txid, undefined, () => settler.rollBack(branches))
+    const { tracing, finisher } = this.#parts
+    await tracing.step('rollback', tx.txid, undefined, () => finisher.rollBack(branches))
   }
 
   /** Returns undefined while the cluster is unknown, because no branch can be open then. */
@@ -116,37 +119,43 @@ export class Committer {
    * @throws the abort cause; TransactionAbortedError when a statement failed without a return to a savepoint, or still runs
    */
   async #checkWork(tx: ActiveTransaction): Promise<void> {
-    const { txid, branches } = tx
+    const { txid } = tx
     // If a branch fails to open, the transaction aborts. Wait for the others anyway, so that none opens after the transaction's end.
-    if (branches.some(({ isOpening }) => isOpening === true)) {
-      await tx.unlessAborted(Promise.allSettled(branches.map(({ opening }) => opening)))
+    const { enlisted } = tx
+    if (enlisted.some(({ isOpening }) => isOpening)) {
+      await tx.unlessAborted(Promise.allSettled(enlisted.map(({ opening }) => opening)))
     }
     const abortCause = tx.abortCause ?? tx.calls?.unreported()
     if (abortCause !== undefined) throw abortCause
+    const branches = tx.branches.filter(hasSession)
     for (const branch of branches) {
-      const objection = branch.objection?.()
+      const objection = branch.objection()
       const { participant } = branch.record
       // The code that waits for this statement may send more. A commit now would contain only half of its work.
       if (objection === 'running') throw notAwaited(txid, { kind: 'running', participant })
       if (objection !== undefined) throw votedAbort(txid, participant, objection)
     }
-    for (const branch of branches) branch.seal?.()
+    for (const branch of branches) branch.seal()
   }
 
   async #runPrepareHooks(tx: ActiveTransaction): Promise<void> {
     // `#checkWork` reports these, and its error names the cause.
-    if (tx.abortCause !== undefined || tx.branches.some((branch) => branch.objection?.() !== undefined)) return
+    if (
+      tx.abortCause !== undefined ||
+      tx.branches.some((branch) => hasSession(branch) && branch.objection() !== undefined)
+    )
+      return
     for (const hook of tx.prepareHooks) await tx.unlessAborted(hook())
   }
 
   /** Commits the transaction's only branch, without the coordinators. */
-  async #commitOnePhase(tx: ActiveTransaction, branch: Branch): Promise<void> {
+  async #commitOnePhase(tx: ActiveTransaction, branch: SessionBranch): Promise<void> {
     const { txid } = tx
     const { kind, participant } = branch.record
     const waitMs = this.#decisionWaitMs(tx)
     tx.startDecision()
     hit('client.one-phase.before', txid)
-    const end = await branch.commitOnePhase!(waitMs, this.#parts.clock)
+    const end = await branch.commitOnePhase(waitMs, this.#parts.clock)
     if (end.kind === 'committed') return hit('client.one-phase.answered', txid)
     const { cause } = end
     if (end.kind === 'aborted') throw votedAbort(txid, participant, cause)
@@ -161,23 +170,24 @@ export class Committer {
    *
    * @throws TransactionAbortedError when a database refuses or does not answer
    */
-  async #prepareDatabases({ txid, branches }: ActiveTransaction): Promise<void> {
-    const guards = branches.filter(({ losesLocksAtPrepare }) => losesLocksAtPrepare === true)
+  async #prepareDatabases(tx: ActiveTransaction): Promise<void> {
+    const { txid } = tx
+    const branches = databasesIn(tx.branches)
+    const guards = branches.filter(({ losesLocksAtPrepare }) => losesLocksAtPrepare)
     if (guards.length === 0) return this.#prepare(txid, branches)
     await this.#prepare(
       txid,
       branches.filter((branch) => !guards.includes(branch)),
     )
     // Last, so that the transaction aborts if it has lost these locks while the others prepared.
-    await Promise.all(guards.map(async (guard) => (await guard.hold?.()) === true || this.#prepare(txid, [guard])))
+    await Promise.all(guards.map(async (guard) => (await guard.hold()) || this.#prepare(txid, [guard])))
   }
 
-  async #prepare(txid: Txid, branches: readonly Branch[]): Promise<void> {
+  async #prepare(txid: Txid, branches: readonly DatabaseBranch[]): Promise<void> {
     const votes = branches.map((branch) => {
-      if (branch.prepare === undefined) return undefined
       const { participant } = branch.record
       return this.#parts.tracing.step('prepare', txid, participant, async () => {
-        const vote = await branch.prepare!()
+        const vote = await branch.prepare()
         if (vote.kind === 'abort' || vote.kind === 'unknown') throw votedAbort(txid, participant, vote.cause)
       })
     })
@@ -226,7 +236,7 @@ export class Committer {
       return this.#unknown(all, refusal.message, new RequestRefusedError(refusal))
     }
     // No attempt of this request can take effect, so the coordinators will not commit the transaction.
-    await this.#parts.settler.rollBack(all)
+    await this.#parts.finisher.rollBack(all)
     return refusedAbort(all.txid, refusal)
   }
 
@@ -238,7 +248,8 @@ export class Committer {
   /** Makes the error for an abort. A key-value store's vote has no reason, so the client asks the store for it. */
   async #explain({ txid, branches }: ActiveTransaction, outcome: Outcome & { kind: 'aborted' }): Promise<Error> {
     const aborter = branches.find(({ record }) => record.participant === outcome.participant)
-    return decidedAbort(txid, outcome, outcome.reason === 'votedAbort' ? await aborter?.explain?.() : undefined)
+    const canExplain = outcome.reason === 'votedAbort' && aborter instanceof StoreBranch
+    return decidedAbort(txid, outcome, canExplain ? await aborter.explain() : undefined)
   }
 
   #decisionWaitMs(tx: ActiveTransaction): number {
@@ -248,6 +259,6 @@ export class Committer {
 
 /** Such a transaction prepares nothing, so it commits without the coordinators. */
 async function isReadOnly({ branches }: ActiveTransaction): Promise<boolean> {
-  for (const branch of branches) if ((await branch.isReadOnly?.()) !== true) return false
+  for (const branch of branches) if (!(branch instanceof DatabaseBranch && (await branch.isReadOnly()))) return false
   return true
 }

@@ -1,7 +1,8 @@
 import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../../base/index.ts'
 import type { CoordinatorClient, Decision } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
-import { type Branch, type CommitStage, type InDoubtBranch, isInDoubt } from '../branches/branch.ts'
+import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
+import { type CommitStage, DatabaseBranch } from '../branches/database-branch.ts'
 import { DEFAULTS } from '../defaults.ts'
 import type { Issuer } from '../issuer.ts'
 
@@ -16,7 +17,7 @@ export interface TransactionBranches {
   readonly issuer: Issuer | undefined
 }
 
-export interface SettlerParts {
+export interface FinisherParts {
   readonly coordinators: Pick<CoordinatorClient, 'abort' | 'ack'>
   readonly background: Background
   readonly clock: Clock
@@ -35,13 +36,13 @@ const ATTEMPTS_MAX = 12
  * Ends branches: with phase two after a decision, or with a rollback before one. While the caller waits, it tries each branch once. It
  * retries the unfinished ones in the background, and leaves the rest to the coordinators' resolver.
  */
-export class Settler {
-  readonly #coordinators: SettlerParts['coordinators']
+export class Finisher {
+  readonly #coordinators: FinisherParts['coordinators']
   readonly #background: Background
   readonly #clock: Clock
   readonly #logger: Logger
 
-  constructor(parts: SettlerParts) {
+  constructor(parts: FinisherParts) {
     this.#coordinators = parts.coordinators
     this.#background = parts.background
     this.#clock = parts.clock
@@ -53,14 +54,14 @@ export class Settler {
    * rejects. The coordinators send the decision to services and key-value stores.
    */
   async finish({ txid, branches }: Pick<TransactionBranches, 'txid' | 'branches'>, decision: Decision): Promise<void> {
-    const open = branches.filter((branch) => isInDoubt(branch) || branch.isHolding === true)
+    const open = databasesIn(branches).filter(({ isInDoubt, isHolding }) => isInDoubt || isHolding)
     if (open.length === 0) return
     const retries: Promise<unknown>[] = []
     // Branches that end while the caller waits share one ACK. A later one sends its own.
-    const ended: Branch[] = []
+    const ended: DatabaseBranch[] = []
     let isCallerWaiting = true
-    const end = async (branch: Branch): Promise<void> => {
-      if (!isInDoubt(branch)) return this.#release(txid, branch, decision)
+    const end = async (branch: DatabaseBranch): Promise<void> => {
+      if (!branch.isInDoubt) return this.#release(txid, branch, decision)
       hit('client.branch.before-settle', txid)
       const result = await this.#attempt(txid, branch, decision)
       if (result === 'retry') retries.push(this.#retry(txid, branch, decision))
@@ -71,7 +72,7 @@ export class Settler {
     }
     const all = decision === 'commit' ? this.#inStages(txid, open, end, retries) : Promise.all(open.map(end))
     this.#background.track(all)
-    await waitAtMost(this.#clock, DEFAULTS.settleWaitMs, all)
+    await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, all)
     isCallerWaiting = false
     this.#acknowledge(txid, ended)
   }
@@ -87,26 +88,30 @@ export class Settler {
     const { txid, branches } = tx
     hit('client.rollback.before', txid)
     const all = Promise.all(
-      branches.map((branch) =>
-        isInDoubt(branch) ? this.#attempt(txid, branch, 'abort') : branch.rollBackUnprepared?.(),
-      ),
+      branches
+        .filter(hasSession)
+        .map((branch) =>
+          branch instanceof DatabaseBranch && branch.isInDoubt
+            ? this.#attempt(txid, branch, 'abort')
+            : branch.rollBackUnprepared(),
+        ),
     )
     this.#background.track(all)
-    await waitAtMost(this.#clock, DEFAULTS.settleWaitMs, all)
+    await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, all)
     hit('client.rollback.after', txid)
-    const left = branches.filter(({ hasEnded }) => hasEnded !== true)
+    const left = branches.filter((branch) => !hasEnded(branch))
     if (left.length > 0 || tx.mayBeJoined) this.#reportAbort(tx, left)
-    for (const branch of left.filter(isInDoubt)) this.#retry(txid, branch, 'abort')
+    for (const branch of inDoubt(left)) this.#retry(txid, branch, 'abort')
   }
 
   /** Leaves the branches in doubt to the coordinators' resolver. */
   handOver(branches: readonly Branch[]): void {
-    for (const branch of branches.filter(isInDoubt)) this.#background.track(branch.handOver())
+    for (const branch of inDoubt(branches)) this.#background.track(branch.handOver())
   }
 
   /** Ends the holding branches unless `outcome` has settled in time. Their locks must not outlast a client that reaches no coordinator. */
   holdUntil(tx: TransactionBranches, outcome: Promise<unknown>, isKnown: () => boolean): void {
-    const branches = tx.branches.filter(({ isHolding }) => isHolding === true)
+    const branches = databasesIn(tx.branches).filter(({ isHolding }) => isHolding)
     if (branches.length === 0) return
     const release = async (): Promise<void> => {
       if (isKnown()) return
@@ -122,15 +127,15 @@ export class Settler {
    */
   async #inStages(
     txid: Txid,
-    branches: readonly Branch[],
-    end: (branch: Branch) => Promise<void>,
+    branches: readonly DatabaseBranch[],
+    end: (branch: DatabaseBranch) => Promise<void>,
     retries: readonly Promise<unknown>[],
   ): Promise<unknown> {
-    const inStage = (stage: CommitStage): Branch[] => branches.filter((each) => (each.commitStage ?? 'rows') === stage)
+    const inStage = (stage: CommitStage): DatabaseBranch[] => branches.filter((each) => each.commitStage === stage)
     const attempts: Promise<void>[] = []
     for (const next of WRITING_STAGES.map(inStage)) {
       if (next.length > 0 && attempts.length > 0)
-        await waitAtMost(this.#clock, DEFAULTS.settleWaitMs, Promise.all(attempts))
+        await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, Promise.all(attempts))
       attempts.push(...next.map(end))
     }
     const guards = inStage('locks')
@@ -146,9 +151,9 @@ export class Settler {
     return retries.length === 0 ? released : undefined
   }
 
-  async #release(txid: Txid, branch: Branch, decision: Decision): Promise<void> {
+  async #release(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<void> {
     if (decision === 'commit' && branch.lost !== undefined) this.#warnOfEarlyRelease(txid, [branch], branch.lost)
-    await branch.rollBackUnprepared?.()
+    await branch.rollBackUnprepared()
   }
 
   #warnOfEarlyRelease(txid: Txid, guards: readonly Branch[], err?: Error): void {
@@ -166,7 +171,7 @@ export class Settler {
   }
 
   #reportAbort({ clusterId, txid, issuer }: TransactionBranches, left: readonly Branch[]): void {
-    const databases = left.filter(({ record }) => record.kind === 'local')
+    const databases = databasesIn(left)
     const branches = left.map(({ record }) => record)
     const request = { clusterId, txid, participant: databases[0]?.record.participant, branches }
     this.#background.repeat({ txid, work: 'abort' }, async () => {
@@ -182,13 +187,13 @@ export class Settler {
       // These branches ended before the coordinators knew the transaction. For the others, `#retry` sends the ACK.
       this.#acknowledge(
         txid,
-        databases.filter((branch) => !isInDoubt(branch)),
+        databases.filter(({ isInDoubt }) => !isInDoubt),
       )
       return true
     })
   }
 
-  #retry(txid: Txid, branch: InDoubtBranch, decision: Decision): Promise<unknown> {
+  #retry(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<unknown> {
     const what = { txid, resource: branch.record.participant, decision }
     const attempt = async (): Promise<boolean> => {
       const result = await this.#attempt(txid, branch, decision)
@@ -201,10 +206,10 @@ export class Settler {
     })
   }
 
-  async #attempt(txid: Txid, branch: InDoubtBranch, decision: Decision): Promise<Attempt> {
+  async #attempt(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<Attempt> {
     const what = { txid, resource: branch.record.participant, decision }
     try {
-      const result = await branch.settle(decision)
+      const result = await branch.finish(decision)
       if (result.kind !== 'unproven') return result.kind === 'done' ? 'done' : 'retry'
       this.#logger.warn(
         { ...what, found: result.found },
@@ -216,4 +221,8 @@ export class Settler {
       return 'retry'
     }
   }
+}
+
+function inDoubt(branches: readonly Branch[]): readonly DatabaseBranch[] {
+  return databasesIn(branches).filter(({ isInDoubt }) => isInDoubt)
 }

@@ -1,6 +1,6 @@
 import { type Logger, warn } from '../../base/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
-import { databasesIn } from '../branches/database-branch.ts'
+import { databasesIn } from '../branches/branch.ts'
 
 /**
  * PostgreSQL's SERIALIZABLE reads from a snapshot and checks only its own conflicts, so it can order two transactions differently from

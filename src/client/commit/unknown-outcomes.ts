@@ -3,11 +3,11 @@ import type { Evidence } from '../../databases/sql/index.ts'
 import type { CoordinatorClient } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { DEFAULTS } from '../defaults.ts'
-import type { Settler, TransactionBranches } from './finisher.ts'
+import type { Finisher, TransactionBranches } from './finisher.ts'
 
 export interface UnknownOutcomesParts {
   readonly coordinators: CoordinatorClient
-  readonly settler: Settler
+  readonly finisher: Finisher
   readonly background: Background
 }
 
@@ -28,10 +28,10 @@ export class UnknownOutcomes {
 
   /** Asks for the outcome and ends the branches, in the background. After `close()` the coordinators' resolver does it. */
   resolve(tx: TransactionBranches): void {
-    const { coordinators, settler, background } = this.#parts
+    const { coordinators, finisher, background } = this.#parts
     const { clusterId, txid, branches } = tx
     // This process may never reach a coordinator again, so the resolver must be able to end the branches.
-    settler.handOver(branches)
+    finisher.handOver(branches)
     let isKnown = false
     const asking = background.repeat({ txid, work: 'inquire' }, async () => {
       // With `settle` the answer is final even if the commit request is still on its way: the first decision wins (P2).
@@ -41,10 +41,10 @@ export class UnknownOutcomes {
       // The coordinators forget a committed transaction only after they got the ACKs of all its branches. This client has not sent
       // them, so "forgotten" means aborted.
       isKnown = kind === 'committed' || kind === 'aborted' || kind === 'forgotten'
-      if (isKnown) await settler.finish(tx, kind === 'committed' ? 'commit' : 'abort')
+      if (isKnown) await finisher.finish(tx, kind === 'committed' ? 'commit' : 'abort')
       return isKnown
     })
-    settler.holdUntil(tx, asking, () => isKnown)
+    finisher.holdUntil(tx, asking, () => isKnown)
   }
 
   /**

@@ -14,7 +14,7 @@ const LOOK_MS = 100
 
 /**
  * Reports the running transactions to the coordinators, so that they don't take a slow PREPARE for a branch of a dead application.
- * It reports a transaction only when two looks found it running, so short ones cost nothing.
+ * It reports a transaction only when two checks found it running, so short ones cost nothing.
  */
 export class RunningReporter {
   readonly #parts: RunningReporterParts

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common'
 import { toError } from '../../base/index.ts'
 import { Concordat } from '../index.ts'
 
-/** As `@nestjs/terminus` has it. */
+/** The result type of `@nestjs/terminus`. */
 export type HealthResult = Readonly<Record<string, { readonly status: 'up' | 'down'; readonly message?: string }>>
 
 /** The coordinators cannot decide now. Terminus shows `causes`. */
@@ -42,6 +42,6 @@ export class ConcordatHealth {
   }
 }
 
-// Calls instead of `@`: decorators are no part of the JavaScript that this package is written in.
+// Applied by calls, because this package is compiled without decorator syntax.
 Injectable()(ConcordatHealth)
 Inject(Concordat)(ConcordatHealth, undefined, 0)

@@ -73,7 +73,7 @@ export class ConcordatModule implements OnApplicationShutdown {
   }
 }
 
-// Calls instead of `@`: decorators are no part of the JavaScript that this package is written in.
+// Applied by calls, because this package is compiled without decorator syntax.
 Module({})(ConcordatModule)
 Inject(Concordat)(ConcordatModule, undefined, 0)
 

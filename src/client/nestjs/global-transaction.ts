@@ -41,7 +41,7 @@ export function GlobalTransaction({
   }
 }
 
-/** Other decorators leave notes on the function itself, for example the route of a controller's method. */
+/** Other decorators store metadata on the function itself, for example the route of a controller's method. */
 function keepMetadata(from: object, to: object): void {
   const { getMetadataKeys, getMetadata, defineMetadata } = Reflect as unknown as {
     getMetadataKeys(target: object): readonly unknown[]

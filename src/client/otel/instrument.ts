@@ -24,7 +24,7 @@ export interface InstrumentOptions {
  * Makes spans and metrics of the transactions that this process runs or takes part in. Call it once, after the SDK has
  * started.
  *
- * @returns switches it off again
+ * @returns a function that turns the instrumentation off
  * @example
  * sdk.start()
  * instrument()

@@ -60,8 +60,8 @@ export class Joining {
       this.#endpoints.set(resource.name, endpoint)
       const port = withPoints(endpoint.coordinators, JOINED_ACK_POINTS)
       const ack = port.ack.bind(port)
-      const settler = this.#work.settler({ ack, abort: (request, timeoutMs) => port.abort(request, timeoutMs) })
-      joinedResources.set(resource.name, { participant: name, settler, ack })
+      const finisher = this.#work.finisher({ ack, abort: (request, timeoutMs) => port.abort(request, timeoutMs) })
+      joinedResources.set(resource.name, { participant: name, finisher, ack })
     }
     const isClosing = (): boolean => this.#closing !== undefined
     const calls = this.#calls

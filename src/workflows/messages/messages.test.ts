@@ -404,7 +404,7 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     const served = inbox(concordat, { database: words.resource, name: 'served', create: true })
     const clock = new VirtualClock()
     const work = new JoinedWork(clock, () => 0, silent)
-    const settler = work.settler({ ack: () => {}, abort: async () => {} } as never)
+    const finisher = work.finisher({ ack: () => {}, abort: async () => {} } as never)
     const joined = new JoinedTransaction({
       ticket: {
         cluster: parseClusterId('shop'),
@@ -415,7 +415,7 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
       },
       work,
       slackMs: 0,
-      resource: () => ({ participant: 'shop', settler, ack: () => {} }) as never,
+      resource: () => ({ participant: 'shop', finisher, ack: () => {} }) as never,
     })
     onTestFinished(() => joined.giveUp('the test is over'))
     let report = ''
