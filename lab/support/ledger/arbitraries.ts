@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import type { BranchId, IssuerId, Txid } from '../../../src/base/index.ts'
+import type { LedgerCommand } from '../../../src/coordinator/ledger/commands.ts'
 import { BUCKET_SPAN_MS } from '../../../src/coordinator/ledger/outcome-table.ts'
 import { ABORT_REASONS } from '../../../src/coordinator/ledger/outcome-word.ts'
-import type { LedgerCommand } from '../../../src/coordinator/ledger/types.ts'
 import type { BranchRecord } from '../../../src/protocol/transaction.ts'
 import { START_MS, txidOf } from './fixtures.ts'
 

@@ -1,6 +1,6 @@
 import { type BranchId, makeTxid, type Txid } from '../../../src/base/index.ts'
+import type { LedgerCommand, LedgerEffect } from '../../../src/coordinator/ledger/commands.ts'
 import { Ledger } from '../../../src/coordinator/ledger/ledger.ts'
-import type { LedgerCommand, LedgerEffect } from '../../../src/coordinator/ledger/types.ts'
 import type { BranchKind, BranchRecord } from '../../../src/protocol/transaction.ts'
 
 /** A wall-clock time on a bucket's boundary, because it is a multiple of 2^13. */

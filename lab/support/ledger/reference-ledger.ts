@@ -1,6 +1,6 @@
 import { type Txid, txidTimeMs } from '../../../src/base/index.ts'
+import type { CommandOf, LedgerCommand } from '../../../src/coordinator/ledger/commands.ts'
 import { BUCKET_SPAN_MS } from '../../../src/coordinator/ledger/outcome-table.ts'
-import type { CommandOf, LedgerCommand } from '../../../src/coordinator/ledger/types.ts'
 import type { BranchRecord, Knowledge, Outcome } from '../../../src/protocol/transaction.ts'
 
 interface ReferenceSettlement {

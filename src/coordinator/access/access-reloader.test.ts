@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import type { Clock } from '../../base/index.ts'
-import { loadConfig } from '../config/config-file.ts'
+import { loadConfig } from '../config/load-config.ts'
 import { AccessReloader } from './access-reloader.ts'
 
 const PLAIN = 'cluster: trips\nnode: 1\ndata: /data\nmembers: [{ id: 1, address: "127.0.0.1:7400" }]\n'

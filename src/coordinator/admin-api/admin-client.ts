@@ -11,8 +11,8 @@ import {
   tcpNetwork,
 } from '../../protocol/wire/index.ts'
 import type { Credentials } from '../access/index.ts'
-import type { InDoubtAnswer } from './in-doubt-view.ts'
-import type { LeaderQuestionName, LeaderQuestions } from './leader-questions.ts'
+import type { InDoubtAnswer } from './in-doubt.ts'
+import type { LeaderQuestionName, LeaderQuestions } from './methods.ts'
 import type { NodeStatus } from './status.ts'
 
 /** No coordinator answered an operator's question. */

@@ -1,5 +1,5 @@
 import type { AskOptions } from './admin-client.ts'
-import { tryStatus } from './status-answers.ts'
+import { tryStatus } from './fleet-status.ts'
 
 /** A feature in the status of coordinators that can read the records of settlements. */
 export const SETTLEMENTS = 'settlements'

@@ -12,12 +12,21 @@ export {
   CoordinatorUnreachableError,
   connect,
 } from './admin-client.ts'
+export type { ApprovableOrder, ApprovalsAnswer, OrderWords } from './confirmation.ts'
+export { wordsFor, wordsOfOrder } from './confirmation.ts'
 export type { Release } from './feature-probe.ts'
 export { askReleases, SETTLEMENTS } from './feature-probe.ts'
-export { describeSiblingsOf, type InDoubtAnswer, type InDoubtBranch, type InDoubtResource } from './in-doubt-view.ts'
-export type { AnswerTo, LeaderQuestionName, LeaderQuestions } from './leader-questions.ts'
-export type { ApprovableOrder, ApprovalsAnswer, OrderWords } from './order-words.ts'
-export { wordsFor, wordsOfOrder } from './order-words.ts'
+export { leaderOf, problemsOf, type StatusAnswer, tryStatus } from './fleet-status.ts'
+export { describeSiblingsOf, type InDoubtAnswer, type InDoubtBranch, type InDoubtResource } from './in-doubt.ts'
+export type { AnswerTo, LeaderQuestionName, LeaderQuestions } from './methods.ts'
+export type {
+  EndedBranch,
+  ForceAnswer,
+  ForceStanding,
+  SettleAnswer,
+  SettlementsAnswer,
+  TransactionTimesView,
+} from './settle.ts'
 export {
   NothingToAcknowledgeError,
   SettleBusyError,
@@ -31,14 +40,6 @@ export {
 export type { KnownDecision } from './settle-rules.ts'
 export { assertMeant, type Meant, standingOf } from './settle-rules.ts'
 export type {
-  EndedBranch,
-  ForceAnswer,
-  ForceStanding,
-  SettleAnswer,
-  SettlementsAnswer,
-  TransactionTimesView,
-} from './settle-view.ts'
-export type {
   ConfiguredResource,
   DecisionRates,
   LateDecisions,
@@ -48,4 +49,3 @@ export type {
   ResourceStatus,
   TransactionCounts,
 } from './status.ts'
-export { leaderOf, problemsOf, type StatusAnswer, tryStatus } from './status-answers.ts'

@@ -1,7 +1,7 @@
 import type { Txid } from '../../base/index.ts'
 import type { Decision, Knowledge } from '../../protocol/index.ts'
+import type { ForceStanding } from './settle.ts'
 import { SettleAgainstDecisionError, SettleNoDecisionError, SettleTooEarlyError } from './settle-errors.ts'
-import type { ForceStanding } from './settle-view.ts'
 
 /** A transaction's decision, as far as it is known. */
 export interface KnownDecision {

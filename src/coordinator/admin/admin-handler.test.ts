@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { silentLogger, systemClock } from '../../base/index.ts'
 import { type Caller, InboundAccess } from '../access/authorization.ts'
-import { CallerLog } from './caller-log.ts'
 import { AdminHandler } from './admin-handler.ts'
-import { receiveOrder } from './order-author.ts'
+import { CallerLog } from './caller-log.ts'
+import { receiveOrder } from './request-author.ts'
 
 function ask(method: string, json: string) {
   const access = new InboundAccess({})

@@ -9,16 +9,16 @@ import { type AdminMethod, type Asked, QUESTIONS } from '../admin-api/schemas/in
 import type { Approvals, SecondPerson } from './approvals.ts'
 import { assertLeading } from './assert-leading.ts'
 import type { BackupHandler } from './backup-handler.ts'
-import { BranchForcer } from './branch-forcer.ts'
 import type { CallerLog } from './caller-log.ts'
 import { liftGuard, showGuard } from './guard-handler.ts'
 import { heuristicsOf } from './heuristics.ts'
-import { InDoubtSurvey, type InDoubtSurveyParts } from './in-doubt-survey.ts'
+import { InDoubtSurvey, type InDoubtSurveyParts } from './in-doubt/in-doubt-survey.ts'
 import { MembersHandler } from './members-handler.ts'
-import { type GivenOrder, type OrderGiver, receiveOrder } from './order-author.ts'
-import type { OutsideView } from './reachability.ts'
-import { assertOwnCluster, SettleHandler } from './settle-handler.ts'
-import type { SettleParts } from './settle-log.ts'
+import { type GivenOrder, type OrderGiver, receiveOrder } from './request-author.ts'
+import { BranchForcer } from './settle/branch-forcer.ts'
+import { assertOwnCluster, SettleHandler } from './settle/settle-handler.ts'
+import type { SettleParts } from './settle/settle-log.ts'
+import type { OutsideView } from './status/reachability.ts'
 
 interface AdminHandlerParts extends InDoubtSurveyParts, Omit<SettleParts, 'inDoubt'> {
   readonly access: InboundAccess

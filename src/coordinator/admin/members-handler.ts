@@ -3,7 +3,7 @@ import { type FleetLog, type MembersRequest, NotLeaderError } from '../../consen
 import type { ChangeOptions, MembersView } from '../../consensus/replica/index.ts'
 import type { TransferAnswer } from '../admin-api/index.ts'
 import type { Asked } from '../admin-api/schemas/index.ts'
-import type { OrderGiver } from './order-author.ts'
+import type { OrderGiver } from './request-author.ts'
 
 export type MemberLog = Pick<FleetLog, 'members' | 'changeMembers' | 'transferLeadership'>
 

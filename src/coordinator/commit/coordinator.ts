@@ -44,15 +44,15 @@ import {
 import type { CoordinatorStatus } from './coordinator-status.ts'
 import type { OverdueBranch, UndeliveredDecision } from './decision-delivery.ts'
 import { LeadingCoordinator } from './leading-coordinator.ts'
+import { LEADER_POINTS, PARTICIPANT_POINTS } from './message-crash-points.ts'
 import type { CoordinatorObserver } from './observer.ts'
 import { OpenOrders, type OperatorRecord, OperatorRecords } from './operator-records.ts'
 import { COORDINATOR_DEFAULTS, type CoordinatorOptions } from './options.ts'
 import { noParticipants, type ParticipantClient } from './participant-client.ts'
 import type { ReplyTo } from './pending-decision.ts'
 import type { Schedule } from './proposal-queue.ts'
-import { hitRecord, type RecordMoment } from './record-points.ts'
+import { hitRecord, type RecordMoment } from './record-crash-points.ts'
 import { RunningTransactions } from './running-transactions.ts'
-import { LEADER_POINTS, PARTICIPANT_POINTS } from './seam-points.ts'
 
 export interface CoordinatorParts {
   /** The replicated log. The coordinator starts and closes it. */

@@ -5,7 +5,7 @@ import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import { MemoryLog, payload } from '../../../lab/support/coordinator/memory-log.ts'
 import type { LedgerCommand } from '../ledger/index.ts'
 import { Resolver } from '../resolver/resolver.ts'
-import { databaseHolder } from './holder.ts'
+import { databaseHolder } from './remote-participant.ts'
 
 const GAP_MS = 1_750_000_000_001
 

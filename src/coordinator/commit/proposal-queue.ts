@@ -2,7 +2,7 @@ import { ByteWriter, type Clock, isArmed, type NodeId, type Timer } from '../../
 import type { DecisionLog, ProposeResult } from '../../consensus/decision-log/index.ts'
 import { encodeCommands, type LedgerCommand } from '../ledger/index.ts'
 import type { CoordinatorOptions } from './options.ts'
-import { hitRecord } from './record-points.ts'
+import { hitRecord } from './record-crash-points.ts'
 
 /** The callbacks of a caller that waits for a record. */
 export interface Proposer {

@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { type Mistake, oneOrMore } from './config-parts.ts'
+import { type Mistake, oneOrMore } from './schema-helpers.ts'
 
 /** The roles of callers. */
 export const ROLES = ['coordinator', 'application', 'participant', 'viewer', 'operator'] as const

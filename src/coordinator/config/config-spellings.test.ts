@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
-import { loadConfig } from './config-file.ts'
+import { loadConfig } from './load-config.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'cdt-spellings-'))
 afterAll(() => rmSync(directory, { recursive: true }))

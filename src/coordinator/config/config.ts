@@ -3,12 +3,12 @@ import * as z from 'zod'
 import { isParticipantName, PARTICIPANT_NAME_RULE, parseClusterId, parseNodeId } from '../../base/index.ts'
 import { tracesSchema } from '../../protocol/http/index.ts'
 import { accessSchema, checkAccess } from './access-config.ts'
-import { checkHttp, serviceUrl } from './config-checks.ts'
-import { acrossKeys, address, checkedBy, type Mistake, oneOrMore } from './config-parts.ts'
 import { switchOf } from './config-values.ts'
 import { readDatabaseUrl } from './database-url.ts'
 import { checkGateway, gatewaySchema } from './gateway-config.ts'
 import { checkLog, lacksData, logSchema, NO_DATA } from './log-config.ts'
+import { acrossKeys, address, checkedBy, type Mistake, oneOrMore } from './schema-helpers.ts'
+import { checkHttp, serviceUrl } from './service-config.ts'
 
 /** The default interval of the leader's heartbeats. */
 const HEARTBEAT_MS = 100

@@ -2,7 +2,7 @@ import * as z from 'zod'
 import { isLoopback } from '../../base/index.ts'
 import { parseEndpoint } from '../../protocol/wire/index.ts'
 import type { AccessKeys } from './access-config.ts'
-import { address, type Mistake, oneOrMore } from './config-parts.ts'
+import { address, type Mistake, oneOrMore } from './schema-helpers.ts'
 
 const hostName = z.string().regex(/^[\w.-]+$/, 'expected a host name without a port, for example concordat.internal')
 

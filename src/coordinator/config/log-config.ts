@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import type { Mistake } from './config-parts.ts'
+import type { Mistake } from './schema-helpers.ts'
 
 /** What a configuration without a data directory has in its place. */
 export const NO_DATA = ''

@@ -1,6 +1,7 @@
 import { assert, type Txid, unreachable } from '../../base/index.ts'
 import type { BranchRecord, Outcome } from '../../protocol/transaction.ts'
 import { branchesDigest, phaseTwoBranches, sameBranches, unionOfBranches, withLaterVotes } from './branches.ts'
+import type { CommandOf, LedgerCommand, LedgerEffect, RefusalReason } from './commands.ts'
 import { applyGuard } from './guard.ts'
 import { addFinding, withFinding } from './heuristics.ts'
 import { isBehindWatermark, isGuarded, pastDecision } from './knowledge.ts'
@@ -8,7 +9,6 @@ import { COMMITTED } from './outcome-word.ts'
 import { applyClaim, applyIdentity } from './ownership.ts'
 import { acknowledge, compareSettlements, endSettlement, orderSettlement } from './settlements.ts'
 import type { LedgerState, OpenTransaction } from './state.ts'
-import type { CommandOf, LedgerCommand, LedgerEffect, RefusalReason } from './types.ts'
 import { witnessList } from './witnessed.ts'
 
 /**

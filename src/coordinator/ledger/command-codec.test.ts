@@ -17,7 +17,7 @@ import {
 } from '../../../lab/support/ledger/fixtures.ts'
 import { type BranchId, ByteWriter, CodecError, type Txid } from '../../base/index.ts'
 import { decodeCommands, encodeCommands } from './command-codec.ts'
-import type { LedgerCommand } from './types.ts'
+import type { LedgerCommand } from './commands.ts'
 
 const txid = txidOf(1)
 

@@ -11,8 +11,8 @@ import {
   u32,
   variants,
 } from '../../base/index.ts'
+import type { CommandOf, LedgerCommand } from './commands.ts'
 import { abortReason, branches, claimLayout, found, identityLayout, optionalText, ordered, wholeMs } from './fields.ts'
-import type { CommandOf, LedgerCommand } from './types.ts'
 
 /**
  * One Raft entry carries the commands of one turn:

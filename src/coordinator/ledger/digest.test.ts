@@ -14,7 +14,7 @@ import {
   watermark,
 } from '../../../lab/support/ledger/fixtures.ts'
 import type { BranchRecord } from '../../protocol/transaction.ts'
-import type { LedgerCommand } from './types.ts'
+import type { LedgerCommand } from './commands.ts'
 
 const txid = txidOf(1)
 const flights = (more: Partial<BranchRecord> = {}) => [branchOf(0, 'flights', more)]

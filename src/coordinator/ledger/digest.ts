@@ -1,8 +1,8 @@
 import type { BranchRecord, Claim, Outcome, Settlement } from '../../protocol/transaction.ts'
 import { BRANCH_KINDS } from './branches.ts'
+import type { Guard, LogIdentity } from './commands.ts'
 import { Hasher, mix32 } from './hash.ts'
 import type { HeuristicOutcome, LedgerState, NotedTransaction, OpenTransaction } from './state.ts'
-import type { Guard, LogIdentity } from './types.ts'
 
 /** The parts of a state that are digested in order. Its open and noted transactions are summed instead. */
 export interface DigestedParts {

@@ -15,8 +15,8 @@ import {
 } from '../../base/index.ts'
 import type { BranchRecord, Claim, Decision } from '../../protocol/transaction.ts'
 import { BRANCH_KINDS, branchesAreDistinct } from './branches.ts'
+import type { LogIdentity } from './commands.ts'
 import { ABORT_REASONS } from './outcome-word.ts'
-import type { LogIdentity } from './types.ts'
 
 // The fields that log entries (command-codec.ts) and snapshots (snapshot-format.ts) share:
 //

@@ -1,7 +1,7 @@
+import type { LedgerEffect } from './commands.ts'
 import { isGuarded } from './knowledge.ts'
 import { disown } from './ownership.ts'
 import type { LedgerState } from './state.ts'
-import type { LedgerEffect } from './types.ts'
 
 // Presumed abort relies on a log that contains every decision to commit. After a restore from a backup, or a recovery
 // from the loss of a majority, the log may lack some: an unknown transaction may have been committed, and some of its

@@ -1,8 +1,8 @@
 import { type Txid, txidTimeMs } from '../../base/index.ts'
 import type { Knowledge, Outcome } from '../../protocol/transaction.ts'
+import type { LogIdentity } from './commands.ts'
 import { owns } from './ownership.ts'
 import type { LedgerState } from './state.ts'
-import type { LogIdentity } from './types.ts'
 
 /** The decision of a finished transaction, with what remains of its branches. */
 export interface PastDecision {

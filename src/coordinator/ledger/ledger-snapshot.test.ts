@@ -20,10 +20,10 @@ import {
 } from '../../../lab/support/ledger/fixtures.ts'
 import { drain, restored } from '../../../lab/support/ledger/snapshots.ts'
 import { type BranchId, CodecError, InvariantError, makeTxid, Prng, type Txid } from '../../base/index.ts'
+import type { LedgerCommand, LedgerEffect } from './commands.ts'
 import { Ledger } from './ledger.ts'
 import { BUCKET_SPAN_MS, BUCKETS_MAX } from './outcome-table.ts'
 import { NAMES_MAX } from './outcome-word.ts'
-import type { LedgerCommand, LedgerEffect } from './types.ts'
 
 const RUNS = { numRuns: isLongRun ? 6_000 : 100 }
 /** A log and the place in it where it is frozen. */

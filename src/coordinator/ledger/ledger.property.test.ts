@@ -5,8 +5,8 @@ import { log, settlementLog, TXIDS } from '../../../lab/support/ledger/arbitrari
 import { names, ReferenceLedger, words } from '../../../lab/support/ledger/reference-ledger.ts'
 import { ByteWriter, type Txid } from '../../base/index.ts'
 import { decodeCommands, encodeCommands } from './command-codec.ts'
+import type { LedgerCommand, LedgerEffect } from './commands.ts'
 import { Ledger } from './ledger.ts'
-import type { LedgerCommand, LedgerEffect } from './types.ts'
 
 // fast-check prints the seed and the shortest failing log.
 const RUNS = { numRuns: isLongRun ? 3_000 : 50 }

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { type BranchId, type IssuerId, issuerOf, issueTxid, makeTxid, parseTxid, txidTimeMs } from '../../base/index.ts'
+import type { LedgerCommand } from './commands.ts'
 import { Ledger } from './ledger.ts'
 import { CLAIMS_MAX } from './ownership.ts'
-import type { LedgerCommand } from './types.ts'
 
 const T = 1_750_000_000_000
 const ISSUER = 0xfedc_0001 as IssuerId

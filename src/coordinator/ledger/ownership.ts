@@ -1,8 +1,8 @@
 import { issuerOf, type Txid, txidTimeMs } from '../../base/index.ts'
 import type { Claim } from '../../protocol/transaction.ts'
+import type { CommandOf, LogIdentity } from './commands.ts'
 import { Hasher } from './hash.ts'
 import type { LedgerState } from './state.ts'
-import type { CommandOf, LogIdentity } from './types.ts'
 
 // P9: presumed abort is sound only in the log that the transaction was going to ask. So before a client prepares a branch, it claims
 // the txid in the log: "issuer I makes txids from time A to time B". A log owns the txids that were claimed in it.

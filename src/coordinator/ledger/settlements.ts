@@ -1,10 +1,10 @@
 import type { BranchId, Txid } from '../../base/index.ts'
 import type { Decision, OrderedBranch, Outcome, Settlement } from '../../protocol/transaction.ts'
+import type { CommandOf } from './commands.ts'
 import { addFinding } from './heuristics.ts'
 import { knowledgeOf } from './knowledge.ts'
 import { COMMITTED } from './outcome-word.ts'
 import type { HeuristicOutcome, LedgerState } from './state.ts'
-import type { CommandOf } from './types.ts'
 
 // Orders of operators. They never change a decision (P2): settlements are kept beside the transactions. They are
 // replicated, because who forced a branch, why, and on what evidence must outlive the node that carried out the order.

@@ -1,8 +1,8 @@
 import { type BranchId, ChurnMap, type IssuerId, type Txid } from '../../base/index.ts'
 import type { BranchRecord, Claim, Outcome, Settlement } from '../../protocol/transaction.ts'
+import type { Guard, LogIdentity } from './commands.ts'
 import { OutcomeTable } from './outcome-table.ts'
 import { OutcomeWords } from './outcome-word.ts'
-import type { Guard, LogIdentity } from './types.ts'
 
 /** How a branch ended against, or without, the decision. */
 export interface HeuristicOutcome {

@@ -1,7 +1,7 @@
 import type { ClusterId } from '../../base/index.ts'
 import type { InDoubtReport } from '../../databases/sql/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
-import { bareBranch, type Inspected, reportOf } from './inspected.ts'
+import { bareBranch, type Inspected, reportOf } from './in-doubt-source.ts'
 import type { HeldBranches, Instance, ParticipantRegistry } from './participant-registry.ts'
 
 /**

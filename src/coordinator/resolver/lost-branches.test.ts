@@ -14,8 +14,8 @@ import { postgres, postgresFromUrl } from '../../databases/postgres/index.ts'
 import type { BranchSession, Resource } from '../../databases/sql/index.ts'
 import { findMariadb, findMysql, type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { Coordinator } from '../commit/coordinator.ts'
-import { databaseHolder } from '../commit/holder.ts'
 import { localClient } from '../commit/local-client.ts'
+import { databaseHolder } from '../commit/remote-participant.ts'
 import { Resolver } from './resolver.ts'
 
 const POLL = { timeout: 240_000 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { CLUSTER, newTxid, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
 import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import { type BranchId, type IssuerId, issueTxid, makeGid, parseClusterId, silentLogger } from '../../base/index.ts'
-import { databaseHolder } from '../commit/holder.ts'
+import { databaseHolder } from '../commit/remote-participant.ts'
 import { Resolver } from './resolver.ts'
 
 const OTHER = parseClusterId('other')

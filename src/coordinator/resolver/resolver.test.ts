@@ -10,7 +10,7 @@ import {
 } from '../../../lab/support/coordinator/coordinator.ts'
 import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import { type BranchId, makeGid } from '../../base/index.ts'
-import { databaseHolder } from '../commit/holder.ts'
+import { databaseHolder } from '../commit/remote-participant.ts'
 import { Resolver } from './resolver.ts'
 import type { ResolverOptions } from './resolver-options.ts'
 

@@ -7,7 +7,7 @@ import type { AdminHandler } from '../admin/index.ts'
 import type { Coordinator, ParticipantClient } from '../commit/index.ts'
 import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
 import { whenDatabasesEnded } from '../participants/index.ts'
-import { type HintOf, Session } from './session.ts'
+import { type HintOf, Session } from './server-session.ts'
 
 /** Commands send one request at a time. Thousands in one packet would keep this thread from sending heartbeats. */
 const QUESTIONS_OPEN_MAX = 32

@@ -11,7 +11,7 @@ import {
   PROTOCOL_MINOR,
   type ServerMessage,
 } from '../../protocol/wire/index.ts'
-import type { InDoubtAnswer } from '../admin-api/in-doubt-view.ts'
+import type { InDoubtAnswer } from '../admin-api/in-doubt.ts'
 import type { Coordinator } from '../commit/index.ts'
 import { configSchema } from '../config/config.ts'
 import { ParticipantSession } from './participant-session.ts'

@@ -6,7 +6,7 @@ import type { Coordinator, ParticipantMessage } from '../commit/index.ts'
 import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
 import type { HeldBranches, ParticipantRegistry } from '../participants/index.ts'
 import type { Resolver } from '../resolver/index.ts'
-import { type HintOf, Session } from './session.ts'
+import { type HintOf, Session } from './server-session.ts'
 
 /** With more bytes queued for one instance, messages go to another one or wait until the coordinator resends them. */
 const QUEUE_BYTES_MAX = 1024 * 1024

@@ -4,7 +4,7 @@ import type { HealthFacts } from './facts.ts'
 /** A clock with a larger error does harm: from an hour on, transactions are refused as too old or too new. */
 const CLOCK_OFF_MS = 600_000
 /**
- * Members check each database every few seconds (coordinator/admin/resource-checks.ts). If another member's last answer is newer
+ * Members check each database every few seconds (coordinator/admin/status/resource-checks.ts). If another member's last answer is newer
  * by more than this, this member missed an answer.
  */
 const ANSWER_LATE_MS = 5_000

@@ -24,7 +24,7 @@ import {
   voteAnswer,
 } from '../../../protocol/http/index.ts'
 import type { Decision, Vote } from '../../../protocol/index.ts'
-import { type HttpAnswer, HttpCaller, type HttpCallerOptions, problemOf } from './http-call.ts'
+import { type HttpAnswer, HttpCaller, type HttpCallerOptions, problemOf } from './http-caller.ts'
 
 /** The service's answer to a decision. */
 export type DecisionResult =

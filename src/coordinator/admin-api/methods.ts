@@ -1,0 +1,47 @@
+import type * as z from 'zod'
+import type { MembersView } from '../../consensus/replica/index.ts'
+import type { Knowledge, TransactionView } from '../../protocol/index.ts'
+import type { GuardAnswer, TransferAnswer } from './admin-answer.ts'
+import type { ApprovalsAnswer } from './confirmation.ts'
+import type { InDoubtAnswer } from './in-doubt.ts'
+import type { AdminMethod, QUESTIONS } from './schemas/request-schemas.ts'
+import type { ForceAnswer, SettleAnswer, SettlementsAnswer } from './settle.ts'
+
+/** The answers to the requests that `askLeader` sends. */
+interface LeaderAnswers {
+  /** `foreign`: the transaction was not begun against this log. */
+  outcome: Knowledge & { readonly foreign?: true }
+  list: readonly TransactionView[]
+  'in-doubt': InDoubtAnswer
+  'members.list': MembersView
+  'members.add': MembersView
+  'members.promote': MembersView
+  'members.demote': MembersView
+  'members.remove': MembersView
+  transfer: TransferAnswer
+  guard: GuardAnswer
+  'guard.lift': GuardAnswer
+  settle: SettleAnswer
+  'settle.force': ForceAnswer
+  'settle.acknowledge': SettlementsAnswer
+  'settle.list': SettlementsAnswer
+  approvals: ApprovalsAnswer
+  approve: ForceAnswer | MembersView
+}
+
+export type LeaderQuestionName = keyof LeaderAnswers
+
+/** The requests that only the leader answers, each with the type of its answer. */
+export type LeaderQuestions = {
+  [M in LeaderQuestionName]: {
+    readonly question: z.input<(typeof QUESTIONS)[M]> & {
+      readonly method: M
+      /** With the key of a coordinator: no second person is there. */
+      readonly alone?: true | undefined
+    }
+    readonly answer: LeaderAnswers[M]
+  }
+}
+
+/** What a coordinator answers to a request. */
+export type AnswerTo<M extends AdminMethod> = M extends LeaderQuestionName ? LeaderAnswers[M] : object

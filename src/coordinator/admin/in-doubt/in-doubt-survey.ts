@@ -1,0 +1,238 @@
+import { type Clock, type ClusterId, type Txid, toError, txidTimeMs } from '../../../base/index.ts'
+import type { DecisionLog } from '../../../consensus/decision-log/index.ts'
+import type { BranchInDoubt, InDoubtReport, Resource } from '../../../databases/sql/index.ts'
+import { databaseOf, untilOrphanMs } from '../../../protocol/index.ts'
+import type { InDoubtAnswer, InDoubtBranch, InDoubtResource, SettleAnswer } from '../../admin-api/index.ts'
+import type { Asked } from '../../admin-api/schemas/index.ts'
+import type { Coordinator } from '../../commit/index.ts'
+import { AWAY, bareBranch, type Inspected, reportOf } from '../../participants/index.ts'
+import type { Resolver } from '../../resolver/index.ts'
+import { assertLeading } from '../assert-leading.ts'
+import { heuristicsOf } from '../heuristics.ts'
+import { withTimeout } from '../with-timeout.ts'
+import { withCommittedSiblings } from './sibling-evidence.ts'
+import { unlistedBranches } from './unlisted-branches.ts'
+
+export interface InDoubtSurveyParts {
+  readonly coordinator: Coordinator
+  readonly log: Pick<DecisionLog, 'readBarrier'>
+  readonly resolver: Pick<Resolver, 'status' | 'startedMs'>
+  readonly resources: readonly Resource<unknown>[]
+  /** Returns the places that may hold branches; they change as participants connect and disconnect. */
+  readonly places: () => readonly Inspected[]
+  readonly clusterId: ClusterId
+  readonly node: number
+  readonly clock: Clock
+}
+
+/** One place's report, or the error. */
+interface PlaceReport {
+  readonly place: Pick<Inspected, 'name' | 'participant' | 'obstacle'> & { readonly kind: InDoubtResource['kind'] }
+  readonly report: InDoubtReport | undefined
+  readonly error: string | undefined
+}
+
+type Where = Pick<InDoubtBranch, 'resource' | 'endedBy' | 'isListed'>
+
+/** Reads the branches in doubt from every place, and adds from the log those in places that could not be read. */
+export class InDoubtSurvey {
+  readonly #parts: InDoubtSurveyParts
+  /**
+   * At most one query per place, because a database's sessions are few and the resolver needs them. Concurrent callers
+   * share its result.
+   */
+  readonly #looking = new Map<string, Promise<InDoubtReport>>()
+
+  constructor(parts: InDoubtSurveyParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Only the leader's resolver runs, so the leader knows why a branch still exists. With `own`, any coordinator
+   * answers, even without a majority.
+   *
+   * @throws NotLeaderError; Error if no majority answers within `waitMs`
+   */
+  async look({ own, limit, waitMs }: Asked<'in-doubt'>): Promise<InDoubtAnswer> {
+    const { coordinator, clusterId, node } = this.#parts
+    if (!own) assertLeading(coordinator)
+    const { branches, resources, current } = await this.#survey(own, waitMs, undefined)
+    return {
+      cluster: clusterId,
+      node,
+      current,
+      guard: coordinator.guard ?? null,
+      branches: await withCommittedSiblings(branches.slice(0, limit), this.#parts, waitMs),
+      branchCount: branches.length,
+      resources,
+      attention: {
+        transactions: heuristicsOf(coordinator).slice(0, limit),
+        // Left out to save space; `settle` shows the evidence of one transaction.
+        settlements: coordinator.unacknowledged.slice(0, limit).map((each) => ({ ...each, evidence: '' })),
+      },
+    }
+  }
+
+  /**
+   * The branches of one transaction that are in doubt, with current decisions. `unseen` lists the places that could not
+   * be read.
+   *
+   * @throws Error if no majority answers within `waitMs`
+   */
+  async branchesOf(
+    txid: Txid,
+    waitMs: number,
+  ): Promise<Pick<InDoubtAnswer, 'branches'> & Pick<SettleAnswer, 'unseen'>> {
+    const { branches, resources } = await this.#survey(false, waitMs, txid)
+    const own = branches.filter((each) => each.txid === txid)
+    return {
+      branches: await withCommittedSiblings(own, this.#parts, waitMs),
+      unseen: resources.flatMap(({ name, error }) => (error === undefined ? [] : [{ resource: name, error }])),
+    }
+  }
+
+  /** @param asked a transaction that the operator has named */
+  async #survey(
+    own: boolean,
+    waitMs: number,
+    asked: Txid | undefined,
+  ): Promise<Pick<InDoubtAnswer, 'branches' | 'resources' | 'current'>> {
+    const looked = await Promise.all(this.#parts.places().map((place) => this.#lookInto(place, waitMs)))
+    // After reading the places: every listed branch was prepared before the barrier, so no decision on it can be
+    // missed.
+    const current = await this.#isCurrent(own, waitMs)
+    const branches = this.#branchesOf(looked, asked)
+    return { branches, resources: this.#resourcesOf(looked, branches), current }
+  }
+
+  async #lookInto(place: Inspected, waitMs: number): Promise<PlaceReport> {
+    try {
+      return {
+        place,
+        report: await withTimeout(this.#parts.clock, waitMs, 'it', this.#shared(place)),
+        error: undefined,
+      }
+    } catch (thrown) {
+      return { place, report: undefined, error: toError(thrown).message }
+    }
+  }
+
+  #shared(place: Inspected): Promise<InDoubtReport> {
+    // The kind is part of the key because a participant may have the same name as a database.
+    const key = `${place.kind} ${place.name}`
+    const running = this.#looking.get(key)
+    if (running !== undefined) return running
+    const report = place.look(this.#parts.clusterId).finally(() => this.#looking.delete(key))
+    this.#looking.set(key, report)
+    return report
+  }
+
+  /**
+   * Whether decisions are current. Without a leader the barrier times out, which only matters without `own`.
+   */
+  async #isCurrent(own: boolean, waitMs: number): Promise<boolean> {
+    try {
+      await withTimeout(this.#parts.clock, waitMs, 'a majority of the coordinators', this.#parts.log.readBarrier())
+      return true
+    } catch (error) {
+      if (!own) throw error
+      return false
+    }
+  }
+
+  #branchesOf(looked: readonly PlaceReport[], asked: Txid | undefined): readonly InDoubtBranch[] {
+    const { clusterId } = this.#parts
+    const found = new Map<string, InDoubtBranch>()
+    for (const { place, report } of looked) {
+      const isDatabase = place.kind === 'postgres' || place.kind === 'mysql'
+      const endedBy = isDatabase ? 'coordinators' : 'participant'
+      const where = { resource: place.name, endedBy, isListed: true } as const
+      for (const branch of [...(report?.branches ?? []), ...(report?.otherClusters ?? [])]) {
+        if (this.#mayRunElsewhere(branch, asked)) continue
+        // A server configured under two names lists each branch twice; keep the name that the application used.
+        const isNamed = this.#databaseOf(branch) === place.name
+        if (isNamed || !found.has(branch.gid)) found.set(branch.gid, this.#toView(where, branch))
+      }
+    }
+    for (const { txid, branch: number, place: resource, endedBy } of this.#unlisted(looked)) {
+      const branch = bareBranch(clusterId, txid, number)
+      if (!found.has(branch.gid)) found.set(branch.gid, this.#toView({ resource, endedBy, isListed: false }, branch))
+    }
+    return [...found.values()].sort((a, b) => b.ageMs - a.ageMs)
+  }
+
+  /** Whether the branch belongs to another log, and is young enough to be part of a running transaction. */
+  #mayRunElsewhere({ cluster, txid, ageMs }: BranchInDoubt, asked: Txid | undefined): boolean {
+    const { coordinator, clusterId, clock, resolver } = this.#parts
+    const { startedMs } = resolver
+    // With this cluster's name and from before this start, it is probably from a log that this one has replaced.
+    if (cluster === clusterId && (txid === asked || txidTimeMs(txid) < startedMs || !coordinator.isForeign(txid)))
+      return false
+    const nowMs = clock.wallMs()
+    return untilOrphanMs({ txid, preparedMs: ageMs ?? nowMs - txidTimeMs(txid), nowMs, startedMs }) > 0
+  }
+
+  #unlisted(looked: readonly PlaceReport[]): ReturnType<typeof unlistedBranches> {
+    const { coordinator, resolver } = this.#parts
+    const { running, unconfigured } = resolver.status()
+    return unlistedBranches({
+      coordinator,
+      wasSeen: (name) => {
+        const there = looked.filter(({ place }) => participantOf(place) === name)
+        return there.length === 0 ? undefined : there.every(({ error }) => error === undefined)
+      },
+      unconfigured: running ? new Set(unconfigured.map(({ participant }) => participant)) : undefined,
+    })
+  }
+
+  #databaseOf({ txid, branch }: BranchInDoubt): string | undefined {
+    const known = this.#parts.coordinator.transaction(txid)
+    const record = known?.branches.find((each) => each.branch === branch)
+    return record === undefined ? undefined : databaseOf(record)
+  }
+
+  #toView(where: Where, { cluster, ageMs, ...branch }: BranchInDoubt): InDoubtBranch {
+    const { coordinator, clusterId, clock } = this.#parts
+    const isOrphan = cluster !== clusterId || coordinator.isForeign(branch.txid)
+    return {
+      ...branch,
+      ...where,
+      ageMs: Math.round(Math.max(0, ageMs ?? clock.wallMs() - txidTimeMs(branch.txid))),
+      ageIsBound: ageMs === undefined,
+      decision: isOrphan ? { kind: 'unknown' } : coordinator.knowledge(branch.txid),
+      guarded: isOrphan || coordinator.needsOperator(branch.txid),
+      ...(isOrphan && { orphan: true }),
+    }
+  }
+
+  #resourcesOf(looked: readonly PlaceReport[], branches: readonly InDoubtBranch[]): readonly InDoubtResource[] {
+    const known = new Set(looked.flatMap(({ place }) => [place.name, participantOf(place)]))
+    const unknown = new Map(branches.filter((each) => !known.has(each.resource)).map((each) => [each.resource, each]))
+    return [...looked, ...[...unknown.values()].map(unlooked)].map((each) => this.#describe(each, branches))
+  }
+
+  #describe(
+    { place: { name, kind, obstacle }, report = reportOf([]), error }: PlaceReport,
+    branches: readonly InDoubtBranch[],
+  ): InDoubtResource {
+    const { slots, foreign, unattributed, notes } = report
+    const inDoubt = branches.filter(({ resource }) => resource === name).length
+    const known = this.#parts.resolver.status().resources.find((each) => each.name === name)
+    const resolverError = known?.error ?? obstacle?.()
+    return { name, kind, inDoubt, slots, foreign, unattributed, notes, error, resolverError }
+  }
+}
+
+function participantOf({ name, participant = name }: PlaceReport['place']): string {
+  return participant
+}
+
+/** The place of a branch that is known only from the log. */
+function unlooked({ resource: name, endedBy }: InDoubtBranch): PlaceReport {
+  const [kind, error] =
+    endedBy === 'participant' ? (['participant', AWAY] as const) : (['unconfigured', UNCONFIGURED] as const)
+  return { place: { name, kind }, report: undefined, error }
+}
+
+const UNCONFIGURED =
+  'it is missing in `resources`, so the coordinators neither find nor settle its branches; add it on every coordinator'

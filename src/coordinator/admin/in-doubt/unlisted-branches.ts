@@ -1,0 +1,63 @@
+import type { BranchId, Txid } from '../../../base/index.ts'
+import { type BranchRecord, databaseOf } from '../../../protocol/index.ts'
+import type { Coordinator } from '../../commit/index.ts'
+
+/** A branch that is open according to the log, but that no database or participant lists. */
+export interface UnlistedBranch {
+  readonly txid: Txid
+  readonly branch: BranchId
+  /** The database, or the participant. */
+  readonly place: string
+  readonly endedBy: 'coordinators' | 'participant'
+}
+
+interface UnlistedBranchesParts {
+  readonly coordinator: Pick<Coordinator, 'list' | 'awaited'>
+  /** Whether a place could be read; undefined if it is neither configured nor connected. */
+  readonly wasSeen: (place: string) => boolean | undefined
+  /**
+   * Unconfigured databases with old branches. Undefined if this coordinator does not know their age.
+   */
+  readonly unconfigured: ReadonlySet<string> | undefined
+}
+
+/** Limit of the open transactions that are searched. */
+const LOOKED_AT_MAX = 10_000
+
+/**
+ * Finds open branches in the log whose place could not be read: a disconnected participant, or a database that is down
+ * or not configured. Includes branches whose participant answers but has not acknowledged the decision: it may have
+ * lost them.
+ */
+export function unlistedBranches(seen: UnlistedBranchesParts): readonly UnlistedBranch[] {
+  const { coordinator } = seen
+  const open = coordinator.list({ limit: LOOKED_AT_MAX }).filter(({ state }) => state !== 'completed')
+  return open.flatMap(({ txid, state, branches }) => {
+    // Only the leader knows which branches have acknowledged.
+    const awaited = state === 'preparing' ? undefined : coordinator.awaited(txid)
+    return (awaited ?? branches)
+      .filter((record) => isInDoubt(record, awaited !== undefined, seen))
+      .map((record) => ({ txid, branch: record.branch, place: placeOf(record), endedBy: enderOf(record) }))
+  })
+}
+
+function isInDoubt(
+  record: BranchRecord,
+  isAwaited: boolean,
+  { wasSeen, unconfigured }: UnlistedBranchesParts,
+): boolean {
+  if (record.vote === 'readOnly') return false
+  const place = placeOf(record)
+  const seen = wasSeen(place)
+  if (enderOf(record) === 'participant') return seen !== true || isAwaited
+  // Young branches don't count: a running application acknowledges a moment after it has ended its branch.
+  return seen === undefined ? (unconfigured?.has(place) ?? true) : !seen
+}
+
+function placeOf(record: BranchRecord): string {
+  return databaseOf(record) ?? record.participant
+}
+
+function enderOf(record: BranchRecord): UnlistedBranch['endedBy'] {
+  return databaseOf(record) === undefined ? 'participant' : 'coordinators'
+}

@@ -1,0 +1,95 @@
+import { type ClusterId, ConcordatError, type Txid } from '../../../base/index.ts'
+import { databaseOf } from '../../../protocol/index.ts'
+import type { EndedBranch, InDoubtBranch, SettleAnswer, SettlementsAnswer } from '../../admin-api/index.ts'
+import { NothingToAcknowledgeError, standingOf } from '../../admin-api/index.ts'
+import type { Asked } from '../../admin-api/schemas/index.ts'
+import { assertLeading } from '../assert-leading.ts'
+import { SettleLog, type SettleParts } from './settle-log.ts'
+
+/** Shows, lists and acknowledges settlements by hand. BranchForcer makes them. */
+export class SettleHandler {
+  readonly #parts: SettleParts & { readonly settleLog: SettleLog }
+
+  constructor(parts: SettleParts) {
+    this.#parts = { ...parts, settleLog: new SettleLog(parts) }
+  }
+
+  /** The latest settlements. */
+  async list(limit: number): Promise<SettlementsAnswer> {
+    const { coordinator, log } = this.#parts
+    assertLeading(coordinator)
+    await log.readBarrier()
+    return { settlements: coordinator.settlements.slice(-limit) }
+  }
+
+  async show({ txid, cluster, waitMs }: Asked<'settle'>): Promise<SettleAnswer> {
+    const { coordinator, clusterId, node, inDoubt, settleLog, times } = this.#parts
+    assertLeading(coordinator)
+    const { branches, unseen } = await inDoubt.branchesOf(txid, waitMs)
+    if (cluster !== settleLog.clusterOf(txid, branches)) assertOwnCluster(cluster, clusterId)
+    const transaction = coordinator.transaction(txid) ?? null
+    const known = settleLog.known(txid, branches)
+    return {
+      cluster: clusterId,
+      node,
+      txid,
+      decision: known.decision,
+      guarded: known.guarded,
+      siblingsEnded: known.siblingsEnded,
+      transaction,
+      prepared: branches,
+      ended: await this.#endedOf(txid, branches, waitMs),
+      unseen,
+      forcing: { commit: standingOf(known, 'commit'), abort: standingOf(known, 'abort') },
+      settlements: coordinator.settlements.filter((each) => each.txid === txid),
+      ...(times !== undefined && { times: times.of(txid), watchedSinceMs: times.sinceMs }),
+    }
+  }
+
+  async acknowledge({ txid, by, reason }: Asked<'settle.acknowledge'>, from: string): Promise<SettlementsAnswer> {
+    const { coordinator, log, clock, settleLog } = this.#parts
+    assertLeading(coordinator)
+    await log.readBarrier()
+    const findings = coordinator.transaction(txid)?.heuristics ?? []
+    if (findings.length === 0 && !coordinator.unacknowledged.some((each) => each.txid === txid))
+      throw new NothingToAcknowledgeError(
+        `${txid} has nothing to acknowledge, so nothing was changed. To see which transactions have: concordat in-doubt`,
+      )
+    await settleLog.assertReleases()
+    await settleLog.record({ kind: 'acknowledged', txid, by: `${by} (${from})`, reason, atMs: clock.wallMs() })
+    return { settlements: coordinator.settlements.filter((each) => each.txid === txid) }
+  }
+
+  /** Branches that are no longer prepared, with the evidence of their databases. */
+  async #endedOf(txid: Txid, prepared: readonly InDoubtBranch[], ms: number): Promise<readonly EndedBranch[]> {
+    const { coordinator, resources, settleLog } = this.#parts
+    const gone = (coordinator.transaction(txid)?.branches ?? []).filter(
+      (record) =>
+        databaseOf(record) !== undefined &&
+        record.vote !== 'readOnly' &&
+        prepared.every((each) => each.branch !== record.branch),
+    )
+    const asked = gone.map(async (record): Promise<EndedBranch[]> => {
+      const { branch } = record
+      const resource = resources.find(({ name }) => name === databaseOf(record))
+      if (resource === undefined) return []
+      // A database that does not answer has no evidence for now.
+      const evidence = await settleLog.evidenceOf(resource, txid, branch, ms).catch(() => 'none' as const)
+      return [{ branch, resource: resource.name, evidence }]
+    })
+    return (await Promise.all(asked)).flat()
+  }
+}
+
+/** The gid belongs to another cluster. */
+class WrongClusterError extends ConcordatError {
+  readonly code = 'WRONG_CLUSTER'
+}
+
+/** @param theirs the cluster in a gid; undefined for a txid @throws WrongClusterError */
+export function assertOwnCluster(theirs: string | undefined, ours: ClusterId): void {
+  if (theirs === undefined || theirs === ours) return
+  throw new WrongClusterError(
+    `the branch belongs to cluster ${theirs}, but this is cluster ${ours}; ask the coordinators of ${theirs}`,
+  )
+}

@@ -1,0 +1,103 @@
+import { type BranchId, type Clock, type ClusterId, parseGid, type Txid } from '../../../base/index.ts'
+import type { DecisionLog } from '../../../consensus/decision-log/index.ts'
+import type { Evidence, Resource } from '../../../databases/sql/index.ts'
+import type { Decision, Settlement } from '../../../protocol/index.ts'
+import type { InDoubtBranch, KnownDecision, Release } from '../../admin-api/index.ts'
+import { SettleMixedVersionsError, SettleNotRecordedError } from '../../admin-api/index.ts'
+import type { Coordinator, OperatorRecord } from '../../commit/index.ts'
+import type { InDoubtSurvey } from '../in-doubt/in-doubt-survey.ts'
+import type { TransactionTimes } from '../status/transaction-times.ts'
+import { withTimeout } from '../with-timeout.ts'
+import { nameIn } from './settle-evidence.ts'
+
+/** What settling by hand works with. */
+export interface SettleParts {
+  readonly coordinator: Coordinator
+  readonly log: Pick<DecisionLog, 'readBarrier'>
+  readonly inDoubt: Pick<InDoubtSurvey, 'branchesOf'>
+  readonly resources: readonly Resource<unknown>[]
+  readonly clusterId: ClusterId
+  readonly node: number
+  /** Undefined where no console shows them. */
+  readonly times?: Pick<TransactionTimes, 'of' | 'sinceMs'> | undefined
+  readonly clock: Clock
+  /** Asks whether each other coordinator supports these records. */
+  readonly releases: () => Promise<readonly Release[]>
+}
+
+/** Reads and writes settlements in the replicated log. */
+export class SettleLog {
+  readonly #parts: SettleParts
+
+  constructor(parts: SettleParts) {
+    this.#parts = parts
+  }
+
+  /** @param prepared the transaction's branches in doubt */
+  known(txid: Txid, prepared: readonly InDoubtBranch[]): KnownDecision {
+    const { coordinator, clusterId } = this.#parts
+    const isOwn = this.clusterOf(txid, prepared) === clusterId
+    const guarded = !isOwn || coordinator.needsOperator(txid)
+    const decision = isOwn ? coordinator.knowledge(txid) : ({ kind: 'unknown' } as const)
+    return { txid, decision, guarded, siblingsEnded: guarded ? this.#siblingsEnded(txid, prepared) : undefined }
+  }
+
+  /** A commit counts before a rollback, because a committed transaction may have had a branch without a vote. */
+  #siblingsEnded(txid: Txid, prepared: readonly InDoubtBranch[]): Decision | undefined {
+    const ends = this.#parts.coordinator.settlements.filter((each) => each.txid === txid).map(({ found }) => found)
+    if (ends.includes('committed') || prepared.some(({ committedSiblings = [] }) => committedSiblings.length > 0))
+      return 'commit'
+    return ends.includes('aborted') || prepared.some(({ isPromised }) => isPromised === false) ? 'abort' : undefined
+  }
+
+  /** The cluster of a transaction: this one, unless its branches or an earlier order name another. */
+  clusterOf(txid: Txid, prepared: readonly InDoubtBranch[]): ClusterId {
+    const { coordinator, clusterId } = this.#parts
+    if (prepared[0] !== undefined) return parseGid(prepared[0].gid)!.cluster
+    const order = coordinator.settlements.findLast((each) => each.txid === txid && each.action !== 'acknowledge')
+    return (order && (nameIn(order.evidence, 'otherCluster') as ClusterId | undefined)) ?? clusterId
+  }
+
+  /** The last order for a branch. */
+  lastOf(txid: Txid, branch: BranchId): Settlement | undefined {
+    return this.#parts.coordinator.settlements.findLast(
+      (each) => each.txid === txid && each.branch === branch && each.action !== 'acknowledge',
+    )
+  }
+
+  /** @throws SettleNotRecordedError */
+  async record(record: OperatorRecord): Promise<void> {
+    const recorded = await new Promise<boolean>((resolve) => this.#parts.coordinator.record(record, resolve))
+    if (!recorded) throw lost()
+  }
+
+  /** A database's evidence about a branch. @throws the database's error; Error if it does not answer within `ms` */
+  evidenceOf({ name, inDoubt }: Resource<unknown>, txid: Txid, branch: BranchId, ms: number): Promise<Evidence> {
+    const { coordinator, clock } = this.#parts
+    const token = coordinator.transaction(txid)?.branches.find((each) => each.branch === branch)?.evidence
+    return withTimeout(clock, ms, name, inDoubt.evidence({ cluster: this.clusterOf(txid, []), txid, branch }, token))
+  }
+
+  /**
+   * An older coordinator stops when it reads such a record, and a majority of them would stop the fleet.
+   *
+   * @returns the addresses that do not answer
+   * @throws SettleMixedVersionsError
+   */
+  async assertReleases(): Promise<readonly string[]> {
+    const releases = await this.#parts.releases()
+    const old = releases.filter(({ knows }) => knows === false).map(({ address }) => address)
+    if (old.length > 0)
+      throw new SettleMixedVersionsError(
+        `the coordinators at ${old.join(', ')} run a release before 0.2.0 and would stop when they read this record. Nothing was changed. Upgrade them first`,
+      )
+    return releases.filter(({ knows }) => knows === undefined).map(({ address }) => address)
+  }
+}
+
+/** The leadership was lost, so a repeated command must find out what is in the log. */
+export function lost(): SettleNotRecordedError {
+  return new SettleNotRecordedError(
+    'this coordinator lost the leadership, so the order may or may not be in the log. Check with concordat settle TXID, then repeat the command',
+  )
+}

@@ -1,0 +1,54 @@
+import type { Clock, NodeId } from '../../../base/index.ts'
+import type { Outside } from '../../../consensus/replica/index.ts'
+import { resourceOfJoined } from '../../../protocol/index.ts'
+import type { ParticipantRegistry } from '../../participants/index.ts'
+import type { ResourceChecks } from './resource-checks.ts'
+
+/** How long a report counts that an application can't reach a member. Until then, that member is a worse leader. */
+const COMPLAINT_MS = 60_000
+const COMPLAINTS_MAX = 10_000
+
+interface OutsideParts {
+  readonly clock: Clock
+  readonly checks: Pick<ResourceChecks, 'answers'>
+  readonly participants: Pick<ParticipantRegistry, 'list'>
+  /** How many applications and services are connected. */
+  readonly clients: () => number
+}
+
+/**
+ * What this coordinator can reach: databases, services and applications. The members compare these views
+ * (replica/health).
+ */
+export class OutsideView {
+  readonly #parts: OutsideParts
+  /** When each service was last seen connected. */
+  readonly #connectedMs = new Map<string, number>()
+  /** Keyed by the application's connection. */
+  readonly #complaints = new Map<string, { readonly about: NodeId; readonly atMs: number }>()
+
+  constructor(parts: OutsideParts) {
+    this.#parts = parts
+  }
+
+  /** An application reports that it can't connect to the leader that this coordinator named. */
+  complain(from: string, about: NodeId): void {
+    this.#complaints.delete(from)
+    if (this.#complaints.size < COMPLAINTS_MAX)
+      this.#complaints.set(from, { about, atMs: this.#parts.clock.monotonicMs() })
+  }
+
+  now(): Outside {
+    const { clock, checks, participants, clients } = this.#parts
+    const nowMs = clock.monotonicMs()
+    // Not joined participants: they connect and disconnect with their application.
+    for (const { name, instances } of participants.list())
+      if (instances > 0 && resourceOfJoined(name) === undefined) this.#connectedMs.set(name, nowMs)
+    const services = [...this.#connectedMs].map(([name, atMs]) => [name, nowMs - atMs] as const)
+    const clientsMiss = new Map<NodeId, number>()
+    for (const [from, { about, atMs }] of this.#complaints)
+      if (nowMs - atMs > COMPLAINT_MS) this.#complaints.delete(from)
+      else clientsMiss.set(about, (clientsMiss.get(about) ?? 0) + 1)
+    return { answers: new Map([...checks.answers(), ...services]), clients: clients(), clientsMiss }
+  }
+}

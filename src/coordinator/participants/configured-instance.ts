@@ -1,0 +1,144 @@
+import { type ClusterId, type Gid, type Logger, type Txid, toError } from '../../base/index.ts'
+import { type BranchIdentity, ResourceUnavailableError } from '../../databases/sql/index.ts'
+import type { Decision } from '../../protocol/index.ts'
+import type { Coordinator, Holder, ParticipantMessage } from '../commit/index.ts'
+import { CallLane } from './call-queue.ts'
+import type { Instance, ParticipantRegistry } from './participant-registry.ts'
+
+export interface HolderInstanceParts {
+  readonly holder: Holder
+  /** The name under which it votes. */
+  readonly participant: string
+  /** A service's URL, for the log. */
+  readonly url?: string | undefined
+  /** Limit of concurrent PREPAREs, and of concurrent decisions. */
+  readonly concurrency: number
+  readonly clusterId: ClusterId
+  readonly coordinator: Pick<Coordinator, 'isLeading' | 'vote' | 'ack' | 'heuristic' | 'transaction'>
+  readonly registry: Pick<ParticipantRegistry, 'voted' | 'acknowledged'>
+  readonly logger: Logger
+}
+
+type MessageOf<Kind extends ParticipantMessage['kind']> = Extract<ParticipantMessage, { kind: Kind }>
+
+/** Limit of queued PREPAREs, and of queued decisions. The coordinator resends what does not fit. */
+const WAITING_MAX = 10_000
+
+/**
+ * Makes a holder an instance of a participant. Each message becomes one call, and its answer goes back to the coordinator, which also does
+ * the retries (vote round and decision delivery).
+ */
+export class HolderInstance implements Instance {
+  readonly #parts: HolderInstanceParts
+  /** Two queues, so that slow votes don't delay decisions. */
+  readonly #prepares: CallLane
+  readonly #decisions: CallLane
+  #failure: string | undefined
+  /** The last decision that the holder did not acknowledge. */
+  #refused: { readonly txid: Txid; readonly decision: Decision; readonly words: string } | undefined
+  #isClosed = false
+
+  constructor(parts: HolderInstanceParts) {
+    this.#parts = parts
+    this.#prepares = new CallLane(parts.concurrency, WAITING_MAX)
+    this.#decisions = new CallLane(parts.concurrency, WAITING_MAX)
+  }
+
+  /** The last decision without acknowledgement and the reason, as text; undefined if none is known. */
+  get obstacle(): string | undefined {
+    if (this.#refused === undefined) return undefined
+    const { txid, decision, words } = this.#refused
+    // Another instance may have acknowledged it in the meantime.
+    const state = this.#parts.coordinator.transaction(txid)?.state
+    if (state !== 'committed' && state !== 'aborted') this.#refused = undefined
+    return this.#refused && `it does not acknowledge the ${decision} of ${txid}: ${words}`
+  }
+
+  send(message: ParticipantMessage): boolean {
+    const key = `${message.txid}/${message.branch}`
+    if (message.kind === 'prepare') return this.#prepares.offer(key, () => this.#prepare(message))
+    // The transaction is decided, so this vote is no longer needed.
+    this.#prepares.drop(key)
+    return this.#decisions.offer(key, () => this.#decide(message))
+  }
+
+  isVote(gid: Gid, proof: string): boolean {
+    return this.#parts.holder.isVote?.(gid, proof) === true
+  }
+
+  /** Makes no more calls. */
+  close(): void {
+    this.#isClosed = true
+    this.#prepares.clear()
+    this.#decisions.clear()
+  }
+
+  #prepare(message: MessageOf<'prepare'>): Promise<void> {
+    const { holder, participant, coordinator, registry } = this.#parts
+    const { txid, branch, timeoutMs, trace } = message
+    return this.#call(
+      () => holder.vote(this.#identity(message), timeoutMs, trace),
+      ({ vote, evidence }) => {
+        registry.voted(txid, branch, this)
+        coordinator.vote(txid, branch, vote, evidence, participant)
+      },
+    )
+  }
+
+  #decide(message: MessageOf<'decision'>): Promise<void> {
+    const { holder, participant, coordinator, registry } = this.#parts
+    const { txid, branch, decision, trace } = message
+    return this.#call(
+      () => holder.decide(this.#identity(message), decision, trace),
+      (answer) => {
+        // A commit of an unknown gid proves nothing: the resolver looks for evidence.
+        if (answer.kind === 'busy' || (answer.kind === 'unknownGid' && decision === 'commit')) return
+        registry.acknowledged(txid, [branch])
+        if (this.#refused?.txid === txid) this.#refused = undefined
+        if (answer.kind === 'endedOtherwise') coordinator.heuristic(txid, branch, answer.found)
+        else coordinator.ack(txid, [branch], participant)
+      },
+      (words) => {
+        this.#refused = { txid, decision, words }
+      },
+    )
+  }
+
+  #identity({ txid, branch }: ParticipantMessage): BranchIdentity {
+    return { cluster: this.#parts.clusterId, txid, branch }
+  }
+
+  /** @param take may throw for a broken invariant, which must end the process and not count as the holder's failure */
+  async #call<T>(ask: () => Promise<T>, take: (answer: T) => void, refused?: (words: string) => void): Promise<void> {
+    // The new leader sends its own requests.
+    if (this.#isClosed || !this.#parts.coordinator.isLeading) return
+    let answer: T
+    try {
+      answer = await ask()
+    } catch (thrown) {
+      const { message } = toError(thrown instanceof ResourceUnavailableError ? (thrown.cause ?? thrown) : thrown)
+      this.#failed(message)
+      refused?.(message)
+      return
+    }
+    this.#answered()
+    take(answer)
+  }
+
+  #answered(): void {
+    if (this.#failure === undefined) return
+    this.#failure = undefined
+    const { holder, participant, url, logger } = this.#parts
+    logger.info({ participant, url }, `${holder.name} answers again`)
+  }
+
+  /** Logs each kind of failure only once, because calls are repeated many times a second. */
+  #failed(words: string): void {
+    const { holder, participant, url, logger } = this.#parts
+    if (this.#isClosed || this.#failure === words) return
+    this.#failure = words
+    const where = url === undefined ? holder.name : `${participant} at ${url}`
+    const message = `${where}: ${words}; this is neither a vote nor an acknowledgement, so the coordinator retries`
+    logger.warn({ participant, url }, message)
+  }
+}
