@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../src/base/index.ts'
+import type { ChangeOptions } from '../../../src/consensus/decision-log/index.ts'
 import type { MembersRequest } from '../../../src/consensus/decision-log/members-request.ts'
-import type { ChangeOptions } from '../../../src/consensus/replica/index.ts'
 import { parseEndpoint } from '../../../src/protocol/wire/parse-endpoint.ts'
 import type { SimNode } from '../fleet/node.ts'
 import type { FaultContext } from './context.ts'

@@ -1,7 +1,7 @@
 import { type ClusterId, type NodeId, parseClusterId, parseNodeId, systemClock } from '../../../src/base/index.ts'
-import type { MembersRequest } from '../../../src/consensus/decision-log/members-request.ts'
-import type { ChangeOptions } from '../../../src/consensus/replica/members/member-changes.ts'
-import type { Member, ReplicaOptions, ReplicaTuning } from '../../../src/consensus/replica/options.ts'
+import type { Member } from '../../../src/consensus/decision-log/member-list.ts'
+import type { ChangeOptions, MembersRequest } from '../../../src/consensus/decision-log/members-request.ts'
+import type { ReplicaOptions, ReplicaTuning } from '../../../src/consensus/replica/options.ts'
 import { Replica } from '../../../src/consensus/replica/replica.ts'
 import {
   type Hello,

@@ -9,7 +9,7 @@ import { type Clock, systemClock } from '../../base/index.ts'
 import { freePorts } from '../../demo/local-databases/index.ts'
 import { type Network, tcpNetwork } from '../../protocol/wire/index.ts'
 import { type Disk, nodeDisk } from '../../wal/index.ts'
-import type { Member } from '../replica/options.ts'
+import type { Member } from './member-list.ts'
 
 interface World {
   readonly network: Network

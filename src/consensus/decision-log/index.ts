@@ -22,7 +22,8 @@ export {
   SnapshotDamagedError,
   SnapshotVersionError,
 } from './errors.ts'
-export type { FleetLog } from './fleet-log.ts'
+export type { FleetLog, StopReason } from './fleet-log.ts'
+export { isHandedOver } from './fleet-log.ts'
 export { encodeMemberContext } from './member-context.ts'
 export {
   MembersOutcomeUnknownError,
@@ -31,9 +32,11 @@ export {
   NodeRunsTwiceError,
   TransferFailedError,
 } from './member-errors.ts'
+export type { Member } from './member-list.ts'
 export { formatEndpoint, isSameEndpoint, MemberList } from './member-list.ts'
-export type { MembersPlan, MembersRequest } from './members-request.ts'
+export type { ChangeOptions, MembersPlan, MembersRequest } from './members-request.ts'
 export { planMembers } from './members-request.ts'
+export type { MemberProblem, MemberRole, MembersView, MemberView } from './members-view.ts'
 export { hitWrites, MESSAGE_POINTS } from './raft-points.ts'
 export { randomBytes, randomName } from './randomness.ts'
 export { ReadBarriers } from './read-barriers.ts'

@@ -9,8 +9,14 @@ import {
   membersOf,
   simpleConfiguration,
 } from '../raft/index.ts'
-import type { Member } from '../replica/index.ts'
 import { decodeMemberContext, encodeMemberContext, type MemberContext, type MemberDetails } from './member-context.ts'
+
+/** A coordinator of the fleet and its address for the other coordinators. */
+export interface Member {
+  readonly nodeId: NodeId
+  readonly host: string
+  readonly port: number
+}
 
 /** A configuration that took effect, as the core reports it. */
 export interface ConfigurationInForce extends ConfigurationData {

@@ -1,8 +1,8 @@
 import type { NodeId } from '../../base/index.ts'
 import { type ConfigurationTarget, targetOf } from '../raft/index.ts'
-import type { Member } from '../replica/index.ts'
 import type { MemberDetails } from './member-context.ts'
 import { MembersRefusedError } from './member-errors.ts'
+import type { Member } from './member-list.ts'
 import { formatEndpoint, isSameEndpoint, type MemberList } from './member-list.ts'
 
 /** An operator's request to change the members. */
@@ -108,4 +108,12 @@ function demand(holds: boolean, nodeId: NodeId, otherwise: string): void {
 
 function idOf({ nodeId }: Member): NodeId {
   return nodeId
+}
+
+export interface ChangeOptions {
+  /**
+   * Skips the checks that only prevent mistakes: that the live voters remain a quorum, and that new voters have caught
+   * up. The rules that Raft needs for safety always apply. The reason goes into the replicated log.
+   */
+  readonly force?: { readonly reason: string }
 }

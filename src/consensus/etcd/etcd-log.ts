@@ -7,11 +7,13 @@ import {
   PROTOCOL_MINOR,
   type Rejected,
 } from '../../protocol/wire/index.ts'
+import type { MembersView, StopReason } from '../decision-log/index.ts'
 import {
   Applier,
   type DecisionLogHandler,
   type DecisionLogStatus,
   type FleetLog,
+  isHandedOver,
   MemberList,
   NodeRunsTwiceError,
   NotLeaderError,
@@ -22,7 +24,6 @@ import {
   SnapshotStream,
   TransferFailedError,
 } from '../decision-log/index.ts'
-import { isHandedOver, type MembersView, type StopReason } from '../replica/index.ts'
 import { EtcdClient } from './client/client.ts'
 import { GrpcError } from './client/grpc-error.ts'
 import { Continuity } from './continuity.ts'

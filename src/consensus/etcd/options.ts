@@ -1,6 +1,6 @@
 import type { Clock, ClusterId, Logger, NodeId } from '../../base/index.ts'
 import type { Network, TlsOptions } from '../../protocol/wire/index.ts'
-import type { Member } from '../replica/index.ts'
+import type { Member } from '../decision-log/index.ts'
 import type { EtcdPlace } from './client/client.ts'
 
 export interface EtcdLogOptions extends EtcdPlace {

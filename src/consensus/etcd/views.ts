@@ -1,8 +1,8 @@
 import type { NodeId } from '../../base/index.ts'
 import type { LogIndex, Term } from '../../protocol/index.ts'
+import type { Member, MembersView } from '../decision-log/index.ts'
 import { formatEndpoint } from '../decision-log/index.ts'
 import { type Configuration, type RaftStatus, simpleConfiguration } from '../raft/index.ts'
-import type { Member, MembersView } from '../replica/index.ts'
 import type { RunningNode } from './values.ts'
 
 // What operators see of a fleet with its log in etcd, in the terms that they know from Concordat's own log.

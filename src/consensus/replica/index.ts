@@ -1,8 +1,3 @@
-export type { MemberProblem } from './health/index.ts'
-export type { StopReason } from './health/safe-stop.ts'
-export { isHandedOver } from './leadership-transfer.ts'
-export type { ChangeOptions } from './members/member-changes.ts'
-export type { MemberRole, MembersView, MemberView } from './members/members-view.ts'
 export {
   BackupDamagedError,
   BackupReading,
@@ -17,5 +12,5 @@ export {
   type RestoreOptions,
   restoreBackup,
 } from './offline/index.ts'
-export type { Member, Outside, RaftTap, ReplicaOptions, ReplicaTuning } from './options.ts'
+export type { Outside, RaftTap, ReplicaOptions, ReplicaTuning } from './options.ts'
 export { Replica } from './replica.ts'

@@ -1,4 +1,4 @@
-import { type Clock, type Deferred, deferred, type NodeId, type Timer, waitAtMost } from '../../base/index.ts'
+import { type Deferred, deferred, type NodeId, type Timer } from '../../base/index.ts'
 import { NotLeaderError, TransferFailedError } from '../decision-log/index.ts'
 import type { RaftEffect } from '../raft/index.ts'
 import type { FleetHealth } from './health/fleet-health.ts'
@@ -126,13 +126,4 @@ export class LeadershipTransfer {
     if (pending?.patience !== undefined) this.#options.clock.cancel(pending.patience)
     return pending?.leader
   }
-}
-
-/** Whether this node no longer leads after `transfer`, within `timeoutMs`. Never throws. */
-export async function isHandedOver(transfer: Promise<NodeId>, clock: Clock, timeoutMs: number): Promise<boolean> {
-  const handedOver = transfer.then(
-    () => true,
-    (error: unknown) => error instanceof NotLeaderError,
-  )
-  return (await waitAtMost(clock, timeoutMs, handedOver)) ?? false
 }

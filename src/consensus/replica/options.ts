@@ -2,16 +2,10 @@ import type { Clock, ClusterId, Logger, NodeId } from '../../base/index.ts'
 import type { RaftMessage, ReadKey } from '../../protocol/index.ts'
 import type { Network, TlsOptions } from '../../protocol/wire/index.ts'
 import type { Disk } from '../../wal/index.ts'
+import type { Member } from '../decision-log/index.ts'
 import { randomName } from '../decision-log/index.ts'
 import type { Configuration, Raft, RaftEffect, RaftOptions, RecoveredState } from '../raft/index.ts'
 import type { HealthFacts } from './health/index.ts'
-
-/** A coordinator of the fleet and its address for the other coordinators. */
-export interface Member {
-  readonly nodeId: NodeId
-  readonly host: string
-  readonly port: number
-}
 
 /** Timing and limits. Each has a default that suits a LAN. */
 export interface ReplicaTuning {

@@ -2,15 +2,19 @@ import { assert, hit, InvariantError, type Logger, type NodeId } from '../../bas
 import type { Connection, Hello, NodeIdentity, Rejected } from '../../protocol/wire/index.ts'
 import { rejectionOf } from '../../protocol/wire/index.ts'
 import type {
-  DecisionLog,
+  ChangeOptions,
   DecisionLogHandler,
   DecisionLogStatus,
+  FleetLog,
   MembersRequest,
+  MembersView,
   ProposeOptions,
   ProposeResult,
+  StopReason,
 } from '../decision-log/index.ts'
 import {
   Applier,
+  isHandedOver,
   NodeRemovedError,
   NotLeaderError,
   ProposalTooLargeError,
@@ -22,10 +26,8 @@ import { Raft, type RaftEffect } from '../raft/index.ts'
 import { DiskMonitor } from './health/disk-monitor.ts'
 import { FleetHealth } from './health/fleet-health.ts'
 import type { HealthFacts } from './health/index.ts'
-import { SafeStop, type StopReason } from './health/safe-stop.ts'
-import { isHandedOver, LeadershipTransfer } from './leadership-transfer.ts'
-import type { ChangeOptions } from './members/member-changes.ts'
-import type { MembersView } from './members/members-view.ts'
+import { SafeStop } from './health/safe-stop.ts'
+import { LeadershipTransfer } from './leadership-transfer.ts'
 import { viewMembers } from './members/members-view.ts'
 import { bootstrapMembers, Membership } from './members/membership.ts'
 import type { PeerLinks } from './members/peer-links.ts'
@@ -73,7 +75,7 @@ const SEGMENT_OVERHEAD_BYTES = 8 * 1024
  *   clock: systemClock, seed, logger, onFatal: (error) => stopWith(error) })
  * await replica.start(coordinator)
  */
-export class Replica implements DecisionLog {
+export class Replica implements FleetLog {
   readonly #options: ReplicaOptions
   readonly #tuning: ReplicaTuning
   readonly #storage: RaftStorage

@@ -1,6 +1,7 @@
 import { type Clock, type NodeId, parseJson, sleep, toError } from '../../base/index.ts'
+import type { Member } from '../decision-log/index.ts'
 import { type MembersRequest, TransferFailedError } from '../decision-log/index.ts'
-import type { Member, Replica } from '../replica/index.ts'
+import type { Replica } from '../replica/index.ts'
 import { LogMembersError } from './errors.ts'
 
 /** The pause before a request is repeated. */

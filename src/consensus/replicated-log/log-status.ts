@@ -1,4 +1,4 @@
-import type { MemberRole } from '../replica/index.ts'
+import type { MemberRole } from '../decision-log/index.ts'
 import type { LogDivergedError, StateMachineError } from './errors.ts'
 import type { LogNode } from './log-node.ts'
 

@@ -10,7 +10,7 @@ import {
   parseClusterId,
 } from '../../base/index.ts'
 import { logReloads, TlsMaterial, type TlsOptions } from '../../protocol/wire/index.ts'
-import type { Member } from '../replica/index.ts'
+import type { Member } from '../decision-log/index.ts'
 import { consoleLog } from './console-log.ts'
 import type { StateMachine } from './state-machine.ts'
 

@@ -1,5 +1,5 @@
 import { type Clock, ConcordatError, systemClock, toError, withinTime } from '../../base/index.ts'
-import type { MembersView } from '../../consensus/replica/index.ts'
+import type { MembersView } from '../../consensus/decision-log/index.ts'
 import {
   type Connection,
   dial,

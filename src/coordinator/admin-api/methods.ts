@@ -1,5 +1,5 @@
 import type * as z from 'zod'
-import type { MembersView } from '../../consensus/replica/index.ts'
+import type { MembersView } from '../../consensus/decision-log/index.ts'
 import type { Knowledge, TransactionView } from '../../protocol/index.ts'
 import type { GuardAnswer, TransferAnswer } from './admin-answer.ts'
 import type { ApprovalsAnswer } from './confirmation.ts'

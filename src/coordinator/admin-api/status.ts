@@ -1,4 +1,4 @@
-import type { MemberProblem } from '../../consensus/replica/index.ts'
+import type { MemberProblem } from '../../consensus/decision-log/index.ts'
 
 /** The answer to `status`: one coordinator's own view. Times in milliseconds, sizes in bytes. */
 export interface NodeStatus {

@@ -1,6 +1,6 @@
 import { ConcordatError, type NodeId } from '../../base/index.ts'
+import type { ChangeOptions, MembersView } from '../../consensus/decision-log/index.ts'
 import { type FleetLog, type MembersRequest, NotLeaderError } from '../../consensus/decision-log/index.ts'
-import type { ChangeOptions, MembersView } from '../../consensus/replica/index.ts'
 import type { TransferAnswer } from '../admin-api/index.ts'
 import type { Asked } from '../admin-api/schemas/index.ts'
 import type { OrderGiver } from './request-author.ts'

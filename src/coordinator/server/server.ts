@@ -1,6 +1,5 @@
 import { ConfigError, deferred, isLoopback, type Logger, type NodeId, sleep, truncate } from '../../base/index.ts'
-import type { FleetLog } from '../../consensus/decision-log/index.ts'
-import type { StopReason } from '../../consensus/replica/index.ts'
+import type { FleetLog, StopReason } from '../../consensus/decision-log/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
 import {

@@ -1,4 +1,5 @@
 import type { NodeId, Timer } from '../../../base/index.ts'
+import type { MemberProblem } from '../../decision-log/index.ts'
 import type { RaftStatus } from '../../raft/index.ts'
 import type { PeerLinks } from '../members/peer-links.ts'
 import type { NodeContext } from '../node-context.ts'
@@ -12,7 +13,6 @@ import {
   encodeFacts,
   type HealthFacts,
   type HealthReport,
-  type MemberProblem,
   NO_HISTORY,
   reviewLeader,
 } from './index.ts'

@@ -2,4 +2,4 @@ export { compareHealth, type Diagnosis, diagnose, type HealthReport } from './di
 export { decodeFacts, encodeFacts, type HealthFacts } from './facts.ts'
 export { betterLeader, NO_HISTORY, reviewLeader } from './hand-over.ts'
 export { reviewStop, type StopFacts, stampOf } from './stopping.ts'
-export { describeProblem, type MemberProblem } from './wording.ts'
+export { describeProblem } from './wording.ts'

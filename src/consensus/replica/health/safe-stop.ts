@@ -1,4 +1,5 @@
 import { type NodeId, waitAtMost } from '../../../base/index.ts'
+import type { StopReason } from '../../decision-log/index.ts'
 import { hasQuorum, type RaftStatus } from '../../raft/index.ts'
 import type { PeerLinks } from '../members/peer-links.ts'
 import type { NodeContext } from '../node-context.ts'
@@ -13,9 +14,6 @@ const LEAVES_VALID_MS = 1_500
 const BEHIND_MAX = 1_000
 
 const REVIEW_MS = 250
-
-/** Why a member stops now. */
-export type StopReason = 'safe' | 'pointless' | 'timeout'
 
 interface SafeStopParts extends NodeContext {
   readonly links: Pick<PeerLinks, 'isConnected'>

@@ -1,15 +1,6 @@
 import type { NodeId } from '../../../base/index.ts'
+import type { MemberProblem } from '../../decision-log/index.ts'
 import type { HealthProblem } from './diagnosis.ts'
-
-/** A problem of a member, for people. */
-export interface MemberProblem {
-  readonly kind: HealthProblem['kind']
-  /** Two or three words for a column. */
-  readonly state: string
-  /** The problem and its consequence. Follows "node 3". */
-  readonly message: string
-  readonly advice: string
-}
 
 export function describeProblem(problem: HealthProblem, address: string | undefined): MemberProblem {
   const { kind } = problem

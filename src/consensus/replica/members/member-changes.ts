@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../base/index.ts'
 import type { LogIndex } from '../../../protocol/index.ts'
-import type { MemberList } from '../../decision-log/index.ts'
+import type { ChangeOptions, MemberList } from '../../decision-log/index.ts'
 import {
   encodeMemberContext,
   MembersOutcomeUnknownError,
@@ -20,14 +20,6 @@ import {
 } from '../../raft/index.ts'
 import type { NodeContext } from '../node-context.ts'
 import type { PeerLinks } from './peer-links.ts'
-
-export interface ChangeOptions {
-  /**
-   * Skips the checks that only prevent mistakes: that the live voters remain a quorum, and that new voters have caught
-   * up. The rules that Raft needs for safety always apply. The reason goes into the replicated log.
-   */
-  readonly force?: { readonly reason: string }
-}
 
 export interface MemberChangesOptions extends NodeContext {
   readonly hasNetwork: boolean

@@ -1,8 +1,8 @@
 import type { NodeId } from '../../../base/index.ts'
 import { dial, type Endpoint, helloOf } from '../../../protocol/wire/index.ts'
-import type { MembersRequest } from '../../decision-log/index.ts'
+import type { Member, MembersRequest } from '../../decision-log/index.ts'
 import { formatEndpoint, isSameEndpoint, type MemberList } from '../../decision-log/index.ts'
-import type { Member, ReplicaOptions } from '../options.ts'
+import type { ReplicaOptions } from '../options.ts'
 
 /**
  * The interval at which a leader compares the addresses in the member list with those at which it reaches the members.

@@ -1,5 +1,5 @@
 import { packageVersion } from '../../../base/package-files.ts'
-import type { MembersView, MemberView } from '../../../consensus/replica/index.ts'
+import type { MembersView, MemberView } from '../../../consensus/decision-log/index.ts'
 import type {
   DecisionRates,
   LateDecisions,
