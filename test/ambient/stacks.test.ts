@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { usualSite } from '../../src/databases/sql/stacks.ts'
+import { usualSite } from '../../src/databases/sql/call-sites.ts'
 import { AmbientWorld, noMariadb } from './ambient.support.ts'
 
 let world: AmbientWorld

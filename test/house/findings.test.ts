@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 const root = resolve(dirname(fileURLToPath(import.meta.url)), '../..')
 
 const SOURCES = [
-  'src/databases/sql/access.ts',
+  'src/databases/sql/pooled-session.ts',
   'src/databases/sql/observations.ts',
   'src/databases/postgres/examine.ts',
   'src/databases/postgres/examine-witness.ts',

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import pg from 'pg'
 import { afterAll } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
-import { neededSite } from '../../src/databases/sql/stacks.ts'
+import { neededSite } from '../../src/databases/sql/call-sites.ts'
 import { keepWorkspace } from '../../src/demo/local-databases/index.ts'
 import { runEndOfFileTasks } from './end-of-file.support.ts'
 

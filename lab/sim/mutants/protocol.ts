@@ -117,7 +117,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
         replace: '      void objection\n',
       },
       {
-        file: 'src/databases/sql/branch-life.ts',
+        file: 'src/databases/sql/branch-lifecycle.ts',
         find: 'const spoilt = this.poisonedBy ?? held?.lost',
         replace: 'const spoilt = held?.lost',
       },

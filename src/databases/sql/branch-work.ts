@@ -1,7 +1,7 @@
 import { toError } from '../../base/index.ts'
 import { BranchStatementRefusedError } from './errors.ts'
 import { sayRetryable } from './retryable.ts'
-import { BLANK } from './statement-head.ts'
+import { BLANK } from './sql-text.ts'
 
 /** What tells a database's statements apart. */
 export interface StatementRules {

@@ -1,22 +1,8 @@
 /** Databases that take part in transactions: the seam, its errors, and the adapters. */
 
-export {
-  type Access,
-  assertUsable,
-  beginIn,
-  callIn,
-  checkIn,
-  type ErrorReading,
-  examineIn,
-  type PooledSession,
-  tellsSession,
-} from './access.ts'
 export type { Lender } from './ambient/borrowed-connection.ts'
 export { BorrowedConnection, borrow, runBorrowed } from './ambient/borrowed-connection.ts'
-export type { Method, Own } from './ambient/facade.ts'
-export { callbackOf, calling, facade, inContext, keepContext, snapshot, view } from './ambient/facade.ts'
-export type { BranchSettings, Call, Gate, LocalSettings } from './ambient/gate.ts'
-export { refuseCall, sessionGate } from './ambient/gate.ts'
+export { Loan, lending } from './ambient/connection-loans.ts'
 export {
   type AmbientTransaction,
   ambience,
@@ -40,17 +26,23 @@ export {
   trackerOf,
   within,
 } from './ambient/index.ts'
-export { LEVEL_OPTION, levelStatement } from './ambient/levels.ts'
-export { Loan, lending } from './ambient/loans.ts'
+export { LEVEL_OPTION, levelStatement } from './ambient/isolation-statements.ts'
 export { announceUse } from './ambient/pool-watch.ts'
+export type { Method, Own } from './ambient/proxies.ts'
+export { callbackOf, calling, facade, inContext, keepContext, snapshot, view } from './ambient/proxies.ts'
 export { rawUse, watchRawPool } from './ambient/raw-pool.ts'
 export type { UsedSession } from './ambient/raw-use.ts'
+export type { BranchSettings, Call, Gate, LocalSettings } from './ambient/statement-gate.ts'
+export { refuseCall, sessionGate } from './ambient/statement-gate.ts'
 export { inTrackedScope, setTracker } from './ambient/transaction-tracker.ts'
-export { BranchLife, type BranchSteps, type Verb } from './branch-life.ts'
+export { BranchLife, type BranchSteps, type Verb } from './branch-lifecycle.ts'
 export type { StatementRules } from './branch-work.ts'
 export { START } from './branch-work.ts'
+export { callSite, leadToCall, neededSite, usualSite } from './call-sites.ts'
 export { Cancellation, LazyBeginOptions } from './cancellation.ts'
 export { committedSiblings } from './committed-siblings.ts'
+export type { DecisiveStep } from './crash-points.ts'
+export { decisive, stepOf } from './crash-points.ts'
 export {
   BranchAbortedError,
   BranchEndedError,
@@ -79,7 +71,18 @@ export { blocked, NOTHING_BLOCKED } from './inspection.ts'
 export type { LockWait, LockWaitSource } from './lock-waits.ts'
 export { LOOK_MS_MAX, sessionNumbers } from './lock-waits.ts'
 export { clockObservation, error, ok, warning } from './observations.ts'
-export { assertPool, unsupportedPool } from './pool-kinds.ts'
+export { CALL_MS_MAX, once, withinCallTime } from './once.ts'
+export {
+  type Access,
+  assertUsable,
+  beginIn,
+  callIn,
+  checkIn,
+  type ErrorReading,
+  examineIn,
+  type PooledSession,
+  tellsSession,
+} from './pooled-session.ts'
 export type {
   BranchIdentity,
   Evidence,
@@ -88,6 +91,8 @@ export type {
   SettleResult,
   WitnessRows,
 } from './prepared-branches.ts'
+export type { Slots } from './prepared-slot-gate.ts'
+export { checkPreparedMax, limitOf, SlotGate } from './prepared-slot-gate.ts'
 export type {
   BeginOptions,
   BranchSession,
@@ -102,15 +107,11 @@ export { ISOLATION_LEVELS } from './resource.ts'
 export { databaseCodesOf, isFromDatabase, isRetryable, sayRetryable } from './retryable.ts'
 export type { SequelizeShape } from './sequelize.ts'
 export { isSequelize, overSequelize } from './sequelize.ts'
-export type { SharedPool } from './session-shares.ts'
-export { sessionShares, sharedPool } from './session-shares.ts'
-export type { Slots } from './slot-gate.ts'
-export { checkPreparedMax, limitOf, SlotGate } from './slot-gate.ts'
-export { callSite, leadToCall, neededSite, usualSite } from './stacks.ts'
-export { BLANK, LEADING, statementHead } from './statement-head.ts'
-export type { DecisiveStep } from './statement-points.ts'
-export { decisive, stepOf } from './statement-points.ts'
+export type { SharedPool } from './session-allocator.ts'
+export { sessionShares, sharedPool } from './session-allocator.ts'
+export { BLANK, LEADING, statementHead } from './sql-text.ts'
 export { StatementQueue } from './statement-queue.ts'
+export { assertPool, unsupportedPool } from './supported-pools.ts'
 export type { Ask, SessionFacts } from './tables/catalog.ts'
 export { askThrough, readFacts } from './tables/catalog.ts'
 export type { SqlKind } from './tables/dialect.ts'
@@ -119,4 +120,3 @@ export type { Frequent, Send, SqlResult, Value } from './tables/statement.ts'
 export { filled, frequent, numbered, textOf } from './tables/statement.ts'
 export { TableLocation } from './tables/table-location.ts'
 export { databaseOption, tableOptions } from './tables/table-options.ts'
-export { CALL_MS_MAX, once, withinCallTime } from './waiting.ts'

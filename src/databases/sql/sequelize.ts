@@ -1,11 +1,11 @@
 import type { EventEmitter } from 'node:events'
 import { ambience, ambientTransaction } from './ambient/context.ts'
-import type { Method } from './ambient/facade.ts'
-import { LENDABLE } from './ambient/gate.ts'
 import { PoolWatch } from './ambient/pool-watch.ts'
+import type { Method } from './ambient/proxies.ts'
+import { LENDABLE } from './ambient/statement-gate.ts'
 import { BranchStatementRefusedError } from './errors.ts'
-import { unsupportedPool } from './pool-kinds.ts'
 import type { Resource } from './resource.ts'
+import { unsupportedPool } from './supported-pools.ts'
 
 /** A `Sequelize` instance of version 6. */
 export interface SequelizeShape {

@@ -1,7 +1,7 @@
 import { type Clock, type Gid, systemClock, type Timer } from '../../base/index.ts'
 import { BranchWork, type StatementRules } from './branch-work.ts'
+import { leadToCall } from './call-sites.ts'
 import { BranchEndedError, BranchStatementRefusedError, NestedTransactionOpenError } from './errors.ts'
-import { leadToCall } from './stacks.ts'
 
 /** How long a statement waits for another sender's nested transaction to end, in ms. */
 export const NESTED_WAIT_MS = 5_000

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest'
 import { VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
 import type { Resource } from '../resource.ts'
 import { NESTED_WAIT_MS, StatementQueue } from '../statement-queue.ts'
+import type { AmbientTransaction } from './ambient-transaction.ts'
 import { BorrowedConnection } from './borrowed-connection.ts'
-import { LENDABLE } from './gate.ts'
-import type { AmbientTransaction } from './transaction.ts'
+import { LENDABLE } from './statement-gate.ts'
 
 /** A branch whose session notes what it is sent. */
 class Bench {

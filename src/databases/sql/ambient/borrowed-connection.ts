@@ -1,12 +1,12 @@
 import { BranchEndedError, BranchStatementRefusedError, ConnectionReleasedError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
-import { LEADING } from '../statement-head.ts'
+import { LEADING } from '../sql-text.ts'
 import type { Nesting } from '../statement-queue.ts'
-import { type Call, type CommandsOf, type Gate, LENDABLE, type Lendable, type LocalSettings } from './gate.ts'
-import { LEVEL_OPTION, levelStatement } from './levels.ts'
-import { beginNested, type NestedTransaction } from './nested.ts'
+import { type AmbientTransaction, inBranch } from './ambient-transaction.ts'
+import { LEVEL_OPTION, levelStatement } from './isolation-statements.ts'
+import { beginNested, type NestedTransaction } from './nested-transaction.ts'
 import { isConnectionSetUp } from './set-up.ts'
-import { type AmbientTransaction, inBranch } from './transaction.ts'
+import { type Call, type CommandsOf, type Gate, LENDABLE, type Lendable, type LocalSettings } from './statement-gate.ts'
 
 /** A database whose branches' sessions can be borrowed, and how its driver sends. */
 export interface Lender<Client> {

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Txid } from '../../../base/index.ts'
-import type { AmbientTransaction } from './transaction.ts'
-import { hearUnhandled, type UnhandledListener } from './unhandled.ts'
+import type { AmbientTransaction } from './ambient-transaction.ts'
+import { hearUnhandled, type UnhandledListener } from './unhandled-rejections.ts'
 
 /**
  * `outside` was requested explicitly. Unlike the absence of a transaction, it also applies to queries that are sent

@@ -1,5 +1,6 @@
 /** Plain calls of a resource that run in the transaction around them. */
 
+export { type AmbientTransaction, type Enlistable, inBranch } from './ambient-transaction.ts'
 export {
   ambience,
   ambientTransaction,
@@ -9,10 +10,9 @@ export {
   supervised,
   within,
 } from './context.ts'
-export { LENDABLE, type Lendable } from './gate.ts'
-export { type NestedTransaction, openNested } from './nested.ts'
+export { type NestedTransaction, openNested } from './nested-transaction.ts'
 export { atPlace } from './place.ts'
 export { PoolWatch, type RunStatement } from './pool-watch.ts'
 export type { RawUse } from './raw-use.ts'
-export { type AmbientTransaction, type Enlistable, inBranch } from './transaction.ts'
+export { LENDABLE, type Lendable } from './statement-gate.ts'
 export { TransactionTracker, track, trackerOf } from './transaction-tracker.ts'

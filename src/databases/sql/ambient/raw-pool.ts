@@ -1,6 +1,6 @@
-import { callSite } from '../stacks.ts'
+import { callSite } from '../call-sites.ts'
 import { ambientTransaction, detached } from './context.ts'
-import type { Method } from './facade.ts'
+import type { Method } from './proxies.ts'
 import { RawUse } from './raw-use.ts'
 
 /** A connection as its pool hands it out. */

@@ -1,4 +1,4 @@
-import { callSite } from '../stacks.ts'
+import { callSite } from '../call-sites.ts'
 
 /** Concordat checks these once for a pool, and overrides them for its own statements: see `overridesFor`. */
 const CHECKED = /autocommit|uncommitted/i

@@ -1,5 +1,5 @@
-import { LEADING } from '../statement-head.ts'
-import type { Method } from './facade.ts'
+import { LEADING } from '../sql-text.ts'
+import type { Method } from './proxies.ts'
 
 const CONTROL = new RegExp(
   `${LEADING}(?:(begin(?!\\s+not\\b)|start\\s+transaction)|commit|end|abort|prepare\\s+transaction|rollback(?!\\s+(?:(?:work|transaction)\\s+)?to\\b))\\b`,

@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks'
-import { callSite, leadToCall } from '../stacks.ts'
+import { callSite, leadToCall } from '../call-sites.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: methods are handed through as they are
 export type Method = (...args: any[]) => any

@@ -3,9 +3,9 @@ import { surroundingTxid } from './ambient/context.ts'
 import { type Cancellable, withSignal } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'
 import type { Observation } from './inspection.ts'
+import { withinCallTime } from './once.ts'
 import type { SetupProblem } from './resource.ts'
-import { type SharedPool, sessionShares } from './session-shares.ts'
-import { withinCallTime } from './waiting.ts'
+import { type SharedPool, sessionShares } from './session-allocator.ts'
 
 /** One session from a database's pool, in any driver. */
 export interface PooledSession {

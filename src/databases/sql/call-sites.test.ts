@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { neededSite, usualSite } from './stacks.ts'
+import { neededSite, usualSite } from './call-sites.ts'
 
 test('after many calls that went well no more stacks are made, until one was needed', () => {
   // Other tests of this process may have used them up.

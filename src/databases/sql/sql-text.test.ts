@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { LEADING, statementHead } from './statement-head.ts'
+import { LEADING, statementHead } from './sql-text.ts'
 
 test('a statement is shown up to the first thing that may be a value', () => {
   expect(statementHead("update seats set taken_by = 'Ann' where id = 7")).toBe('update seats set taken_by = …')

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
-import { limitOf, SlotGate, type Slots } from './slot-gate.ts'
+import { limitOf, SlotGate, type Slots } from './prepared-slot-gate.ts'
 
 const OPTIONS = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { makeTxid, Prng, parseTxid, type Txid } from '../../base/index.ts'
-import { SessionShares, type SharedPool } from './session-shares.ts'
+import { SessionShares, type SharedPool } from './session-allocator.ts'
 
 /** Takes a session, and returns what gives it back. */
 async function take(

@@ -1,9 +1,9 @@
 import { type Gid, toError, waitAtMost, withinTime } from '../../base/index.ts'
-import { type Access, callIn, type PooledSession } from './access.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError } from './errors.ts'
+import { type Access, callIn, type PooledSession } from './pooled-session.ts'
 import type { SettleResult } from './prepared-branches.ts'
+import type { SlotGate } from './prepared-slot-gate.ts'
 import type { BranchSession, PrepareResult } from './resource.ts'
-import type { SlotGate } from './slot-gate.ts'
 import type { StatementQueue } from './statement-queue.ts'
 
 /** How a prepared branch ends. */

@@ -1,5 +1,5 @@
 import type { StatementQueue } from '../statement-queue.ts'
-import { callbackOf, calling } from './facade.ts'
+import { callbackOf, calling } from './proxies.ts'
 
 /** What is behind a branch's session. */
 export interface Lendable<Client = unknown> {

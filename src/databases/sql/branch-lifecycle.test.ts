@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest'
 import { settle, VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
 import { deferred, type Gid } from '../../base/index.ts'
-import type { PooledSession } from './access.ts'
-import { BranchLife, type BranchSteps } from './branch-life.ts'
+import { BranchLife, type BranchSteps } from './branch-lifecycle.ts'
+import type { PooledSession } from './pooled-session.ts'
 import { StatementQueue } from './statement-queue.ts'
 
 const session = () => ({ id: '1', lost: undefined, release: vi.fn(), discard: vi.fn() })

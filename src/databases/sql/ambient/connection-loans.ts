@@ -1,7 +1,7 @@
 import type { BranchWork } from '../branch-work.ts'
+import type { AmbientTransaction } from './ambient-transaction.ts'
 import type { BorrowedConnection } from './borrowed-connection.ts'
 import { ambientTransaction } from './context.ts'
-import type { AmbientTransaction } from './transaction.ts'
 
 /** How many connection objects a session keeps. Further borrowers at the same time get one that is used once. */
 const LOANS_MAX = 32
