@@ -7,7 +7,7 @@ const root = resolve(dirname(fileURLToPath(import.meta.url)), '../..')
 
 const SOURCES = [
   'src/databases/sql/pooled-session.ts',
-  'src/databases/sql/observations.ts',
+  'src/databases/sql/inspection.ts',
   'src/databases/postgres/examine.ts',
   'src/databases/postgres/examine-witness.ts',
   'src/databases/mysql/examine.ts',

@@ -3,13 +3,13 @@ import {
   BranchAbortedError,
   type BranchIdentity,
   type BranchSteps,
-  decisive,
+  type PhaseTwoVerb,
   type PrepareResult,
+  phaseTwoStep,
   ResourceExhaustedError,
   type SettleResult,
   type StatementQueue,
-  stepOf,
-  type Verb,
+  withCrashPoints,
 } from '../../../src/databases/sql/index.ts'
 import type { DatabaseConnection } from './connections.ts'
 import type { EngineRules } from './engine.ts'
@@ -29,26 +29,26 @@ export interface StepParts {
 
 /** The steps of a branch in a simulated database. */
 export class SimSteps implements BranchSteps<DatabaseConnection> {
-  readonly keepsWaitingSession: boolean
+  readonly keepsSessionForRetry: boolean
   readonly closesAtHandOver: boolean
   readonly #parts: StepParts
   #hasRow = false
 
   constructor(parts: StepParts) {
     this.#parts = parts
-    this.keepsWaitingSession = !parts.rules.sessionsOwnBranches
+    this.keepsSessionForRetry = !parts.rules.sessionsOwnBranches
     this.closesAtHandOver = parts.rules.sessionsOwnBranches
   }
 
   async prepare(held: DatabaseConnection): Promise<PrepareResult> {
     const { resource, gid, queue, rules, witness } = this.#parts
-    if (rules.votesReadOnly && !queue.work.mayHaveWritten && !queue.work.bindsOthers) {
+    if (rules.votesReadOnly && !queue.work.mayHaveWritten && !queue.work.affectsOthers) {
       return (await held.run({ kind: 'commit' })) ? { kind: 'readOnly' } : this.#aborted()
     }
     const failure = witness ? await this.#leaveRow(held) : undefined
     // Nothing was prepared, so the branch is not in doubt: its writes end with the session.
     if (failure !== undefined) return { kind: 'abort', cause: failure }
-    const prepared = await decisive('prepare', gid, resource, () => held.run({ kind: 'prepare', gid }))
+    const prepared = await withCrashPoints('prepare', gid, resource, () => held.run({ kind: 'prepare', gid }))
     return prepared === undefined ? this.#aborted() : this.#voteCommit(prepared.token)
   }
 
@@ -61,7 +61,7 @@ export class SimSteps implements BranchSteps<DatabaseConnection> {
     const { resource, gid, queue, witness } = this.#parts
     const cause = witness && queue.work.mayHaveWritten ? await this.#leaveRow(held) : undefined
     if (cause !== undefined) throw new BranchAbortedError(gid, { cause })
-    const isCommitted = await decisive('one-phase', gid, resource, () => held.run({ kind: 'commit' }))
+    const isCommitted = await withCrashPoints('one-phase', gid, resource, () => held.run({ kind: 'commit' }))
     return isCommitted ? undefined : new BranchAbortedError(gid)
   }
 
@@ -77,7 +77,7 @@ export class SimSteps implements BranchSteps<DatabaseConnection> {
     return listed && this.#voteCommit(listed.token)
   }
 
-  settle(session: DatabaseConnection, verb: Verb): Promise<SettleResult> {
+  finish(session: DatabaseConnection, verb: PhaseTwoVerb): Promise<SettleResult> {
     const { resource, gid } = this.#parts
     return settleIn(session, resource, gid, verb)
   }
@@ -113,8 +113,8 @@ export async function settleIn(
   session: DatabaseConnection,
   resource: string,
   gid: Gid,
-  verb: Verb,
+  verb: PhaseTwoVerb,
 ): Promise<SettleResult> {
   const settle = { kind: 'settle', gid, verb } as const
-  return { kind: await decisive(stepOf(verb), gid, resource, () => session.run(settle)) }
+  return { kind: await withCrashPoints(phaseTwoStep(verb), gid, resource, () => session.run(settle)) }
 }

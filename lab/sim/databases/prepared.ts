@@ -1,5 +1,5 @@
 import type { Gid } from '../../../src/base/index.ts'
-import type { SettleResult, Verb } from '../../../src/databases/sql/index.ts'
+import type { PhaseTwoVerb, SettleResult } from '../../../src/databases/sql/index.ts'
 import type { EngineRules } from './engine.ts'
 import type { DatabaseObserver, MarkCallback } from './host.ts'
 import { DatabaseRefusedError } from './refusal.ts'
@@ -23,7 +23,7 @@ export interface PreparedParts {
   readonly preparedMax: number
   readonly observer: DatabaseObserver
   readonly mark: MarkCallback
-  readonly end: (tx: StoreTransaction, verb: Verb) => void
+  readonly end: (tx: StoreTransaction, verb: PhaseTwoVerb) => void
 }
 
 /**
@@ -66,7 +66,7 @@ export class PreparedTransactions {
   /** Commits or rolls back. Other sessions find the branch busy during `pause`. */
   async settle(
     gid: Gid,
-    verb: Verb,
+    verb: PhaseTwoVerb,
     session: object,
     pause: () => Promise<void> | undefined,
   ): Promise<SettleResult['kind']> {
@@ -105,7 +105,7 @@ export class PreparedTransactions {
     if (this.#all.size > 0) this.#parts.mark('database: prepared branches survive a crash')
   }
 
-  #end(branch: PreparedTransaction, verb: Verb): SettleResult['kind'] {
+  #end(branch: PreparedTransaction, verb: PhaseTwoVerb): SettleResult['kind'] {
     const { observer, mark, end } = this.#parts
     this.#all.delete(branch.gid)
     if (branch.tx === undefined) {

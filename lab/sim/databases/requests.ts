@@ -1,5 +1,5 @@
 import type { Gid } from '../../../src/base/index.ts'
-import type { Evidence, SettleResult, Verb } from '../../../src/databases/sql/index.ts'
+import type { Evidence, PhaseTwoVerb, SettleResult } from '../../../src/databases/sql/index.ts'
 import type { Row } from './store/index.ts'
 
 /** Requests of applications. */
@@ -26,7 +26,7 @@ export type BranchRequest =
   /** One-phase commit. */
   | { readonly kind: 'commit' }
   | { readonly kind: 'rollBack' }
-  | { readonly kind: 'settle'; readonly gid: Gid; readonly verb: Verb }
+  | { readonly kind: 'settle'; readonly gid: Gid; readonly verb: PhaseTwoVerb }
   | { readonly kind: 'list' }
   | { readonly kind: 'evidence'; readonly gid: Gid; readonly token: string | undefined }
   /** Removes the witness rows of transactions that began earlier. */

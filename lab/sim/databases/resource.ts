@@ -2,18 +2,18 @@ import { makeGid, parseGid } from '../../../src/base/index.ts'
 import {
   type Access,
   type BranchIdentity,
-  BranchLife,
-  beginIn,
+  BranchLifecycle,
+  beginInSession,
   CALL_MS_MAX,
-  callIn,
-  decisive,
-  type ErrorReading,
+  type ErrorClassifier,
+  type PhaseTwoVerb,
   type PreparedBranches,
   type Resource,
   ResourceUnavailableError,
   type SettleResult,
   StatementQueue,
-  type Verb,
+  withCrashPoints,
+  withSession,
 } from '../../../src/databases/sql/index.ts'
 import { SimSteps, settleIn } from './branch-steps.ts'
 import { ConnectionPool, type DatabaseConnection } from './connections.ts'
@@ -33,7 +33,7 @@ export interface SimResourceOptions {
 }
 
 const isRefusal = (error: unknown): boolean => error instanceof DatabaseRefusedError
-const ERRORS: ErrorReading = {
+const ERRORS: ErrorClassifier = {
   isRefusal,
   provesNoCommit: isRefusal,
   explainAccess: (resource, thrown) =>
@@ -60,13 +60,13 @@ export function simResource(host: HostProcess, options: SimResourceOptions): Res
     inDoubt: inDoubt(access),
     check: async () => [],
     begin: (identity, { signal } = {}) =>
-      beginIn(access, identity.txid, signal, async (held) => {
+      beginInSession(access, identity.txid, signal, async (held) => {
         await held.run({ kind: 'begin' })
         const gid = makeGid(identity.cluster, identity.txid, identity.branch)
         const queue = new StatementQueue({ gid, resource: name, rules: { refused: NOTHING, binding: BINDING }, clock })
         const steps = new SimSteps({ resource: name, gid, identity, queue, rules, witness })
         const client = new SimSession(held, queue)
-        return new BranchLife({ gid, client, queue, access, held, steps, tellsSession: true })
+        return new BranchLifecycle({ gid, client, queue, access, held, steps, hasServerSessionId: true })
       }),
   }
 }
@@ -75,8 +75,9 @@ export function simResource(host: HostProcess, options: SimResourceOptions): Res
 function inDoubt(access: Access<DatabaseConnection>): PreparedBranches {
   const { resource } = access
   const gidOf = ({ cluster, txid, branch }: BranchIdentity) => makeGid(cluster, txid, branch)
-  const call = <T>(work: (session: DatabaseConnection) => Promise<T>): Promise<T> => callIn(access, CALL_MS_MAX, work)
-  const settle = (identity: BranchIdentity, verb: Verb): Promise<SettleResult> =>
+  const call = <T>(work: (session: DatabaseConnection) => Promise<T>): Promise<T> =>
+    withSession(access, CALL_MS_MAX, work)
+  const settle = (identity: BranchIdentity, verb: PhaseTwoVerb): Promise<SettleResult> =>
     call((session) => settleIn(session, resource, gidOf(identity), verb))
   return {
     list: async (cluster) => {
@@ -92,7 +93,7 @@ function inDoubt(access: Access<DatabaseConnection>): PreparedBranches {
     abort: (identity) => settle(identity, 'ROLLBACK'),
     evidence: (identity, token) => {
       const question = { kind: 'evidence', gid: gidOf(identity), token } as const
-      return decisive('evidence', identity.txid, resource, () => call((session) => session.run(question)))
+      return withCrashPoints('evidence', identity.txid, resource, () => call((session) => session.run(question)))
     },
     forgetEvidence: (_cluster, beforeMs) => call((session) => session.run({ kind: 'forget', beforeMs })),
     close: async () => {},

@@ -1,5 +1,5 @@
 import { type Gid, parseGid, txidTimeMs } from '../../../src/base/index.ts'
-import type { Evidence, Verb } from '../../../src/databases/sql/index.ts'
+import type { Evidence, PhaseTwoVerb } from '../../../src/databases/sql/index.ts'
 import type { Channel } from '../kernel/types.ts'
 import { ENGINES, type Engine, type EngineRules } from './engine.ts'
 import {
@@ -95,7 +95,7 @@ export class SimDatabase implements SessionDatabase {
     return this.#run.locks
   }
 
-  end(tx: StoreTransaction, verb: Verb): void {
+  end(tx: StoreTransaction, verb: PhaseTwoVerb): void {
     if (verb === 'ROLLBACK') return this.store.rollBack(tx, this.locks)
     if (this.rules.remembersOutcomes) this.#committed.add(tx.id)
     this.store.commit(tx, this.locks)
@@ -139,7 +139,7 @@ export class SimDatabase implements SessionDatabase {
    * An administrator ends a prepared branch by hand. False when there is no such branch, or only its session may end
    * it.
    */
-  settleByHand(gid: Gid, verb: Verb): boolean {
+  settleByHand(gid: Gid, verb: PhaseTwoVerb): boolean {
     const branch = this.prepared.get(gid)
     if (this.#run === undefined || branch?.tx === undefined || branch.isSettling || branch.owner !== undefined) {
       return false

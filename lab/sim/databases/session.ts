@@ -1,5 +1,5 @@
 import type { Gid } from '../../../src/base/index.ts'
-import type { Evidence, Verb } from '../../../src/databases/sql/index.ts'
+import type { Evidence, PhaseTwoVerb } from '../../../src/databases/sql/index.ts'
 import type { EngineRules } from './engine.ts'
 import type { PreparedTransactions } from './prepared.ts'
 import { DatabaseRefusedError, type Reason } from './refusal.ts'
@@ -15,7 +15,7 @@ export interface SessionDatabase {
   readonly locks: Locks
   readonly prepared: PreparedTransactions
   /** Carries out the end of a transaction. */
-  end(tx: StoreTransaction, verb: Verb): void
+  end(tx: StoreTransaction, verb: PhaseTwoVerb): void
   /** What later proves that the transaction was committed. */
   tokenOf(tx: StoreTransaction): string | undefined
   list(nowMs: number): readonly PreparedListing[]
@@ -178,7 +178,7 @@ export class DatabaseSession extends ServerSession {
     this.#end('ROLLBACK')
   }
 
-  #end(verb: Verb): void {
+  #end(verb: PhaseTwoVerb): void {
     const tx = this.#tx
     this.#tx = undefined
     this.#hasFailed = false

@@ -118,8 +118,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'src/databases/sql/branch-lifecycle.ts',
-        find: 'const spoilt = this.poisonedBy ?? held?.lost',
-        replace: 'const spoilt = held?.lost',
+        find: 'const failure = this.poisonedBy ?? held?.lost',
+        replace: 'const failure = held?.lost',
       },
     ],
   },

@@ -1,11 +1,11 @@
 import { type Clock, type Gid, toError } from '../../base/index.ts'
-import type { ErrorReading, PooledSession, StatementRules } from '../sql/index.ts'
+import type { ErrorClassifier, PooledSession, StatementRules } from '../sql/index.ts'
 import {
   BranchAbortedError,
   BranchEscapedError,
   ResourceUnavailableError,
   StatementQueue,
-  withinCallTime,
+  withSessionTimeout,
 } from '../sql/index.ts'
 
 export type Rows = readonly Readonly<Record<string, unknown>>[]
@@ -25,16 +25,16 @@ export interface LocalSession<Client> {
 /** The differences between the databases in which local transactions run. */
 export interface LocalDriver<Client> {
   readonly kind: 'postgres' | 'mysql'
-  readonly errors: ErrorReading
+  readonly errors: ErrorClassifier
   readonly rules: StatementRules
   acquire(): Promise<LocalSession<Client>>
   /** Whether the error was caused only by concurrent transactions, so that a retry may succeed. */
-  isCollision(error: unknown): boolean
+  isConflict(error: unknown): boolean
 }
 
 /** A running local transaction. */
 export interface LocalTransaction<Client> {
-  /** The application's client. It can't end the transaction, and an error of its statements rolls everything back. */
+  /** The application's client. It can't end the transaction, and a failed statement rolls everything back. */
   client(): Promise<Client>
   run(sql: string): Promise<Rows>
 }
@@ -48,8 +48,8 @@ export type LocalEnd<T> =
  * Short transactions in one database, in sessions of the application's pool.
  *
  * 1. If a call throws, the transaction was rolled back, unless the error is a ResourceUnavailableError: then it may be
- * committed, and only a look under the same row lock tells. A transaction that may still commit holds its locks until
- * then.
+ *    committed, and only a read under the same row lock reveals the outcome. A transaction that may still commit holds
+ *    its locks.
  * 2. No transaction takes longer than its limit, because its session is closed then.
  */
 export class LocalDatabase<Client> {
@@ -76,7 +76,7 @@ export class LocalDatabase<Client> {
     limitMs: number,
     work: (transaction: LocalTransaction<Client>) => Promise<LocalEnd<T>>,
   ): Promise<T> {
-    return this.#within(limitMs, (lease) => this.#transactIn(lease, gid, limitMs, work))
+    return this.#withSession(limitMs, (lease) => this.#transactIn(lease, gid, limitMs, work))
   }
 
   /**
@@ -84,16 +84,16 @@ export class LocalDatabase<Client> {
    * ResourceUnavailableError
    */
   run(statements: readonly string[], limitMs: number): Promise<Rows> {
-    return this.#within(limitMs, async ({ session }) => {
+    return this.#withSession(limitMs, async ({ session }) => {
       let rows: Rows = []
-      for (const sql of statements) rows = await this.#sent(session.run(sql))
+      for (const sql of statements) rows = await this.#resultOf(session.run(sql))
       return rows
     })
   }
 
   /** Whether a retry may succeed. */
   isTransient(error: unknown): boolean {
-    return error instanceof ResourceUnavailableError || this.#driver.isCollision(error)
+    return error instanceof ResourceUnavailableError || this.#driver.isConflict(error)
   }
 
   async #transactIn<T>(
@@ -104,10 +104,13 @@ export class LocalDatabase<Client> {
   ): Promise<T> {
     const { session } = lease
     const queue = new StatementQueue({ gid, resource: this.#name, rules: this.#driver.rules, clock: this.#clock })
-    await this.#sent(session.begin(gid, limitMs))
+    await this.#resultOf(session.begin(gid, limitMs))
     let end: LocalEnd<T>
     try {
-      end = await work({ client: async () => session.held.guarded(queue), run: (sql) => this.#sent(session.run(sql)) })
+      end = await work({
+        client: async () => session.held.guarded(queue),
+        run: (sql) => this.#resultOf(session.run(sql)),
+      })
       // Statements that the application did not await belong to the transaction, too.
       await queue.end()
       const cause = queue.work.poisonedBy
@@ -118,12 +121,12 @@ export class LocalDatabase<Client> {
       throw thrown
     }
     if (end.kind === 'rollBack') await rollBack(lease)
-    else await this.#sent(session.commit(gid, end.last))
+    else await this.#resultOf(session.commit(gid, end.last))
     return end.value
   }
 
-  /** The result of one of Concordat's statements. A connection that failed may have carried it out or not. */
-  async #sent<R>(statement: Promise<R>): Promise<R> {
+  /** Awaits one of Concordat's statements. If the connection failed, the statement may or may not have run. */
+  async #resultOf<R>(statement: Promise<R>): Promise<R> {
     try {
       return await statement
     } catch (thrown) {
@@ -133,11 +136,11 @@ export class LocalDatabase<Client> {
     }
   }
 
-  async #within<T>(limitMs: number, work: (lease: HeldSession<Client>) => Promise<T>): Promise<T> {
+  async #withSession<T>(limitMs: number, work: (lease: HeldSession<Client>) => Promise<T>): Promise<T> {
     let failed: { readonly thrown: unknown } | undefined
     const acquire = async (): Promise<HeldSession<Client>> => new HeldSession(await this.#driver.acquire())
     try {
-      return await withinCallTime(this.#clock, acquire, limitMs, async (lease) => {
+      return await withSessionTimeout(this.#clock, acquire, limitMs, async (lease) => {
         try {
           const result = await work(lease)
           lease.release()
@@ -150,17 +153,17 @@ export class LocalDatabase<Client> {
         }
       })
     } catch (thrown) {
-      // There was no session, or no answer in time.
+      // No session was available, or it timed out.
       if (failed === undefined) throw this.#driver.errors.explainAccess(this.#name, thrown)
       throw thrown
     }
   }
 }
 
-/** A session that is returned exactly once: by its work, or when its time is over. */
+/** A session that is returned exactly once: when its work ends, or at the timeout. */
 class HeldSession<Client> {
   readonly session: LocalSession<Client>
-  #isOver = false
+  #isReturned = false
 
   constructor(session: LocalSession<Client>) {
     this.session = session
@@ -168,13 +171,13 @@ class HeldSession<Client> {
 
   release(): void {
     if (this.session.held.lost !== undefined) return this.discard()
-    if (!this.#isOver) this.session.held.release()
-    this.#isOver = true
+    if (!this.#isReturned) this.session.held.release()
+    this.#isReturned = true
   }
 
   discard(): void {
-    if (!this.#isOver) this.session.held.discard()
-    this.#isOver = true
+    if (!this.#isReturned) this.session.held.discard()
+    this.#isReturned = true
   }
 }
 

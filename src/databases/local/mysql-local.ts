@@ -1,11 +1,11 @@
 import type { Gid } from '../../base/index.ts'
-import type { MysqlDriver, MysqlPooledSession } from '../mysql/index.ts'
-import { errnoOf, isMariadb, MYSQL_ERRORS, provesNoCommit } from '../mysql/index.ts'
+import type { MysqlPool, MysqlPooledSession, MysqlSession } from '../mysql/index.ts'
+import { errnoOf, isMariadb, MYSQL_ERRORS, mysqlDriver, provesNoCommit } from '../mysql/index.ts'
 import { BranchEscapedError, LEADING } from '../sql/index.ts'
 import type { LocalDriver, LocalSession, Rows } from './local-database.ts'
 
-/** Lock wait timeout, deadlock, NOWAIT, and MariaDB's limit of a statement's time. */
-const COLLISIONS = new Set([1205, 1213, 3572, 1969])
+/** Lock wait timeout, deadlock, NOWAIT, and MariaDB's statement timeout. */
+const CONFLICTS = new Set([1205, 1213, 3572, 1969])
 const SAVEPOINT_UNKNOWN = 1305
 const SAVEPOINT = 'concordat_begin'
 
@@ -15,8 +15,9 @@ const REFUSED_STATEMENTS = new RegExp(
   'i',
 )
 
-/** Local transactions over a driver of MySQL and MariaDB. */
-export function mysqlLocal<Client>(driver: MysqlDriver<Client>): LocalDriver<Client> {
+/** Local transactions over a mysql2 pool. @throws DriverMissingError */
+export function mysqlLocalDriver<Pool extends MysqlPool>(pool: Pool): LocalDriver<MysqlSession<Pool>> {
+  const driver = mysqlDriver<MysqlSession<Pool>>(pool)
   let limits: readonly string[] | undefined
   return {
     kind: 'mysql',
@@ -30,7 +31,7 @@ export function mysqlLocal<Client>(driver: MysqlDriver<Client>): LocalDriver<Cli
       })
       return new MysqlLocalSession(held, limits)
     },
-    isCollision: (error) => COLLISIONS.has(errnoOf(error) ?? 0),
+    isConflict: (error) => CONFLICTS.has(errnoOf(error) ?? 0),
   }
 }
 
@@ -74,7 +75,7 @@ class MysqlLocalSession<Client> implements LocalSession<Client> {
   }
 
   /**
-   * A refusal that may come after a part of the work counts as no answer. The caller then looks under the row's lock.
+   * An error that may follow a partial commit counts as an unknown outcome. The caller then checks under the row lock.
    */
   async #commit(): Promise<void> {
     try {
@@ -89,7 +90,7 @@ class MysqlLocalSession<Client> implements LocalSession<Client> {
     await this.#restore()
   }
 
-  /** Sessions belong to the application's pool, so it gets its own limits back. */
+  /** Restores the session's timeouts, because it belongs to the application's pool. */
   async #restore(): Promise<void> {
     const sets = this.#limits.map((name) => `SESSION ${name} = @concordat_${name}`)
     await this.held.run(`SET ${sets.join(', ')}`)
@@ -97,8 +98,7 @@ class MysqlLocalSession<Client> implements LocalSession<Client> {
 }
 
 /**
- * Settings that limit a session's time. Only MariaDB ends idle transactions; elsewhere a frozen process keeps its
- * locks.
+ * The timeout settings of this server. Only MariaDB ends idle transactions; elsewhere a frozen process keeps its locks.
  */
 async function knownLimits(held: MysqlPooledSession<unknown>): Promise<readonly string[]> {
   const all = ['innodb_lock_wait_timeout']

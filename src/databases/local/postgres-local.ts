@@ -1,21 +1,22 @@
 import type { Gid } from '../../base/index.ts'
-import type { DriverSession, PostgresDriver } from '../postgres/index.ts'
-import { POSTGRES_ERRORS, POSTGRES_STATEMENTS, sqlStateOf } from '../postgres/index.ts'
+import type { DriverSession, PostgresPool, PostgresSession } from '../postgres/index.ts'
+import { POSTGRES_ERRORS, POSTGRES_STATEMENTS, postgresDriver, sqlStateOf } from '../postgres/index.ts'
 import { BranchEscapedError } from '../sql/index.ts'
 import type { LocalDriver, LocalSession, Rows } from './local-database.ts'
 
-/** Serialization failure, deadlock, lock timeout, cancelled by a time limit. */
-const COLLISIONS = new Set(['40001', '40P01', '55P03', '57014'])
+/** Serialization failure, deadlock, lock timeout, statement timeout. */
+const CONFLICTS = new Set(['40001', '40P01', '55P03', '57014'])
 const DIVISION_BY_ZERO = '22012'
 
-/** Local transactions over a driver of PostgreSQL. */
-export function postgresLocal<Client>(driver: PostgresDriver<Client>): LocalDriver<Client> {
+/** Local transactions over a `pg` Pool or postgres.js's `sql`. @throws DriverMissingError */
+export function postgresLocalDriver<Pool extends PostgresPool>(pool: Pool): LocalDriver<PostgresSession<Pool>> {
+  const driver = postgresDriver<PostgresSession<Pool>>(pool)
   return {
     kind: 'postgres',
     errors: POSTGRES_ERRORS,
     rules: POSTGRES_STATEMENTS,
     acquire: async () => new PostgresLocalSession(await driver.acquire()),
-    isCollision: (error) => COLLISIONS.has(sqlStateOf(error) ?? ''),
+    isConflict: (error) => CONFLICTS.has(sqlStateOf(error) ?? ''),
   }
 }
 
@@ -36,7 +37,7 @@ class PostgresLocalSession<Client> implements LocalSession<Client> {
 
   async commit(gid: Gid, last = 'SELECT'): Promise<void> {
     try {
-      // One text: when its first statement fails, neither of the others is carried out.
+      // One query string: if its first statement fails, the other two do not run.
       await this.held.run(`SELECT 1 / (current_setting('concordat.branch', true) = '${gid}')::int; ${last}; COMMIT`)
     } catch (error) {
       if (sqlStateOf(error) === DIVISION_BY_ZERO) throw new BranchEscapedError(gid, { cause: error })
@@ -50,8 +51,8 @@ class PostgresLocalSession<Client> implements LocalSession<Client> {
 }
 
 /**
- * They end with the transaction. A commit that is not flushed would be a vote that a crash forgets, so `off` is not followed;
- * what waits for standbys stays as it is set. The others see to it that a frozen process gives its row locks back.
+ * Transaction-local settings. An unflushed commit would be a vote that a crash loses, so `synchronous_commit = off` is
+ * overridden; levels that wait for standbys are kept. The timeouts make a frozen process release its row locks.
  */
 function settings(gid: Gid, limitMs: number): string {
   const limit = `'${Math.max(1, Math.ceil(limitMs))}'`

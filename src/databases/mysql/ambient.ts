@@ -1,13 +1,16 @@
-import { type AmbientTransaction, ambientTransaction, inBranch, LENDABLE } from '../sql/ambient/index.ts'
 import type { Resource } from '../sql/index.ts'
 import {
+  type AmbientTransaction,
+  ambientTransaction,
   BorrowedConnection,
   borrow,
   callbackOf,
   calling,
   callSite,
   facade,
+  inBranch,
   inContext,
+  LENDABLE,
   type Lender,
   type Loan,
   leadToCall,

@@ -3,26 +3,26 @@ import type {
   Access,
   BranchIdentity,
   BranchSession,
+  PreparedSlotGate,
   PrepareResult,
   SettleResult,
-  SlotGate,
   StatementQueue,
 } from '../sql/index.ts'
 import {
   BLANK,
   BranchAbortedError,
-  BranchLife,
+  BranchLifecycle,
   type BranchSteps,
-  type DecisiveStep,
-  decisive,
+  type CrashPointStep,
   LEADING,
+  type PhaseTwoVerb,
   START,
   type StatementRules,
-  type Verb,
+  withCrashPoints,
 } from '../sql/index.ts'
 import type { BranchLocks } from './branch-locks.ts'
 import type { MysqlPooledSession } from './driver.ts'
-import { isHealed } from './errors.ts'
+import { isRecoverable } from './errors.ts'
 import { settlePrepared, xaRecover } from './settle.ts'
 import type { WitnessRow } from './witness.ts'
 import { isListed, xidLiteral } from './xid.ts'
@@ -37,7 +37,7 @@ export const MYSQL_STATEMENTS: StatementRules = {
     String.raw`${START}(?:set${BLANK}(?:local\b|(?:global|persist)\b[^;]*,|statement\b[^;]*\bfor\s+(?:set|use)\b)|execute\s+immediate\b|handler\b)`,
     'i',
   ),
-  isHealed,
+  isRecoverable,
 }
 
 interface Own<Client> {
@@ -54,8 +54,8 @@ interface Own<Client> {
 
 interface Parts<Client> extends Own<Client> {
   readonly held: MysqlPooledSession<Client>
-  readonly tellsSession: boolean
-  readonly slots?: SlotGate | undefined
+  readonly hasServerSessionId: boolean
+  readonly slots?: PreparedSlotGate | undefined
   /**
    * Whether to write the witness row at once. MariaDB tells who holds a share lock only for transactions that have written, and at
    * SERIALIZABLE every read takes one.
@@ -65,11 +65,11 @@ interface Parts<Client> extends Own<Client> {
 
 /** A branch in MySQL or MariaDB: XA START … XA END, XA PREPARE … XA COMMIT. */
 export async function mysqlBranch<Client>(parts: Parts<Client>): Promise<BranchSession<Client>> {
-  const { gid, queue, access, held, tellsSession, slots } = parts
+  const { gid, queue, access, held, hasServerSessionId, slots } = parts
   const [client, steps] = [held.guarded(queue), new MysqlSteps(parts)]
   // After a failure the row is tried again at the commit.
   if (parts.writesRowFirst) await steps.leaveRow(held)
-  const life = new BranchLife({ gid, queue, access, held, tellsSession, slots, client, steps })
+  const life = new BranchLifecycle({ gid, queue, access, held, hasServerSessionId, slots, client, steps })
   return Object.assign(life, { unpreparedLocks: parts.locks })
 }
 
@@ -79,7 +79,7 @@ export async function mysqlBranch<Client>(parts: Parts<Client>): Promise<BranchS
  */
 class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   /** A session that found the branch, or was answered `busy`, is not the preparing one. */
-  readonly keepsWaitingSession = false
+  readonly keepsSessionForRetry = false
   /** Only then does MariaDB let a resolver settle the branch. */
   readonly closesAtHandOver = true
   readonly #own: Own<unknown>
@@ -120,7 +120,7 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     return listed ? this.#voteCommit() : undefined
   }
 
-  settle(session: MysqlPooledSession<unknown>, verb: Verb): Promise<SettleResult> {
+  finish(session: MysqlPooledSession<unknown>, verb: PhaseTwoVerb): Promise<SettleResult> {
     return settlePrepared(session.run, verb, this.#own.identity, this.#own.access.resource)
   }
 
@@ -149,10 +149,10 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   /** XA END and the statement behind it, in one round trip where the connection allows several statements in a string. */
-  async #endThen(step: DecisiveStep, held: MysqlPooledSession<unknown>, statement: string): Promise<void> {
+  async #endThen(step: CrashPointStep, held: MysqlPooledSession<unknown>, statement: string): Promise<void> {
     const end = `XA END ${this.#xid}`
     if (!held.takesMany) await held.run(end)
     const text = held.takesMany ? `${end}; ${statement}` : statement
-    await decisive(step, this.#own.identity.txid, this.#own.access.resource, () => held.run(text))
+    await withCrashPoints(step, this.#own.identity.txid, this.#own.access.resource, () => held.run(text))
   }
 }

@@ -1,12 +1,12 @@
 import type { EventEmitter } from 'node:events'
 import { deferred } from '../../base/index.ts'
-import type { Call, Gate, StatementQueue } from '../sql/index.ts'
+import type { Call, StatementGate, StatementQueue } from '../sql/index.ts'
 import { callbackOf, calling, keepContext, type Method, snapshot } from '../sql/index.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { textOf } from './statement-text.ts'
 import { followStream } from './streams.ts'
 
-export type MysqlGate = Gate<CoreConnectionShape>
+export type MysqlGate = StatementGate<CoreConnectionShape>
 
 export type QueryMethod = 'query' | 'execute'
 

@@ -1,5 +1,5 @@
 import { toError } from '../../base/index.ts'
-import type { ErrorReading } from '../sql/index.ts'
+import type { ErrorClassifier } from '../sql/index.ts'
 import { isRetryable, ResourceMisconfiguredError, ResourceUnavailableError } from '../sql/index.ts'
 
 /** The server's error numbers that Concordat interprets. */
@@ -64,7 +64,7 @@ export function isRefusal(error: unknown): boolean {
  * Whether a return to a savepoint undoes everything that an error did. Not so for deadlocks and lock timeouts:
  * depending on its settings, the server has rolled back one statement or everything.
  */
-export function isHealed(error: Error): boolean {
+export function isRecoverable(error: Error): boolean {
   return !isRetryable(error)
 }
 
@@ -112,4 +112,4 @@ export function explainAccess(resource: string, thrown: unknown): Error {
 }
 
 /** How shared code interprets errors of MySQL and MariaDB. */
-export const MYSQL_ERRORS: ErrorReading = { isRefusal, provesNoCommit, explainAccess }
+export const MYSQL_ERRORS: ErrorClassifier = { isRefusal, provesNoCommit, explainAccess }

@@ -7,7 +7,7 @@ import type {
   SettleResult,
   WitnessRows,
 } from '../sql/index.ts'
-import { type Access, CALL_MS_MAX, callIn, decisive } from '../sql/index.ts'
+import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
 import type { MysqlPooledSession, Run } from './driver.ts'
 import { settlePrepared, xaRecover } from './settle.ts'
 import type { Witness } from './witness.ts'
@@ -62,7 +62,7 @@ export class MysqlInDoubt implements PreparedBranches {
       if (wasCommitted === true) return 'committed'
       return wasCommitted === false && !isPrepared ? 'aborted' : 'none'
     }
-    return decisive('evidence', identity.txid, this.#access.resource, () => this.#run(look))
+    return withCrashPoints('evidence', identity.txid, this.#access.resource, () => this.#run(look))
   }
 
   async witnessed(gids: readonly Gid[]): Promise<readonly Gid[]> {
@@ -82,6 +82,6 @@ export class MysqlInDoubt implements PreparedBranches {
   }
 
   #run<T>(work: (run: Run) => Promise<T>): Promise<T> {
-    return callIn(this.#access, this.#callMs, ({ run }) => work(run))
+    return withSession(this.#access, this.#callMs, ({ run }) => work(run))
   }
 }

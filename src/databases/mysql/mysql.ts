@@ -1,5 +1,4 @@
 import { type Clock, makeGid, systemClock } from '../../base/index.ts'
-import { PoolWatch } from '../sql/ambient/index.ts'
 import type {
   BeginOptions,
   BranchIdentity,
@@ -12,27 +11,28 @@ import type {
 import {
   type Access,
   assertUsable,
-  beginIn,
+  beginInSession,
   CALL_MS_MAX,
-  callIn,
-  checkIn,
+  checkInSession,
   checkPreparedMax,
-  examineIn,
+  examineInSession,
+  hasServerSessionId,
   isSequelize,
   LazyBeginOptions,
   LOOK_MS_MAX,
   type LockWaitSource,
   once,
   overSequelize,
+  PoolWatch,
+  PreparedSlotGate,
+  type PreparedSlots,
   type SequelizeShape,
   type SharedPool,
-  SlotGate,
-  type Slots,
   StatementQueue,
-  sessionShares,
+  sessionAllocator,
   sharedPool,
-  tellsSession,
   watchRawPool,
+  withSession,
 } from '../sql/index.ts'
 import { ambientMysqlPool } from './ambient.ts'
 import { MYSQL_STATEMENTS, mysqlBranch } from './branch.ts'
@@ -142,7 +142,7 @@ function overPool<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): My
   watchRawPool<CoreConnectionShape>(core, options.name, 'getConnection', ({ threadId }) => threadId?.toString())
   const access = { resource: options.name, driver, errors: MYSQL_ERRORS, clock: systemClock }
   PoolWatch.ofPool(core, {
-    inSession: (work) => callIn(access, CALL_MS_MAX, ({ run }) => work(run)),
+    inSession: (work) => withSession(access, CALL_MS_MAX, ({ run }) => work(run)),
     observe: (watch) => observeMysqlPool(core, watch),
   }).attach(resource)
   const ambient = ambientMysqlPool(pool, resource)
@@ -159,13 +159,13 @@ export class MysqlResource<Client> implements Resource<Client> {
   readonly lockWaits: LockWaitSource
   readonly #access: Access<HeldSession<Client>>
   readonly #witness: Witness | undefined
-  readonly #gate: SlotGate | undefined
+  readonly #gate: PreparedSlotGate | undefined
   readonly #preparedMax: number | undefined
   /** Once: the first branch surveys the server, in its own session before it begins. */
   readonly #survey = once(async (held: HeldSession<Client>) => {
     assertUsable(this.name, await surveyMysql(held.run))
     const id = (await held.run('SELECT CONNECTION_ID() AS id'))[0]?.id
-    return { tellsSession: tellsSession(held, id), server: await ServerLocks.survey(this.name, held.run) }
+    return { hasServerSessionId: hasServerSessionId(held, id), server: await ServerLocks.survey(this.name, held.run) }
   })
 
   constructor(
@@ -177,22 +177,22 @@ export class MysqlResource<Client> implements Resource<Client> {
     this.name = name
     checkPreparedMax(name, preparedMax)
     this.#preparedMax = preparedMax
-    this.#gate = preparedMax === undefined ? undefined : new SlotGate(name, clock)
+    this.#gate = preparedMax === undefined ? undefined : new PreparedSlotGate(name, clock)
     this.#access = { resource: name, driver, errors: MYSQL_ERRORS, clock, pool }
     this.#witness = witness === false ? undefined : new Witness(name, witness, clock)
     const access = this.#access
     this.inDoubt = new MysqlInDoubt(access, this.#witness, close)
     this.inspection = {
-      inDoubt: (cluster) => callIn(access, CALL_MS_MAX, ({ run }) => inspectMysql(run, cluster)),
+      inDoubt: (cluster) => withSession(access, CALL_MS_MAX, ({ run }) => inspectMysql(run, cluster)),
       examine: () =>
-        examineIn(access, CALL_MS_MAX, async ({ run }) => [
+        examineInSession(access, CALL_MS_MAX, async ({ run }) => [
           ...(await examineMysql(run, clock)),
           await examineWitness(run, this.#witness),
         ]),
     }
     this.lockWaits = {
-      list: (sessions) => callIn(access, LOOK_MS_MAX, ({ run }) => mysqlLockWaits(run, sessions)),
-      cancel: (wait) => callIn(access, LOOK_MS_MAX, ({ run }) => cancelMysqlWait(run, wait)),
+      list: (sessions) => withSession(access, LOOK_MS_MAX, ({ run }) => mysqlLockWaits(run, sessions)),
+      cancel: (wait) => withSession(access, LOOK_MS_MAX, ({ run }) => cancelMysqlWait(run, wait)),
     }
   }
 
@@ -202,19 +202,19 @@ export class MysqlResource<Client> implements Resource<Client> {
 
   reserveSession(): (() => void) | undefined {
     const { pool } = this.#access
-    return pool && sessionShares.reserve(pool)
+    return pool && sessionAllocator.reserve(pool)
   }
 
   get poolState(): string | undefined {
     const { pool } = this.#access
-    return pool && sessionShares.describe(pool)
+    return pool && sessionAllocator.describe(pool)
   }
 
   async begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
     const signal = LazyBeginOptions.signalOf(options)
-    return beginIn(this.#access, identity.txid, signal, async (held) => {
-      const { tellsSession, server } = await this.#survey(held)
+    return beginInSession(this.#access, identity.txid, signal, async (held) => {
+      const { hasServerSessionId, server } = await this.#survey(held)
       const witness = await this.#witness?.rowFor(held.run)
       if (this.#gate !== undefined) await this.#gate.admit(() => this.#slots(held), signal)
       const { isolation } = options
@@ -232,7 +232,7 @@ export class MysqlResource<Client> implements Resource<Client> {
         queue,
         access: this.#access,
         held,
-        tellsSession,
+        hasServerSessionId,
         witness,
         onNoWitness: () => this.#witness?.lookAgain(),
         slots: this.#gate,
@@ -242,12 +242,12 @@ export class MysqlResource<Client> implements Resource<Client> {
     })
   }
 
-  async #slots(held: HeldSession<Client>): Promise<Slots> {
+  async #slots(held: HeldSession<Client>): Promise<PreparedSlots> {
     return { used: (await xaRecover(held.run)).length, limit: this.#preparedMax! }
   }
 
   check(): Promise<readonly SetupProblem[]> {
-    return checkIn(this.#access, async ({ run }) => [
+    return checkInSession(this.#access, async ({ run }) => [
       ...(await surveyMysql(run)),
       ...((await this.#witness?.check(run)) ?? []),
     ])

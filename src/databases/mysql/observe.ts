@@ -1,7 +1,6 @@
 import type { EventEmitter } from 'node:events'
-import type { PoolWatch } from '../sql/ambient/index.ts'
-import { track, trackerOf } from '../sql/ambient/index.ts'
-import { announceUse } from '../sql/index.ts'
+import type { PoolWatch } from '../sql/index.ts'
+import { announceUse, track, trackerOf } from '../sql/index.ts'
 
 /** Reports the transactions in the sessions of mysql2's callback pool. */
 export function observeMysqlPool(pool: object, watch: PoolWatch): void {

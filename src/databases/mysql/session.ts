@@ -1,6 +1,5 @@
-import { LENDABLE } from '../sql/ambient/index.ts'
 import type { StatementQueue } from '../sql/index.ts'
-import { inContext, type Method, type Own, refuseCall, sessionGate, view } from '../sql/index.ts'
+import { inContext, LENDABLE, type Method, type Own, refuseCall, sessionGate, view } from '../sql/index.ts'
 import { type MysqlGate, mysqlCall, type QueryMethod, sendInTurn } from './commands.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { commandsOf, textOf } from './statement-text.ts'

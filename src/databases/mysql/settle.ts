@@ -1,6 +1,6 @@
 import { makeGid } from '../../base/index.ts'
-import type { BranchIdentity, SettleResult, Verb } from '../sql/index.ts'
-import { decisive, stepOf } from '../sql/index.ts'
+import type { BranchIdentity, PhaseTwoVerb, SettleResult } from '../sql/index.ts'
+import { phaseTwoStep, withCrashPoints } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { Errno, errnoOf } from './errors.ts'
 import { isListed, type RecoverRow, xidLiteral } from './xid.ts'
@@ -24,12 +24,12 @@ export async function xaRecover(run: Run): Promise<readonly RecoverRow[]> {
  */
 export async function settlePrepared(
   run: Run,
-  verb: Verb,
+  verb: PhaseTwoVerb,
   identity: BranchIdentity,
   place: string,
 ): Promise<SettleResult> {
   try {
-    await decisive(stepOf(verb), identity.txid, place, () => run(`XA ${verb} ${xidLiteral(identity)}`))
+    await withCrashPoints(phaseTwoStep(verb), identity.txid, place, () => run(`XA ${verb} ${xidLiteral(identity)}`))
     return { kind: 'done' }
   } catch (error) {
     const errno = errnoOf(error)

@@ -1,5 +1,5 @@
 import type { EventEmitter } from 'node:events'
-import type { Lendable } from '../sql/ambient/index.ts'
+import type { Lendable } from '../sql/index.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { commandsOf } from './statement-text.ts'
 

@@ -4,22 +4,22 @@ import type {
   Access,
   BranchSession,
   IsolationLevel,
+  PreparedSlotGate,
+  PreparedSlots,
   PrepareResult,
   SettleResult,
-  SlotGate,
-  Slots,
   StatementQueue,
   StatementRules,
 } from '../sql/index.ts'
 import {
   BranchAbortedError,
   BranchEscapedError,
-  BranchLife,
+  BranchLifecycle,
   BranchOutcomeUnknownError,
   type BranchSteps,
-  decisive,
   LEADING,
-  type Verb,
+  type PhaseTwoVerb,
+  withCrashPoints,
 } from '../sql/index.ts'
 import type { DriverSession, PostgresDriver, PostgresResult } from './driver.ts'
 import { explainPrepare } from './errors.ts'
@@ -69,9 +69,9 @@ interface Parts<Client> {
   readonly access: Access<DriverSession<Client>>
   readonly held: DriverSession<Client>
   readonly client: Client
-  readonly slots?: SlotGate | undefined
+  readonly slots?: PreparedSlotGate | undefined
   /** Reads what `SLOTS` selects. */
-  readonly slotsOf: (row: Readonly<Record<string, unknown>>) => Slots
+  readonly slotsOf: (row: Readonly<Record<string, unknown>>) => PreparedSlots
   readonly phaseTwo: PostgresDriver<Client> | undefined
   /** Undefined: the branch leaves no row. */
   readonly witness: PostgresWitness | undefined
@@ -81,7 +81,17 @@ interface Parts<Client> {
 export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Client> {
   const { gid, client, queue, access, held, look, slots, phaseTwo } = parts
   const steps = new PostgresSteps(parts)
-  return new BranchLife({ gid, client, queue, access, held, steps, tellsSession: look.tellsSession, slots, phaseTwo })
+  return new BranchLifecycle({
+    gid,
+    client,
+    queue,
+    access,
+    held,
+    steps,
+    hasServerSessionId: look.hasServerSessionId,
+    slots,
+    phaseTwo,
+  })
 }
 
 /**
@@ -89,7 +99,7 @@ export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Clie
  * pool, branches that wait for our row locks could take every session, and COMMIT PREPARED would wait for one of them.
  */
 class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
-  readonly keepsWaitingSession = true
+  readonly keepsSessionForRetry = true
   readonly closesAtHandOver = false
   readonly #resource: string
   readonly #gid: Gid
@@ -99,11 +109,11 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   /** Behind a proxy a session may be another one of the server for each transaction, or of another server. */
   readonly #keepsPlace: boolean
   readonly #leavesRow: boolean
-  readonly #gate: SlotGate | undefined
+  readonly #gate: PreparedSlotGate | undefined
   readonly #slotsOf: Parts<unknown>['slotsOf']
 
   constructor({ access, gid, queue, look, witness, slots, slotsOf }: Parts<unknown>) {
-    const { role, tellsSession, withPlace } = look
+    const { role, hasServerSessionId, withPlace } = look
     this.#gate = slots
     this.#slotsOf = slotsOf
     this.#resource = access.resource
@@ -113,18 +123,18 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     // The application's own role may not write the row.
     this.#disown = witness === undefined ? disown : `${disown}; ${witness.insertion(gid)}`
     this.#withPlace = withPlace
-    this.#keepsPlace = tellsSession && withPlace === WITH_PLACE
+    this.#keepsPlace = hasServerSessionId && withPlace === WITH_PLACE
     this.#leavesRow = witness !== undefined
   }
 
   prepare(held: DriverSession<unknown>): Promise<PrepareResult> {
-    const { mayHaveWritten, bindsOthers } = this.#queue.work
-    return mayHaveWritten || bindsOthers ? this.#prepareNow(held) : this.#prepareUnlessRead(held)
+    const { mayHaveWritten, affectsOthers } = this.#queue.work
+    return mayHaveWritten || affectsOthers ? this.#prepareNow(held) : this.#prepareUnlessRead(held)
   }
 
   async isReadOnly(held: DriverSession<unknown>): Promise<boolean> {
-    const { mayHaveWritten, bindsOthers } = this.#queue.work
-    return !mayHaveWritten && !bindsOthers && this.#identify(await held.run(IDENTIFY)).xid === undefined
+    const { mayHaveWritten, affectsOthers } = this.#queue.work
+    return !mayHaveWritten && !affectsOthers && this.#identify(await held.run(IDENTIFY)).xid === undefined
   }
 
   explainPrepare(refusal: unknown): Error {
@@ -132,7 +142,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   async commitOnePhase(held: DriverSession<unknown>): Promise<Error | undefined> {
-    const reply = await decisive('one-phase', this.#gid, this.#resource, () => held.run(`${IDENTIFY}; COMMIT`))
+    const reply = await withCrashPoints('one-phase', this.#gid, this.#resource, () => held.run(`${IDENTIFY}; COMMIT`))
     if (!this.#identify(reply).isOurs) {
       return new BranchOutcomeUnknownError(this.#gid, { cause: new BranchEscapedError(this.#gid) })
     }
@@ -146,7 +156,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     return this.#voteCommit(found.xid, place)
   }
 
-  settle(session: DriverSession<unknown>, verb: Verb): Promise<SettleResult> {
+  finish(session: DriverSession<unknown>, verb: PhaseTwoVerb): Promise<SettleResult> {
     return settlePrepared(session.run, verb, this.#gid, this.#resource)
   }
 
@@ -160,11 +170,11 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
    * PostgreSQL 18 they run as the role that is current then.
    */
   async #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
-    const identify = this.#queue.work.bindsOthers ? IDENTIFY_ASSIGNED : IDENTIFY
+    const identify = this.#queue.work.affectsOthers ? IDENTIFY_ASSIGNED : IDENTIFY
     const withPlace = this.#keepsPlace ? WITH_KEPT_PLACE : this.#withPlace
     const isLook = this.#gate?.isDue === true
     const text = `${identify}${isLook ? `, ${SLOTS}` : ''}${withPlace}; ${this.#disown}; PREPARE TRANSACTION '${this.#gid}'`
-    const reply = await decisive('prepare', this.#gid, this.#resource, () => held.run(text))
+    const reply = await withCrashPoints('prepare', this.#gid, this.#resource, () => held.run(text))
     if (isLook && reply.rows[0] !== undefined) this.#gate?.saw(this.#slotsOf(reply.rows[0]))
     const { xid, isOurs, place: told } = this.#identify(reply)
     const isPrepared = reply.command.startsWith('PREPARE')

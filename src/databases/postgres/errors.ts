@@ -1,5 +1,5 @@
 import { type Gid, toError } from '../../base/index.ts'
-import type { ErrorReading } from '../sql/index.ts'
+import type { ErrorClassifier } from '../sql/index.ts'
 import {
   BranchNotPreparableError,
   ResourceExhaustedError,
@@ -93,4 +93,4 @@ export function explainAccess(resource: string, thrown: unknown): Error {
 }
 
 /** How shared code interprets errors of PostgreSQL. */
-export const POSTGRES_ERRORS: ErrorReading = { isRefusal, provesNoCommit: isRefusal, explainAccess }
+export const POSTGRES_ERRORS: ErrorClassifier = { isRefusal, provesNoCommit: isRefusal, explainAccess }

@@ -3,13 +3,13 @@ import { withoutWitnessMark } from '../../protocol/index.ts'
 import type {
   BranchIdentity,
   Evidence,
+  PhaseTwoVerb,
   PreparedBranch,
   PreparedBranches,
   SettleResult,
-  Verb,
   WitnessRows,
 } from '../sql/index.ts'
-import { type Access, CALL_MS_MAX, callIn, decisive } from '../sql/index.ts'
+import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
 import type { DriverSession, Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 import { isOfThisServer, WITH_PLACE, WITH_RUN } from './history.ts'
@@ -81,7 +81,7 @@ export class PostgresInDoubt implements PreparedBranches {
       // The row exists even if the server's past is unknown, because it was committed together with the branch.
       return (await this.#witness?.saw(run, makeGid(cluster, txid, branch))) === true ? 'committed' : 'none'
     }
-    return decisive('evidence', txid, this.#access.resource, () => this.#run(look))
+    return withCrashPoints('evidence', txid, this.#access.resource, () => this.#run(look))
   }
 
   async witnessed(gids: readonly Gid[]): Promise<readonly Gid[]> {
@@ -99,12 +99,12 @@ export class PostgresInDoubt implements PreparedBranches {
     return this.#close()
   }
 
-  #settle(verb: Verb, { cluster, txid, branch }: BranchIdentity): Promise<SettleResult> {
+  #settle(verb: PhaseTwoVerb, { cluster, txid, branch }: BranchIdentity): Promise<SettleResult> {
     return this.#run((run) => settlePrepared(run, verb, makeGid(cluster, txid, branch), this.#access.resource))
   }
 
   #run<T>(work: (run: Run) => Promise<T>): Promise<T> {
-    return callIn(this.#access, this.#callMs, ({ run }) => work(run))
+    return withSession(this.#access, this.#callMs, ({ run }) => work(run))
   }
 }
 

@@ -1,8 +1,6 @@
 import type { EventEmitter } from 'node:events'
-import type { PoolWatch } from '../sql/ambient/index.ts'
-import { TransactionTracker, track, trackerOf } from '../sql/ambient/index.ts'
-import type { Method } from '../sql/index.ts'
-import { announceUse, inTrackedScope, setTracker } from '../sql/index.ts'
+import type { Method, PoolWatch } from '../sql/index.ts'
+import { announceUse, inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from '../sql/index.ts'
 import { isQuery } from './postgres-js/query.ts'
 
 const UTF8 = /^(?:utf-?8|unicode)$/i

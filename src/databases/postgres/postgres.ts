@@ -1,5 +1,4 @@
 import { type Clock, makeGid, systemClock } from '../../base/index.ts'
-import { PoolWatch } from '../sql/ambient/index.ts'
 import type {
   BeginOptions,
   BranchIdentity,
@@ -13,12 +12,11 @@ import {
   type Access,
   assertPool,
   assertUsable,
-  beginIn,
+  beginInSession,
   CALL_MS_MAX,
-  callIn,
-  checkIn,
+  checkInSession,
   checkPreparedMax,
-  examineIn,
+  examineInSession,
   isSequelize,
   LazyBeginOptions,
   LOOK_MS_MAX,
@@ -26,14 +24,16 @@ import {
   limitOf,
   once,
   overSequelize,
+  PoolWatch,
+  PreparedSlotGate,
+  type PreparedSlots,
   type SequelizeShape,
   type SharedPool,
-  SlotGate,
-  type Slots,
   StatementQueue,
-  sessionShares,
+  sessionAllocator,
   sharedPool,
   watchRawPool,
+  withSession,
 } from '../sql/index.ts'
 import { openingStatements, POSTGRES_STATEMENTS, postgresBranch, SLOTS } from './branch.ts'
 import { surveyPostgres } from './check.ts'
@@ -147,7 +147,7 @@ function overPool<Pool extends PostgresPool>(pool: Pool, options: PostgresOption
   const driver = postgresDriver<PostgresSession<Pool>>(pool)
   const access = { resource: options.name, driver, errors: POSTGRES_ERRORS, clock: systemClock }
   const watch = PoolWatch.ofPool(pool, {
-    inSession: (work) => callIn(access, CALL_MS_MAX, ({ run }) => work(async (sql) => (await run(sql)).rows)),
+    inSession: (work) => withSession(access, CALL_MS_MAX, ({ run }) => work(async (sql) => (await run(sql)).rows)),
     observe: (each) => (isPg(pool) ? observePgPool(pool, each) : observeSql(pool, each)),
   })
   const resource = new PostgresResource<PostgresSession<Pool>>(
@@ -191,7 +191,7 @@ export class PostgresResource<Client> implements Resource<Client> {
   readonly lockWaits: LockWaitSource
   readonly #access: Access<DriverSession<Client>>
   readonly #phaseTwo: PostgresDriver<Client> | undefined
-  readonly #gate: SlotGate | undefined
+  readonly #gate: PreparedSlotGate | undefined
   readonly #preparedMax: number
   readonly #witness: PostgresWitness | undefined
   #look: FirstLook | undefined
@@ -215,7 +215,7 @@ export class PostgresResource<Client> implements Resource<Client> {
   ) {
     this.name = name
     checkPreparedMax(name, preparedMax)
-    this.#gate = admission ? new SlotGate(name, clock) : undefined
+    this.#gate = admission ? new PreparedSlotGate(name, clock) : undefined
     this.#preparedMax = preparedMax ?? Number.POSITIVE_INFINITY
     this.#access = { resource: name, driver, errors: POSTGRES_ERRORS, clock, pool }
     this.#phaseTwo = settle === undefined ? undefined : postgresDriver(settle)
@@ -223,16 +223,16 @@ export class PostgresResource<Client> implements Resource<Client> {
     const access = this.#access
     this.inDoubt = new PostgresInDoubt({ ...access, driver: this.#phaseTwo ?? driver }, this.#witness, close)
     this.inspection = {
-      inDoubt: (cluster) => callIn(access, CALL_MS_MAX, ({ run }) => inspectPostgres(run, cluster)),
+      inDoubt: (cluster) => withSession(access, CALL_MS_MAX, ({ run }) => inspectPostgres(run, cluster)),
       examine: () =>
-        examineIn(access, CALL_MS_MAX, async ({ run }) => [
+        examineInSession(access, CALL_MS_MAX, async ({ run }) => [
           ...(await examinePostgres(run, clock)),
           ...(await examineWitness(run, this.#witness)),
         ]),
     }
     this.lockWaits = {
-      list: (sessions) => callIn(access, LOOK_MS_MAX, ({ run }) => postgresLockWaits(run, sessions)),
-      cancel: (wait) => callIn(access, LOOK_MS_MAX, ({ run }) => cancelPostgresWait(run, wait)),
+      list: (sessions) => withSession(access, LOOK_MS_MAX, ({ run }) => postgresLockWaits(run, sessions)),
+      cancel: (wait) => withSession(access, LOOK_MS_MAX, ({ run }) => cancelPostgresWait(run, wait)),
     }
   }
 
@@ -242,12 +242,12 @@ export class PostgresResource<Client> implements Resource<Client> {
 
   reserveSession(): (() => void) | undefined {
     const { pool } = this.#access
-    return pool && sessionShares.reserve(pool)
+    return pool && sessionAllocator.reserve(pool)
   }
 
   get poolState(): string | undefined {
     const { pool } = this.#access
-    return pool && sessionShares.describe(pool)
+    return pool && sessionAllocator.describe(pool)
   }
 
   begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
@@ -255,7 +255,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     const { resource, clock } = this.#access
     const queue = new StatementQueue({ gid, resource, rules: POSTGRES_STATEMENTS, clock })
     const signal = LazyBeginOptions.signalOf(options)
-    return beginIn(this.#access, identity.txid, signal, async (held) => {
+    return beginInSession(this.#access, identity.txid, signal, async (held) => {
       this.#look ??= await this.#survey(held)
       // The first branch may stay the only one, and then commits without PREPARE.
       if (!this.#canPrepare && identity.branch > 0) await this.#assertCanPrepare(held)
@@ -283,16 +283,16 @@ export class PostgresResource<Client> implements Resource<Client> {
     this.#canPrepare = true
   }
 
-  async #slots(session: DriverSession<Client>): Promise<Slots> {
+  async #slots(session: DriverSession<Client>): Promise<PreparedSlots> {
     return this.#slotsOf((await session.run(`SELECT ${SLOTS}`)).rows[0])
   }
 
-  #slotsOf({ max, used }: Readonly<Record<string, unknown>> = {}): Slots {
+  #slotsOf({ max, used }: Readonly<Record<string, unknown>> = {}): PreparedSlots {
     return { used: Number(used), limit: Math.min(limitOf(Number(max)), this.#preparedMax) }
   }
 
   check(): Promise<readonly SetupProblem[]> {
-    return checkIn(this.#access, async ({ run }) => [
+    return checkInSession(this.#access, async ({ run }) => [
       ...(await surveyPostgres(run)),
       ...((await this.#witness?.check(run)) ?? []),
     ])

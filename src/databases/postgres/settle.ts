@@ -1,6 +1,6 @@
 import type { Gid } from '../../base/index.ts'
-import type { SettleResult, Verb } from '../sql/index.ts'
-import { decisive, stepOf } from '../sql/index.ts'
+import type { PhaseTwoVerb, SettleResult } from '../sql/index.ts'
+import { phaseTwoStep, withCrashPoints } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 
@@ -10,9 +10,9 @@ import { sqlStateOf } from './errors.ts'
  * @param place the name under which the coordinators know the database
  * @throws what the driver threw when the answer is neither success, 42704 (unknown) nor 55000 (busy)
  */
-export async function settlePrepared(run: Run, verb: Verb, gid: Gid, place: string): Promise<SettleResult> {
+export async function settlePrepared(run: Run, verb: PhaseTwoVerb, gid: Gid, place: string): Promise<SettleResult> {
   // A gid has only [A-Za-z0-9_-]: it can't leave its quotes. The statement takes no parameters.
-  const end = () => decisive(stepOf(verb), gid, place, () => run(`${verb} PREPARED '${gid}'`))
+  const end = () => withCrashPoints(phaseTwoStep(verb), gid, place, () => run(`${verb} PREPARED '${gid}'`))
   try {
     try {
       await end()

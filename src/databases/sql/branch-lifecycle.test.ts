@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { settle, VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
 import { deferred, type Gid } from '../../base/index.ts'
-import { BranchLife, type BranchSteps } from './branch-lifecycle.ts'
+import { BranchLifecycle, type BranchSteps } from './branch-lifecycle.ts'
 import type { PooledSession } from './pooled-session.ts'
 import { StatementQueue } from './statement-queue.ts'
 
@@ -13,14 +13,14 @@ function branchOf(clock: VirtualClock, held: PooledSession, next: Promise<Pooled
   const errors = { isRefusal: () => false, provesNoCommit: () => false, explainAccess: () => new Error('no session') }
   const queue = new StatementQueue({ gid, resource: 'flights', rules: { refused: /^(?!)/ }, clock })
   queue.streaming()()
-  return new BranchLife({
+  return new BranchLifecycle({
     gid,
     client: {},
     queue,
     access: { resource: 'flights', driver: { acquire: () => next }, errors, clock },
     held,
     steps: steps as unknown as BranchSteps<PooledSession>,
-    tellsSession: true,
+    hasServerSessionId: true,
   })
 }
 
@@ -58,7 +58,7 @@ test.each(['commit', 'abort'] as const)(
     const [clock, silent, next] = [new VirtualClock(), session(), session()]
     const branch = branchOf(clock, silent, Promise.resolve(next), {
       prepare: async () => ({ kind: 'commit' }),
-      settle: async (used: PooledSession) => (used === silent ? deferred().promise : { kind: 'done' }),
+      finish: async (used: PooledSession) => (used === silent ? deferred().promise : { kind: 'done' }),
     })
     await branch.prepare()
     const first = branch[end]().catch((error: unknown) => error)

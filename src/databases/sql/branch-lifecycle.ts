@@ -1,16 +1,16 @@
 import { type Gid, toError, waitAtMost, withinTime } from '../../base/index.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError } from './errors.ts'
-import { type Access, callIn, type PooledSession } from './pooled-session.ts'
+import { type Access, type PooledSession, withSession } from './pooled-session.ts'
 import type { SettleResult } from './prepared-branches.ts'
-import type { SlotGate } from './prepared-slot-gate.ts'
+import type { PreparedSlotGate } from './prepared-slot-gate.ts'
 import type { BranchSession, PrepareResult } from './resource.ts'
 import type { StatementQueue } from './statement-queue.ts'
 
-/** How a prepared branch ends. */
-export type Verb = 'COMMIT' | 'ROLLBACK'
+/** The command that ends a prepared branch. */
+export type PhaseTwoVerb = 'COMMIT' | 'ROLLBACK'
 
-/** How long a branch looks for itself through another session, after its own was lost. */
-const LOOK_MS_MAX = 5_000
+/** Timeout for looking a branch up through another session, after its own was lost. */
+const LOOKUP_MS_MAX = 5_000
 
 /**
  * How long an abort waits for a running statement. One that waits for a row lock may never end. Then its session is
@@ -18,26 +18,26 @@ const LOOK_MS_MAX = 5_000
  */
 const ABORT_WAIT_MS = 500
 
-/** How long an abort waits for the answer to a PREPARE that is under way. */
+/** How long an abort waits for the answer to a PREPARE in flight. */
 const PREPARE_WAIT_MS = 2_000
 
 /** After this time without an answer to a commit or a rollback, the session counts as lost. */
 const END_MS_MAX = 30_000
 
-/** How long a session that can't be closed is kept: more than twice as long as a command to end its statement may take. */
+/** How long a session that can't be closed stays out of its pool: more than twice the timeout of a cancel request. */
 const RETIRE_MS = 5_000
 
 /**
- * The steps of a branch's life that databases take differently. They send statements and read answers; the session is
- * given back or closed by `BranchLife` alone.
+ * The steps that differ between databases. They only send statements and interpret results; `BranchLifecycle` alone
+ * releases or closes the session.
  */
 export interface BranchSteps<Session extends PooledSession> {
   /**
-   * Whether a session is kept for the next attempt while the branch stays prepared: one that found the branch again, or
-   * one that was answered `busy`.
+   * Whether a session is kept for the next attempt while the branch stays prepared. Applies to a session that found the
+   * branch after a connection loss, and to one that received `busy`.
    */
-  readonly keepsWaitingSession: boolean
-  /** Whether `handOver` closes the session, rather than giving it back to its pool. */
+  readonly keepsSessionForRetry: boolean
+  /** Whether `handOver` closes the session, instead of returning it to its pool. */
   readonly closesAtHandOver: boolean
   /**
    * Phase one. On `abort` the branch is rolled back afterwards; on `readOnly` it has been ended already.
@@ -45,30 +45,35 @@ export interface BranchSteps<Session extends PooledSession> {
    * @throws what the driver threw: a refusal is an abort, anything else leaves open whether the branch is prepared
    */
   prepare(held: Session): Promise<PrepareResult>
-  /** Whether `prepare` would vote read-only although the branch sent statements. Left out: never. @throws what the driver threw */
+  /**
+   * Whether `prepare` would vote read-only although the branch sent statements. Default: false. @throws what the driver
+   * threw
+   */
   isReadOnly?(held: Session): Promise<boolean>
-  /** Why `prepare` was refused, in plain words. */
+  /** Converts a refused PREPARE into an error that explains it. */
   explainPrepare(refusal: unknown): Error
   /**
-   * @returns what the answer tells against the commit, when it does
-   * @throws what the driver threw: a refusal is an abort, anything else leaves the outcome open
+   * @returns an error if the result shows that the commit did not succeed
+   * @throws what the driver threw: a refusal is an abort, anything else leaves the outcome unknown
    */
   commitOnePhase(held: Session): Promise<Error | undefined>
   /**
-   * Whether a one-phase commit without a clear answer was carried out, seen from another session. Waits for its end.
+   * Checks from another session whether a one-phase commit with an unknown outcome took effect. Waits for it to end.
    *
-   * @returns undefined when nothing proves it. Left out: nothing ever does
+   * @returns undefined if there is no evidence. Absent if the database never has any
    */
   wasCommitted?(session: Session): Promise<boolean | undefined>
   /** The branch's vote when the database lists it as prepared; undefined when it does not. */
   find(session: Session): Promise<PrepareResult | undefined>
   /** Phase two. @throws what the driver threw when the answer is not a `SettleResult` */
-  settle(session: Session, verb: Verb): Promise<SettleResult>
-  /** Rolls back an unprepared branch. @throws what the driver threw; the session is then closed, and the server does it */
+  finish(session: Session, verb: PhaseTwoVerb): Promise<SettleResult>
+  /**
+   * Rolls back an unprepared branch.
+   * @throws what the driver threw; the session is then closed, and the server does it
+   */
   rollBack(held: Session): Promise<void>
 }
 
-/** What a branch is made of. */
 export interface BranchParts<Client, Session extends PooledSession> {
   readonly gid: Gid
   /** The driver's own client, as the application uses it. */
@@ -78,23 +83,23 @@ export interface BranchParts<Client, Session extends PooledSession> {
   /** The session in which the branch has begun. */
   readonly held: Session
   readonly steps: BranchSteps<Session>
-  /** Whether the session's number is the database's own; see `tellsSession`. */
-  readonly tellsSession: boolean
+  /** Whether the driver's session id is the server's own, rather than a proxy's. */
+  readonly hasServerSessionId: boolean
   /** Counts the branches of this process that are prepared. */
-  readonly slots?: Pick<SlotGate, 'took' | 'gave'> | undefined
-  /** Where phase two takes its session from, when not from the pool of the branch. The branch's own is free after PREPARE then. */
+  readonly slots?: Pick<PreparedSlotGate, 'increment' | 'decrement'> | undefined
+  /** A separate source of sessions for phase two. If set, the branch's own session is released after PREPARE. */
   readonly phaseTwo?: { acquire(): Promise<Session> } | undefined
 }
 
 /**
- * The life of a branch, the same in every database: open, prepared, settled.
+ * The lifecycle of a branch, the same in every database: open, prepared, finished.
  *
- * 1. It is prepared at most once; until it is settled every caller gets the same vote.
- * 2. Once settled it never changes its mind: the same verb again is done, the other one throws BranchEndedError.
- * 3. Only one phase two is under way at a time.
- * 4. A lost session is closed and never goes back to its pool.
+ * 1. It is prepared at most once; until it is finished, every caller gets the same vote.
+ * 2. Its outcome is final: repeating the same verb succeeds, and the other verb throws BranchEndedError.
+ * 3. At most one phase two runs at a time.
+ * 4. A lost session is closed and never returns to its pool.
  */
-export class BranchLife<Client, Session extends PooledSession> implements BranchSession<Client> {
+export class BranchLifecycle<Client, Session extends PooledSession> implements BranchSession<Client> {
   readonly gid: Gid
   readonly session: Client
   readonly #queue: StatementQueue
@@ -103,17 +108,17 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
   readonly #tellsSession: boolean
   readonly #slots: BranchParts<Client, Session>['slots']
   readonly #phaseTwo: BranchParts<Client, Session>['phaseTwo']
-  /** Undefined once the session has gone back or is lost. */
+  /** Undefined once the session is released or lost. */
   #held: Session | undefined
   #prepared: Promise<PrepareResult> | undefined
   /** The result of `#prepared`. */
   #vote: PrepareResult | undefined
-  /** While PREPARE has no answer: stops waiting for it. */
+  /** Stops waiting for PREPARE. Defined only while PREPARE is in flight. */
   #giveUp: ((cause: Error) => void) | undefined
-  #settled: Verb | undefined
+  #finished: PhaseTwoVerb | undefined
   #closesAtEnd = false
-  /** Phase two while it is under way. */
-  #settling: { readonly verb: Verb; readonly result: Promise<SettleResult> } | undefined
+  /** The running phase two. */
+  #finishing: { readonly verb: PhaseTwoVerb; readonly result: Promise<SettleResult> } | undefined
 
   constructor({
     gid,
@@ -122,7 +127,7 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     access,
     held,
     steps,
-    tellsSession,
+    hasServerSessionId,
     slots,
     phaseTwo,
   }: BranchParts<Client, Session>) {
@@ -131,7 +136,7 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     this.#queue = queue
     this.#access = access
     this.#steps = steps
-    this.#tellsSession = tellsSession
+    this.#tellsSession = hasServerSessionId
     this.#slots = slots
     this.#phaseTwo = phaseTwo
     this.#held = held
@@ -154,12 +159,12 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
   }
 
   get onlyLocks(): boolean {
-    const { bindsOthers, mayHaveWritten } = this.#queue.work
-    return bindsOthers && !mayHaveWritten
+    const { affectsOthers, mayHaveWritten } = this.#queue.work
+    return affectsOthers && !mayHaveWritten
   }
 
   get hasLocks(): boolean {
-    return this.#queue.work.bindsOthers
+    return this.#queue.work.affectsOthers
   }
 
   closeAtEnd(): void {
@@ -177,22 +182,22 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
   }
 
   prepare(): Promise<PrepareResult> {
-    if (this.#settled !== undefined) return Promise.resolve({ kind: 'abort', cause: new BranchEndedError(this.gid) })
+    if (this.#finished !== undefined) return Promise.resolve({ kind: 'abort', cause: new BranchEndedError(this.gid) })
     this.#prepared ??= this.#prepareOnce()
     return this.#prepared
   }
 
   async commitOnePhase(waitMs?: number): Promise<void> {
     const held = this.#held
-    if (held === undefined || this.#prepared !== undefined || this.#settled !== undefined) {
+    if (held === undefined || this.#prepared !== undefined || this.#finished !== undefined) {
       throw new BranchEndedError(this.gid)
     }
-    this.#settled = 'COMMIT'
+    this.#finished = 'COMMIT'
     await this.#queue.end()
-    const spoilt = this.poisonedBy ?? held.lost
-    if (spoilt !== undefined) {
+    const cause = this.poisonedBy ?? held.lost
+    if (cause !== undefined) {
       await this.#rollBack()
-      throw new BranchAbortedError(this.gid, { cause: spoilt })
+      throw new BranchAbortedError(this.gid, { cause })
     }
     const failure = await this.#commitOnePhaseIn(held, waitMs)
     this.#release()
@@ -200,11 +205,11 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
   }
 
   commit(): Promise<SettleResult> {
-    return this.#settle('COMMIT')
+    return this.#finish('COMMIT')
   }
 
   abort(): Promise<SettleResult> {
-    return this.#settle('ROLLBACK')
+    return this.#finish('ROLLBACK')
   }
 
   async handOver(): Promise<void> {
@@ -218,15 +223,15 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     return new Promise((resolve) => {
       const answered = (vote: PrepareResult): void => {
         this.#vote = vote
-        if (vote.kind === 'commit') this.#slots?.took()
+        if (vote.kind === 'commit') this.#slots?.increment()
         resolve(vote)
       }
       const failed = (error: unknown): void => {
         const isRefusal = this.#access.errors.isRefusal(error)
-        const vote = isRefusal ? this.#aborted(this.#steps.explainPrepare(error)) : this.#lookAfterLoss(toError(error))
+        const vote = isRefusal ? this.#aborted(this.#steps.explainPrepare(error)) : this.#findAfterLoss(toError(error))
         void vote.then(answered)
       }
-      // What comes after the first end of the PREPARE is too late.
+      // Only the first result counts: the answer, an error, or giving up.
       const first =
         <T>(end: (value: T) => void) =>
         (value: T): void => {
@@ -242,10 +247,10 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
   async #prepareIn(held: Session | undefined): Promise<PrepareResult> {
     const running = this.#queue.end()
     if (running !== undefined) await running
-    const spoilt = this.poisonedBy ?? held?.lost
-    // Given up meanwhile, here and below: the session was closed, and what is held now is another one.
+    const failure = this.poisonedBy ?? held?.lost
+    // Here and below: if PREPARE was abandoned meanwhile, its session was closed and `#held` is a different one.
     if (held === undefined || this.#held !== held) return { kind: 'abort', cause: new BranchEndedError(this.gid) }
-    if (spoilt !== undefined) return this.#aborted(spoilt)
+    if (failure !== undefined) return this.#aborted(failure)
     // The application sent nothing, so the branch needs no PREPARE.
     if (this.#queue.statements === 0) {
       await this.#rollBack()
@@ -261,41 +266,41 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
   async #commitOnePhaseIn(held: Session, waitMs: number | undefined): Promise<Error | undefined> {
     try {
       const answer = this.#steps.commitOnePhase(held)
-      return await (waitMs === undefined ? answer : this.#inTime(answer, waitMs + END_MS_MAX))
+      return await (waitMs === undefined ? answer : this.#withTimeout(answer, waitMs + END_MS_MAX))
     } catch (cause) {
       if (cause instanceof BranchAbortedError || this.#access.errors.provesNoCommit(cause)) {
         await this.#rollBack()
         throw cause instanceof BranchAbortedError ? cause : new BranchAbortedError(this.gid, { cause })
       }
-      // The commit may be half done. The end of its session settles it, one way or the other.
+      // The commit may be in progress. Closing its session forces an outcome.
       this.#discard()
-      const committed = await this.#lookForCommit()
+      const committed = await this.#verifyCommit()
       if (committed === undefined) throw new BranchOutcomeUnknownError(this.gid, { cause })
       if (!committed) throw new BranchAbortedError(this.gid, { cause })
       return undefined
     }
   }
 
-  async #lookForCommit(): Promise<boolean | undefined> {
+  async #verifyCommit(): Promise<boolean | undefined> {
     if (this.#steps.wasCommitted === undefined) return undefined
-    return callIn(this.#access, LOOK_MS_MAX, async (session) => this.#steps.wasCommitted?.(session)).catch(
+    return withSession(this.#access, LOOKUP_MS_MAX, async (session) => this.#steps.wasCommitted?.(session)).catch(
       () => undefined,
     )
   }
 
-  /** The answer to PREPARE is lost. Only finding the branch proves anything: a PREPARE may still be on its way. */
-  async #lookAfterLoss(cause: Error): Promise<PrepareResult> {
+  /** The answer to PREPARE is lost. Only finding the branch proves anything: a PREPARE may still be in flight. */
+  async #findAfterLoss(cause: Error): Promise<PrepareResult> {
     this.#discard()
     try {
       const acquiring = this.#access.driver.acquire()
-      const session = await waitAtMost(this.#access.clock, LOOK_MS_MAX, acquiring)
+      const session = await waitAtMost(this.#access.clock, LOOKUP_MS_MAX, acquiring)
       if (session === undefined) {
         acquiring.then((late) => late.release()).catch(() => {})
         return { kind: 'unknown', cause }
       }
       this.#held = session
-      const found = await withinTime(this.#access.clock, LOOK_MS_MAX, this.#steps.find(session), () => cause)
-      if (found === undefined || !this.#steps.keepsWaitingSession || this.#phaseTwo !== undefined) this.#release()
+      const found = await withinTime(this.#access.clock, LOOKUP_MS_MAX, this.#steps.find(session), () => cause)
+      if (found === undefined || !this.#steps.keepsSessionForRetry || this.#phaseTwo !== undefined) this.#release()
       if (found !== undefined) return found
     } catch {
       this.#discard()
@@ -303,65 +308,65 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     return { kind: 'unknown', cause }
   }
 
-  async #settle(verb: Verb): Promise<SettleResult> {
-    if (this.#settled !== undefined) return this.#repeat(verb)
+  async #finish(verb: PhaseTwoVerb): Promise<SettleResult> {
+    if (this.#finished !== undefined) return this.#repeat(verb)
     if (this.#prepared === undefined) {
       if (verb === 'COMMIT') throw new BranchEndedError(this.gid)
-      this.#settled = verb
+      this.#finished = verb
       const running = this.#queue.end()
       if (running !== undefined) await waitAtMost(this.#access.clock, ABORT_WAIT_MS, running)
       if (this.#queue.isBusy) this.#discard()
       else await this.#rollBack()
       return { kind: 'done' }
     }
-    if (verb === 'ROLLBACK' && this.#giveUp !== undefined) await this.#endPrepare(this.#prepared)
+    if (verb === 'ROLLBACK' && this.#giveUp !== undefined) await this.#abandonPrepare(this.#prepared)
     const vote = this.#vote ?? (await this.#prepared)
     if (vote.kind === 'readOnly') return { kind: 'done' }
     if (vote.kind === 'abort') {
       if (verb === 'COMMIT') throw new BranchEndedError(this.gid)
       return { kind: 'done' }
     }
-    return this.#settleOnce(verb)
+    return this.#finishOnce(verb)
   }
 
   /**
-   * P7: a PREPARE that is never answered (the machine is gone, or it stands behind a COPY without an end) would keep
-   * its session, and the branch its locks. Without it the branch is looked for like one whose connection was lost.
+   * P7: a PREPARE that is never answered (the host is down, or it is queued behind an endless COPY) would hold its
+   * session and locks forever. So the session is closed, and the branch is looked up as after a lost connection.
    */
-  async #endPrepare(prepared: Promise<PrepareResult>): Promise<void> {
+  async #abandonPrepare(prepared: Promise<PrepareResult>): Promise<void> {
     await waitAtMost(this.#access.clock, PREPARE_WAIT_MS, prepared)
     this.#giveUp?.(new Error(`no answer within ${PREPARE_WAIT_MS} ms`))
   }
 
-  #repeat(verb: Verb): SettleResult {
-    if (this.#settled !== verb) throw new BranchEndedError(this.gid)
+  #repeat(verb: PhaseTwoVerb): SettleResult {
+    if (this.#finished !== verb) throw new BranchEndedError(this.gid)
     return { kind: 'done' }
   }
 
-  /** One at a time: a repeat in the same session could still be on its way when that is back in its pool. */
-  #settleOnce(verb: Verb): Promise<SettleResult> {
-    this.#settling ??= { verb, result: this.#settlePrepared(verb) }
-    if (this.#settling.verb !== verb) throw new BranchEndedError(this.gid)
-    return this.#settling.result
+  /** One at a time: a retry in the same session could still be in flight when the session returns to its pool. */
+  #finishOnce(verb: PhaseTwoVerb): Promise<SettleResult> {
+    this.#finishing ??= { verb, result: this.#finishPrepared(verb) }
+    if (this.#finishing.verb !== verb) throw new BranchEndedError(this.gid)
+    return this.#finishing.result
   }
 
-  async #settlePrepared(verb: Verb): Promise<SettleResult> {
+  async #finishPrepared(verb: PhaseTwoVerb): Promise<SettleResult> {
     const { resource, driver, errors } = this.#access
     try {
       if (this.#held?.lost !== undefined) this.#discard()
       this.#held ??= await (this.#phaseTwo ?? driver).acquire()
-      const result = await this.#inTime(this.#steps.settle(this.#held, verb))
+      const result = await this.#withTimeout(this.#steps.finish(this.#held, verb))
       if (result.kind === 'done') {
-        this.#settled = verb
-        if (this.#vote?.kind === 'commit') this.#slots?.gave()
+        this.#finished = verb
+        if (this.#vote?.kind === 'commit') this.#slots?.decrement()
       }
-      if (result.kind !== 'busy' || !this.#steps.keepsWaitingSession) this.#release()
+      if (result.kind !== 'busy' || !this.#steps.keepsSessionForRetry) this.#release()
       return result
     } catch (error) {
       if (!errors.isRefusal(error)) this.#discard()
       throw errors.explainAccess(resource, error)
     } finally {
-      this.#settling = undefined
+      this.#finishing = undefined
     }
   }
 
@@ -376,15 +381,15 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     if (held === undefined) return
     this.#queue.work.rollbacks += 1
     try {
-      await this.#inTime(this.#steps.rollBack(held))
+      await this.#withTimeout(this.#steps.rollBack(held))
       this.#release()
     } catch {
       this.#discard()
     }
   }
 
-  /** P8: the socket to a machine that is gone reports nothing for many minutes, and would keep its place in the pool. */
-  #inTime<T>(answer: Promise<T>, ms = END_MS_MAX): Promise<T> {
+  /** P8: a socket to a dead host reports nothing for many minutes, and would occupy its slot in the pool. */
+  #withTimeout<T>(answer: Promise<T>, ms = END_MS_MAX): Promise<T> {
     return withinTime(this.#access.clock, ms, answer, () => new Error(`no answer within ${ms} ms`))
   }
 
@@ -397,7 +402,7 @@ export class BranchLife<Client, Session extends PooledSession> implements Branch
     else this.#giveBack(held)
   }
 
-  /** A coordinator may still be about to end a statement in it. */
+  /** Keeps the session from other transactions, because a coordinator may be about to cancel a statement in it. */
   #retire(held: Session): void {
     if (held.closesBadly !== true) held.discard()
     else this.#access.clock.after(RETIRE_MS, () => this.#giveBack(held))

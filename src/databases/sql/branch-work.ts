@@ -1,20 +1,20 @@
 import { toError } from '../../base/index.ts'
 import { BranchStatementRefusedError } from './errors.ts'
 import { sayRetryable } from './retryable.ts'
-import { BLANK } from './sql-text.ts'
+import { BLANK, START } from './sql-text.ts'
 
 /** What tells a database's statements apart. */
 export interface StatementRules {
   /** Matches the beginning of statements that would end the transaction. */
   readonly refused: RegExp
-  /** Matches statements that may affect other sessions without writing anything; see `bindsOthers`. */
+  /** Matches statements that may affect other sessions without writing anything; see `affectsOthers`. */
   readonly binding?: RegExp | undefined
   /** Matches statements that change the session only in this database; see `changesSession`. */
   readonly changing?: RegExp | undefined
   /** Sees each statement before it is sent. */
   readonly observe?: ((text: string | undefined) => void) | undefined
   /** Whether a return to a savepoint undoes everything that an error of the database did. Left out: always. */
-  readonly isHealed?: ((error: Error) => boolean) | undefined
+  readonly isRecoverable?: ((error: Error) => boolean) | undefined
 }
 
 /**
@@ -29,9 +29,6 @@ const NAME = '("[^"]*"|`[^`]*`|[\\w$]+)'
 const SET = new RegExp(`(?<!\\bto\\s+|\\brelease\\s+)\\bsavepoint\\s+${NAME}`, 'i')
 const RELEASE = new RegExp(`\\brelease\\s+(?:savepoint\\s+)?${NAME}`, 'i')
 const GO_BACK = new RegExp(`\\brollback\\s+(?:(?:work|transaction)\\s+)?to\\s+(?:savepoint\\s+)?${NAME}`, 'i')
-
-/** Matches the beginning of any statement in a string. */
-export const START = `(?:^|;)${BLANK}`
 
 /**
  * Statements whose effect outlives the transaction: settings and variables of the session, its temporary tables, locks and
@@ -67,7 +64,7 @@ export class BranchWork {
   /** Savepoints that were set after the first error. A return to them keeps its effects. */
   #late: Set<string> | undefined
   #mayHaveWritten = false
-  #bindsOthers = false
+  #affectsOthers = false
   #changesSession = false
   /** How many errors the branch has met, healed ones included. */
   errors = 0
@@ -92,8 +89,8 @@ export class BranchWork {
    * Whether a statement may have taken a lock or sent a notification. Other sessions rely on these, so the branch must
    * not end before the decision, although it wrote nothing.
    */
-  get bindsOthers(): boolean {
-    return this.#bindsOthers
+  get affectsOthers(): boolean {
+    return this.#affectsOthers
   }
 
   /** Whether a statement may have changed the session for its next user. */
@@ -111,7 +108,7 @@ export class BranchWork {
   forbids(text: string | undefined, isSetUp = false): string | undefined {
     this.#rules.observe?.(text)
     const { refused, binding, changing } = this.#rules
-    if (binding !== undefined) this.#bindsOthers ||= text === undefined || binding.test(text)
+    if (binding !== undefined) this.#affectsOthers ||= text === undefined || binding.test(text)
     if (text === undefined) return undefined
     if (!isSetUp) this.#changesSession ||= changesSession(text) || changing?.test(text) === true
     const match = refused.exec(text)
@@ -134,7 +131,8 @@ export class BranchWork {
     const error = toError(thrown)
     this.#poisonedBy ??= error
     // A COMMIT by hand shows that the program ends its transaction itself, which no savepoint can correct.
-    if (error instanceof BranchStatementRefusedError || this.#rules.isHealed?.(error) === false) this.#lasting ??= error
+    if (error instanceof BranchStatementRefusedError || this.#rules.isRecoverable?.(error) === false)
+      this.#lasting ??= error
   }
 
   /** A statement that set, released or returned to a savepoint has succeeded. */

@@ -1,58 +1,42 @@
-/** Databases that take part in transactions: the seam, its errors, and the adapters. */
+/** What the SQL adapters share: the `Resource` interface, the lifecycle of a branch, and ambient transactions. */
 
+export type { RawUse, UsedSession } from './ambient/ambient-transaction.ts'
+export { type AmbientTransaction, type Enlistable, inBranch } from './ambient/ambient-transaction.ts'
 export type { Lender } from './ambient/borrowed-connection.ts'
 export { BorrowedConnection, borrow, runBorrowed } from './ambient/borrowed-connection.ts'
+export { callbackOf, calling, inContext, keepContext, snapshot } from './ambient/callbacks.ts'
 export { Loan, lending } from './ambient/connection-loans.ts'
 export {
-  type AmbientTransaction,
   ambience,
   ambientTransaction,
-  atPlace,
   calledWithin,
   detached,
-  type Enlistable,
-  inBranch,
-  LENDABLE,
-  type Lendable,
-  type NestedTransaction,
-  openNested,
   outside,
-  PoolWatch,
-  type RawUse,
-  type RunStatement,
   supervised,
-  TransactionTracker,
-  track,
-  trackerOf,
   within,
-} from './ambient/index.ts'
+} from './ambient/context.ts'
 export { LEVEL_OPTION, levelStatement } from './ambient/isolation-statements.ts'
-export { announceUse } from './ambient/pool-watch.ts'
+export { type NestedTransaction, openNested } from './ambient/nested-transaction.ts'
+export { announceUse, PoolWatch, type RunStatement } from './ambient/pool-watch.ts'
 export type { Method, Own } from './ambient/proxies.ts'
-export { callbackOf, calling, facade, inContext, keepContext, snapshot, view } from './ambient/proxies.ts'
+export { facade, view } from './ambient/proxies.ts'
 export { rawUse, watchRawPool } from './ambient/raw-pool.ts'
-export type { UsedSession } from './ambient/raw-use.ts'
-export type { BranchSettings, Call, Gate, LocalSettings } from './ambient/statement-gate.ts'
-export { refuseCall, sessionGate } from './ambient/statement-gate.ts'
-export { inTrackedScope, setTracker } from './ambient/transaction-tracker.ts'
-export { BranchLife, type BranchSteps, type Verb } from './branch-lifecycle.ts'
+export type { BranchSettings, Call, LocalSettings, StatementGate } from './ambient/statement-gate.ts'
+export { LENDABLE, type Lendable, refuseCall, sessionGate } from './ambient/statement-gate.ts'
+export { inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from './ambient/transaction-tracker.ts'
+export { BranchLifecycle, type BranchSteps, type PhaseTwoVerb } from './branch-lifecycle.ts'
 export type { StatementRules } from './branch-work.ts'
-export { START } from './branch-work.ts'
-export { callSite, leadToCall, neededSite, usualSite } from './call-sites.ts'
+export { atPlace, callSite, leadToCall, neededSite, usualSite } from './call-sites.ts'
 export { Cancellation, LazyBeginOptions } from './cancellation.ts'
-export { committedSiblings } from './committed-siblings.ts'
-export type { DecisiveStep } from './crash-points.ts'
-export { decisive, stepOf } from './crash-points.ts'
+export type { CrashPointStep } from './crash-points.ts'
+export { phaseTwoStep, withCrashPoints } from './crash-points.ts'
 export {
   BranchAbortedError,
-  BranchEndedError,
   BranchEscapedError,
   BranchNotPreparableError,
   BranchOutcomeUnknownError,
   BranchStatementRefusedError,
-  ConnectionReleasedError,
   DriverMissingError,
-  NestedTransactionOpenError,
   ResourceExhaustedError,
   ResourceMisconfiguredError,
   ResourceUnavailableError,
@@ -65,23 +49,23 @@ export type {
   InDoubtReport,
   LockedTable,
   Observation,
-  VacuumHold,
 } from './inspection.ts'
-export { blocked, NOTHING_BLOCKED } from './inspection.ts'
+export { blocked, clockObservation, error, NOTHING_BLOCKED, ok, warning } from './inspection.ts'
 export type { LockWait, LockWaitSource } from './lock-waits.ts'
 export { LOOK_MS_MAX, sessionNumbers } from './lock-waits.ts'
-export { clockObservation, error, ok, warning } from './observations.ts'
-export { CALL_MS_MAX, once, withinCallTime } from './once.ts'
+export { once } from './once.ts'
 export {
   type Access,
   assertUsable,
-  beginIn,
-  callIn,
-  checkIn,
-  type ErrorReading,
-  examineIn,
+  beginInSession,
+  CALL_MS_MAX,
+  checkInSession,
+  type ErrorClassifier,
+  examineInSession,
+  hasServerSessionId,
   type PooledSession,
-  tellsSession,
+  withSession,
+  withSessionTimeout,
 } from './pooled-session.ts'
 export type {
   BranchIdentity,
@@ -91,8 +75,9 @@ export type {
   SettleResult,
   WitnessRows,
 } from './prepared-branches.ts'
-export type { Slots } from './prepared-slot-gate.ts'
-export { checkPreparedMax, limitOf, SlotGate } from './prepared-slot-gate.ts'
+export { committedSiblings } from './prepared-branches.ts'
+export type { PreparedSlots } from './prepared-slot-gate.ts'
+export { checkPreparedMax, limitOf, PreparedSlotGate } from './prepared-slot-gate.ts'
 export type {
   BeginOptions,
   BranchSession,
@@ -108,8 +93,8 @@ export { databaseCodesOf, isFromDatabase, isRetryable, sayRetryable } from './re
 export type { SequelizeShape } from './sequelize.ts'
 export { isSequelize, overSequelize } from './sequelize.ts'
 export type { SharedPool } from './session-allocator.ts'
-export { sessionShares, sharedPool } from './session-allocator.ts'
-export { BLANK, LEADING, statementHead } from './sql-text.ts'
+export { sessionAllocator, sharedPool } from './session-allocator.ts'
+export { BLANK, LEADING, START, statementHead } from './sql-text.ts'
 export { StatementQueue } from './statement-queue.ts'
 export { assertPool, unsupportedPool } from './supported-pools.ts'
 export type { Ask, SessionFacts } from './tables/catalog.ts'

@@ -1,11 +1,11 @@
 import type { Clock, Txid } from '../../base/index.ts'
+import { withinTime } from '../../base/index.ts'
 import { surroundingTxid } from './ambient/context.ts'
 import { type Cancellable, withSignal } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'
 import type { Observation } from './inspection.ts'
-import { withinCallTime } from './once.ts'
 import type { SetupProblem } from './resource.ts'
-import { type SharedPool, sessionShares } from './session-allocator.ts'
+import { type SharedPool, sessionAllocator } from './session-allocator.ts'
 
 /** One session from a database's pool, in any driver. */
 export interface PooledSession {
@@ -27,7 +27,7 @@ export interface PooledSession {
 }
 
 /** How to interpret a database's errors. */
-export interface ErrorReading {
+export interface ErrorClassifier {
   /** Whether the error proves that the statement had no effect. */
   isRefusal(error: unknown): boolean
   /** Whether the answer to a COMMIT proves that nothing was committed. Some refusals come after a part of the work. */
@@ -41,7 +41,7 @@ export interface Access<Session extends PooledSession> {
   /** The name by which the coordinators know this database. */
   readonly resource: string
   readonly driver: { acquire(): Promise<Session> }
-  readonly errors: ErrorReading
+  readonly errors: ErrorClassifier
   /** Limits the waits. */
   readonly clock: Clock
   /** The pool whose sessions transactions share. Undefined when it has no limit, or an unknown one. */
@@ -55,7 +55,7 @@ export interface Access<Session extends PooledSession> {
  * @throws ResourceMisconfiguredError when the database can't take part in transactions
  * @throws ResourceExhaustedError when too many branches are prepared there
  */
-export async function beginIn<Session extends PooledSession, T>(
+export async function beginInSession<Session extends PooledSession, T>(
   access: Access<Session>,
   txid: Txid,
   signal: Cancellable | undefined,
@@ -76,7 +76,7 @@ export async function beginIn<Session extends PooledSession, T>(
 /**
  * The problems that `survey` finds in a session. If the database can't be asked, that is a fatal problem. Never throws.
  */
-export async function checkIn<Session extends PooledSession>(
+export async function checkInSession<Session extends PooledSession>(
   access: Access<Session>,
   survey: (session: Session) => Promise<readonly SetupProblem[]>,
 ): Promise<readonly SetupProblem[]> {
@@ -97,13 +97,13 @@ export async function checkIn<Session extends PooledSession>(
 /**
  * The observations of `look` in a session. If the database can't be asked, that is an error among them. Never throws.
  */
-export async function examineIn<Session extends PooledSession>(
+export async function examineInSession<Session extends PooledSession>(
   access: Access<Session>,
   callMs: number,
   look: (session: Session) => Promise<readonly Observation[]>,
 ): Promise<readonly Observation[]> {
   try {
-    return await callIn(access, callMs, look)
+    return await withSession(access, callMs, look)
   } catch (error) {
     const isRefused = error instanceof ResourceMisconfiguredError
     return [
@@ -124,13 +124,13 @@ export async function examineIn<Session extends PooledSession>(
  * @param callMs a session without an answer for this long counts as lost, in ms
  * @throws ResourceUnavailableError, ResourceMisconfiguredError
  */
-export async function callIn<Session extends PooledSession, T>(
+export async function withSession<Session extends PooledSession, T>(
   { resource, driver, errors, clock }: Access<Session>,
   callMs: number,
   work: (session: Session) => Promise<T>,
 ): Promise<T> {
   try {
-    return await withinCallTime(
+    return await withSessionTimeout(
       clock,
       () => driver.acquire(),
       callMs,
@@ -146,7 +146,7 @@ export async function callIn<Session extends PooledSession, T>(
  * belong to other clients' sessions in the database.
  * @param id what the database answers when it is asked for the number
  */
-export function tellsSession(session: PooledSession, id: unknown): boolean {
+export function hasServerSessionId(session: PooledSession, id: unknown): boolean {
   return session.id !== undefined && session.id === String(id)
 }
 
@@ -158,7 +158,7 @@ export function assertUsable(resource: string, findings: readonly SetupProblem[]
 
 async function givingBack<Session extends PooledSession, T>(
   session: Session,
-  errors: ErrorReading,
+  errors: ErrorClassifier,
   work: (session: Session) => Promise<T>,
 ): Promise<T> {
   try {
@@ -172,7 +172,7 @@ async function givingBack<Session extends PooledSession, T>(
   }
 }
 
-/** Waits for its turn first: see `SessionShares`. */
+/** Waits for its turn first: see `SessionAllocator`. */
 async function acquireShared<Session extends PooledSession>(
   access: Access<Session>,
   txid: Txid,
@@ -181,16 +181,16 @@ async function acquireShared<Session extends PooledSession>(
   const { pool, resource } = access
   if (pool === undefined) return acquire(access, signal)
   const around = surroundingTxid()
-  const holder = around !== undefined && sessionShares.has(around) ? around : txid
-  const turn = sessionShares.take(holder, pool, resource, signal)?.catch((cause: unknown) => {
+  const holder = around !== undefined && sessionAllocator.has(around) ? around : txid
+  const turn = sessionAllocator.take(holder, pool, resource, signal)?.catch((cause: unknown) => {
     if (cause instanceof ResourceUnavailableError) throw cause
-    const what = `no session was free before the call was aborted: ${sessionShares.describe(pool)}`
+    const what = `no session was free before the call was aborted: ${sessionAllocator.describe(pool)}`
     throw new ResourceUnavailableError(resource, what, { cause })
   })
   if (turn !== undefined) await turn
   let isOver = false
   const giveBack = (): void => {
-    if (!isOver) sessionShares.giveBack(holder, pool)
+    if (!isOver) sessionAllocator.giveBack(holder, pool)
     isOver = true
   }
   try {
@@ -223,5 +223,50 @@ function acquire<Session extends PooledSession>(
     if (signal?.aborted)
       throw new ResourceUnavailableError(resource, 'no session before the call was aborted', { cause })
     throw errors.explainAccess(resource, cause)
+  })
+}
+
+/** A resolver's call takes milliseconds; after this long its session is taken for lost, milliseconds. */
+export const CALL_MS_MAX = 15_000
+
+/** A session that can be given up. */
+interface Closable {
+  /** Back to its pool. */
+  release(): void
+  discard(): void
+}
+
+/**
+ * Does `work` in a session. A session that does not answer within `limitMs` is closed: a machine that lost its power says
+ * nothing more, not even that it is gone, and each call would take one session of a small pool for ever.
+ *
+ * @throws what `acquire` or `work` throws; an Error when the time is over
+ */
+export function withSessionTimeout<S extends Closable, T>(
+  clock: Clock,
+  acquire: () => Promise<S>,
+  limitMs: number,
+  work: (session: S) => Promise<T>,
+): Promise<T> {
+  let inUse: S | undefined
+  let isOver = false
+  const all = async (): Promise<T> => {
+    const session = await acquire()
+    if (isOver) {
+      session.release()
+      throw new Error('the session came too late')
+    }
+    inUse = session
+    try {
+      return await work(session)
+    } finally {
+      // Back in its pool, or closed: not ours any more.
+      inUse = undefined
+    }
+  }
+  return withinTime(clock, limitMs, all(), () => {
+    isOver = true
+    inUse?.discard()
+    return new Error(`no answer within ${limitMs} ms`)
   })
 }

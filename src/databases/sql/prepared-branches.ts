@@ -1,4 +1,6 @@
 import type { BranchId, ClusterId, Gid, Txid } from '../../base/index.ts'
+import { BRANCHES_MAX, type Clock, makeGid, waitAtMost } from '../../base/index.ts'
+import type { WitnessEvidence } from '../../protocol/index.ts'
 
 /** Which branch of which transaction; a database adapter makes its gid or XA xid from it. */
 export interface BranchIdentity {
@@ -59,4 +61,25 @@ export interface WitnessRows {
    * @param table the one that their evidence names; empty where the database has one for them
    */
   missing(gids: readonly Gid[], table: string): Promise<readonly Gid[]>
+}
+
+/** The branches of a transaction whose witness rows prove that they committed. Never rejects. */
+export async function committedSiblings(
+  databases: readonly { readonly name: string; readonly inDoubt: Pick<PreparedBranches, 'witnessed'> }[],
+  { cluster, txid }: Omit<BranchIdentity, 'branch'>,
+  clock: Clock,
+  waitMs: number,
+): Promise<WitnessEvidence> {
+  const gids = Array.from({ length: BRANCHES_MAX }, (_, branch) => makeGid(cluster, txid, branch as BranchId))
+  const asked = databases.map(async ({ name, inDoubt }) => {
+    const rows = inDoubt.witnessed?.(gids).catch(() => undefined)
+    return { name, witnessed: rows === undefined ? [] : await waitAtMost(clock, waitMs, rows) }
+  })
+  const answers = await Promise.all(asked)
+  return {
+    committed: answers.flatMap(({ name, witnessed = [] }) =>
+      witnessed.map((gid) => ({ branch: gids.indexOf(gid), resource: name })),
+    ),
+    unread: answers.filter(({ witnessed }) => witnessed === undefined).map(({ name }) => name),
+  }
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
-import { limitOf, SlotGate, type Slots } from './prepared-slot-gate.ts'
+import { limitOf, PreparedSlotGate, type PreparedSlots } from './prepared-slot-gate.ts'
 
 const OPTIONS = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }
 
@@ -8,8 +8,8 @@ const OPTIONS = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }
 function gate(used: number, limit = 4) {
   const clock = new VirtualClock()
   const server = { used, looks: 0 }
-  const slotGate = new SlotGate('flights', clock, OPTIONS)
-  const look = async (): Promise<Slots> => {
+  const slotGate = new PreparedSlotGate('flights', clock, OPTIONS)
+  const look = async (): Promise<PreparedSlots> => {
     server.looks++
     return { used: server.used, limit }
   }
@@ -33,9 +33,9 @@ test('branches are let in below the limit, with one look a second', async () => 
 test('own branches that were prepared since the look are counted', async () => {
   const { clock, slotGate, server, admit } = gate(2)
   await admit()
-  slotGate.took()
+  slotGate.increment()
   await admit()
-  slotGate.took()
+  slotGate.increment()
   server.used = 4
   const refused = expect(admit()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED', retryable: true })
   await clock.advance(1_000)
@@ -72,7 +72,7 @@ test('many that come at once cause one look', async () => {
 
 test('a look that fails is the caller’s error, and the next one looks again', async () => {
   const clock = new VirtualClock()
-  const slotGate = new SlotGate('flights', clock, OPTIONS)
+  const slotGate = new PreparedSlotGate('flights', clock, OPTIONS)
   await expect(
     slotGate.admit(async () => {
       throw new Error('the connection was lost')

@@ -3,14 +3,14 @@ import type { Cancellable } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError } from './errors.ts'
 
 /** Places for prepared branches on one server. */
-export interface Slots {
+export interface PreparedSlots {
   readonly used: number
   /** The number of used slots from which branches are refused. */
   readonly limit: number
 }
 
 /** How a gate behaves, milliseconds. */
-export interface SlotGateOptions {
+export interface PreparedSlotGateOptions {
   /** How long a count of the server's slots is valid. */
   readonly freshMs: number
   /** The same while the gate is closed. */
@@ -19,7 +19,7 @@ export interface SlotGateOptions {
   readonly patienceMs: number
 }
 
-export const SLOT_GATE_DEFAULTS: SlotGateOptions = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }
+export const SLOT_GATE_DEFAULTS: PreparedSlotGateOptions = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }
 
 /** This part of the places is kept free: for branches that were let in and are not prepared yet. */
 const RESERVE = 0.1
@@ -31,17 +31,17 @@ const RESERVE = 0.1
  * It looks at the server about once a second, in the session of a branch that is prepared or begins, and counts the
  * branches of its own process in between. So it is no exact count: when many processes prepare at once, PREPARE may still be refused.
  */
-export class SlotGate {
+export class PreparedSlotGate {
   readonly #resource: string
   readonly #clock: Clock
-  readonly #options: SlotGateOptions
-  #seen: Slots | undefined
+  readonly #options: PreparedSlotGateOptions
+  #seen: PreparedSlots | undefined
   #seenMs = Number.NEGATIVE_INFINITY
   /** Own branches that were prepared since the look, less those that ended. */
   #own = 0
   #looking: Promise<void> | undefined
 
-  constructor(resource: string, clock: Clock, options: SlotGateOptions = SLOT_GATE_DEFAULTS) {
+  constructor(resource: string, clock: Clock, options: PreparedSlotGateOptions = SLOT_GATE_DEFAULTS) {
     this.#resource = resource
     this.#clock = clock
     this.#options = options
@@ -54,12 +54,12 @@ export class SlotGate {
    * @returns resolves when it is in; undefined when it is in at once
    * @throws ResourceExhaustedError when there is no place after a little while; what `look` throws
    */
-  admit(look: () => Promise<Slots>, signal?: Cancellable): Promise<void> | undefined {
+  admit(look: () => Promise<PreparedSlots>, signal?: Cancellable): Promise<void> | undefined {
     const isKnown = this.#seen !== undefined && this.#isKnown(this.#options.freshMs)
     return isKnown && this.#isOpen ? undefined : this.#admitLater(look, signal)
   }
 
-  async #admitLater(look: () => Promise<Slots>, signal: Cancellable | undefined): Promise<void> {
+  async #admitLater(look: () => Promise<PreparedSlots>, signal: Cancellable | undefined): Promise<void> {
     const { freshMs, closedMs, patienceMs } = this.#options
     const untilMs = this.#clock.monotonicMs() + patienceMs
     for (;;) {
@@ -79,19 +79,19 @@ export class SlotGate {
   }
 
   /** Notes the server's places that a branch has seen. */
-  saw(slots: Slots): void {
+  saw(slots: PreparedSlots): void {
     this.#seen = slots
     this.#seenMs = this.#clock.monotonicMs()
     this.#own = 0
   }
 
   /** A branch of this process was prepared. */
-  took(): void {
+  increment(): void {
     this.#own++
   }
 
   /** A prepared branch of this process has ended. */
-  gave(): void {
+  decrement(): void {
     this.#own--
   }
 
@@ -104,7 +104,7 @@ export class SlotGate {
     return this.#looking !== undefined || this.#clock.monotonicMs() - this.#seenMs < goodMs
   }
 
-  #refresh(look: () => Promise<Slots>): Promise<void> {
+  #refresh(look: () => Promise<PreparedSlots>): Promise<void> {
     const refresh = async (): Promise<void> => {
       try {
         this.saw(await look())

@@ -4,12 +4,12 @@ import type { LockWaitSource } from './lock-waits.ts'
 import type { BranchIdentity, PreparedBranches, SettleResult } from './prepared-branches.ts'
 
 /**
- * The `Resource` seam: a database that takes part in transactions. It has two users:
+ * A database that takes part in transactions. It has two users:
  *
- * - the application (`begin` → `BranchSession`), which does work in a branch, prepares it, and later commits or aborts it;
+ * - the application (`begin` → `BranchSession`), which works in a branch, prepares it, and later commits or aborts it;
  * - the resolver (`PreparedBranches`), which finds and settles branches that an application left behind.
  *
- * One contract suite (`resource.contract.ts`) is run by every implementation.
+ * Every implementation runs the same contract suite (`lab/contracts/resource.contract.ts`).
  */
 export interface Resource<Session> {
   /** The name under which coordinators know this database, for example `flights`. */
@@ -17,40 +17,42 @@ export interface Resource<Session> {
   readonly kind: ResourceKind
 
   /**
-   * Opens a branch on a session of its own. Statements that the application then sends through `branch.session`
-   * belong to the branch. The session stays out of its pool until the branch has ended.
+   * Opens a branch on a session of its own. Statements that the application then sends through `branch.session` belong
+   * to the branch. The session stays out of its pool until the branch has ended.
    *
-   * @throws ResourceUnavailableError when no session could be had; nothing was begun
+   * @throws ResourceUnavailableError when no session was available; nothing was begun
    */
   begin(identity: BranchIdentity, options?: BeginOptions): Promise<BranchSession<Session>>
 
-  /** How full its pool is, for an error message. Left out: unknown. */
+  /** Describes the pool's usage for an error message, if known. */
   readonly poolState?: string | undefined
-  /** Sessions that its pool opens, at most. Left out: unknown. */
+  /** The maximum size of the pool, if known. */
   readonly sessionsMax?: number | undefined
   /** Keeps one session of its pool free of transactions, until the returned function is called. */
   reserveSession?(): (() => void) | undefined
 
-  /** What the resolver and operators use. */
+  /** Used by the resolver and by operators. */
   readonly inDoubt: PreparedBranches
 
-  /** What operators ask. Left out: there is nothing to look at (databases that are only pretended). */
+  /** Diagnostics for operators. Absent in simulated databases. */
   readonly inspection?: DatabaseInspector
 
-  /** Its lock waits. Left out: they are unknown, so it has no part in deadlocks that are found. */
+  /** If absent, deadlock detection does not cover this database. */
   readonly lockWaits?: LockWaitSource
 
-  /** Looks for what would make transactions fail later (feature off, wrong version, missing rights). Empty when all is well. */
+  /**
+   * Finds problems that would make transactions fail later: a disabled feature, a wrong version, missing privileges.
+   */
   check(): Promise<readonly SetupProblem[]>
 }
 
 export interface BeginOptions {
   readonly signal?: AbortSignal | undefined
-  /** Left out: the session's own. */
+  /** Default: the session's level. */
   readonly isolation?: IsolationLevel | undefined
 }
 
-/** As the SQL standard names them, and in its order. */
+/** The levels of the SQL standard, weakest first. */
 export const ISOLATION_LEVELS = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'] as const
 
 export type IsolationLevel = (typeof ISOLATION_LEVELS)[number]
@@ -59,13 +61,16 @@ export type ResourceKind = 'postgres' | 'mysql'
 
 /** How a branch voted, or that the vote is unknown. */
 export type PrepareResult =
-  /** Prepared and durable. `evidence` helps to tell the outcome later (PostgreSQL: the xid). */
+  /** Prepared and durable. `evidence` helps to determine the outcome later (PostgreSQL: the xid). */
   | { readonly kind: 'commit'; readonly evidence: string | undefined }
   /** It wrote nothing, has been ended, and needs no phase two. */
   | { readonly kind: 'readOnly' }
   /** It can't commit and has been rolled back (or will be by its database). */
   | { readonly kind: 'abort'; readonly cause: Error }
-  /** The connection was lost during PREPARE: it may be prepared. The transaction must abort, and the branch be settled by the resolver. */
+  /**
+   * The connection was lost during PREPARE: it may be prepared. The transaction must abort, and the branch be settled
+   * by the resolver.
+   */
   | { readonly kind: 'unknown'; readonly cause: Error }
 
 /** The database session that does the work of one branch, and ends it. */
@@ -73,76 +78,87 @@ export interface BranchSession<Session> {
   readonly gid: Gid
   /** The driver's own client, inside the branch. Using it after the branch has ended throws BranchEndedError. */
   readonly session: Session
-  /** The first error of any statement. A poisoned branch can only abort (databases.md: MySQL would prepare half a transaction). */
+  /**
+   * The first error of any statement. A poisoned branch can only abort: MySQL would prepare half a transaction (see
+   * databases.md).
+   */
   readonly poisonedBy: Error | undefined
-  /** Whether a statement is under way. At the callback's end that is work which was not awaited. Left out: unknown. */
+  /** Whether a statement is running, if known. At the end of the callback, this reveals work that was not awaited. */
   readonly isBusy?: boolean
-  /** The database's own number of the session: a pid, a connection id. Left out: the driver does not tell. */
+  /** The server's id of the session (a pid or a connection id), if the driver reports it. */
   readonly sessionId?: string | undefined
-  /** Which statement is under way: the first is 1. Undefined while none is, or where it is unknown. */
+  /** The number of the running statement, from 1. Undefined if none is running, or if it is unknown. */
   readonly underWay?: number | undefined
   /**
-   * Whether it wrote nothing and locked something: what it keeps others away from may be in another database, so it is
-   * committed behind the others. Left out: no.
+   * Whether the branch took locks but wrote nothing. The locks may protect data in another database, so it commits
+   * after the other branches. Default: false.
    */
   readonly onlyLocks?: boolean
-  /** Whether a statement asked for a lock, whatever else the branch did. Left out: no. */
+  /** Whether any statement requested a lock, regardless of writes. Default: false. */
   readonly hasLocks?: boolean
-  /** Left out: a prepared branch keeps all its locks. */
+  /** Absent if a prepared branch keeps all its locks. */
   readonly unpreparedLocks?: UnpreparedLocks
   /**
-   * Closes the session when the branch has ended, or keeps it for some seconds, rather than giving it back: a
-   * coordinator was asked to end the statement that is under way, and may do so a little late, when the session would
-   * be at work for another transaction.
+   * When the branch ends, closes the session or holds it for a few seconds instead of returning it to the pool. A
+   * coordinator was asked to cancel the running statement, and a late cancellation must not hit another transaction.
    */
   closeAtEnd?(): void
 
-  /** Admits no more statements; later ones throw BranchEndedError. For a call whose answer has left, long before `prepare`. */
+  /**
+   * Accepts no more statements; later ones throw BranchEndedError. Used when a service has replied to a call, long
+   * before `prepare`.
+   */
   seal?(): void
 
-  /** Whether `prepare` would vote read-only. Call it after `seal`. Never throws. Left out: unknown. */
+  /** Whether `prepare` would vote read-only. Call it after `seal`. Never throws. If absent, this is unknown. */
   isReadOnly?(): Promise<boolean>
 
-  /** Phase one. Ends the application's use of the session. Never throws for what a database answers. */
+  /** Phase one. Ends the application's use of the session. Database errors are returned, never thrown. */
   prepare(): Promise<PrepareResult>
 
   /**
-   * One-phase commit of a lone branch, without coordinator.
+   * One-phase commit of a transaction's only branch, without a coordinator.
    *
-   * @param waitMs how long the caller waits. A session that is still silent 30 s later counts as lost. Default: no limit
+   * @param waitMs how long the caller waits. A session that is still silent 30 s later counts as lost. Default: no
+   * limit
    * @throws BranchAbortedError when it was rolled back instead
    * @throws BranchOutcomeUnknownError when the connection was lost while it committed
    */
   commitOnePhase(waitMs?: number): Promise<void>
 
-  /** Phase two after PREPARE. Repeats are harmless. @throws ResourceUnavailableError when it must be tried again */
+  /** Phase two, after PREPARE. Idempotent. @throws ResourceUnavailableError when it must be retried */
   commit(): Promise<SettleResult>
 
-  /** Rolls back, before or after PREPARE. Repeats are harmless. @throws ResourceUnavailableError when it must be tried again */
+  /** Rolls back, before or after PREPARE. Idempotent. @throws ResourceUnavailableError when it must be retried */
   abort(): Promise<SettleResult>
 
   /**
-   * Gives the session up without settling the branch, so that a resolver can: a prepared branch stays prepared, any other
-   * is rolled back. MariaDB settles a prepared branch from elsewhere only when its session is closed. Never throws.
+   * Gives up the session and leaves the branch to the resolver: a prepared branch stays prepared, any other is rolled
+   * back. MariaDB lets another session settle a prepared branch only after its own session is closed. Never throws.
    */
   handOver(): Promise<void>
 }
 
-/** Lets a branch that only locked stay unprepared, in a database that releases locks at PREPARE. `abort` ends such a branch. */
+/**
+ * Lets a branch that only locked stay unprepared, in a database that releases locks at PREPARE. `abort` ends such a
+ * branch.
+ */
 export interface UnpreparedLocks {
   /** Whether the branch seems to have only locked, and PREPARE may release some of its locks. */
   readonly areLostAtPrepare: boolean
   /** Why the session has ended, and the locks with it. */
   readonly lost: Error | undefined
-  /** Whether the database proves that the branch wrote nothing, and is still open. Call it after `seal`. Never throws. */
+  /**
+   * Whether the database proves that the branch wrote nothing, and is still open. Call it after `seal`. Never throws.
+   */
   wroteNothing(): Promise<boolean>
 }
 
-/** Something wrong that `check()` found, in plain words. */
+/** A problem that `check()` found. */
 export interface SetupProblem {
-  /** `fatal`: transactions will fail; `warning`: they may lose a promise under a rare condition. */
+  /** `fatal`: transactions will fail; `warning`: a guarantee may be lost under a rare condition. */
   readonly severity: 'fatal' | 'warning'
-  /** A stable word, for example `preparedTransactionsOff`. */
+  /** A stable identifier, for example `preparedTransactionsOff`. */
   readonly what: string
   /** What it means and what to do, one or two sentences. */
   readonly message: string

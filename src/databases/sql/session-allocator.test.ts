@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { makeTxid, Prng, parseTxid, type Txid } from '../../base/index.ts'
-import { SessionShares, type SharedPool } from './session-allocator.ts'
+import { SessionAllocator, type SharedPool } from './session-allocator.ts'
 
 /** Takes a session, and returns what gives it back. */
 async function take(
-  shares: SessionShares,
+  shares: SessionAllocator,
   txid: Txid,
   pool: SharedPool,
   resource: string,
@@ -23,7 +23,7 @@ const txidOf = (number: number): Txid => {
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 /** Pools of these sizes, each with one database. */
-function pools(shares: SessionShares, sizes: readonly number[]): SharedPool[] {
+function pools(shares: SessionAllocator, sizes: readonly number[]): SharedPool[] {
   return sizes.map((size, index) => {
     const pool = { key: {}, max: () => size }
     shares.register(pool, `database ${index}`)
@@ -32,7 +32,7 @@ function pools(shares: SessionShares, sizes: readonly number[]): SharedPool[] {
 }
 
 /** Takes a session of each pool in this order, works a few turns between, and gives all back. */
-async function transact(shares: SessionShares, txid: Txid, order: readonly SharedPool[], prng: Prng): Promise<void> {
+async function transact(shares: SessionAllocator, txid: Txid, order: readonly SharedPool[], prng: Prng): Promise<void> {
   const held: (() => void)[] = []
   try {
     for (const pool of order) {
@@ -48,7 +48,7 @@ test('transactions that take sessions of several pools in any order all come to 
   const size = fc.integer({ min: 1, max: 8 })
   await fc.assert(
     fc.asyncProperty(fc.array(size, { minLength: 2, maxLength: 4 }), fc.integer(), async (sizes, seed) => {
-      const shares = new SessionShares()
+      const shares = new SessionAllocator()
       const all = pools(shares, sizes)
       const prng = new Prng(seed)
       const runs = Array.from({ length: 40 }, (_, number) => {
@@ -65,7 +65,7 @@ test('transactions that take sessions of several pools in any order all come to 
 })
 
 test('one session of a pool that can spare it stays free for calls beside the transactions', async () => {
-  const shares = new SessionShares()
+  const shares = new SessionAllocator()
   const [pool] = pools(shares, [10]) as [SharedPool]
   let taken = 0
   for (let number = 0; number < 12; number++)
@@ -77,7 +77,7 @@ test('one session of a pool that can spare it stays free for calls beside the tr
 })
 
 test('an older transaction is not overtaken for ever by younger ones', async () => {
-  const shares = new SessionShares()
+  const shares = new SessionAllocator()
   const [first, second] = pools(shares, [1, 1]) as [SharedPool, SharedPool]
   const order: string[] = []
   const giveBack = await take(shares, txidOf(1), first, 'any', undefined)
@@ -92,7 +92,7 @@ test('an older transaction is not overtaken for ever by younger ones', async () 
 })
 
 test('when all wait for what the others hold, the youngest is refused with the name of its database', async () => {
-  const shares = new SessionShares()
+  const shares = new SessionAllocator()
   const [pool] = pools(shares, [2]) as [SharedPool]
   await take(shares, txidOf(1), pool, 'flights', undefined)
   const giveBack = await take(shares, txidOf(2), pool, 'flights', undefined)
@@ -107,7 +107,7 @@ test('when all wait for what the others hold, the youngest is refused with the n
 })
 
 test('a transaction that waits for itself is refused at once, also while one of another pool is at work', async () => {
-  const shares = new SessionShares()
+  const shares = new SessionAllocator()
   const [pool, other] = pools(shares, [1, 4]) as [SharedPool, SharedPool]
   await take(shares, txidOf(3), other, 'hotels', undefined)
   const giveBack = await take(shares, txidOf(1), pool, 'flights', undefined)
@@ -119,7 +119,7 @@ test('a transaction that waits for itself is refused at once, also while one of 
 })
 
 test('a transaction that waits for one at work is not refused', async () => {
-  const shares = new SessionShares()
+  const shares = new SessionAllocator()
   const [pool, other] = pools(shares, [1, 1]) as [SharedPool, SharedPool]
   for (let round = 0; round < 25; round++) (await take(shares, txidOf(round), pool, 'flights', undefined))()
   for (let round = 0; round < 25; round++) (await take(shares, txidOf(round), other, 'hotels', undefined))()
@@ -132,7 +132,7 @@ test('a transaction that waits for one at work is not refused', async () => {
 })
 
 test('a caller that gives up waiting leaves nothing behind', async () => {
-  const shares = new SessionShares()
+  const shares = new SessionAllocator()
   const [pool] = pools(shares, [1]) as [SharedPool]
   const giveBack = await take(shares, txidOf(1), pool, 'any', undefined)
   const stop = new AbortController()
@@ -148,7 +148,7 @@ test('a caller that gives up waiting leaves nothing behind', async () => {
 test('a transaction costs the same however many others wait for a session', async () => {
   /** Each decision reads the size of a pool, so these reads count the work. */
   const readsForEach = async (count: number): Promise<number> => {
-    const shares = new SessionShares()
+    const shares = new SessionAllocator()
     let reads = 0
     const max = (): number => {
       reads += 1
@@ -167,7 +167,7 @@ test('a transaction costs the same however many others wait for a session', asyn
 })
 
 test('a reserved session goes to no new transaction, but to one that holds another session of the pool', async () => {
-  const shares = new SessionShares()
+  const shares = new SessionAllocator()
   const [pool] = pools(shares, [2]) as [SharedPool]
   const endReservation = shares.reserve(pool)
   await take(shares, txidOf(1), pool, 'any', undefined)

@@ -87,7 +87,7 @@ interface Waiter {
  * The work of each step depends on the size of the pools, not on the number of waiters. Otherwise an overloaded process would get slower
  * the more work it has.
  */
-export class SessionShares {
+export class SessionAllocator {
   readonly #pools = new WeakMap<object, Pool>()
   readonly #active = new Set<Pool>()
   /** The transactions that hold a session or wait for one. */
@@ -319,7 +319,7 @@ function remove<T>(list: T[], item: T): void {
 }
 
 /** Of this process: all users of a pool share it. */
-export const sessionShares = new SessionShares()
+export const sessionAllocator = new SessionAllocator()
 
 /** The pool of a database, or undefined when it does not tell its size. */
 export function sharedPool(pool: unknown, name: string): SharedPool | undefined {
@@ -330,6 +330,6 @@ export function sharedPool(pool: unknown, name: string): SharedPool | undefined 
   if (typeof max() !== 'number') return undefined
   // 0 is no limit.
   const shared = { key: key as object, max: () => Number(max()) || Number.POSITIVE_INFINITY }
-  sessionShares.register(shared, name)
+  sessionAllocator.register(shared, name)
   return shared
 }

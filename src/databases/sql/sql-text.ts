@@ -27,3 +27,6 @@ export function statementHead(text: string | null | undefined): string | undefin
   if (head === '') return undefined
   return end < line.length ? `${head.trimEnd()} …` : head
 }
+
+/** Matches the beginning of any statement in a string. */
+export const START = `(?:^|;)${BLANK}`

@@ -1,6 +1,6 @@
 import { toError } from '../../base/index.ts'
 import type { Transaction } from '../../client/index.ts'
-import { outside } from '../../databases/sql/ambient/index.ts'
+import { outside } from '../../databases/sql/index.ts'
 import { compensationKeyOf, encodeKey, isHeaderValue, plainKey } from './call-keys.ts'
 import { NotWritten, Refused } from './errors.ts'
 import { KEYS_NOTE, type StepNote } from './journal/notes.ts'

@@ -1,6 +1,6 @@
-import { ambientTransaction } from '../../sql/ambient/index.ts'
 import type { Resource } from '../../sql/index.ts'
 import {
+  ambientTransaction,
   borrow,
   callbackOf,
   calling,

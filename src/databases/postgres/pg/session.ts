@@ -1,13 +1,14 @@
-import { LENDABLE, type Lendable } from '../../sql/ambient/index.ts'
 import {
   type Call,
   callbackOf,
   calling,
-  type Gate,
   keepContext,
+  LENDABLE,
+  type Lendable,
   type Method,
   type Own,
   refuseCall,
+  type StatementGate,
   sessionGate,
   snapshot,
   view,
@@ -16,7 +17,7 @@ import { withParameters } from '../local-settings.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
 
 type PgResults = PgResultShape | PgResultShape[]
-type PgGate = Gate<PgClientShape>
+type PgGate = StatementGate<PgClientShape>
 
 /** The methods through which a client passes the server's messages to a submittable. */
 const HANDLERS = 'RowDescription DataRow PortalSuspended CommandComplete ReadyForQuery Error CopyInResponse CopyData'

@@ -1,10 +1,11 @@
-import type { AmbientTransaction } from '../../sql/ambient/index.ts'
-import { ambience, ambientTransaction, detached } from '../../sql/ambient/index.ts'
-import type { Method, Own, Resource } from '../../sql/index.ts'
+import type { AmbientTransaction, Method, Own, Resource } from '../../sql/index.ts'
 import {
+  ambience,
+  ambientTransaction,
   type BorrowedConnection,
   BranchStatementRefusedError,
   borrow,
+  detached,
   inTrackedScope,
   LEADING,
   LEVEL_OPTION,

@@ -1,6 +1,5 @@
-import type { AmbientTransaction } from '../../sql/ambient/index.ts'
-import { ambientTransaction, calledWithin } from '../../sql/ambient/index.ts'
-import { facade, LEADING, type Method } from '../../sql/index.ts'
+import type { AmbientTransaction } from '../../sql/index.ts'
+import { ambientTransaction, calledWithin, facade, LEADING, type Method } from '../../sql/index.ts'
 
 /** A transaction as the callback of a cursor sees it. */
 interface InCursor extends AmbientTransaction {

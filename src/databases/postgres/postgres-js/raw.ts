@@ -1,7 +1,5 @@
-import type { RawUse } from '../../sql/ambient/index.ts'
-import { ambientTransaction } from '../../sql/ambient/index.ts'
-import type { UsedSession } from '../../sql/index.ts'
-import { rawUse, usualSite } from '../../sql/index.ts'
+import type { RawUse, UsedSession } from '../../sql/index.ts'
+import { ambientTransaction, rawUse, usualSite } from '../../sql/index.ts'
 import { intercept } from './query.ts'
 import type { JsHandler, JsQueryShape } from './shapes.ts'
 

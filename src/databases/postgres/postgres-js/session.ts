@@ -1,5 +1,4 @@
-import { LENDABLE, type Lendable } from '../../sql/ambient/index.ts'
-import { sessionGate } from '../../sql/index.ts'
+import { LENDABLE, type Lendable, sessionGate } from '../../sql/index.ts'
 import { commandsOf, isQuery, keepOrigin, leadRejectionToCall, redirect, relay } from './query.ts'
 import type { JsReservedShape } from './shapes.ts'
 

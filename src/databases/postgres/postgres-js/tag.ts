@@ -1,5 +1,5 @@
-import { ambience } from '../../sql/ambient/index.ts'
 import type { Own } from '../../sql/index.ts'
+import { ambience } from '../../sql/index.ts'
 import { isQuery, keepOrigin, leadRejectionToCall, redirect } from './query.ts'
 import { leaveOut } from './raw.ts'
 import type { JsHandler, JsQueryShape, JsReservedShape } from './shapes.ts'

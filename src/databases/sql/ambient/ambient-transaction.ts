@@ -1,6 +1,5 @@
 import type { Txid } from '../../../base/index.ts'
 import type { Resource } from '../resource.ts'
-import type { RawUse } from './raw-use.ts'
 
 /** A participant with branches: a database, or a key-value store, whose `begin` returns the branch. */
 export type Enlistable<Session> =
@@ -56,5 +55,37 @@ export async function inBranch<Session, T>(
     return await work(await tx.enlist(participant))
   } finally {
     done()
+  }
+}
+
+/** The session that such a call got. */
+export interface UsedSession {
+  /** The database's number of it, where it is known. */
+  readonly id: string | undefined
+}
+
+/** A call of the application's own pool inside a transaction. */
+export class RawUse {
+  readonly resource: string
+  readonly site: Error
+  isOver = false
+  #look: () => UsedSession | undefined = () => undefined
+
+  constructor(resource: string, site: Error) {
+    this.resource = resource
+    this.site = site
+  }
+
+  /** Undefined while it waits for one. */
+  get session(): UsedSession | undefined {
+    return this.#look()
+  }
+
+  end(): void {
+    this.isOver = true
+  }
+
+  runsIn(look: () => UsedSession | undefined): void {
+    this.#look = look
   }
 }

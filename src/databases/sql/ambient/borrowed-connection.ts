@@ -1,3 +1,4 @@
+import { callSite } from '../call-sites.ts'
 import { BranchEndedError, BranchStatementRefusedError, ConnectionReleasedError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
 import { LEADING } from '../sql-text.ts'
@@ -5,8 +6,14 @@ import type { Nesting } from '../statement-queue.ts'
 import { type AmbientTransaction, inBranch } from './ambient-transaction.ts'
 import { LEVEL_OPTION, levelStatement } from './isolation-statements.ts'
 import { beginNested, type NestedTransaction } from './nested-transaction.ts'
-import { isConnectionSetUp } from './set-up.ts'
-import { type Call, type CommandsOf, type Gate, LENDABLE, type Lendable, type LocalSettings } from './statement-gate.ts'
+import {
+  type Call,
+  type CommandsOf,
+  LENDABLE,
+  type Lendable,
+  type LocalSettings,
+  type StatementGate,
+} from './statement-gate.ts'
 
 /** A database whose branches' sessions can be borrowed, and how its driver sends. */
 export interface Lender<Client> {
@@ -50,7 +57,7 @@ const MAY_BE_VERB = /\b(?:begin|start|commit|end|rollback|abort)\b/i
  * 2. Each call takes one turn in the branch's queue, at once. So calls keep their order, whether they are awaited or not.
  * 3. After `release` it sends nothing.
  */
-export class BorrowedConnection<Client> implements Gate<Client> {
+export class BorrowedConnection<Client> implements StatementGate<Client> {
   readonly tx: AmbientTransaction
   readonly lendable: Lendable<Client>
   /** Whether the borrower takes the connection for a new one: see `isConnectionSetUp`. */
@@ -222,4 +229,18 @@ function verbOf(text: string | undefined): TransactionStatement | undefined {
   // Nearly every statement is none of these, which this quick test detects.
   if (text === undefined || !MAY_BE_VERB.test(text)) return undefined
   return VERBS.find(([, form]) => form.test(text))?.[0]
+}
+
+/** Concordat checks these once for a pool, and overrides them for its own statements: see `overridesFor`. */
+const CHECKED = /autocommit|uncommitted/i
+
+/**
+ * Whether a statement that is made now sets up a new connection for all its users, so that its effect on the session must stay.
+ *
+ * The drivers' own hooks run before a branch begins. Kysely's runs on the connection that it took, where its statements look like any
+ * others: only the stack tells them from a request's `SET ROLE`, which must not stay. If the hook goes unrecognized, the connection is
+ * closed after the transaction, and the hook runs again on the next one.
+ */
+export function isConnectionSetUp(text: string | undefined): boolean {
+  return text !== undefined && !CHECKED.test(text) && /\bonCreateConnection\b/.test(callSite().stack ?? '')
 }

@@ -1,7 +1,7 @@
 import { callSite } from '../call-sites.ts'
+import { RawUse } from './ambient-transaction.ts'
 import { ambientTransaction, detached } from './context.ts'
 import type { Method } from './proxies.ts'
-import { RawUse } from './raw-use.ts'
 
 /** A connection as its pool hands it out. */
 interface Taken {

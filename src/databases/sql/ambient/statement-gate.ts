@@ -1,5 +1,5 @@
 import type { StatementQueue } from '../statement-queue.ts'
-import { callbackOf, calling } from './proxies.ts'
+import { callbackOf, calling } from './callbacks.ts'
 
 /** What is behind a branch's session. */
 export interface Lendable<Client = unknown> {
@@ -46,14 +46,14 @@ export interface Call<Client> {
 export type CommandsOf = (result: unknown, text: string | undefined) => readonly string[]
 
 /** The way from a view of a connection into its branch. */
-export interface Gate<Client> {
+export interface StatementGate<Client> {
   readonly lendable: Lendable<Client>
   /** Sends the call in its turn, or something in its place. @throws what the driver throws, or a refusal with nothing sent */
   run(call: Call<Client>): Promise<unknown>
 }
 
 /** The gate of the session that `tx.enlist` returns. */
-export function sessionGate<Client>(lendable: Lendable<Client>, commandsOf: CommandsOf): Gate<Client> {
+export function sessionGate<Client>(lendable: Lendable<Client>, commandsOf: CommandsOf): StatementGate<Client> {
   const { client, queue, settings } = lendable
   const run = (call: Call<Client>): Promise<unknown> => {
     const { text, send, isStream } = call
@@ -69,7 +69,7 @@ export function sessionGate<Client>(lendable: Lendable<Client>, commandsOf: Comm
 
 /** Refuses a call of the connection's `method` as the driver would report an error: to the callback, if there is one. */
 export function refuseCall(
-  gate: Pick<Gate<unknown>, 'lendable'>,
+  gate: Pick<StatementGate<unknown>, 'lendable'>,
   owner: string,
   method: string,
   args: readonly unknown[],

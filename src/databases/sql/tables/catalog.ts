@@ -1,4 +1,4 @@
-import type { SqlKind } from '../index.ts'
+import type { SqlKind } from './dialect.ts'
 import type { Send } from './statement.ts'
 
 /** Sends a statement without parameters. @returns the column `value` of its first row, which must be the only column */

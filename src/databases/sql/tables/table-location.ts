@@ -1,5 +1,5 @@
-import type { SqlKind } from '../index.ts'
 import { type Ask, findTables, type SessionFacts } from './catalog.ts'
+import type { SqlKind } from './dialect.ts'
 import { type Frequent, frequent } from './statement.ts'
 
 /**

@@ -1,5 +1,5 @@
 import { option } from '../../../base/index.ts'
-import type { Resource } from '../index.ts'
+import type { Resource } from '../resource.ts'
 
 const TABLE = /^(?:[a-z_]\w{0,62}\.)?[a-z_]\w{0,47}$/i
 

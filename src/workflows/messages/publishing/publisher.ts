@@ -1,7 +1,7 @@
 import type { Logger } from '../../../base/index.ts'
 import { type Clock, type Timer, toError } from '../../../base/index.ts'
-import { outside } from '../../../databases/sql/ambient/index.ts'
 import type { Send } from '../../../databases/sql/index.ts'
+import { outside } from '../../../databases/sql/index.ts'
 import type { OutboxTable } from '../storage/outbox-table.ts'
 import type { WaitingRow } from '../storage/rows.ts'
 import { Backlog } from './backlog.ts'

@@ -1,6 +1,6 @@
 import { beforePrepare, type Concordat, type Transaction } from '../../../client/index.ts'
-import { outside } from '../../../databases/sql/ambient/index.ts'
 import type { Resource, Send } from '../../../databases/sql/index.ts'
+import { outside } from '../../../databases/sql/index.ts'
 import { ApplicationTables } from '../../sql-tables/index.ts'
 import { NotWritten, SagaTablesError, SagaValueError } from '../errors.ts'
 import { CleanUp } from './clean-up.ts'
