@@ -17,10 +17,10 @@ if (!process.argv.includes('--no-house-rules')) {
 
 const failed = (await Promise.all(steps.map(check))).filter((name) => name !== undefined)
 if (failed.length > 0) {
-  console.error(`\nverify: failed: ${failed.join(', ')}. \`npm run fix\` mends format and simple lint.`)
+  console.error(`\nverify: failed: ${failed.join(', ')}. \`npm run fix\` repairs format and simple lint.`)
   process.exit(1)
 }
-console.error('verify: all is well')
+console.error('verify: passed')
 
 /** @returns the name of a step that failed */
 function check([name, args]) {

@@ -6,17 +6,19 @@ import { build } from 'esbuild'
 
 const FOLDER = 'dist/commonjs'
 
-/** Needs a finished `dist`. */
+/** Needs the declarations in `dist`. */
 export async function buildCommonJs(root) {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const stubs = Object.values(exports).flatMap((conditions) => conditions.require?.default ?? [])
   const modules = stubs.map((stub) => relative(FOLDER, stub).replaceAll('\\', '/'))
   // One file: Jest reads each module anew for each file of tests. What is required in a function is only run when it is called.
   await build({
-    absWorkingDir: join(root, 'dist'),
+    absWorkingDir: root,
     stdin: {
-      contents: modules.map((path) => `exports[${JSON.stringify(path)}] = () => require('./${path}')`).join('\n'),
-      resolveDir: join(root, 'dist'),
+      contents: modules
+        .map((path) => `exports[${JSON.stringify(path)}] = () => require('./${path.replace(/js$/, 'ts')}')`)
+        .join('\n'),
+      resolveDir: join(root, 'src'),
     },
     outfile: join(root, FOLDER, 'all.js'),
     bundle: true,
@@ -27,9 +29,6 @@ export async function buildCommonJs(root) {
     // Jest has no import() either.
     supported: { 'dynamic-import': false },
     define: { 'import.meta.url': 'moduleUrl' },
-    // The readable copy is the one of ES modules. Short lines keep the places in stack traces useful.
-    minifyWhitespace: true,
-    lineLimit: 160,
     banner: { js: "const moduleUrl = require('node:url').pathToFileURL(__filename).href" },
     logLevel: 'warning',
   })

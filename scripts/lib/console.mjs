@@ -1,13 +1,13 @@
 // The gateway's console for browsers, in `bin/gateway`: one script, one style sheet, one icon.
 import { build } from 'esbuild'
 
-/** Needs a finished `dist`. @returns the files that went into it */
+/** @returns the files that went into it */
 export async function buildConsole(root) {
   const { metafile } = await build({
     absWorkingDir: root,
     entryPoints: [
-      { in: 'dist/operator/gateway/console/pages/browser.js', out: 'console' },
-      { in: 'dist/operator/gateway/console/pages/sign-in.js', out: 'sign-in' },
+      { in: 'src/operator/gateway/console/pages/browser.tsx', out: 'console' },
+      { in: 'src/operator/gateway/console/pages/sign-in.ts', out: 'sign-in' },
       { in: 'src/operator/gateway/console/console.css', out: 'console' },
       { in: 'src/operator/gateway/console/icon.svg', out: 'icon' },
     ],

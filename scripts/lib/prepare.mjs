@@ -60,8 +60,7 @@ function newest(folder) {
 /** Builds `dist` and `bin` unless nothing changed since the last build. */
 export function ensureBuilt() {
   const stamp = join(root, 'bin', '.built')
-  const recipe = ['tsconfig.build.json', 'scripts/build.mjs'].map((file) => statSync(join(root, file)).mtimeMs)
-  const sources = Math.max(newest(join(root, 'src')), ...recipe)
+  const sources = Math.max(newest(join(root, 'src')), newest(join(root, 'scripts')))
   if (existsSync(stamp) && statSync(stamp).mtimeMs > sources) return
   console.error('concordat: building …')
   const status = run(process.execPath, [join(root, 'scripts/build.mjs')])

@@ -101,10 +101,18 @@ test('the installed coordinator serves metrics without any optional package', as
   expect(child.exitCode).toBeNull()
 })
 
-test('the package has no source maps, and the manual that messages name', () => {
-  const files = filesOf(fromFile)
-  expect(files.filter((file) => file.endsWith('.map'))).toEqual([])
-  expect(files).toContain('docs/incidents.md')
+test('the package has the manual that messages name', () => {
+  expect(filesOf(fromFile)).toContain('docs/incidents.md')
+})
+
+test.each([
+  { flags: [], frame: /bin\/parts\/client-\w+\.js:\d+/ },
+  { flags: ['--enable-source-maps'], frame: /src\/client\/options\.ts:\d+/ },
+])('a stack trace names the part of the package that threw: $flags', async ({ flags, frame }) => {
+  const program = `import { Concordat } from 'concordat'
+    try { new Concordat({ coordinators: [] }) } catch (error) { console.log(error.stack) }`
+  const args = [...flags, '--input-type=module', '-e', program]
+  expect((await promisify(execFile)(process.execPath, args, { cwd: fromFile })).stdout).toMatch(frame)
 })
 
 test.runIf(isLongRun)('both ways bring the same files', () => {
