@@ -1,4 +1,5 @@
-import { freeAddresses, startAll, storeProcess } from '../src/demo/local-fleet/index.ts'
+import { freeAddresses, startAll } from '../lab/support/fleet/processes.ts'
+import { storeProcess } from '../src/demo/local-fleet/index.ts'
 import type * as keyValueLoad from './key-value-load.ts'
 import { floorNote, measureDisk } from './lib/disk.ts'
 import { COMPILE_SECONDS, startLoad } from './lib/load.ts'

@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { freeAddresses } from '../src/demo/local-fleet/index.ts'
+import { freeAddresses } from '../lab/support/fleet/processes.ts'
 import { type LoadedFleet, startLoadedFleet } from './decisions.ts'
 import { withCpu } from './lib/cpu.ts'
 import { COMPILE_SECONDS } from './lib/load.ts'

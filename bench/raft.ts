@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { freeAddresses } from '../src/demo/local-fleet/index.ts'
+import { freeAddresses } from '../lab/support/fleet/processes.ts'
 import { floorNote, measureDisk } from './lib/disk.ts'
 import { etcdCells, startEtcd, VALUE_BYTES } from './lib/etcd.ts'
 import { COMPILE_SECONDS, startLoad } from './lib/load.ts'

@@ -12,15 +12,14 @@ import { DemoDatabases } from './demo-databases.ts'
 import { makeFleet } from './fleet.ts'
 import { describeConsoles } from './format.ts'
 import { InDoubtMonitor } from './in-doubt-monitor.ts'
-import { Kills } from './kill-scheduler.ts'
+import type { KillSchedule } from './kill-scheduler.ts'
+import { Kills, victimsOf } from './kill-scheduler.ts'
 import { LocalEtcd } from './local-databases/index.ts'
 import type { Coordinators } from './local-fleet/index.ts'
-import type { DemoOptions } from './options.ts'
 import { Participants } from './participant-processes.ts'
 import { type DemoReport, makeReport } from './report.ts'
 import { Tally } from './statistics.ts'
 import type { StopRequest } from './stop-request.ts'
-import { victimsOf } from './victims.ts'
 import type { View } from './view.ts'
 import { waitFor } from './wait-for.ts'
 
@@ -28,6 +27,24 @@ import { waitFor } from './wait-for.ts'
 const SEATS_PER_BOOKING = 4
 /** How long the same branches may stay in doubt after the last kill. */
 const SETTLE_MS = 30_000
+
+/** How `concordat demo` runs. */
+export interface DemoOptions {
+  /** End after `seconds` or `killsMax`, instead of running until Ctrl-C or q. */
+  readonly once: boolean
+  /** Undefined: until `killsMax`, or until the demo is stopped. */
+  readonly seconds: number | undefined
+  /** Print the report as one line of JSON on stdout; progress goes to stderr. */
+  readonly json: boolean
+  readonly applications: number
+  /** Bookings under way at a time in each application. */
+  readonly concurrency: number
+  readonly kills: KillSchedule
+  readonly killsMax: number | undefined
+  readonly seed: number
+  /** Where the coordinators keep the decisions. */
+  readonly log: 'raft' | 'etcd'
+}
 
 /** All processes of the demo, in the order in which they start. */
 export class DemoProcesses {

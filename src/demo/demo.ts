@@ -1,6 +1,6 @@
 import { stdoutColors } from '../base/colors.ts'
+import type { DemoOptions } from './demo-processes.ts'
 import { DemoProcesses } from './demo-processes.ts'
-import type { DemoOptions } from './options.ts'
 import { describeReport, isGood } from './report.ts'
 import { StopRequest } from './stop-request.ts'
 import { LineView, TerminalView, type View } from './view.ts'

@@ -1,9 +1,13 @@
 import type { Prng } from '../base/index.ts'
 import type { NodeStatus } from '../coordinator/admin-api/index.ts'
 import type { Applications } from './application-processes.ts'
+import type { DemoDatabases } from './demo-databases.ts'
+import type { LocalEtcd, LocalEtcdMember, LocalServer } from './local-databases/index.ts'
+import type { ServerProcess, Victim } from './local-fleet/index.ts'
 import { type Coordinators, Killer } from './local-fleet/index.ts'
+import type { Participants } from './participant-processes.ts'
+import type { VictimKind } from './statistics.ts'
 import { OUTAGE_BEGINS_MS, type Tally } from './statistics.ts'
-import type { DemoVictim } from './victims.ts'
 
 /** The longest time that a killed process stays down, in ms. */
 const DOWN_MS_MAX = 1_500
@@ -138,5 +142,50 @@ export class Kills {
     if (name === undefined) return
     tally.countKill('application', 'applications')
     say(`kill -9 application ${name}, in the middle of its bookings`)
+  }
+}
+
+export interface DemoVictim extends Victim {
+  readonly kind: Exclude<VictimKind, 'leader' | 'application'>
+}
+
+/** Everything that the demo kills, except the applications. */
+export function victimsOf(
+  fleet: Coordinators,
+  participants: Participants,
+  databases: DemoDatabases,
+  etcd: LocalEtcd | undefined,
+): readonly DemoVictim[] {
+  return [
+    ...fleet.processes.map((process) => processVictim(process, 'coordinator')),
+    ...participants.processes.map((process) => processVictim(process, 'participant')),
+    ...databases.servers.map(([name, server]) => databaseVictim(name, server)),
+    ...(etcd?.members ?? []).map((member) => processVictim(member, 'etcd')),
+  ]
+}
+
+function processVictim(process: ServerProcess | LocalEtcdMember, kind: DemoVictim['kind']): DemoVictim {
+  return {
+    name: process.name,
+    kind,
+    get isRunning() {
+      return process.isRunning
+    },
+    kill: () => process.kill(),
+    start: () => process.start(),
+  }
+}
+
+/** A database server with all its sessions. */
+function databaseVictim(company: string, server: LocalServer): DemoVictim {
+  const product = server.kind === 'mariadb' ? 'MariaDB' : 'PostgreSQL'
+  return {
+    name: `the ${product} of ${company}`,
+    kind: 'database',
+    get isRunning() {
+      return server.pid !== undefined
+    },
+    kill: () => server.kill(),
+    start: () => server.restart(),
   }
 }

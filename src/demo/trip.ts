@@ -2,8 +2,8 @@ import { type Concordat, service, type Transaction } from '../client/index.ts'
 import { mysql } from '../databases/mysql/index.ts'
 import { postgres } from '../databases/postgres/index.ts'
 import { Refused, type Sagas, sagas } from '../workflows/saga/index.ts'
-import { CardCompany } from './card-company.ts'
 import type { Companies, HotelsPool } from './companies.ts'
+import { hasMoney } from './participant-processes.ts'
 import { Instances } from './round-robin-client.ts'
 
 /** One booking. `booking` is unique, and all companies store it, so the audit joins by it. */
@@ -121,5 +121,37 @@ function roomsOf(hotels: HotelsPool): ChangeRoom {
   return async (tx, change, ...values) => {
     const [changed] = await (await tx.enlist(resource)).query(`update rooms set ${change}`, [...values])
     return 'affectedRows' in changed && changed.affectedRows === 1
+  }
+}
+
+/** Who pays for which booking. */
+interface Payment {
+  readonly booking: string
+  readonly account: number
+}
+
+/** Calls the card company, whose charges are no part of a transaction. */
+export class CardCompany {
+  readonly #url: string
+
+  constructor({ url }: { readonly url: string }) {
+    this.#url = url
+  }
+
+  /** @throws Refused when the card is declined */
+  async charge(key: string, { booking, account }: Payment, signal: AbortSignal): Promise<void> {
+    const declined = hasMoney(account) ? '' : '&declined'
+    const { ok, status } = await this.#ask('PUT', key, `booking=${booking}${declined}`, signal)
+    if (status === 402) throw new Refused(`the card of account ${account} was declined`)
+    if (!ok) throw new Error(`the card company answered ${status}`)
+  }
+
+  async refund(key: string, { booking }: Payment, signal: AbortSignal): Promise<void> {
+    const { ok, status } = await this.#ask('DELETE', key, `booking=${booking}`, signal)
+    if (!ok) throw new Error(`the card company answered ${status}`)
+  }
+
+  #ask(method: string, key: string, query: string, signal: AbortSignal): Promise<Response> {
+    return fetch(`${this.#url}/${encodeURIComponent(key)}?${query}`, { method, signal })
   }
 }

@@ -1,6 +1,7 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { RealVictim } from '../../lab/sim/crash-points/processes.ts'
+import { freeAddresses, startAll } from '../../lab/support/fleet/processes.ts'
 import { parseGid } from '../../src/base/index.ts'
 import {
   askLeader,
@@ -9,13 +10,7 @@ import {
   type NodeStatus,
 } from '../../src/coordinator/admin-api/index.ts'
 import { type KeyValueStore, kv } from '../../src/databases/kv/index.ts'
-import {
-  type Coordinators,
-  freeAddresses,
-  type ServerProcess,
-  startAll,
-  storeStatus,
-} from '../../src/demo/local-fleet/index.ts'
+import { type Coordinators, type ServerProcess, storeStatus } from '../../src/demo/local-fleet/index.ts'
 import type { OpenBranchView } from '../../src/participant/index.ts'
 import { PurseStore } from '../participants/purse.support.ts'
 import { ACCOUNTS, Banks } from '../support/banks.support.ts'

@@ -1,11 +1,5 @@
-import {
-  Coordinators,
-  freeAddresses,
-  type ServerProcess,
-  startAll,
-  storeProcess,
-  storeStatus,
-} from '../../src/demo/local-fleet/index.ts'
+import { freeAddresses, startAll } from '../../lab/support/fleet/processes.ts'
+import { Coordinators, type ServerProcess, storeProcess, storeStatus } from '../../src/demo/local-fleet/index.ts'
 import { plainEnvironment, program, programInModules, quickProgram, SMALL_LOG } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 import type { StoreAddress } from './messages.ts'

@@ -7,7 +7,7 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
-import { DEMO_PARTS } from '../../src/operator/cli/demo-parts.ts'
+import { DEMO_PARTS } from '../../src/operator/cli/demo-installation.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 

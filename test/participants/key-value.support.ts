@@ -1,14 +1,9 @@
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
+import { freeAddresses } from '../../lab/support/fleet/processes.ts'
 import { service } from '../../src/client/index.ts'
 import { type KeyValueStore, type KvStatus, kv } from '../../src/databases/kv/index.ts'
-import {
-  freeAddresses,
-  type ProcessEnd,
-  type ServerProcess,
-  storeProcess,
-  storeStatus,
-} from '../../src/demo/local-fleet/index.ts'
+import { type ProcessEnd, type ServerProcess, storeProcess, storeStatus } from '../../src/demo/local-fleet/index.ts'
 import { participant } from '../../src/participant/index.ts'
 import type { Fleet } from '../support/fleet.support.ts'
 import { concordat, plainEnvironment, quickProgram } from '../support/program.support.ts'

@@ -1,6 +1,6 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { promisify } from 'node:util'
-import { LocalServerFailedError } from './errors.ts'
+import { LocalServerFailedError } from './local-server.ts'
 import { type Account, serverAccount } from './server-account.ts'
 import { workspace } from './workspace.ts'
 

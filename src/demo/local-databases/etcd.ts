@@ -1,9 +1,9 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type ServerCommand, ServerProcess } from './database-process.ts'
-import { LocalServerMissingError } from './errors.ts'
 import { findProgram } from './find-program.ts'
 import { freePorts } from './free-ports.ts'
+import { LocalServerMissingError } from './local-server.ts'
 import { enterWorkspace, leaveWorkspace } from './workspace.ts'
 
 /** How to get etcd's server on Debian and Ubuntu. The package also sets up a service. */

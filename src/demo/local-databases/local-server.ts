@@ -1,3 +1,5 @@
+import { ConcordatError } from '../../base/index.ts'
+
 /** A private, throw-away database server on 127.0.0.1. */
 export interface LocalServer {
   readonly kind: 'postgres' | 'mariadb' | 'mysql'
@@ -16,6 +18,16 @@ export interface LocalServer {
   kill(): Promise<void>
   /** Starts the server again on the same data and port; when it still runs it is ended cleanly first. */
   restart(): Promise<void>
+}
+
+/** A database program that this machine lacks was asked for. The message names what to install. */
+export class LocalServerMissingError extends ConcordatError {
+  readonly code = 'LOCAL_SERVER_MISSING'
+}
+
+/** A private database server ended, or said nothing, before it was ready. The message ends with what it printed. */
+export class LocalServerFailedError extends ConcordatError {
+  readonly code = 'LOCAL_SERVER_FAILED'
 }
 
 /** How to start a private server. */

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'n
 import { cp } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { basename, dirname, join, relative, resolve } from 'node:path'
-import { LocalServerMissingError } from './errors.ts'
+import { LocalServerMissingError } from './local-server.ts'
 import { isOpenToAll, serverAccount } from './server-account.ts'
 import { workspace } from './workspace.ts'
 

@@ -1,9 +1,9 @@
 import { rmSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type ServerCommand, ServerProcess } from './database-process.ts'
-import { LocalServerFailedError } from './errors.ts'
 import { freePorts } from './free-ports.ts'
 import type { LocalServer } from './local-server.ts'
+import { LocalServerFailedError } from './local-server.ts'
 import { leaveWorkspace } from './workspace.ts'
 
 /** What differs between the databases. */

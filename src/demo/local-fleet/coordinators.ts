@@ -2,7 +2,6 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { stringify } from 'yaml'
 import { askStatus, type NodeStatus } from '../../coordinator/admin-api/index.ts'
-import { freePorts } from '../local-databases/index.ts'
 import { type ProcessPlan, ServerProcess } from './server-process.ts'
 import { until } from './until.ts'
 
@@ -29,11 +28,6 @@ export interface CoordinatorsPlan extends Pick<ProcessPlan, 'env' | 'onUnexpecte
 }
 
 const STATUS_MS_MAX = 1_000
-
-/** `host:port` of free ports on loopback. */
-export async function freeAddresses(count: number): Promise<string[]> {
-  return (await freePorts(count)).map((port) => `127.0.0.1:${port}`)
-}
 
 /** Coordinators as an operator runs them: `concordat serve --config FILE`, each in a process of its own. */
 export class Coordinators {

@@ -1,5 +1,7 @@
-export { Coordinators, type CoordinatorsPlan, freeAddresses, type Member } from './coordinators.ts'
+/** Runs coordinators, key-value stores and other Node.js programs as local processes, and kills them. */
+
+export { Coordinators, type CoordinatorsPlan, type Member } from './coordinators.ts'
 export { Killer, type Victim } from './killer.ts'
-export { type ProcessEnd, type ProcessPlan, ServerProcess, startAll } from './server-process.ts'
+export { type ProcessEnd, type ProcessPlan, ServerProcess } from './server-process.ts'
 export { type StorePlan, storeProcess, storeStatus } from './store-process.ts'
 export { until } from './until.ts'

@@ -151,9 +151,3 @@ export class ServerProcess {
     this.#plan.onUnexpectedEnd?.(`${this.name} stopped unexpectedly (${how}). Its last lines:\n${lines}`)
   }
 }
-
-/** Starts those that do not run, and waits until each answers. */
-export async function startAll(processes: readonly ServerProcess[]): Promise<void> {
-  for (const each of processes) each.start()
-  await Promise.all(processes.map((each) => each.answering()))
-}

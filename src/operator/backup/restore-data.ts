@@ -1,59 +1,14 @@
 import { randomFillSync } from 'node:crypto'
-import { closeSync, existsSync, openSync, statSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { CodecError, ConcordatError, ConfigError, parseNodeId, systemClock } from '../../base/index.ts'
-import {
-  BackupDamagedError,
-  BackupReading,
-  checkRecoverable,
-  type DirectoryReport,
-  type Forced,
-  forceNewCluster,
-  inspectDirectory,
-  type Restored,
-  restoreBackup,
-} from '../../consensus/replica/index.ts'
+import { closeSync, openSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { ConcordatError, ConfigError, parseNodeId, systemClock } from '../../base/index.ts'
+import { type Restored, restoreBackup } from '../../consensus/replica/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import { Ledger } from '../../coordinator/ledger/index.ts'
 import { etcdPlaceOf, etcdPrefixOf, guard } from '../../coordinator/server/index.ts'
 import { parseEndpoint } from '../../protocol/wire/index.ts'
 import { nodeDisk, WalNotEmptyError } from '../../wal/index.ts'
 import { atPath } from './path-error.ts'
-
-// Operations on the data directories of stopped nodes, always on the local disk.
-
-/** Reads a data directory without changing it. @throws WalLockedError while its node runs, PathUnusableError */
-export function inspectData(directory: string): Promise<DirectoryReport> {
-  const path = logDirectory(directory)
-  return atPath(path, 'read', () => inspectDirectory(nodeDisk, path))
-}
-
-/** The `dataDir` of an embedded coordinator has its log in a subdirectory. A node's data directory has none of that name. */
-function logDirectory(directory: string): string {
-  const embedded = join(resolve(directory), 'log')
-  return existsSync(embedded) && statSync(embedded).isDirectory() ? embedded : resolve(directory)
-}
-
-export interface RecoverOptions {
-  readonly directory: string
-  /** `host:port`, if the directory does not contain it. */
-  readonly address: string | undefined
-  readonly reason: string
-}
-
-/**
- * Makes a node the only member of its fleet. It guards transactions whose decisions only the lost members may have had;
- * see `guard`.
- */
-export function recoverData({ directory, address, reason }: RecoverOptions): Promise<Forced> {
-  return forceNewCluster({
-    disk: nodeDisk,
-    directory: logDirectory(directory),
-    endpoint: address === undefined ? undefined : parseEndpoint(address),
-    payloads: [guard(reason)],
-    reason,
-  })
-}
+import { type BackupSummary, verifyBackup } from './verify-backup.ts'
 
 export interface RestoreDataOptions {
   readonly file: string
@@ -145,65 +100,4 @@ export async function restoreDataIntoEtcd({ file, config, reason }: RestoreIntoE
   }
 }
 
-/** The contents of a backup. */
-export interface BackupSummary {
-  readonly file: string
-  readonly cluster: string
-  readonly takenAtMs: number
-  /** The last log entry that it covers. */
-  readonly index: number
-  readonly term: number
-  readonly bytes: number
-  readonly members: readonly number[]
-  readonly open: number
-  readonly finished: number
-  readonly digest: string
-}
-
-/**
- * Reads a whole backup and rebuilds the state from it.
- * @throws BackupDamagedError, SnapshotVersionError, PathUnusableError
- */
-export async function verifyBackup(file: string): Promise<BackupSummary> {
-  const path = resolve(file)
-  return await atPath(path, 'read', () => readBackup(path))
-}
-
-async function readBackup(path: string): Promise<BackupSummary> {
-  const reading = await BackupReading.open(nodeDisk, path)
-  try {
-    const ledger = await restoreLedger(path, reading)
-    const { clusterId, position, configuration, takenAtMs } = reading.header
-    const { voters, learners } = configuration.configuration
-    return {
-      file: path,
-      cluster: clusterId,
-      takenAtMs,
-      index: position.index,
-      term: position.term,
-      bytes: reading.offset,
-      members: [...voters, ...learners],
-      open: ledger.openCount,
-      finished: ledger.finishedCount,
-      digest: ledger.digest(),
-    }
-  } finally {
-    await reading.close()
-  }
-}
-
-async function restoreLedger(path: string, reading: BackupReading): Promise<Ledger> {
-  const ledger = new Ledger()
-  const restoring = ledger.restore()
-  try {
-    for (let piece = await reading.next(); piece !== undefined; piece = await reading.next()) restoring.add(piece)
-    restoring.finish()
-    return ledger
-  } catch (error) {
-    if (!(error instanceof CodecError)) throw error
-    throw new BackupDamagedError(path, error.message, { cause: error })
-  }
-}
-
-export type { DirectoryReport, Forced, Restored }
-export { checkRecoverable }
+export type { Restored }

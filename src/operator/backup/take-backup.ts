@@ -12,7 +12,7 @@ import {
 import type { Connection } from '../../protocol/wire/index.ts'
 import { FileDraft, nodeDisk } from '../../wal/index.ts'
 import { atPath } from './path-error.ts'
-import { type BackupSummary, verifyBackup } from './restore-data.ts'
+import { type BackupSummary, verifyBackup } from './verify-backup.ts'
 
 /** The target file exists already. */
 class FileExistsError extends ConcordatError {

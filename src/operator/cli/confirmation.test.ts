@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream'
 import { expect, test } from 'vitest'
-import { askTerminal } from './ask-terminal.ts'
+import { askTerminal } from './confirmation.ts'
 
 function typing(keys: string): Promise<string> {
   const [input, output] = [new PassThrough(), new PassThrough()]

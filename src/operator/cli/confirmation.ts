@@ -1,6 +1,38 @@
+import { createInterface } from 'node:readline/promises'
 import { stderrColors } from '../../base/colors.ts'
-import { printable } from '../../base/index.ts'
-import { askTerminal, isAtTerminal, NotConfirmedError } from './ask-terminal.ts'
+import { ConcordatError, printable } from '../../base/index.ts'
+
+/** A dangerous command was not confirmed. */
+export class NotConfirmedError extends ConcordatError {
+  readonly code = 'NOT_CONFIRMED'
+}
+
+interface Terminal {
+  readonly input: NodeJS.ReadableStream
+  readonly output: NodeJS.WritableStream
+}
+
+/** Whether the command can ask questions. They go to stderr, because stdout is for results. */
+export function isAtTerminal(): boolean {
+  return process.stdin.isTTY === true && process.stderr.isTTY === true
+}
+
+/** Asks one question. @throws NotConfirmedError for Ctrl-C and Ctrl-D */
+export async function askTerminal(
+  words: string,
+  { input, output }: Terminal = { input: process.stdin, output: process.stderr },
+): Promise<string> {
+  const terminal = createInterface({ input, output, terminal: true })
+  try {
+    return await terminal.question(words)
+  } catch (cause) {
+    if ((cause as Error).name !== 'AbortError') throw cause
+    output.write('\n')
+    throw new NotConfirmedError('Not confirmed. Nothing was changed.', { cause })
+  } finally {
+    terminal.close()
+  }
+}
 
 /**
  * Makes the operator type the cluster's name, which prevents a confirmation by habit or in the wrong terminal.

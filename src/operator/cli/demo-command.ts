@@ -1,7 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { KillSchedule } from '../../demo/index.ts'
-import { runInstalledDemo } from './demo-installation.ts'
-import { missingParts } from './demo-parts.ts'
+import { missingParts, runInstalledDemo } from './demo-installation.ts'
 
 interface DemoFlags {
   readonly once?: boolean

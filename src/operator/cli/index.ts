@@ -1,0 +1,1 @@
+/** The `concordat` command. It exports nothing: `main.ts` is the entry point. */

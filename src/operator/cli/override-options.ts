@@ -1,7 +1,8 @@
+import { hostname, userInfo } from 'node:os'
 import { type Command, Option } from 'commander'
 import { ConcordatError } from '../../base/index.ts'
 import { printStderr, red } from '../../base/lines.ts'
-import { askTerminal, isAtTerminal } from './ask-terminal.ts'
+import { askTerminal, isAtTerminal } from './confirmation.ts'
 
 /** The flags of commands whose safeguards can be skipped. */
 export interface ForceFlags {
@@ -50,4 +51,37 @@ async function askReason(): Promise<string> {
   if (!isAtTerminal()) return ''
   printStderr(red('--force skips the checks that protect the fleet from losing its majority.'))
   return await askTerminal('Reason: ')
+}
+
+/** Who gives an order and why, as the flags say it. */
+export interface OperatorFlags {
+  readonly reason?: string
+  readonly by?: string
+}
+
+/**
+ * The reason of an order; asks for it at a terminal.
+ *
+ * @param place where it is stored, such as `in the replicated log`
+ * @throws ReasonMissingError, NotConfirmedError
+ */
+export async function reasonOf({ reason }: OperatorFlags, what: string, place: string): Promise<string> {
+  const typed = (reason ?? (isAtTerminal() ? await askTerminal(`Reason to ${what}: `) : '')).trim()
+  if (typed !== '') return typed
+  throw new ReasonMissingError(`this needs a reason, which is stored ${place}. Add --reason "…"`)
+}
+
+/** The operator's name: by default this user at this machine. */
+export function whoIs({ by }: OperatorFlags): string {
+  if (by !== undefined && by.trim() !== '') return by.trim()
+  return `${userName()}@${hostname()}`
+}
+
+/** Falls back to the uid, because a container's user may have no name. */
+function userName(): string {
+  try {
+    return userInfo().username
+  } catch {
+    return `uid ${process.getuid?.() ?? '?'}`
+  }
 }

@@ -1,7 +1,9 @@
 import { accessDigest } from '../../coordinator/access/index.ts'
 import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import type { Findings } from './finding.ts'
+import { isReserved } from '../../coordinator/config/index.ts'
+import type { Finding } from './finding.ts'
+import { Findings } from './finding.ts'
 
 /** Compares the access rules that are in force on the coordinators with those of the configuration file. */
 export function checkSameAccess(
@@ -30,4 +32,19 @@ export function checkSameAccess(
 
 function nodesOf(statuses: readonly NodeStatus[]): string {
   return `${statuses.length === 1 ? 'node' : 'nodes'} ${statuses.map(({ node }) => node).join(', ')}`
+}
+
+/** Under mutual TLS every certificate has the operator role, unless the configuration names the operators. */
+export function checkAccess({ tls, access }: Pick<ServerConfig, 'tls' | 'access'>): readonly Finding[] {
+  const findings = new Findings('access')
+  if (tls?.ca === undefined) return findings.found
+  if (isReserved(access, 'operator'))
+    findings.ok('operators', 'Only the operators named in access may settle branches, change members and take backups.')
+  else
+    findings.warning(
+      'operatorsUnnamed',
+      'Every client with a certificate from tls.ca, applications included, may settle branches, change members, take backups and lift the guard.',
+      'List the certificate names of your operators in access.operator, on every coordinator.',
+    )
+  return findings.found
 }

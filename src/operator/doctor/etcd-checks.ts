@@ -1,4 +1,7 @@
-import type { EtcdMember } from './ask-etcd.ts'
+import { systemClock, toError } from '../../base/index.ts'
+import type { EtcdMember } from '../../consensus/etcd/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
+import { etcdPlaceOf, etcdPrefixOf } from '../../coordinator/server/index.ts'
 import { type Finding, Findings } from './finding.ts'
 
 /** The first release whose messages Concordat uses. */
@@ -104,4 +107,24 @@ function checkSpeed({ endpoint, status, readMs }: Working, findings: Findings): 
     )
   else if (status !== undefined)
     findings.ok('etcdAnswers', `${endpoint} answers: etcd ${status.version}, ${(status.bytes / 1e6).toFixed(0)} MB.`)
+}
+
+/** Inspects every configured member of etcd. Empty when the log is not in etcd. @param timeoutMs for each call */
+export async function askEtcd(
+  config: Pick<ServerConfig, 'log' | 'cluster'>,
+  timeoutMs: number,
+): Promise<readonly EtcdMember[]> {
+  const { kind, compact = true } = config.log
+  if (kind !== 'etcd') return []
+  const { inspectMember } = await import('../../consensus/etcd/index.ts')
+  const { endpoints, tls } = etcdPlaceOf(config.log)
+  const inspection = { tls, prefix: etcdPrefixOf(config), compacts: compact, clock: systemClock, timeoutMs }
+  return await Promise.all(
+    endpoints.map((endpoint) =>
+      inspectMember(endpoint, inspection).catch((error: unknown): EtcdMember => {
+        const { message } = toError(error)
+        return { kind: 'failed', endpoint, status: undefined, reason: 'unavailable', message }
+      }),
+    ),
+  )
 }

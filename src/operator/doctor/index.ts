@@ -1,6 +1,6 @@
 /** Finds problems of a fleet and its databases, and says how to fix them. */
 
-export type { ServiceAnswer } from './ask-services.ts'
-export { askServices } from './ask-services.ts'
 export { type DoctorOptions, type DoctorReport, diagnoseKeyValue, runDoctor } from './doctor.ts'
 export type { Finding, Level } from './finding.ts'
+export type { ServiceAnswer } from './service-checks.ts'
+export { askServices } from './service-checks.ts'

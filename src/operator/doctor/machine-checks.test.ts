@@ -6,8 +6,9 @@ import { expect, onTestFinished, test } from 'vitest'
 import { pemFile } from '../../../lab/support/certificates/index.ts'
 import { worse } from '../../../lab/support/doctor/statuses.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
+import { checkAccess } from './access-checks.ts'
 import { timeDurableWrites } from './disk-probe.ts'
-import { checkAccess, checkMachine } from './machine-checks.ts'
+import { checkMachine } from './machine-checks.ts'
 
 function folder(): string {
   const path = mkdtempSync(join(tmpdir(), 'cdt-doctor-'))

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { decodeText, toError } from '../../base/index.ts'
-import { isReserved, type ServerConfig } from '../../coordinator/config/index.ts'
+import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { judgeValidity } from './certificate-checks.ts'
 import { timeDurableWrites, type WriteTimes } from './disk-probe.ts'
 import { type Finding, Findings } from './finding.ts'
@@ -121,21 +121,6 @@ export function checkTls({ tls }: Pick<ServerConfig, 'tls'>, danger: string, now
   for (const [key, file] of Object.entries({ cert: tls.cert, ca: tls.ca })) {
     if (file !== undefined && isReadable(file, findings)) checkCertificate(key, file, nowMs, findings)
   }
-  return findings.found
-}
-
-/** Under mutual TLS every certificate has the operator role, unless the configuration names the operators. */
-export function checkAccess({ tls, access }: Pick<ServerConfig, 'tls' | 'access'>): readonly Finding[] {
-  const findings = new Findings('access')
-  if (tls?.ca === undefined) return findings.found
-  if (isReserved(access, 'operator'))
-    findings.ok('operators', 'Only the operators named in access may settle branches, change members and take backups.')
-  else
-    findings.warning(
-      'operatorsUnnamed',
-      'Every client with a certificate from tls.ca, applications included, may settle branches, change members, take backups and lift the guard.',
-      'List the certificate names of your operators in access.operator, on every coordinator.',
-    )
   return findings.found
 }
 

@@ -6,11 +6,11 @@ import type { CoordinatorObserver } from '../../coordinator/commit/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import type { CoordinatorServer } from '../../coordinator/server/index.ts'
 import { parseEndpoint } from '../../protocol/wire/index.ts'
+import type { DiskFile } from '../../wal/index.ts'
 import { type Disk, nodeDisk } from '../../wal/index.ts'
 import { type DurationSeries, HttpThread } from '../http-thread/index.ts'
 import { CatchUpCheck } from './catch-up-check.ts'
 import { DatabaseLooks } from './database-poller.ts'
-import { measuredDisk } from './measured-disk.ts'
 import { Metrics } from './metrics.ts'
 
 export interface Answer {
@@ -119,5 +119,38 @@ export class MetricsServer {
     const disk = await statfs(this.#config.data).catch(() => undefined)
     const { found: looks, lookedMs } = this.#looks!
     return this.#metrics.text(status, { looks, lookedMs, freeBytes: disk && disk.bavail * disk.bsize })
+  }
+}
+
+/** A disk that tells how long each durable write took, in ms. What a decision waits for is such a write. */
+export function measuredDisk(disk: Disk, written: (durationMs: number) => void): Disk {
+  return {
+    makeDirectory: (path) => disk.makeDirectory(path),
+    list: (path) => disk.list(path),
+    rename: (from, to) => disk.rename(from, to),
+    remove: (path) => disk.remove(path),
+    syncDirectory: (path) => disk.syncDirectory(path),
+    lock: (directory) => disk.lock(directory),
+    openFile: async (path, options) => {
+      const file = await disk.openFile(path, options)
+      return options?.durable === true ? measuredFile(file, written) : file
+    },
+  }
+}
+
+function measuredFile(file: DiskFile, written: (durationMs: number) => void): DiskFile {
+  return {
+    write: (bytes, offset, done) => {
+      const startedMs = performance.now()
+      file.write(bytes, offset, (error) => {
+        if (error === null) written(performance.now() - startedMs)
+        done(error)
+      })
+    },
+    read: (target, offset) => file.read(target, offset),
+    preallocate: (size) => file.preallocate(size),
+    sync: () => file.sync(),
+    size: () => file.size(),
+    close: () => file.close(),
   }
 }

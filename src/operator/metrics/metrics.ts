@@ -1,15 +1,18 @@
 import { Counter, collectDefaultMetrics, type Metric, Registry } from 'prom-client'
-import { type Clock, systemClock } from '../../base/index.ts'
+import { type BranchId, type Clock, RecentMap, systemClock, type Txid } from '../../base/index.ts'
 import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
 import type { CoordinatorObserver } from '../../coordinator/commit/index.ts'
-import { Durations } from '../http-thread/index.ts'
+import type { BranchRecord } from '../../protocol/index.ts'
+import { Durations, REQUEST_SECONDS } from '../http-thread/index.ts'
 import { GAUGES, type Surroundings } from './gauges.ts'
 import { participantLabels } from './participant-labels.ts'
-import { TransactionDurations } from './transaction-durations.ts'
 
 const WRITE_SECONDS = [0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1]
 /** Each sample wakes the process. */
 const LOOP_SAMPLE_MS = 100
+/** A request that is refused, or repeated after its decision, stays until it is the oldest. */
+const GATHERING_MAX = 20_000
+
 const NOTHING_SEEN: Surroundings = { looks: new Map(), lookedMs: new Map(), freeBytes: undefined }
 
 /** A line of the page. */
@@ -154,5 +157,46 @@ export class Metrics {
 
   #counter(name: string, help: string, labelNames: string[] = []): Counter {
     return new Counter({ name: `concordat_${name}`, help, labelNames, registers: [this.#registry] })
+  }
+}
+
+const lacksVote = ({ vote }: BranchRecord): boolean => vote === undefined
+
+/** Measures decisions and votes. It keeps nothing for a transaction whose votes came with its request. */
+export class TransactionDurations {
+  readonly decisions = new Durations()
+  readonly votes = new Durations()
+  readonly inDoubt = new Durations([...REQUEST_SECONDS.slice(1), 60, 300, 1_800])
+  readonly #gathering = new RecentMap<Txid, { readonly missing: BranchRecord[]; readonly sinceMs: number }>(
+    GATHERING_MAX,
+  )
+  readonly #clock: Clock
+  readonly #labelOf: (participant: string) => string
+
+  constructor(clock: Clock, labelOf: (participant: string) => string) {
+    this.#clock = clock
+    this.#labelOf = labelOf
+  }
+
+  clear(): void {
+    this.#gathering.clear()
+  }
+
+  requested(txid: Txid, branches: readonly BranchRecord[]): void {
+    if (!branches.some(lacksVote) || this.#gathering.has(txid)) return
+    this.#gathering.set(txid, { missing: branches.filter(lacksVote), sinceMs: this.#clock.monotonicMs() })
+  }
+
+  voted(txid: Txid, branch: BranchId): void {
+    const { missing = [], sinceMs = 0 } = this.#gathering.get(txid) ?? {}
+    const at = missing.findIndex((each) => each.branch === branch)
+    if (at < 0) return
+    const [voter] = missing.splice(at, 1)
+    this.votes.add(this.#labelOf(voter!.participant), this.#clock.monotonicMs() - sinceMs)
+  }
+
+  decided(txid: Txid, durationMs: number): void {
+    const isGathered = this.#gathering.size > 0 && this.#gathering.delete(txid)
+    this.decisions.add(isGathered ? 'gathered' : 'sent', durationMs)
   }
 }

@@ -8,8 +8,7 @@ import { addTlsOptions, askOptions, type CoordinatorFlags } from '../connection-
 import { oneAddress, wholeNumber } from '../flag-values.ts'
 import { describeBytes, describeMs, printTable, report } from '../output.ts'
 import { armFromEnvironment } from '../serve/armed-failpoint.ts'
-import { ReloadSignal } from '../serve/reload-signal.ts'
-import { stopRequest, supervised, untilStopped } from '../serve/signals.ts'
+import { ReloadSignal, stopRequest, supervised, untilStopped } from '../serve/signals.ts'
 import { addCheckCommand } from './check-command.ts'
 
 interface RunFlags {

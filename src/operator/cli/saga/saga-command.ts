@@ -2,12 +2,11 @@ import { type Command, Option } from 'commander'
 import { printLine } from '../../../base/lines.ts'
 import type { SagaState, SagaView, StoredSaga, StoredSagas } from '../../../workflows/saga/index.ts'
 import { wholeNumber } from '../flag-values.ts'
-import { type OperatorFlags, whoIs } from '../operator.ts'
 import { describeMs, printJson, printTable, report } from '../output.ts'
+import { type OperatorFlags, whoIs } from '../override-options.ts'
 import { addCheckCommand } from './check-command.ts'
 import { addDatabaseOptions, done, type SagaFlags, within } from './database-options.ts'
-import { addOverrideCommands, BY } from './override-commands.ts'
-import { addTellCommand } from './tell.ts'
+import { addOverrideCommands, addTellCommand, BY } from './override-commands.ts'
 
 const STATES = ['running', 'waiting', 'turning', 'stuck', 'done', 'compensated'] as const
 /** Longer problems and results are cut. `show` has the whole problem. */

@@ -4,9 +4,8 @@ import { LOG_HOOKS, systemClock } from '../../../base/index.ts'
 import type { ServerConfig } from '../../../coordinator/config/index.ts'
 import type { CoordinatorServer } from '../../../coordinator/server/index.ts'
 import { armFromEnvironment } from './armed-failpoint.ts'
-import { ReloadSignal } from './reload-signal.ts'
 import { addConfigFlags, overridesOf } from './serve-flags.ts'
-import { StopRequests, supervised, untilStopped } from './signals.ts'
+import { ReloadSignal, StopRequests, supervised, untilStopped } from './signals.ts'
 
 /** Logged at the start, because a resolver without databases would never report anything. */
 const NO_RESOURCES =

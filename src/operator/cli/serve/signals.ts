@@ -65,3 +65,27 @@ export async function untilStopped(
   // Fail-stop: open sockets would keep the process alive while clients wait for answers that never come.
   process.exit(exitCodeOf(ending))
 }
+
+/** Handles SIGHUP, whose default action would end the process without a word. */
+export class ReloadSignal {
+  #reload: (() => void) | undefined
+  #isPending = false
+
+  constructor() {
+    process.on('SIGHUP', () => {
+      this.#isPending = this.#reload === undefined
+      this.#reload?.()
+    })
+  }
+
+  /** Calls `reload` for each signal, and at once if one arrived while the process started. */
+  handle(reload: () => void): void {
+    this.#reload = reload
+    if (this.#isPending) reload()
+  }
+
+  /** For a process that has nothing to reload. */
+  ignore(logger: Logger, reason: string): void {
+    this.handle(() => logger.warn({}, `SIGHUP is ignored: ${reason}`))
+  }
+}

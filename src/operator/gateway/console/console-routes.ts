@@ -1,7 +1,9 @@
 import { createHash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { gzipSync } from 'node:zlib'
 import { type Txid, toError } from '../../../base/index.ts'
+import { packageFile } from '../../../base/package-files.ts'
 import { askLeader, CoordinatorUnreachableError } from '../../../coordinator/admin-api/index.ts'
-import { assetRoutes } from '../assets.ts'
 import { type Answer, InvalidRequestError, json } from '../http/response.ts'
 import type { GatewayRequest, Route } from '../http/route.ts'
 import { txidSchema } from '../transactions/schemas.ts'
@@ -24,6 +26,13 @@ const SETTLE_MS_MAX = 5_000
 const LOOK_MS_MAX = 1_500
 /** Orders on the page about what was done by hand. */
 const LISTED_MAX = 200
+
+const TYPES = {
+  'console.js': 'text/javascript; charset=utf-8',
+  'sign-in.js': 'text/javascript; charset=utf-8',
+  'console.css': 'text/css; charset=utf-8',
+  'icon.svg': 'image/svg+xml',
+} as const
 
 /** The pages for operators. A page asks its own address for JSON to stay current. */
 export function consoleRoutes(parts: FleetObserverParts): readonly Route[] {
@@ -105,4 +114,21 @@ function txidIn(text: string): Txid {
   const { data } = txidSchema.safeParse(text)
   if (data !== undefined) return data
   throw new InvalidRequestError(`the text ${JSON.stringify(text.slice(0, 100))} is neither a txid nor a gid (cdt_…)`)
+}
+
+/** The console's files, from the build. Nothing is loaded from elsewhere. */
+export function assetRoutes(): readonly Route[] {
+  return Object.entries(TYPES).map(([name, type]) => {
+    const body = readFileSync(packageFile(`bin/gateway/${name}`))
+    const packed = gzipSync(body)
+    const etag = `"${createHash('sha256').update(body).digest('base64url').slice(0, 16)}"`
+    // Browsers ask again each time, and get nothing while the release is the same.
+    const shared = { etag, 'cache-control': 'no-cache', vary: 'accept-encoding' }
+    const handle = ({ headers }: GatewayRequest): Answer => {
+      if (headers['if-none-match'] === etag) return { status: 304, type, body: '', headers: shared }
+      if (!String(headers['accept-encoding']).includes('gzip')) return { status: 200, type, body, headers: shared }
+      return { status: 200, type, body: packed, headers: { ...shared, 'content-encoding': 'gzip' } }
+    }
+    return { method: 'GET', path: `/assets/${name}`, action: undefined, handle }
+  })
 }

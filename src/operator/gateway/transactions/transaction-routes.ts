@@ -1,6 +1,16 @@
-import { type BranchId, type Clock, type ClusterId, parseTraceContext, sleep, type Txid } from '../../../base/index.ts'
+import {
+  type BranchId,
+  type Clock,
+  type ClusterId,
+  makeGid,
+  parseTraceContext,
+  sleep,
+  type Txid,
+  txidTimeMs,
+} from '../../../base/index.ts'
 import type { TxidSource } from '../../../client/index.ts'
 import type { ServerConfig } from '../../../coordinator/config/index.ts'
+import { witnessTableOf } from '../../../coordinator/config/index.ts'
 import { databaseParticipant } from '../../../coordinator/participants/index.ts'
 import type { BranchRecord } from '../../../protocol/index.ts'
 import { type CoordinatorClient, formatBranchTicket, type Reply, refusal } from '../../../protocol/index.ts'
@@ -9,7 +19,6 @@ import type { GatewayRequest, Route } from '../http/route.ts'
 import { CALLER_OPEN_MAX, type OpenTransactions } from './open-transactions.ts'
 import { answerToAbort, answerToCommit, answerToQuestion } from './outcome-responses.ts'
 import { beginRequest, branchesRequest, txidSchema, waitMsSchema } from './schemas.ts'
-import { statementsFor } from './statements.ts'
 
 /** How long the coordinators collect votes, and how long a caller waits for the decision. */
 const VOTES_MS_MAX = 30_000
@@ -145,4 +154,21 @@ export class TransactionRoutes {
       `${JSON.stringify(name)} is not in this coordinator's configuration, which has ${known.join(', ') || 'no resources or participants'}; correct the name, or add it to resources or participants on every coordinator`,
     )
   }
+}
+
+/** The SQL with which a caller begins and prepares its branch. The ids have only characters that are safe in quotes. */
+export function statementsFor(
+  database: ServerConfig['resources'][number],
+  cluster: ClusterId,
+  txid: Txid,
+  branch: BranchId,
+): { readonly begin: readonly string[]; readonly prepare: readonly string[] } {
+  const gid = makeGid(cluster, txid, branch)
+  if (database.kind === 'postgres') return { begin: ['BEGIN'], prepare: [`PREPARE TRANSACTION '${gid}'`] }
+  const xid = `'cdt_${cluster}_${txid}','${branch}',1`
+  const table = witnessTableOf(database)
+  // The row proves later that the branch was committed. Only where it is asked for: a caller may lack the right to write it.
+  const witness =
+    table === undefined ? [] : [`INSERT INTO ${table} (gid, made_ms) VALUES ('${gid}', ${txidTimeMs(txid)})`]
+  return { begin: [`XA START ${xid}`], prepare: [...witness, `XA END ${xid}`, `XA PREPARE ${xid}`] }
 }

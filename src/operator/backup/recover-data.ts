@@ -1,0 +1,49 @@
+import { existsSync, statSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import {
+  checkRecoverable,
+  type DirectoryReport,
+  type Forced,
+  forceNewCluster,
+  inspectDirectory,
+} from '../../consensus/replica/index.ts'
+import { guard } from '../../coordinator/server/index.ts'
+import { parseEndpoint } from '../../protocol/wire/index.ts'
+import { nodeDisk } from '../../wal/index.ts'
+import { atPath } from './path-error.ts'
+
+export type { DirectoryReport, Forced }
+export { checkRecoverable }
+
+/** Reads a data directory without changing it. @throws WalLockedError while its node runs, PathUnusableError */
+export function inspectData(directory: string): Promise<DirectoryReport> {
+  const path = logDirectory(directory)
+  return atPath(path, 'read', () => inspectDirectory(nodeDisk, path))
+}
+
+/** The `dataDir` of an embedded coordinator has its log in a subdirectory. A node's data directory has none of that name. */
+function logDirectory(directory: string): string {
+  const embedded = join(resolve(directory), 'log')
+  return existsSync(embedded) && statSync(embedded).isDirectory() ? embedded : resolve(directory)
+}
+
+export interface RecoverOptions {
+  readonly directory: string
+  /** `host:port`, if the directory does not contain it. */
+  readonly address: string | undefined
+  readonly reason: string
+}
+
+/**
+ * Makes a node the only member of its fleet. It guards transactions whose decisions only the lost members may have had;
+ * see `guard`.
+ */
+export function recoverData({ directory, address, reason }: RecoverOptions): Promise<Forced> {
+  return forceNewCluster({
+    disk: nodeDisk,
+    directory: logDirectory(directory),
+    endpoint: address === undefined ? undefined : parseEndpoint(address),
+    payloads: [guard(reason)],
+    reason,
+  })
+}
