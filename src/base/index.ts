@@ -13,7 +13,7 @@ export {
   type RequiredOutcome,
 } from './failpoints/failpoint.ts'
 export { armFailpoints, type FailpointHandler, type FailpointHit, hit, isArmed } from './failpoints/hit.ts'
-export { type CallPoints, type SeamPoints, withPoints } from './failpoints/seam.ts'
+export { type CallPoints, type SeamPoints, withPoints } from './failpoints/with-points.ts'
 export { FAILPOINT_NAMES, FAILPOINTS, type FailpointName } from './failpoints/table.ts'
 export {
   branchIdField,
@@ -71,7 +71,7 @@ export { type IssuerId, issuerOf, issueTxid, SEQUENCE_COUNT } from './issuer.ts'
 export { JSON_DEPTH_MAX, parseJson } from './json.ts'
 export { consoleLogger, LOG_HOOKS, type Logger, silentLogger, warn } from './logger.ts'
 export * as option from './option.ts'
-export { packed } from './packed.ts'
+export { packed } from './buffers.ts'
 export { isParticipantName, PARTICIPANT_NAME_PATTERN, PARTICIPANT_NAME_RULE } from './participant-name.ts'
 export { Prng } from './prng.ts'
 export { readAtMost } from './read-at-most.ts'

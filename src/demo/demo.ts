@@ -1,4 +1,4 @@
-import { stdoutColors } from '../base/colors.ts'
+import { stdoutColors } from '../base/terminal.ts'
 import type { DemoOptions } from './demo-processes.ts'
 import { DemoProcesses } from './demo-processes.ts'
 import { describeReport, isGood } from './report.ts'

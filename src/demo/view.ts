@@ -1,4 +1,4 @@
-import { stdoutColors } from '../base/colors.ts'
+import { stdoutColors } from '../base/terminal.ts'
 import type { NodeStatus } from '../coordinator/admin-api/index.ts'
 import { count, describeKills } from './format.ts'
 import type { Tally } from './statistics.ts'

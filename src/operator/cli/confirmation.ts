@@ -1,5 +1,5 @@
 import { createInterface } from 'node:readline/promises'
-import { stderrColors } from '../../base/colors.ts'
+import { stderrColors } from '../../base/terminal.ts'
 import { ConcordatError, printable } from '../../base/index.ts'
 
 /** A dangerous command was not confirmed. */

@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { ConcordatError, toError } from '../../base/index.ts'
-import { printLine } from '../../base/lines.ts'
+import { printLine } from '../../base/terminal.ts'
 import { type AskOptions, CoordinatorUnreachableError } from '../../coordinator/admin-api/index.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './connection-options.ts'
 import { wholeNumber } from './flag-values.ts'

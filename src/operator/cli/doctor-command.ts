@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { bold, cyan, dim, green, printLine, red, yellow } from '../../base/lines.ts'
+import { bold, cyan, dim, green, printLine, red, yellow } from '../../base/terminal.ts'
 import type { DoctorOptions, DoctorReport, Finding, Level } from '../doctor/index.ts'
 import { ExitCode } from './exit-code.ts'
 import { wholeNumber } from './flag-values.ts'

@@ -1,7 +1,7 @@
 import { inspect } from 'node:util'
 import { CommanderError } from 'commander'
 import { ConcordatError, printable, toError } from '../../base/index.ts'
-import { bold, dim, printLine, printStderr, red } from '../../base/lines.ts'
+import { bold, dim, printLine, printStderr, red } from '../../base/terminal.ts'
 import { AdminRefusedError } from '../../coordinator/admin-api/index.ts'
 
 /** Prints a value as one line of JSON. */

@@ -1,7 +1,7 @@
 import { hostname, userInfo } from 'node:os'
 import { type Command, Option } from 'commander'
 import { ConcordatError } from '../../base/index.ts'
-import { printStderr, red } from '../../base/lines.ts'
+import { printStderr, red } from '../../base/terminal.ts'
 import { askTerminal, isAtTerminal } from './confirmation.ts'
 
 /** The flags of commands whose safeguards can be skipped. */

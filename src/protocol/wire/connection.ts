@@ -7,7 +7,7 @@ import { type FrameReader, frameKindAt } from './frame-reader.ts'
 import { type ConnectionLimits, SILENCE_HEARTBEATS } from './limits.ts'
 import { type Hello, type Message, PROTOCOL_MINOR, type Welcome } from './messages.ts'
 import type { ByteStream } from './network.ts'
-import { convertFor, minorOf } from './protocol-minor.ts'
+import { convertFor, minorOf } from './compatibility.ts'
 
 /**
  * A batch of this size is sent before the end of the turn: larger batches save nothing, and growing them costs copies.

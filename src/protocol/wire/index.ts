@@ -36,6 +36,6 @@ export type {
   TlsOptions,
 } from './network.ts'
 export { parseEndpoint } from './parse-endpoint.ts'
-export { minorOf } from './protocol-minor.ts'
+export { minorOf } from './compatibility.ts'
 export { tcpNetwork } from './tcp-network.ts'
 export { logReloads, TlsMaterial } from './tls-material.ts'

@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError } from 'commander'
-import { stderrColors } from '../../../base/colors.ts'
+import { stderrColors } from '../../../base/terminal.ts'
 import { printable, toError } from '../../../base/index.ts'
-import { printLine, printLines, printStderr, red } from '../../../base/lines.ts'
+import { printLine, printLines, printStderr, red } from '../../../base/terminal.ts'
 import {
   AdminRefusedError,
   askOwnMembers,

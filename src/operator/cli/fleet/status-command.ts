@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { bold, printLine, red } from '../../../base/lines.ts'
+import { bold, printLine, red } from '../../../base/terminal.ts'
 import type { LateDecisions } from '../../../coordinator/admin-api/index.ts'
 import { leaderOf, type NodeStatus, type StatusAnswer, tryStatus } from '../../../coordinator/admin-api/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from '../connection-options.ts'

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { printLine } from '../../../base/lines.ts'
+import { printLine } from '../../../base/terminal.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from '../connection-options.ts'
 import { wholeNumber } from '../flag-values.ts'
 import { insist } from '../leader-requests.ts'

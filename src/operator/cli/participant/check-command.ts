@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import { type ClusterId, parseClusterId } from '../../../base/index.ts'
-import { cyan, dim, green, printLine, red, yellow } from '../../../base/lines.ts'
+import { cyan, dim, green, printLine, red, yellow } from '../../../base/terminal.ts'
 import type { CheckResult } from '../../service-check/index.ts'
 import { ExitCode } from '../exit-code.ts'
 import { flagValue, readPem, wholeNumber } from '../flag-values.ts'

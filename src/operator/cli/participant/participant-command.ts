@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { pino } from 'pino'
 import { LOG_HOOKS } from '../../../base/index.ts'
-import { bold, printLine, red } from '../../../base/lines.ts'
+import { bold, printLine, red } from '../../../base/terminal.ts'
 import type { KvStatus } from '../../../databases/kv/index.ts'
 import { parseEndpoint } from '../../../protocol/wire/index.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags } from '../connection-options.ts'

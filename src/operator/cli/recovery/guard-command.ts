@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { bold, printLine, printLines } from '../../../base/lines.ts'
+import { bold, printLine, printLines } from '../../../base/terminal.ts'
 import type { LeaderQuestions } from '../../../coordinator/admin-api/index.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from '../connection-options.ts'
 import { askElected, insist } from '../leader-requests.ts'

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { bold, printLine, printLines, printStderr, red } from '../../../base/lines.ts'
+import { bold, printLine, printLines, printStderr, red } from '../../../base/terminal.ts'
 import type { DirectoryReport, Forced } from '../../backup/index.ts'
 import { confirmCluster } from '../confirmation.ts'
 import { ExitCode } from '../exit-code.ts'

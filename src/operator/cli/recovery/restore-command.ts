@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { printLines } from '../../../base/lines.ts'
+import { printLines } from '../../../base/terminal.ts'
 import { wholeNumber } from '../flag-values.ts'
 import { printJson } from '../output.ts'
 

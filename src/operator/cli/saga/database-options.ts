@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import { printLine } from '../../../base/lines.ts'
+import { printLine } from '../../../base/terminal.ts'
 import type { StoredSagas } from '../../../workflows/saga/index.ts'
 import { ExitCode } from '../exit-code.ts'
 import { printJson } from '../output.ts'

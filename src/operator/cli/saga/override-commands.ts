@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from 'commander'
-import { printLine } from '../../../base/lines.ts'
+import { printLine } from '../../../base/terminal.ts'
 import type { Override, StoredSaga } from '../../../workflows/saga/index.ts'
 import { confirmWords } from '../confirmation.ts'
 import { printJson } from '../output.ts'

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import { printLine } from '../../../base/lines.ts'
+import { printLine } from '../../../base/terminal.ts'
 import type { SagaState, SagaView, StoredSaga, StoredSagas } from '../../../workflows/saga/index.ts'
 import { wholeNumber } from '../flag-values.ts'
 import { describeMs, printJson, printTable, report } from '../output.ts'

@@ -1,4 +1,4 @@
-import { printLine, red } from '../../../base/lines.ts'
+import { printLine, red } from '../../../base/terminal.ts'
 import type { ApprovableOrder, ForceAnswer } from '../../../coordinator/admin-api/index.ts'
 import { confirmWords } from '../confirmation.ts'
 import type { CoordinatorFlags } from '../connection-options.ts'

@@ -1,4 +1,4 @@
-import { bold, dim, printLine, printLines, red } from '../../../base/lines.ts'
+import { bold, dim, printLine, printLines, red } from '../../../base/terminal.ts'
 import {
   describeSiblingsOf,
   type InDoubtAnswer,

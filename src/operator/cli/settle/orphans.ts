@@ -1,6 +1,6 @@
 import { Option } from 'commander'
 import { BRANCHES_MAX, type BranchId, parseGid } from '../../../base/index.ts'
-import { printLine, printLines, red } from '../../../base/lines.ts'
+import { printLine, printLines, red } from '../../../base/terminal.ts'
 import {
   assertMeant,
   type Meant,

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Command, Option } from 'commander'
 import { type BranchId, ConcordatError, parseBranchId } from '../../../base/index.ts'
-import { printLine } from '../../../base/lines.ts'
+import { printLine } from '../../../base/terminal.ts'
 import {
   assertMeant,
   type ForceAnswer,

@@ -1,4 +1,4 @@
-import { bold, printLine, red } from '../../../base/lines.ts'
+import { bold, printLine, red } from '../../../base/terminal.ts'
 import type { ForceAnswer, ForceStanding, InDoubtBranch, SettleAnswer } from '../../../coordinator/admin-api/index.ts'
 import type { BranchRecord, Decision, Knowledge, Settlement } from '../../../protocol/index.ts'
 import { describeMs, printTable } from '../output.ts'

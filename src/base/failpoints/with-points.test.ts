@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { armFailpoints } from './hit.ts'
-import { type SeamPoints, withPoints } from './seam.ts'
+import { type SeamPoints, withPoints } from './with-points.ts'
 
 class Store {
   readonly #story: string[]

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { packed } from './packed.ts'
+import { packed } from './buffers.ts'
 
 test('small parts of large buffers get one buffer of their own size', () => {
   const parts = ['one', '', 'three'].map((text) =>
