@@ -13,3 +13,8 @@ export function parseAddress(text: string): Address | undefined {
   if (host === undefined || port < 1 || port > 65_535) return undefined
   return { host, port }
 }
+
+/** Whether only this machine can reach `host`. */
+export function isLoopback(host: string): boolean {
+  return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host)
+}

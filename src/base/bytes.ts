@@ -8,7 +8,7 @@ export class CodecError extends ConcordatError {
 /** Strings up to this length are written character by character. */
 const SHORT_TEXT_MAX = 48
 
-/** Names that were read before, by a hash of their bytes. Only ASCII, so that each character equals its byte. */
+/** Interned names, indexed by a hash of their bytes. Only ASCII, so that each character equals its byte. */
 const knownNames = new Array<string>(256).fill('')
 
 /** Writes big-endian values into a growing buffer. */
@@ -180,7 +180,7 @@ export class ByteReader {
     return this.buffer.toString('utf8', at, at + size)
   }
 
-  /** As `text`, for one of a few values that recur: it returns the same string instead of making another. */
+  /** Like `text`, but interns the string. For the few values that recur, such as participant names. */
   name(): string {
     const { buffer } = this
     const size = this.u16()

@@ -3,9 +3,9 @@ const DELETES_MIN = 512
 /**
  * A map for entries that live for milliseconds, such as open transactions.
  *
- * V8 replaces the table of a `Map` when it has filled with deleted entries, and the old table keeps its values and a link to the new
- * one. Once one such table is in the old generation, all later entries survive until a full collection. This map breaks the chain
- * by copying itself now and then, which costs less than one entry for each `delete`.
+ * V8 replaces the table of a `Map` when it has filled with deleted entries, and the old table keeps its values and a
+ * link to the new one. Once one such table is in the old generation, all later entries survive until a full collection.
+ * This map breaks the chain by copying itself periodically, at an amortized cost of less than one entry per `delete`.
  */
 export class ChurnMap<K, V extends object> {
   #map = new Map<K, V>()
@@ -39,7 +39,9 @@ export class ChurnMap<K, V extends object> {
     this.#map.clear()
   }
 
-  /** The oldest first. The loop may change the map: it never sees a deleted entry, but may miss an added one. */
+  /**
+   * Iterates in insertion order. The loop may change the map: it never sees a deleted entry, but may miss an added one.
+   */
   *values(): Iterable<V> {
     for (const key of this.#map.keys()) {
       const value = this.#map.get(key)

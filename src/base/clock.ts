@@ -1,26 +1,24 @@
 import { shareInterval } from './shared-intervals.ts'
 
-/** A pending timer; hand it to `Clock.cancel`. */
+/** A pending timer; pass it to `Clock.cancel`. */
 export type Timer = { readonly timer: unknown }
 
-/**
- * The seam for time. The simulator replaces it. Pure cores don't use it; they get ticks.
- */
+/** The seam for time. The simulator replaces it. Pure cores don't use it; they get ticks. */
 export interface Clock {
   /** Monotonic milliseconds (fractional) from an arbitrary start, for deadlines and ages. */
   monotonicMs(): number
-  /** Milliseconds since 1970. It can jump, so use it only for ids and for people. */
+  /** Milliseconds since 1970. It can jump, so use it only for ids and for display. */
   wallMs(): number
   /** Calls `task` once after `delayMs`. Does not keep the process alive. */
   after(delayMs: number, task: () => void): Timer
   /** Calls `task` every `periodMs` until cancelled, the first time perhaps earlier. Does not keep the process alive. */
   every(periodMs: number, task: () => void): Timer
   cancel(timer: Timer): void
-  /** Keeps the process alive until the returned function is called. The simulator leaves it out. */
+  /** Keeps the process alive until the returned function is called. The simulator omits it. */
   hold?(): () => void
 }
 
-/** The longest delay of a Node.js timer, about 24 days. A longer one would end after 1 ms. */
+/** The longest delay of a Node.js timer, about 24 days. A longer one would fire after 1 ms. */
 const DELAY_MS_MAX = 2 ** 31 - 1
 
 /** The number of open holds. They share one timer, because Node ends a process that only waits for promises. */
@@ -38,7 +36,7 @@ function hold(): () => void {
   }
 }
 
-/** Tasks that are so rare gain nothing from waking together. */
+/** Tasks with at least this period gain nothing from sharing a timer. */
 const RARE_MS = 60_000
 
 export const systemClock: Clock = {
@@ -84,7 +82,7 @@ export function withinTime<T>(clock: Clock, ms: number, work: Promise<T>, late: 
   })
 }
 
-/** Passes on the end of `work`, and cancels the timer that would come instead. */
+/** Forwards the result of `work`, and cancels the timeout. */
 function settleBefore<T>(
   clock: Clock,
   timer: Timer,
@@ -106,9 +104,9 @@ function settleBefore<T>(
 
 /**
  * Runs `work` and keeps the process alive until it has settled. Wrap every call that an application awaits: the clock's
- * timers don't keep the process alive, so it could end while the caller still waits.
+ * timers don't keep the process alive, so it could exit while the caller still waits.
  *
- * @param clock default: the machine's clock
+ * @param clock default: the system clock
  */
 export async function awake<T>(clock: Clock = systemClock, work: () => Promise<T>): Promise<T> {
   const release = clock.hold?.()

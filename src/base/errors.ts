@@ -15,6 +15,25 @@ export abstract class ConcordatError extends Error {
   }
 }
 
+/** An option has a wrong value. The message names the key and what was expected; nothing was done. */
+export class InvalidOptionsError extends ConcordatError {
+  readonly code = 'INVALID_OPTIONS'
+  /** The option's name, for example `timeoutMs`. */
+  readonly key: string
+
+  /** @param described describes `got` in the message, if its value is not descriptive */
+  constructor(key: string, expected: string, got: unknown, described: string = show(got)) {
+    super(`option ${key} must be ${expected}, but it is ${described}`)
+    this.key = key
+  }
+}
+
+function show(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(value)
+  if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'an array' : 'an object'
+  return String(value)
+}
+
 /** Converts any thrown value to an Error. */
 export function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown))
@@ -30,7 +49,10 @@ interface Wrapper {
   readonly meta?: { readonly driverAdapterError?: unknown } | null
 }
 
-/** `thrown` and its causes, the outermost first. ORMs wrap a driver's error as `cause`, as `driverError`, as `original`, or in `meta` (Prisma). */
+/**
+ * `thrown` and its causes, the outermost first. ORMs wrap a driver's error as `cause`, as `driverError`, as `original`,
+ * or in `meta` (Prisma).
+ */
 export function* withCauses(thrown: unknown): Generator<object> {
   let error = thrown
   for (let depth = 0; depth < CAUSES_MAX && typeof error === 'object' && error !== null; depth++) {

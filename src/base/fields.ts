@@ -23,12 +23,12 @@ export interface Field<T> {
   read(reader: ByteReader): T
 }
 
-/** Takes the place of a field's value in a layout. */
+/** Stands in for a field's value in a layout. */
 export type Reading = <T>(field: Field<T>) => T
 
 /**
- * An object as a literal in which `read(field)` stands for each value, in the order of the bytes. So reading is as fast
- * as by hand: a table of names would take five times as long.
+ * An object literal with `read(field)` for each value, in byte order. This decodes as fast as hand-written code; a
+ * table of field names takes five times as long.
  *
  * @example
  * const ack = record<Ack>((read) => ({ kind: 'ack', txid: read(txidField), branches: read(branchIds) }))
@@ -44,7 +44,7 @@ export const u53: Field<number> = { write: (writer, value) => writer.u53(value),
 export const text: Field<string> = { write: (writer, value) => writer.text(value), read: (reader) => reader.text() }
 /** A string that many messages repeat, such as a participant's name. */
 export const nameField: Field<string> = { write: text.write, read: (reader) => reader.name() }
-/** A u32 length, then the bytes. What is read is a view. */
+/** A u32 length, then the bytes. Reading returns a view of the input. */
 export const bytes: Field<Uint8Array> = {
   write: (writer, value) => writer.bytes(value),
   read: (reader) => reader.bytes(),
@@ -102,20 +102,20 @@ export const clusterIdField: Field<ClusterId> = {
   },
 }
 
-/** One of a few values, as its index in `words`. The index is in files and on the wire, so only append. */
-export function word<T>(words: readonly T[], what: string): Field<T> {
+/** One of a few values, as its index in `values`. The index is in files and on the wire, so only append. */
+export function enumField<T>(values: readonly T[], what: string): Field<T> {
   return {
     write: (writer, value) => {
-      const index = words.indexOf(value)
-      if (index < 0) throw new CodecError(`${what} ${String(value)} is none of ${words.join(', ')}`)
+      const index = values.indexOf(value)
+      if (index < 0) throw new CodecError(`${what} ${String(value)} is none of ${values.join(', ')}`)
       writer.u8(index)
     },
     read: (reader) => {
       const index = reader.u8()
-      if (index >= words.length) {
-        throw new CodecError(`${what} ${index} is unknown; the highest known is ${words.length - 1}`)
+      if (index >= values.length) {
+        throw new CodecError(`${what} ${index} is unknown; the highest known is ${values.length - 1}`)
       }
-      return words[index]!
+      return values[index]!
     },
   }
 }
@@ -154,7 +154,7 @@ export function list<T>(count: Field<number>, item: Field<T>, max = Number.POSIT
 }
 
 export function record<T extends object>(layout: Layout<T>): Field<T> {
-  // Values that are no fields, such as a `kind`, take no bytes.
+  // Values that are not fields, such as a `kind`, take no bytes.
   const fields = layout((field) => field as never)
   const written = (Object.entries(fields) as [keyof T, unknown][]).filter(([, field]) => isField(field))
   const names = written.map(([name]) => name)
@@ -179,7 +179,7 @@ export type Variants<T extends { readonly kind: string }> = {
   readonly [Kind in T['kind']]: readonly [number, Layout<OfKind<T, Kind>>]
 }
 
-/** A value of several kinds: a number for the kind, and then its fields. */
+/** A tagged union: one byte for the kind, then its fields. */
 export function variants<T extends { readonly kind: string }>(what: string, kinds: Variants<T>): Field<T> {
   const byNumber: (Field<T> | undefined)[] = []
   const byKind = new Map<string, readonly [number, Field<T>]>()
@@ -218,7 +218,7 @@ export function checked<T>(field: Field<T>, check: (value: T) => void): Field<T>
   }
 }
 
-/** `field` behind one byte that names its format. */
+/** Prefixes `field` with a format version byte. */
 export function inFormat<T>(format: number, field: Field<T>): Field<T> {
   return {
     write: (writer, value) => {
@@ -233,14 +233,14 @@ export function inFormat<T>(format: number, field: Field<T>): Field<T> {
   }
 }
 
-/** The bytes of one value. */
+/** Encodes one value into a new buffer. */
 export function encodeField<T>(field: Field<T>, value: T): Buffer {
   const writer = new ByteWriter()
   field.write(writer, value)
   return writer.finish()
 }
 
-/** The value that `bytes` consist of. @throws CodecError for malformed bytes, and for bytes that are left over */
+/** Decodes exactly one value. @throws CodecError for malformed or trailing bytes */
 export function decodeField<T>(field: Pick<Field<T>, 'read'>, bytes: Uint8Array): T {
   const reader = new ByteReader(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength))
   const value = field.read(reader)

@@ -76,6 +76,15 @@ export function parseBranchId(value: number): BranchId {
   return value as BranchId
 }
 
+export const PARTICIPANT_NAME_PATTERN = /^[A-Za-z0-9._-]{1,64}$/
+
+/** The rule for participant names, for error messages. */
+export const PARTICIPANT_NAME_RULE = '1 to 64 characters of A-Z a-z 0-9 . _ -'
+
+export function isParticipantName(name: string): boolean {
+  return PARTICIPANT_NAME_PATTERN.test(name)
+}
+
 /** The name of branch `branch` of `txid` inside a database; at most 56 bytes. */
 export function makeGid(cluster: ClusterId, txid: Txid, branch: BranchId): Gid {
   return `${GID_PREFIX}${cluster}_${txid}_${branch}` as Gid
@@ -147,7 +156,7 @@ export function txidToBytes(txid: Txid, target: Buffer, offset: number): void {
   }
 }
 
-/** The text has hyphens before its 4th, 6th, 8th and 10th byte (RFC 9562 §4). */
+/** The string form has hyphens before its 4th, 6th, 8th and 10th byte (RFC 9562 §4). */
 function isAfterHyphen(byte: number): boolean {
   return byte === 4 || byte === 6 || byte === 8 || byte === 10
 }

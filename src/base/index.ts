@@ -1,11 +1,13 @@
-export { type Address, parseAddress } from './address.ts'
+/** What every folder uses: assertions, ids, the clock, binary codecs, option checks, logging and crash points. */
+export { type Address, isLoopback, parseAddress } from './address.ts'
 export { assert, InvariantError, unreachable } from './assert.ts'
+export { packed, readAtMost } from './buffers.ts'
 export { ByteReader, ByteWriter, CodecError } from './bytes.ts'
 export { ChurnMap } from './churn-map.ts'
 export { awake, type Clock, sleep, systemClock, type Timer, waitAtMost, withinTime } from './clock.ts'
 export { ConfigError } from './config-error.ts'
 export { type Deferred, deferred } from './deferred.ts'
-export { ConcordatError, toError, withCauses } from './errors.ts'
+export { ConcordatError, InvalidOptionsError, toError, withCauses } from './errors.ts'
 export {
   type Failpoint,
   type FailpointComponent,
@@ -13,8 +15,8 @@ export {
   type RequiredOutcome,
 } from './failpoints/failpoint.ts'
 export { armFailpoints, type FailpointHandler, type FailpointHit, hit, isArmed } from './failpoints/hit.ts'
-export { type CallPoints, type SeamPoints, withPoints } from './failpoints/with-points.ts'
 export { FAILPOINT_NAMES, FAILPOINTS, type FailpointName } from './failpoints/table.ts'
+export { type CallPoints, type SeamPoints, withPoints } from './failpoints/with-points.ts'
 export {
   branchIdField,
   bytes,
@@ -22,6 +24,7 @@ export {
   clusterIdField,
   decodeField,
   encodeField,
+  enumField,
   type Field,
   flag,
   inFormat,
@@ -40,7 +43,6 @@ export {
   u32,
   u53,
   variants,
-  word,
 } from './fields.ts'
 export {
   BRANCHES_MAX,
@@ -50,10 +52,13 @@ export {
   type ClusterId,
   GID_PREFIX,
   type Gid,
+  isParticipantName,
   MalformedIdError,
   makeGid,
   makeTxid,
   type NodeId,
+  PARTICIPANT_NAME_PATTERN,
+  PARTICIPANT_NAME_RULE,
   parseBranchId,
   parseClusterId,
   parseGid,
@@ -65,20 +70,15 @@ export {
   txidTimeMs,
   txidToBytes,
 } from './ids.ts'
-export { InvalidOptionsError } from './invalid-options.ts'
-export { isLoopback } from './is-loopback.ts'
 export { type IssuerId, issuerOf, issueTxid, SEQUENCE_COUNT } from './issuer.ts'
 export { JSON_DEPTH_MAX, parseJson } from './json.ts'
 export { consoleLogger, LOG_HOOKS, type Logger, silentLogger, warn } from './logger.ts'
 export * as option from './option.ts'
-export { packed } from './buffers.ts'
-export { isParticipantName, PARTICIPANT_NAME_PATTERN, PARTICIPANT_NAME_RULE } from './participant-name.ts'
 export { Prng } from './prng.ts'
-export { readAtMost } from './read-at-most.ts'
 export { RecentMap } from './recent-map.ts'
 export { resendDelayMs } from './resend-delay.ts'
 export { resolveUserPath } from './resolve-user-path.ts'
 export { decodeText, printable, truncate } from './text.ts'
-export { idsOf, parseTraceContext, type TraceContext, traceContextField } from './trace-context.ts'
+export { parseTraceContext, type TraceContext, traceContextField, traceIdsOf } from './trace-context.ts'
 export { TrustedTime } from './trusted-time.ts'
 export { WaitForGraph } from './wait-for-graph.ts'

@@ -1,16 +1,17 @@
 import { type Brand, makeTxid, type Txid } from './ids.ts'
 
 /**
- * A random 32-bit number that identifies the maker of a txid: one client, or one gateway. A log decides only the txids that their
- * issuer has claimed in it (P9).
+ * A random 32-bit number that identifies the creator of a txid: one client, or one gateway. A log decides only the
+ * txids that their issuer has claimed in it (P9).
  *
  * ```
  * 019b5a3c-71e0-7c0d-ac0d-5f3a91b7002a
  * |-- time ---| |marker-| |issuer||--|  sequence number
  * ```
  *
- * This is a valid UUIDv7, so every release can read it. Releases before protocol 1.5 fill everything after the time with random
- * bits. The marker distinguishes their txids from these, except for one in 2^26, which is refused and rolled back.
+ * This is a valid UUIDv7, so every release can read it. Releases before protocol 1.5 fill everything after the time
+ * with random bits. The marker distinguishes their txids from these, except for one in 2^26, which is refused and
+ * rolled back.
  */
 export type IssuerId = Brand<number, 'IssuerId'>
 
@@ -18,7 +19,7 @@ const MARKER = '-7c0d-ac0d-'
 const MARKER_AT = 13
 const ISSUER_AT = MARKER_AT + MARKER.length
 
-/** The number of sequence numbers, and so of txids that one issuer can make in a millisecond. */
+/** How many txids one issuer can create per millisecond. */
 export const SEQUENCE_COUNT = 0x1_0000
 
 /** Creates a txid that names its issuer. */

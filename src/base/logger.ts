@@ -8,7 +8,7 @@ export interface Logger {
   error(fields: object, message: string): void
 }
 
-/** Hooks for pino. JSON leaves some control characters as they are, and logs are read in terminals. */
+/** Hooks for pino. JSON leaves some control characters unescaped, and logs are read in terminals. */
 export const LOG_HOOKS = { streamWrite: (line: string): string => `${printable(line.trimEnd())}\n` }
 
 /** Writes nothing. */
@@ -22,7 +22,7 @@ export const consoleLogger: Logger = {
   error: (details, message) => console.error(`concordat: ${message}`, details),
 }
 
-/** Logs a warning that must not go unseen. Without a logger it becomes a warning of the process. */
+/** Logs a warning that must not go unseen. Without a logger it uses `process.emitWarning`. */
 export function warn(logger: Logger, details: object, message: string): void {
   if (logger === silentLogger) process.emitWarning(message, { type: 'ConcordatWarning' })
   else logger.warn(details, message)

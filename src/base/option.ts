@@ -1,10 +1,12 @@
 // Declarations of the options that applications pass to the library. Configuration files use zod instead; the library
 // does not, because each application would wait for zod to load.
-import { type ClusterId, parseClusterId } from './ids.ts'
-import { InvalidOptionsError } from './invalid-options.ts'
-import { isParticipantName, PARTICIPANT_NAME_RULE } from './participant-name.ts'
 
-/** Checks the value of one option, and returns what the code should use. @throws InvalidOptionsError that names `key` */
+import { InvalidOptionsError } from './errors.ts'
+import { type ClusterId, isParticipantName, PARTICIPANT_NAME_RULE, parseClusterId } from './ids.ts'
+
+/**
+ * Checks the value of one option, and returns what the code should use. @throws InvalidOptionsError that names `key`
+ */
 export type Check<T> = (value: unknown, key: string) => T
 
 type Checks = Readonly<Record<string, Check<unknown>>>
@@ -34,7 +36,7 @@ export function object<Declared extends Checks>(
   }
 }
 
-/** @throws InvalidOptionsError unless `value` is an object without other keys than `names` */
+/** @throws InvalidOptionsError unless `value` is an object whose keys are all in `names` */
 export function checkKeys(value: unknown, names: readonly string[], key?: string): void {
   if (typeof value !== 'object' || value === null) throw new InvalidOptionsError(key ?? 'options', 'an object', value)
   for (const name of Object.keys(value)) {
@@ -51,7 +53,7 @@ function pathOf(key: string | undefined, name: string): string {
  * A value that passes `test`.
  *
  * @param expected completes "option … must be"
- * @param show what the message says in place of a value that may be a secret
+ * @param show redacts a value that may be a secret
  */
 export function rule<T>(
   expected: string,
@@ -69,7 +71,7 @@ export function text(expected: string, test = (value: string) => value !== ''): 
   return rule(expected, (value) => typeof value === 'string' && test(value))
 }
 
-/** What `parse` makes of a string. For an invalid one, `parse` returns undefined. */
+/** A string converted by `parse`, which returns undefined for invalid input. */
 export function parsed<T>(expected: string, parse: (text: string) => T | undefined): Check<T> {
   return (value, key) => {
     const result = typeof value === 'string' ? parse(value) : undefined
@@ -100,8 +102,8 @@ export function passedOn<T>(): Check<T> {
   return (value) => value as T
 }
 
-export function withDefault<T>(check: Check<T>, standard: NoInfer<T>): Check<T> {
-  return (value, key) => (value === undefined ? standard : check(value, key))
+export function withDefault<T>(check: Check<T>, fallback: NoInfer<T>): Check<T> {
+  return (value, key) => (value === undefined ? fallback : check(value, key))
 }
 
 export function optional<T>(check: Check<T>): Check<T | undefined> {

@@ -1,7 +1,7 @@
-/** A map with a limit of entries: a new key beyond it drops the key that was added first. */
+/** A bounded map: when it is full, a new key evicts the oldest one. */
 export class RecentMap<Key, Value> extends Map<Key, Value> {
   readonly #sizeMax: number
-  /** Stands before the oldest key. A new iterator would step over the places of all dropped keys again. */
+  /** Positioned before the oldest key. A new iterator would have to skip the slots of all evicted keys again. */
   #oldest: Iterator<Key> | undefined
 
   constructor(sizeMax: number) {
@@ -19,7 +19,7 @@ export class RecentMap<Key, Value> extends Map<Key, Value> {
 
   override delete(key: Key): boolean {
     const wasThere = super.delete(key)
-    // Below the limit the iterator rests, and a resting iterator keeps each table that the map outgrows in memory.
+    // Below the limit the iterator is idle, and an idle iterator retains every hash table that the map outgrows.
     if (wasThere) this.#oldest = undefined
     return wasThere
   }

@@ -1,9 +1,9 @@
-import type { Prng } from './index.ts'
+import type { Prng } from './prng.ts'
 
 /**
- * The wait before a message without an answer is sent again. It doubles from `resendMinMs` to `resendMaxMs`, and half
- * of it is random, so that messages which failed together are not repeated together.
- * @param attempt how often the message was sent before, from 0
+ * The back-off before an unanswered message is resent. It doubles from `resendMinMs` to `resendMaxMs`, and half
+ * of it is random, so that messages which failed together are not resent together.
+ * @param attempt how many times the message was sent before, from 0
  */
 export function resendDelayMs(
   attempt: number,

@@ -3,7 +3,9 @@ import { AsyncResource } from 'node:async_hooks'
 /** The maximum number of tasks in one turn: thousands of connections must not all send their heartbeats at once. */
 const TASKS_MAX = 64
 
-/** The timers belong to no caller: otherwise they would keep the transaction in which the first task was added. */
+/**
+ * Timers run outside any caller's async context; otherwise they would retain the transaction that added the first task.
+ */
 const module = new AsyncResource('SharedIntervals')
 
 class SharedInterval {
@@ -47,10 +49,10 @@ class SharedInterval {
 const intervals = new Map<number, SharedInterval[]>()
 
 /**
- * Calls `task` every `periodMs`, the first time after at most that and a quarter. Tasks with equal periods share a timer, because an
+ * Calls `task` every `periodMs`, the first time within 1.25 periods. Tasks with equal periods share a timer, because an
  * idle process pays for each time it wakes. The timer does not keep the process alive.
  *
- * @returns ends it
+ * @returns a function that cancels the task
  */
 export function shareInterval(periodMs: number, task: () => void): () => void {
   const all = intervals.get(periodMs) ?? []

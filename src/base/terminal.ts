@@ -1,8 +1,26 @@
-import { type Colors, stderrColors, stdoutColors } from './colors.ts'
-import { printable } from './index.ts'
+// Terminal output of the commands and the demo. Not in index.ts, so that applications do not load picocolors.
+import pc from 'picocolors'
+import { printable } from './text.ts'
 
-// Commands print strings that others chose: reasons, names in a database, a saga's errors. So everything that they print
-// is escaped here, and styles are added afterwards. A lint rule keeps `console` out of the commands.
+export type Colors = ReturnType<typeof pc.createColors>
+
+/**
+ * Enables colors only if the stream is a terminal. picocolors' own detection is not used: with `CI` set it also colors
+ * pipes and files, which breaks programs that parse the output. `NO_COLOR` (no-color.org) disables colors, and
+ * `FORCE_COLOR` enables them.
+ */
+function colorsOf(stream: NodeJS.WriteStream): Colors {
+  const { NO_COLOR, FORCE_COLOR } = process.env
+  if (NO_COLOR !== undefined && NO_COLOR !== '') return pc.createColors(false)
+  const isForced = FORCE_COLOR !== undefined && FORCE_COLOR !== '' && FORCE_COLOR !== '0'
+  return pc.createColors(isForced || stream.isTTY === true)
+}
+
+export const stdoutColors = colorsOf(process.stdout)
+export const stderrColors = colorsOf(process.stderr)
+
+// Commands print untrusted strings: reasons, names in a database, a saga's errors. So all output is escaped here, and
+// styles are added afterwards. A lint rule keeps `console` out of the commands.
 
 type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow' | 'cyan'
 

@@ -1,7 +1,10 @@
 import { CodecError } from './bytes.ts'
 import type { Field } from './fields.ts'
 
-/** The caller's span, as the headers of W3C Trace Context. Only sampled ones are passed on, so the others cost nothing. */
+/**
+ * The caller's span, as the headers of W3C Trace Context. Only sampled spans are propagated, so the others cost
+ * nothing.
+ */
 export interface TraceContext {
   /** Version 00: `00-<trace id>-<span id>-<flags>`. */
   readonly traceparent: string
@@ -40,15 +43,18 @@ function validEntriesOf(tracestate: string): string {
 }
 
 /** The two ids in a `traceparent`, in hexadecimal. */
-export function idsOf(traceparent: string): { readonly traceId: string; readonly spanId: string } {
+export function traceIdsOf(traceparent: string): { readonly traceId: string; readonly spanId: string } {
   return { traceId: traceparent.slice(3, 35), spanId: traceparent.slice(36, 52) }
 }
 
-/** 25 bytes: trace id, span id, flags. Then the `tracestate` as a string, if there is one; so nothing may follow this field. */
+/**
+ * 25 bytes: trace id, span id, flags. Then the `tracestate` as a string, if there is one; so nothing may follow this
+ * field.
+ */
 export const traceContextField: Field<TraceContext> = {
   write: (writer, { traceparent, tracestate }) => {
     const at = writer.reserve(ID_BYTES)
-    const { traceId, spanId } = idsOf(traceparent)
+    const { traceId, spanId } = traceIdsOf(traceparent)
     writer.target.write(traceId + spanId, at, 'hex')
     writer.u8(Number.parseInt(traceparent.slice(53), 16))
     if (tracestate !== undefined) writer.text(tracestate)

@@ -18,7 +18,7 @@ function machine(aheadMs = 0) {
 /** Some seconds go by, in which clients with these clocks begin transactions. */
 function pass(time: TrustedTime, at: ReturnType<typeof machine>, ms: number, ...clientsAheadMs: readonly number[]) {
   at.passedMs += ms
-  for (const aheadMs of clientsAheadMs) time.heard(START_MS + at.passedMs + aheadMs)
+  for (const aheadMs of clientsAheadMs) time.observe(START_MS + at.passedMs + aheadMs)
   return (time.nowMs() ?? Number.NaN) - START_MS - at.passedMs
 }
 
@@ -67,7 +67,7 @@ test('a lead that lasts for a day is the true time, and so is one for which ther
   expect(pass(time, at, 25 * HOUR_MS, ...clients)).toBe(HOUR_MS)
   at.aheadMs = 2 * HOUR_MS
   expect(pass(time, at, 5_000, ...clients, ...clients.map(() => 2 * HOUR_MS))).toBe(HOUR_MS)
-  time.believe()
+  time.trustClocks()
   expect(pass(time, at, 5_000)).toBe(2 * HOUR_MS)
 })
 

@@ -7,7 +7,7 @@ const START_GAIN_MS = 600_000
 /** After this time, a wall clock that stayed ahead is considered right, and the earlier time wrong. */
 const PROVEN_MS = 86_400_000
 /** The median of this many recent txids counts. */
-const HEARD_MAX = 255
+const SAMPLES_MAX = 255
 
 /**
  * The current time, safe for forgetting outcomes.
@@ -18,13 +18,13 @@ const HEARD_MAX = 255
  *
  * 1. This time is never later than this machine's clock, nor than the median of the txids. A single wrong clock can
  *    only delay forgetting, which is always safe.
- * 2. It never runs faster than the monotonic clock, unless the wall clock has stayed ahead for a day or `believe` was
- *    called. That also protects against a wrong time server that all machines use.
+ * 2. It never runs faster than the monotonic clock, unless the wall clock has stayed ahead for a day or `trustClocks`
+ *    was called. That also protects against a wrong time server that all machines use.
  */
 export class TrustedTime {
   readonly #clock: Clock
-  readonly #heard: number[] = []
-  #heardCount = 0
+  readonly #samples: number[] = []
+  #sampleCount = 0
   /** The result of the last call, and the monotonic time of that call. */
   #last: { readonly trustedMs: number; readonly atMs: number }
   #gainMs = START_GAIN_MS
@@ -37,35 +37,35 @@ export class TrustedTime {
     this.#last = { trustedMs: lastMs, atMs: clock.monotonicMs() }
   }
 
-  /** Notes the time in a txid that a client has just created. */
-  heard(txidMs: number): void {
-    this.#heard[this.#heardCount++ % HEARD_MAX] = txidMs - this.#clock.monotonicMs()
+  /** Samples the time in a txid that a client has just created. */
+  observe(txidMs: number): void {
+    this.#samples[this.#sampleCount++ % SAMPLES_MAX] = txidMs - this.#clock.monotonicMs()
   }
 
   /** Milliseconds since 1970; undefined before the first txid, when there is nothing to forget. */
   nowMs(): number | undefined {
-    if (this.#heardCount === 0) return undefined
+    if (this.#sampleCount === 0) return undefined
     const atMs = this.#clock.monotonicMs()
-    const middle = [...this.#heard].sort((a, b) => a - b)[this.#heard.length >> 1]!
-    const saidMs = Math.min(this.#clock.wallMs(), middle + atMs)
-    const trustedMs = this.#paced(saidMs, atMs)
+    const median = [...this.#samples].sort((a, b) => a - b)[this.#samples.length >> 1]!
+    const reportedMs = Math.min(this.#clock.wallMs(), median + atMs)
+    const trustedMs = this.#paced(reportedMs, atMs)
     this.#last = { trustedMs, atMs }
     this.#gainMs = GAIN_MS
     return trustedMs
   }
 
   /** Trusts the clocks at once, for when there is no space left to wait a day. */
-  believe(): void {
+  trustClocks(): void {
     this.#aheadSinceMs = Number.NEGATIVE_INFINITY
   }
 
-  #paced(saidMs: number, atMs: number): number {
+  #paced(reportedMs: number, atMs: number): number {
     const paceMs = this.#last.trustedMs + atMs - this.#last.atMs
-    if (saidMs > paceMs + this.#gainMs) {
+    if (reportedMs > paceMs + this.#gainMs) {
       this.#aheadSinceMs ??= atMs
       if (atMs - this.#aheadSinceMs < PROVEN_MS) return paceMs
     }
     this.#aheadSinceMs = undefined
-    return saidMs
+    return reportedMs
   }
 }

@@ -11,8 +11,9 @@ export interface Deadlock {
  * The wait-for graph of transactions, over any number of lock tables and databases, which all identify transactions by
  * txid. Adding the wait that closes a cycle returns the deadlock.
  *
- * @example graph.add('kv:1', a, [b])   // → undefined graph.add('pg:7', b, [a])   // → { cycle: [b, a], victim: the
- * younger of the two }
+ * @example
+ * graph.add('kv:1', a, [b]) // → undefined
+ * graph.add('pg:7', b, [a]) // → { cycle: [b, a], victim: the younger of the two }
  */
 export class WaitForGraph {
   readonly #waits = new Map<Txid, Map<string, Set<Txid>>>()

@@ -1,14 +1,10 @@
 /** `concordat`: one transaction over many databases and services. */
 
-// Names marked as deprecated are parts of Concordat itself. Earlier releases exported them by accident, so programs may import them.
-
 export {
   ConcordatError,
   InvalidOptionsError,
   type Logger,
   MalformedIdError,
-  /** @deprecated `new Concordat({ coordinators })` reads addresses itself */
-  parseAddress,
   type Txid,
 } from '../base/index.ts'
 export {
@@ -18,27 +14,11 @@ export {
   Concordat,
   ConcordatClosedError,
   type ConcordatOptions,
-  /** @deprecated for Concordat's own tests */
-  type ConcordatSeams,
   CoordinatorUnavailableError,
-  /** @deprecated a part of `concordat/participant` */
-  connectParticipant as openParticipantPort,
   currentTransaction,
   type EmbeddedOptions,
-  /** @deprecated a part of `concordat/joining` */
-  type JoinedResource,
-  /** @deprecated a part of `concordat/joining` */
-  JoinedTransaction,
-  /** @deprecated a part of `concordat/joining` */
-  JoinedWork,
-  /** @deprecated a part of the deadlock detection */
-  LockWaitReporter as WaitWatch,
   NestedTransactionError,
   OutcomeUnknownError,
-  /** @deprecated a part of `concordat/participant` */
-  type ParticipantOrder,
-  /** @deprecated a part of `Concordat` */
-  RemoteCoordinators,
   RequestRefusedError,
   type Service,
   ServiceBranch,
@@ -55,3 +35,28 @@ export {
   type TransactionOutcome,
 } from '../client/index.ts'
 export { type IsolationLevel, outside } from '../databases/sql/index.ts'
+
+// Deprecated: internals that earlier releases exported by accident. They stay because programs may import them.
+
+export {
+  /** @deprecated `new Concordat({ coordinators })` parses addresses itself */
+  parseAddress,
+} from '../base/index.ts'
+export {
+  /** @deprecated for Concordat's own tests */
+  type ConcordatSeams,
+  /** @deprecated internal to `concordat/participant` */
+  connectParticipant as openParticipantPort,
+  /** @deprecated internal to `concordat/joining` */
+  type JoinedResource,
+  /** @deprecated internal to `concordat/joining` */
+  JoinedTransaction,
+  /** @deprecated internal to `concordat/joining` */
+  JoinedWork,
+  /** @deprecated internal to detection */
+  LockWaitReporter as WaitWatch,
+  /** @deprecated internal to `concordat/participant` */
+  type ParticipantOrder,
+  /** @deprecated internal to `Concordat` */
+  RemoteCoordinators,
+} from '../client/index.ts'

@@ -1,4 +1,6 @@
-/** `concordat/messages`: messages that leave if their transaction commits, and work that is done once for each message. */
+/**
+ * `concordat/messages`: messages that leave if their transaction commits, and work that is done once for each message.
+ */
 export {
   type Inbox,
   type InboxOptions,

@@ -6,6 +6,11 @@ export {
   type MysqlSession,
   mysql,
   mysqlFromUrl,
-  /** @deprecated a part of the coordinators */
+} from '../databases/mysql/index.ts'
+
+// Deprecated: internals that earlier releases exported by accident. They stay because programs may import them.
+
+export {
+  /** @deprecated internal to the coordinators */
   mysqlInDoubtFromUrl,
 } from '../databases/mysql/index.ts'

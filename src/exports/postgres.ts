@@ -6,6 +6,11 @@ export {
   type PostgresSession,
   postgres,
   postgresFromUrl,
-  /** @deprecated a part of the coordinators */
+} from '../databases/postgres/index.ts'
+
+// Deprecated: internals that earlier releases exported by accident. They stay because programs may import them.
+
+export {
+  /** @deprecated internal to the coordinators */
   postgresInDoubtFromUrl,
 } from '../databases/postgres/index.ts'

@@ -14,9 +14,7 @@ export interface CallTicket {
   readonly txid: Txid
   /** The number that the caller gave to this call. */
   readonly call: number
-  /**
-   * The branch numbers reserved for the called service and the services that it calls.
-   */
+  /** The branch numbers reserved for the called service and the services that it calls. */
   readonly numbers: readonly BranchId[]
   /** The time left until the transaction's deadline when the call was made. */
   readonly timeoutMs: number

@@ -1,3 +1,4 @@
+/** What clients, coordinators and participants say to each other: votes, outcomes, requests, tickets, Raft messages. */
 export type { BranchTicket } from './branch-ticket.ts'
 export {
   BRANCH_HEADER,

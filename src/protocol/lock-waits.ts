@@ -17,7 +17,7 @@ export interface WaitingBranch {
   readonly participant: string
   /** The database's own id of the session; empty where the txid identifies it, or where it is unknown. */
   readonly session: string
-  /** The number of the statement that has been waiting for long, from 1; 0 if there is none. */
+  /** The number of the statement that has been waiting for a long time, from 1; 0 if there is none. */
   readonly statement: number
 }
 
@@ -42,7 +42,7 @@ export interface TransactionWait {
 export interface DeadlockVictim extends Pick<WaitingTransaction, 'txid'> {
   readonly branch: WaitingTransaction['branches'][number]['branch']
   readonly statement: number
-  /** The cycle in words. */
+  /** A description of the cycle, for error messages. */
   readonly cycle: string
 }
 

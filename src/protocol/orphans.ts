@@ -4,7 +4,7 @@ import { type Txid, txidTimeMs } from '../base/index.ts'
 
 /** No transaction is expected to take longer: the coordinators may refuse to commit an older one. */
 const TRANSACTION_MS = 60_000
-/** The same for a branch from before the observer's start, which its predecessor has probably left behind. */
+/** The same limit for a branch from before the observer's start, which its predecessor has probably left behind. */
 const LEFTOVER_MS = 10_000
 
 /** When a prepared branch was seen, by an observer that can't decide it. Times are in milliseconds. */
@@ -18,7 +18,10 @@ export interface Sighting {
   readonly startedMs: number
 }
 
-/** How long until the branch counts as an orphan; 0 if it does. Until then it may belong to a running transaction of another log. */
+/**
+ * How long until the branch counts as an orphan; 0 if it does. Until then it may belong to a running transaction of
+ * another log.
+ */
 export function untilOrphanMs({ txid, preparedMs, nowMs, startedMs }: Sighting): number {
   const madeMs = txidTimeMs(txid)
   const byPrepareMs = (madeMs < startedMs ? LEFTOVER_MS : TRANSACTION_MS) - preparedMs

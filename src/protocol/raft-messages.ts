@@ -1,3 +1,5 @@
+// The messages of Raft and the values in them. "§" cites the paper (Ongaro and Ousterhout, 2014), "thesis" Ongaro's
+// dissertation. consensus/raft imports this file, so it must stay pure; wire/layouts.ts has the encoding.
 import type { Brand, NodeId } from '../base/index.ts'
 
 /** A Raft term (§5.1). 0 before the first election; below 2^53. */
@@ -6,9 +8,6 @@ export type Term = Brand<number, 'Term'>
 /** A position in the replicated log, from 1; 0 is "before the log". Below 2^53. */
 export type LogIndex = Brand<number, 'LogIndex'>
 
-/** Identifies a read that a follower forwards to the leader. A node never uses one twice, not even after a restart. */
-export type ReadKey = Brand<number, 'ReadKey'>
-
 export const NO_INDEX = 0 as LogIndex
 export const NO_TERM = 0 as Term
 
@@ -16,6 +15,7 @@ export const NO_TERM = 0 as Term
 export const EntryKind = { noop: 0, command: 1, configuration: 2 } as const
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind]
 
+/** One entry of the replicated log. */
 export interface Entry {
   readonly term: Term
   readonly index: LogIndex
@@ -30,7 +30,21 @@ export interface SnapshotPosition {
   readonly term: Term
 }
 
-interface FromTo {
+/** Everything that one Raft node sends to another. */
+export type RaftMessage =
+  | RequestVote
+  | RequestVoteResponse
+  | AppendEntries
+  | AppendEntriesResponse
+  | TimeoutNow
+  | Rest
+  | ReadIndexRequest
+  | ReadIndexResponse
+  | InstallSnapshot
+  | InstallSnapshotResponse
+
+/** The sender, the receiver and the sender's term. */
+interface Envelope {
   readonly from: NodeId
   readonly to: NodeId
   readonly term: Term
@@ -40,27 +54,28 @@ interface FromTo {
  * RequestVote (§5.2) or, with `preVote`, the question whether it would succeed (thesis §9.6). A pre-vote carries the
  * term in which the sender WOULD campaign.
  */
-export interface RequestVote extends FromTo {
+export interface RequestVote extends Envelope {
   readonly kind: 'requestVote'
   readonly preVote: boolean
   readonly lastLogIndex: LogIndex
   readonly lastLogTerm: Term
   /**
-   * The leader itself requested this campaign (thesis §3.10), so the receiver votes even though it hears from a live leader.
+   * The leader itself requested this campaign (thesis §3.10), so the receiver votes even though it hears from a live
+   * leader.
    */
   readonly leadershipTransfer: boolean
 }
 
-export interface RequestVoteResponse extends FromTo {
+export interface RequestVoteResponse extends Envelope {
   readonly kind: 'requestVoteResponse'
   readonly preVote: boolean
   readonly voteGranted: boolean
-  /** Set when a node without a vote refuses: the last entry that it knows to be committed (see learnCommit). */
+  /** Set when a non-voting node refuses: the last entry that it knows to be committed (see learnCommit). */
   readonly committed: { readonly index: LogIndex; readonly term: Term } | undefined
 }
 
 /** AppendEntries (§5.3); without entries it is a heartbeat, a probe or a commit notice. */
-export interface AppendEntries extends FromTo {
+export interface AppendEntries extends Envelope {
   readonly kind: 'appendEntries'
   readonly prevLogIndex: LogIndex
   readonly prevLogTerm: Term
@@ -70,7 +85,7 @@ export interface AppendEntries extends FromTo {
   readonly readRound: number
 }
 
-export interface AppendEntriesResponse extends FromTo {
+export interface AppendEntriesResponse extends Envelope {
   readonly kind: 'appendEntriesResponse'
   readonly success: boolean
   /** On success: the log is durable and equals the leader's up to this index. On refusal: the refused prevLogIndex. */
@@ -90,25 +105,28 @@ export interface AppendEntriesResponse extends FromTo {
 }
 
 /** Leadership transfer (thesis §3.10): the receiver campaigns at once, without pre-vote. */
-export interface TimeoutNow extends FromTo {
+export interface TimeoutNow extends Envelope {
   readonly kind: 'timeoutNow'
 }
 
-/** The leader has nothing to do: its next heartbeat comes later (resting.ts). */
-export interface Rest extends FromTo {
+/** The leader is idle and slows its heartbeats (resting.ts). */
+export interface Rest extends Envelope {
   readonly kind: 'rest'
 }
 
+/** Identifies a read that a follower forwards to the leader. A node never uses one twice, not even after a restart. */
+export type ReadKey = Brand<number, 'ReadKey'>
+
 /** A follower asks its leader for an index at which linearizable reads may be served (thesis §6.4, end). */
-export interface ReadIndexRequest extends FromTo {
+export interface ReadIndexRequest extends Envelope {
   readonly kind: 'readIndex'
   readonly readKey: ReadKey
 }
 
-export interface ReadIndexResponse extends FromTo {
+export interface ReadIndexResponse extends Envelope {
   readonly kind: 'readIndexResponse'
   readonly readKey: ReadKey
-  /** False when the receiver does not lead or stopped leading; `index` is meaningless then. */
+  /** False when the receiver is not the leader, or was deposed; `index` is meaningless then. */
   readonly granted: boolean
   readonly index: LogIndex
 }
@@ -117,7 +135,7 @@ export interface ReadIndexResponse extends FromTo {
  * One chunk of a snapshot (§7, Figure 13). The shells read and write chunks; the core only uses the fact that the
  * leader of its term sends them. An empty chunk at offset 0 asks how much of this snapshot the receiver already has.
  */
-export interface InstallSnapshot extends FromTo {
+export interface InstallSnapshot extends Envelope {
   readonly kind: 'installSnapshot'
   readonly snapshot: SnapshotPosition
   /** Distinguishes snapshots at the same position, because each node takes its own. Derived from the content. */
@@ -129,7 +147,7 @@ export interface InstallSnapshot extends FromTo {
   readonly checksum: number
 }
 
-export interface InstallSnapshotResponse extends FromTo {
+export interface InstallSnapshotResponse extends Envelope {
   readonly kind: 'installSnapshotResponse'
   readonly snapshot: SnapshotPosition
   readonly snapshotId: number
@@ -141,15 +159,3 @@ export interface InstallSnapshotResponse extends FromTo {
    */
   readonly status: 'receiving' | 'installed' | 'refused'
 }
-
-export type RaftMessage =
-  | RequestVote
-  | RequestVoteResponse
-  | AppendEntries
-  | AppendEntriesResponse
-  | TimeoutNow
-  | Rest
-  | ReadIndexRequest
-  | ReadIndexResponse
-  | InstallSnapshot
-  | InstallSnapshotResponse

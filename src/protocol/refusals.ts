@@ -2,14 +2,14 @@ import type { NodeId } from '../base/index.ts'
 import type { Refusal, RefusalCode } from './requests.ts'
 
 const MESSAGES: Record<RefusalCode, string> = {
-  NOT_LEADER: 'this coordinator does not lead, so nothing was done; repeat the request at the leader',
+  NOT_LEADER: 'this coordinator is not the leader, so nothing was done; repeat the request at the leader',
   OUTCOME_PENDING:
     'the leadership was lost while the request was under way, so it may still take effect; repeat it with the same txid to learn the outcome',
   OVERLOADED: 'too many transactions are under way, so nothing was done; repeat the request after a moment',
   CLIENT_OVER_QUOTA:
     'this application has too much under way at this coordinator, so nothing was done; repeat the request after a moment',
   DISK_FULL:
-    'only the room reserved for decisions is left on the coordinator’s disk, so nothing was done; free space, then repeat the request',
+    'only the space reserved for decisions is left on the coordinator’s disk, so nothing was done; free space, then repeat the request',
   WRONG_CLUSTER: 'the request names another cluster, so nothing was done; check which coordinators the client talks to',
   TXN_TOO_OLD:
     'the txid is older than what the coordinators remember, so it cannot be committed any more; begin a new transaction',
@@ -42,7 +42,7 @@ const RETRYABLE: Record<RefusalCode, boolean> = {
   ACCESS_DENIED: false,
 }
 
-/** A refusal with its standard text, unless `message` is more specific. */
+/** A refusal with its standard message, unless `message` is more specific. */
 export function refusal(code: RefusalCode, leader?: NodeId, message: string = MESSAGES[code]): Refusal {
   return { kind: 'refused', code, message, retryable: RETRYABLE[code], leader }
 }

@@ -1,6 +1,6 @@
 import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../base/index.ts'
 import type { WaitingTransaction, WaitListener } from './lock-waits.ts'
-import type { BranchRecord, Claim, Knowledge, OrderedBranch } from './transaction.ts'
+import type { BranchRecord, Claim, Knowledge, OverrideTarget } from './transaction.ts'
 
 /** Asks for a decision. Same fields as the `commit` message on the wire. */
 export interface CommitRequest {
@@ -32,23 +32,28 @@ export interface InquireRequest {
    * reports that it runs it. Without this nothing changes.
    */
   readonly settle: boolean
-  /** An operator orders the abort, so it also applies to a running transaction. */
+  /** An operator requested the abort, so it also applies to a running transaction. */
   readonly isOrdered?: boolean
-  /** The service or store that asks about its branch. Without a decision, it is told an operator's order for that branch. */
-  readonly holder?: OrderedBranch | undefined
+  /**
+   * The service or store that asks about its branch. Without a decision, it receives an operator's override for that
+   * branch.
+   */
+  readonly holder?: OverrideTarget | undefined
 }
 
 /** Announces txids before any branch of them is prepared (P9). */
 export interface ClaimRequest extends Claim {
   readonly clusterId: ClusterId
-  /** The log that is to record the claim. With another id, or none, the answer only tells the id. */
+  /** The log that is to record the claim. With another id, or none, the answer only reports the id. */
   readonly logId: string | undefined
 }
 
 export type ClaimReply =
   | {
       readonly kind: 'claimed'
-      /** The log that answered. It has recorded the claim if the request named it. Undefined: this log needs no claims. */
+      /**
+       * The log that answered. It has recorded the claim if the request named it. Undefined: this log needs no claims.
+       */
       readonly logId: string | undefined
       /** Another attempt of the request got no answer, so it may have reached the log that the request named. */
       readonly hasUnanswered?: boolean
@@ -77,7 +82,7 @@ export interface Refusal {
 }
 
 export type RefusalCode =
-  /** Another coordinator leads, or none does. Nothing was done. */
+  /** Another coordinator is the leader, or there is none. Nothing was done. */
   | 'NOT_LEADER'
   /** The leadership was lost during the request, which may still take effect. Repeat it with the same txid. */
   | 'OUTCOME_PENDING'
@@ -85,7 +90,7 @@ export type RefusalCode =
   | 'OVERLOADED'
   /** This application has too many transactions open at this coordinator. Nothing was done. */
   | 'CLIENT_OVER_QUOTA'
-  /** Only the room reserved for decisions is left on the disk: new transactions are refused. */
+  /** Only the space reserved for decisions is left on the disk: new transactions are refused. */
   | 'DISK_FULL'
   /** The request names another cluster. */
   | 'WRONG_CLUSTER'
@@ -118,7 +123,10 @@ export interface CoordinatorClient {
   commit(request: CommitRequest): Promise<Reply>
   abort(request: AbortRequest, timeoutMs: number): Promise<Reply>
   inquire(request: InquireRequest, timeoutMs: number): Promise<Reply>
-  /** Repeated like `commit`. Without this method txids name no issuer, and a log can't tell them from those of a twin. */
+  /**
+   * Repeated like `commit`. Without this method txids name no issuer, and a log can't distinguish them from those of
+   * another fleet with the same name.
+   */
   claim?(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply>
   /** Describes, for an error message, why no leader answers. */
   describe?(): string

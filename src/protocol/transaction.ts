@@ -1,8 +1,8 @@
+// The vocabulary of two-phase commit, in the order in which a transaction meets it: branches and their votes, the
+// decision and the outcome, then claims and operators' overrides. P1 to P9 are the promises of
+// docs/internals/design.md. The ledger imports this file, so it must stay pure.
 import type { BranchId, IssuerId, Txid } from '../base/index.ts'
 import { resourceOfJoined } from './joined-name.ts'
-
-/** How a transaction was decided. It has at most one decision (P2). */
-export type Decision = 'commit' | 'abort'
 
 /** What a participant promises. `readOnly`: it wrote nothing and takes no part in phase two. */
 export type Vote = 'commit' | 'abort' | 'readOnly'
@@ -19,17 +19,29 @@ export interface BranchRecord {
   readonly kind: BranchKind
   /** The participant's name: a configured resource or a service. */
   readonly participant: string
-  /** The vote that came with the commit request; undefined when PREPARE must still ask. An `abort` vote is never recorded here: it decides at once. */
+  /**
+   * The vote that came with the commit request; undefined when PREPARE must still ask. An `abort` vote is never
+   * recorded here: it decides at once.
+   */
   readonly vote: 'commit' | 'readOnly' | undefined
   /** Opaque data that helps to find out later how the branch ended (PostgreSQL: its xid). */
   readonly evidence: string | undefined
 }
 
-/** Why a transaction was aborted. The words are stable, because clients act on them. */
+/** The configured name of the database that contains the branch; undefined when only its participant can reach it. */
+export function databaseOf({ kind, participant }: Pick<BranchRecord, 'kind' | 'participant'>): string | undefined {
+  if (kind === 'local') return participant
+  return kind === 'service' ? resourceOfJoined(participant) : undefined
+}
+
+/** How a transaction was decided. It has at most one decision (P2). */
+export type Decision = 'commit' | 'abort'
+
+/** Why a transaction was aborted. The values are stable, because clients act on them. */
 export type AbortReason =
   /** A participant voted abort or its PREPARE failed. */
   | 'votedAbort'
-  /** The deadline passed before every vote was there. */
+  /** The deadline passed before every vote had arrived. */
   | 'deadline'
   /** The application asked for it. */
   | 'requested'
@@ -40,13 +52,7 @@ export type AbortReason =
   /** A participant could not be reached for its vote. */
   | 'unreachable'
 
-/** The txids of `issuer` whose time is at least `fromMs` and less than `beforeMs`. */
-export interface Claim {
-  readonly issuer: IssuerId
-  readonly fromMs: number
-  readonly beforeMs: number
-}
-
+/** A decision as the caller receives it. */
 export type Outcome =
   | { readonly kind: 'committed' }
   | { readonly kind: 'aborted'; readonly reason: AbortReason; readonly participant: string | undefined }
@@ -67,34 +73,11 @@ export type Knowledge =
    */
   | { readonly kind: 'forgotten' }
 
-/** Selects an operator's order by the branch's number, by the name of the place that holds it, or by both. */
-export interface OrderedBranch {
-  readonly branch?: BranchId
-  readonly name?: string
-}
-
-/** An operator's order for one branch. Immutable and replicated. */
-export interface Settlement {
-  readonly txid: Txid
-  readonly branch: BranchId
-  /** What was ordered. `acknowledge`: an operator has seen how the branch ended. */
-  readonly action: Decision | 'acknowledge'
-  /** The operator's name as given to the command, and the address from which the coordinator was called. */
-  readonly by: string
-  readonly reason: string
-  /** What was known then, as JSON; empty for an acknowledgement. */
-  readonly evidence: string
-  /** The leader's clock in milliseconds since 1970, only for people. */
-  readonly atMs: number
-  /** How the branch ended; undefined while the order is not known to have been carried out. */
-  readonly found: 'committed' | 'aborted' | 'none' | undefined
-  /**
-   * `ordered`: not known to have been carried out. `asDecided`, `against`: as decided, or against the decision.
-   * `undecided`: there was no decision. `unclear`: how it ended is unknown. Undefined for an acknowledgement.
-   */
-  readonly standing: 'ordered' | 'asDecided' | 'against' | 'undecided' | 'unclear' | undefined
-  /** An operator has seen it. */
-  readonly acknowledged: boolean
+/** The txids of `issuer` whose time is at least `fromMs` and less than `beforeMs`. */
+export interface Claim {
+  readonly issuer: IssuerId
+  readonly fromMs: number
+  readonly beforeMs: number
 }
 
 /** One transaction as operators see it. */
@@ -108,8 +91,32 @@ export interface TransactionView {
   readonly heuristicMixed: boolean
 }
 
-/** The configured name of the database that contains the branch; undefined when only its participant can reach it. */
-export function databaseOf({ kind, participant }: Pick<BranchRecord, 'kind' | 'participant'>): string | undefined {
-  if (kind === 'local') return participant
-  return kind === 'service' ? resourceOfJoined(participant) : undefined
+/** Selects an operator's override by the branch's number, by the name of its participant, or by both. */
+export interface OverrideTarget {
+  readonly branch?: BranchId
+  readonly name?: string
+}
+
+/** An operator's override for one branch. Immutable and replicated. */
+export interface Settlement {
+  readonly txid: Txid
+  readonly branch: BranchId
+  /** What the operator requested. `acknowledge`: an operator has seen how the branch ended. */
+  readonly action: Decision | 'acknowledge'
+  /** The operator's name as given to the command, and the address from which the coordinator was called. */
+  readonly by: string
+  readonly reason: string
+  /** What was known then, as JSON; empty for an acknowledgement. */
+  readonly evidence: string
+  /** The leader's clock in milliseconds since 1970, for display only. */
+  readonly atMs: number
+  /** How the branch ended; undefined while the override is not known to have been carried out. */
+  readonly found: 'committed' | 'aborted' | 'none' | undefined
+  /**
+   * `ordered`: not known to have been carried out. `asDecided`, `against`: as decided, or against the decision.
+   * `undecided`: there was no decision. `unclear`: how it ended is unknown. Undefined for an acknowledgement.
+   */
+  readonly standing: 'ordered' | 'asDecided' | 'against' | 'undecided' | 'unclear' | undefined
+  /** An operator has seen it. */
+  readonly acknowledged: boolean
 }

@@ -1,9 +1,11 @@
-/** Ends the evidence of a branch that left a row of which the coordinators check later that it is still there. */
+/**
+ * The suffix of the evidence of a branch that wrote a witness row. The coordinators later verify that the row exists.
+ */
 const MARK = '+row'
-/** Behind the mark stands the row's table, where a database has several. */
+/** If a database has several witness tables, the table's name follows the mark. */
 const MARKED = /^(.*)\+row(?::(.+))?$/
 
-/** @param table left out: the database's only one */
+/** @param table omit it if the database has only one witness table */
 export function withWitnessMark(evidence: string, table?: string): string {
   return table === undefined ? `${evidence}${MARK}` : `${evidence}${MARK}:${table}`
 }
@@ -19,7 +21,10 @@ export function witnessTableOf(evidence: string | undefined): string | undefined
   return match === null ? undefined : (match[2] ?? '')
 }
 
-/** Every replica asks this of every branch, and few have a mark: the pattern alone would backtrack through each text. */
+/**
+ * Every replica calls this for every branch, and few have a mark: the pattern alone would backtrack through each
+ * string.
+ */
 function partsOf(evidence: string | undefined): RegExpExecArray | null {
   return evidence?.includes(MARK) ? MARKED.exec(evidence) : null
 }

@@ -26,7 +26,7 @@ function frame(message: Message): Buffer {
 }
 
 /** A frame whose header is right and whose body is anything. */
-function frameOf(kind: number, body: Buffer, length = body.length + 1): Buffer {
+function encodeSingleFrame(kind: number, body: Buffer, length = body.length + 1): Buffer {
   const head = Buffer.alloc(5)
   head.writeUInt32BE(length)
   head[4] = kind
@@ -54,15 +54,15 @@ const STRANGERS: readonly { readonly name: string; readonly bytes: readonly Buff
   {
     name: 'a browser',
     bytes: [Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')],
-    logged: /an HTTP request came; only Concordat's protocol is spoken on this port/,
+    logged: /received an HTTP request; only Concordat's protocol is spoken on this port/,
   },
   {
     name: 'a TLS client on a port without TLS',
     bytes: [Buffer.from('16030100c8010000c40303', 'hex'), randomBytes(200)],
-    logged: /a TLS handshake came, but TLS is off here/,
+    logged: /received a TLS handshake, but TLS is off here/,
   },
-  { name: 'noise', bytes: [Buffer.from('fffefdfcfbfaf9f8f7f6', 'hex')], logged: /unknown bytes came \(fffefd/ },
-  { name: 'a hello of 4 GiB', bytes: [Buffer.from('ffffffff01', 'hex')], logged: /unknown bytes came/ },
+  { name: 'noise', bytes: [Buffer.from('fffefdfcfbfaf9f8f7f6', 'hex')], logged: /received unknown bytes \(fffefd/ },
+  { name: 'a hello of 4 GiB', bytes: [Buffer.from('ffffffff01', 'hex')], logged: /received unknown bytes/ },
   {
     name: 'another major version',
     bytes: [frame({ ...HELLO, protocolMajor: 9 } as Message)],
@@ -80,17 +80,17 @@ const STRANGERS: readonly { readonly name: string; readonly bytes: readonly Buff
   },
   {
     name: 'a malformed commit after a good hello',
-    bytes: [frame(HELLO), frameOf(0x20, Buffer.alloc(40, 0xff))],
-    logged: /stranger ended: .* sent what cannot be read: a whole number above 2\^53/,
+    bytes: [frame(HELLO), encodeSingleFrame(0x20, Buffer.alloc(40, 0xff))],
+    logged: /stranger ended: .* sent a malformed frame: a whole number above 2\^53/,
   },
   {
     name: 'a txid that is no UUIDv7',
     bytes: [frame(HELLO), foreignTxid()],
-    logged: /stranger ended: .* sent what cannot be read: a txid that is not a UUIDv7/,
+    logged: /stranger ended: .* sent a malformed frame: a txid that is not a UUIDv7/,
   },
   {
     name: 'a client that speaks Raft',
-    bytes: [frame(HELLO), frameOf(0x10, Buffer.alloc(30))],
+    bytes: [frame(HELLO), encodeSingleFrame(0x10, Buffer.alloc(30))],
     logged: /stranger ended: .*a frame of kind 0x10 is unknown or not allowed from this role/,
   },
 ]

@@ -12,16 +12,14 @@ export const REQUIRED_OUTCOMES = {
 
 export type RequiredOutcome = keyof typeof REQUIRED_OUTCOMES
 
-/** A named place in the code at which tests can kill the process. */
+/** A named point in the code at which tests can kill the process. */
 export interface Failpoint {
   readonly component: FailpointComponent
-  /** The place relative to a step, in plain words; Markdown. */
+  /** The position relative to a step, as Markdown. */
   readonly where: string
   /** The outcome of the transaction at this step; `unharmed` if the step does not belong to a single one. */
   readonly outcome: RequiredOutcome
-  /**
-   * The outcome when not the process dies but the connection or the database server, so that the process can continue.
-   */
+  /** The outcome if the connection or the database server fails instead, and the process continues. */
   readonly elsewhere?: RequiredOutcome
   /** The promises of docs/internals/design.md that require this outcome. */
   readonly promises: string

@@ -13,8 +13,8 @@ export interface FailpointHit {
 }
 
 /**
- * Called synchronously at every point that is reached. A real process ends here. In the simulator the handler
- * disconnects the process from its world, so what the code still does until its next await has no effect.
+ * Called synchronously at every point that is reached. A real process exits here. In the simulator the handler
+ * disconnects the process from the simulated world, so what the code still does until its next await has no effect.
  */
 export type FailpointHandler = (hit: FailpointHit) => void
 

@@ -13,8 +13,8 @@ export const KV_POINTS = {
   ),
   'kv.prepared.durable': kv('effects and locks are on disk, before the vote is sent', 'either', 'P4'),
   'kv.refused.before-write': kv('the branch cannot commit, before that is written', 'abort', 'P4'),
-  'kv.vote.before-send': kv('before the vote leaves', 'either', 'P4'),
-  'kv.vote.sent': kv('the vote has left', 'either', 'P4'),
+  'kv.vote.before-send': kv('before the vote is sent', 'either', 'P4'),
+  'kv.vote.sent': kv('the vote was sent', 'either', 'P4'),
   'kv.commit.before-write': kv('GLOBAL-COMMIT has arrived, before its record is written', 'commit', 'P1, P7'),
   'kv.commit.written': kv('the record is being written; the locks are free', 'commit', 'P1, P7'),
   'kv.commit.durable': kv('the record is on disk, before the ACK', 'commit', 'P1, P7'),
@@ -31,10 +31,10 @@ export const KV_POINTS = {
     'abort',
     'P7',
   ),
-  'kv.ack.before-send': kv('before the ACK leaves', 'decided', 'P7'),
-  'kv.ack.sent': kv('the ACK has left', 'decided', 'P7'),
-  'kv.one-phase.before-write': kv('a lone branch may commit, before its records are written', 'abort', 'P8'),
-  'kv.one-phase.durable': kv('a lone branch is committed on disk, before its locks are free', 'commit', 'P8'),
+  'kv.ack.before-send': kv('before the ACK is sent', 'decided', 'P7'),
+  'kv.ack.sent': kv('the ACK was sent', 'decided', 'P7'),
+  'kv.one-phase.before-write': kv('a single branch may commit, before its records are written', 'abort', 'P8'),
+  'kv.one-phase.durable': kv('a single branch is committed on disk, before its locks are free', 'commit', 'P8'),
   'kv.checkpoint.before': kv('before a checkpoint begins', 'unharmed', 'P4'),
   'kv.checkpoint.noted': kv(
     'its head and the branches in doubt are in the log, before the store is written',
@@ -69,8 +69,8 @@ export const SERVICE_POINTS = {
   'service.refused.durable': service('that is on disk, before the caller gets the error', 'abort', 'P4, P7'),
   'service.prepare.before-call': service('PREPARE has arrived, before the service is asked', 'either', 'P4'),
   'service.prepare.called': service('the service has answered, before its vote is written', 'either', 'P4'),
-  'service.vote.durable': service('the vote is on disk, before it leaves', 'either', 'P4'),
-  'service.vote.sent': service('the vote has left', 'either', 'P4'),
+  'service.vote.durable': service('the vote is on disk, before it is sent', 'either', 'P4'),
+  'service.vote.sent': service('the vote was sent', 'either', 'P4'),
   'service.outcome.before-call': service(
     'the decision has arrived, before the service carries it out',
     'decided',
@@ -78,7 +78,7 @@ export const SERVICE_POINTS = {
   ),
   'service.outcome.called': service('the service has carried it out, before that is written', 'decided', 'P1, P7'),
   'service.ended.durable': service('it is on disk that the branch has ended, before the ACK', 'decided', 'P1, P7'),
-  'service.ack.sent': service('the ACK has left', 'decided', 'P7'),
+  'service.ack.sent': service('the ACK was sent', 'decided', 'P7'),
   'service.inquiry.before-send': service('in doubt, before the coordinators are asked', 'either', 'P6'),
   'service.inquiry.answered': service('the coordinators have answered, before that is carried out', 'either', 'P6'),
   'service.start.journal-read': service(
@@ -97,7 +97,7 @@ export const SERVICE_POINTS = {
  */
 export const JOINING_POINTS = {
   'joining.vote.before-send': joining('a branch is prepared or refused, before its vote is sent', 'either', 'P4, P7'),
-  'joining.vote.sent': joining('the vote has left', 'either', 'P4, P7'),
-  'joining.ack.before-send': joining('a branch has ended as decided, before its ACK leaves', 'decided', 'P7'),
-  'joining.ack.sent': joining('the ACK has left', 'decided', 'P7'),
+  'joining.vote.sent': joining('the vote was sent', 'either', 'P4, P7'),
+  'joining.ack.before-send': joining('a branch has ended as decided, before its ACK is sent', 'decided', 'P7'),
+  'joining.ack.sent': joining('the ACK was sent', 'decided', 'P7'),
 } as const

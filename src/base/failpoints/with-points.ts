@@ -27,7 +27,7 @@ type Derive = (...args: unknown[]) => CallPoints | undefined
 
 /**
  * Puts crash points around the calls of a seam. Unless a handler is armed, it returns `seam` itself, so the points cost
- * nothing. A test must therefore arm its handler before it starts the process's parts.
+ * nothing. A test must therefore arm its handler before it starts the process's components.
  */
 export function withPoints<Seam extends object>(seam: Seam, points: NoInfer<SeamPoints<Seam>>): Seam {
   return isArmed() ? intercept(seam, points) : seam
@@ -57,7 +57,8 @@ function surround(call: Call, derive: Derive): Call {
     }
     if (before !== undefined) hit(before, txid)
     const result = call(...args)
-    // The caller gets the original promise, with its rejection, so an armed process runs in the same order as any other.
+    // The caller gets the original promise, with its rejection, so an armed process runs in the same order as any
+    // other.
     if (result instanceof Promise) result.then(returned, () => {})
     else returned(result)
     return result

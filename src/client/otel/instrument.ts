@@ -8,7 +8,7 @@ import {
   type TracerProvider,
   trace,
 } from '@opentelemetry/api'
-import { idsOf } from '../../base/index.ts'
+import { traceIdsOf } from '../../base/index.ts'
 import { observeSteps, type Step } from '../index.ts'
 
 /** The SDK's own buckets are meant for milliseconds. */
@@ -40,7 +40,7 @@ export function instrument({ tracerProvider = trace, meterProvider = metrics }: 
 function remoteContext(traceparent: string, tracestate: string | undefined) {
   const state = tracestate === undefined ? undefined : { traceState: createTraceState(tracestate) }
   return trace.setSpanContext(ROOT_CONTEXT, {
-    ...idsOf(traceparent),
+    ...traceIdsOf(traceparent),
     ...state,
     traceFlags: TraceFlags.SAMPLED,
     isRemote: true,

@@ -28,7 +28,7 @@ export class TxidTimes {
 
   /** The leader accepted a request for this transaction. */
   heard(txid: Txid): void {
-    this.#parts.time.heard(txidTimeMs(txid))
+    this.#parts.time.observe(txidTimeMs(txid))
   }
 
   /**
@@ -55,7 +55,7 @@ export class TxidTimes {
   watermark(): number | undefined {
     const { ledger, options, time } = this.#parts
     const { keepMs, keepCount, fenceMs } = options
-    if (ledger.finishedCount > HELD_FACTOR * keepCount) time.believe()
+    if (ledger.finishedCount > HELD_FACTOR * keepCount) time.trustClocks()
     const nowMs = time.nowMs()
     // No transaction has begun, so there is nothing to forget, and no clock to compare with.
     if (nowMs === undefined) return undefined

@@ -3,6 +3,7 @@ import {
   branchIdField,
   CodecError,
   checked,
+  enumField,
   type Field,
   issuerField,
   type Layout,
@@ -11,7 +12,6 @@ import {
   text,
   u8,
   u53,
-  word,
 } from '../../base/index.ts'
 import type { BranchRecord, Claim, Decision } from '../../protocol/transaction.ts'
 import { BRANCH_KINDS, branchesAreDistinct } from './branches.ts'
@@ -33,14 +33,14 @@ const EVIDENCE_FLAG = 0x10
 const FLAGS_KNOWN = 0x1f
 
 /** How a branch was found to have ended. */
-export const found = word(FOUND, 'found outcome')
+export const found = enumField(FOUND, 'found outcome')
 /** The same, or undefined while it is not known. */
-export const foundOrNot = word([...FOUND, undefined], 'found outcome')
+export const foundOrNot = enumField([...FOUND, undefined], 'found outcome')
 /** What an operator may order. */
-export const ordered = word(ORDERED, 'action')
+export const ordered = enumField(ORDERED, 'action')
 /** What an operator may do. */
-export const action = word([...ORDERED, 'acknowledge'] as const, 'action')
-export const abortReason = word(ABORT_REASONS, 'abort reason')
+export const action = enumField([...ORDERED, 'acknowledge'] as const, 'action')
+export const abortReason = enumField(ABORT_REASONS, 'abort reason')
 export const optionalText = optional(text)
 
 export const wholeMs = checked(u53, (value) => {

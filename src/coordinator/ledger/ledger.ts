@@ -1,5 +1,5 @@
 import type { Txid } from '../../base/index.ts'
-import type { Knowledge, OrderedBranch, Outcome, Settlement, TransactionView } from '../../protocol/transaction.ts'
+import type { Knowledge, Outcome, OverrideTarget, Settlement, TransactionView } from '../../protocol/transaction.ts'
 import { applyCommand } from './apply.ts'
 import { phaseTwoBranches } from './branches.ts'
 import type { Guard, LedgerCommand, LedgerEffect, LogIdentity } from './commands.ts'
@@ -66,7 +66,7 @@ export class Ledger {
   }
 
   /** What an operator ordered for a branch of `txid` that has not ended yet. */
-  ordered(txid: Txid, which: OrderedBranch): Outcome | undefined {
+  ordered(txid: Txid, which: OverrideTarget): Outcome | undefined {
     return orderedOutcome(this.#state, txid, which)
   }
 

@@ -1,5 +1,5 @@
 import type { BranchId, Txid } from '../../base/index.ts'
-import type { Decision, OrderedBranch, Outcome, Settlement } from '../../protocol/transaction.ts'
+import type { Decision, Outcome, OverrideTarget, Settlement } from '../../protocol/transaction.ts'
 import type { CommandOf } from './commands.ts'
 import { addFinding } from './heuristics.ts'
 import { knowledgeOf } from './knowledge.ts'
@@ -18,7 +18,7 @@ export const SETTLEMENTS_KEPT = 1_000
 export function orderedOutcome(
   { settlements }: LedgerState,
   txid: Txid,
-  { branch, name }: OrderedBranch,
+  { branch, name }: OverrideTarget,
 ): Outcome | undefined {
   // The order contains what was known then, as JSON that may be cut off.
   const place = name === undefined ? '' : `"resource":${JSON.stringify(name)},"ageMs"`

@@ -3,6 +3,7 @@ import {
   branchIdField,
   CodecError,
   checked,
+  enumField,
   type Field,
   flag,
   list,
@@ -11,7 +12,6 @@ import {
   txidField,
   u8,
   u53,
-  word,
 } from '../../base/index.ts'
 import type { Outcome, Settlement } from '../../protocol/transaction.ts'
 import { branchesAreDistinct } from './branches.ts'
@@ -139,7 +139,7 @@ const digest: Field<number> = {
   read: (reader) => reader.u32() | 0,
 }
 
-const standing = word(
+const standing = enumField(
   [undefined, 'ordered', 'asDecided', 'against', 'undecided', 'unclear'] satisfies Settlement['standing'][],
   'standing',
 )

@@ -1,4 +1,11 @@
-import { type BranchId, idsOf, parseTraceContext, RecentMap, type TraceContext, type Txid } from '../../base/index.ts'
+import {
+  type BranchId,
+  parseTraceContext,
+  RecentMap,
+  type TraceContext,
+  type Txid,
+  traceIdsOf,
+} from '../../base/index.ts'
 import type { CoordinatorObserver, ParticipantMessage } from '../../coordinator/commit/index.ts'
 import type { BranchRecord, Decision, Outcome, Vote } from '../../protocol/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
@@ -56,7 +63,7 @@ export class DecisionSpans implements CoordinatorObserver {
 
   requested(txid: Txid, branches: readonly BranchRecord[], trace: TraceContext | undefined): void {
     if (trace === undefined || this.#open.has(txid)) return
-    const { traceId, spanId: parentId } = idsOf(trace.traceparent)
+    const { traceId, spanId: parentId } = traceIdsOf(trace.traceparent)
     const { tracestate } = trace
     const missing = branches.filter(({ vote }) => vote === undefined)
     const votes = new Map(missing.map(({ branch, participant }) => [branch, { participant, spanId: newSpanId() }]))

@@ -1,4 +1,4 @@
-import { idsOf } from '../../base/index.ts'
+import { traceIdsOf } from '../../base/index.ts'
 import { observeSteps } from '../../client/index.ts'
 import { newSpanId } from './span.ts'
 import type { SpanExporter } from './span-exporter.ts'
@@ -16,7 +16,7 @@ export async function exportSteps(...given: ExporterArguments): Promise<SpanExpo
   const exporter = await openSpanExporter(...given)
   observeSteps(({ name, attributes, traceparent, tracestate }, durationMs) => {
     if (traceparent === undefined) return
-    const { traceId, spanId: parentId } = idsOf(traceparent)
+    const { traceId, spanId: parentId } = traceIdsOf(traceparent)
     const toMs = performance.timeOrigin + performance.now()
     const fromMs = toMs - durationMs
     exporter.write({ name, traceId, parentId, tracestate, spanId: newSpanId(), fromMs, toMs, attributes })

@@ -127,7 +127,7 @@ export class KeyValueParticipant {
       clock,
       limits: { ...KV_LISTENER_LIMITS, ...limits },
       status: () => participant.status(),
-      heard: (txid) => time.heard(txidTimeMs(txid)),
+      heard: (txid) => time.observe(txidTimeMs(txid)),
     })
     const holder = new KvHolder({ kv, branches, clock, logger })
     const waits = new WaitReporter({ kv, coordinators: endpoint.coordinators, clock })

@@ -62,7 +62,7 @@ export class Forgetting {
   #nowMs(databaseMs: number, watermarkMs: number): number {
     const { owner, rememberMs } = this.#parts
     this.#time ??= new TrustedTime(owner.clock, watermarkMs > 0 ? watermarkMs + rememberMs : undefined)
-    this.#time.heard(databaseMs)
+    this.#time.observe(databaseMs)
     return this.#time.nowMs() ?? databaseMs
   }
 

@@ -3,14 +3,16 @@ import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 /** The header with the signature of a request: `t=<seconds since 1970>,v1=<64 hex digits>`. */
 export const SIGNATURE_HEADER = 'concordat-signature'
 
-/** A signature older or younger than this is refused: so far the clocks of both sides may differ. */
+/** A signature whose time differs by more than this is refused. It is the tolerated clock skew. */
 export const SIGNATURE_SECONDS_MAX = 300
 
-/** How coordinators and a service know each other: a shared secret that signs each request, or a bearer token. */
+/**
+ * How coordinators and a service authenticate each other: a shared secret that signs each request, or a bearer token.
+ */
 export type ServiceCredentials = { readonly secret: string } | { readonly token: string } | 'none'
 
-/** The credentials among the keys of a configuration, or among flags. */
-export function credentialsOf({
+/** Extracts the credentials from configuration keys or flags. */
+export function serviceCredentialsOf({
   secret,
   token,
 }: Partial<Record<'secret' | 'token', string | undefined>>): ServiceCredentials {
@@ -21,7 +23,7 @@ export function credentialsOf({
 /** What a signature covers. */
 export interface SignedRequest {
   readonly method: string
-  /** From the protocol's version on, with the query: `/v1/in-doubt?cluster=trips`. What a proxy puts before it does not count. */
+  /** The path from `/v1` on, with the query: `/v1/in-doubt?cluster=trips`. A proxy's prefix is not signed. */
   readonly target: string
   readonly body: Uint8Array | string
 }
@@ -33,20 +35,21 @@ export function signRequest(secret: string, seconds: number, { method, target, b
 }
 
 /**
- * Shows that a service voted commit for a branch, to coordinators who hear of it from an application: HMAC-SHA-256 over
- * `vote.<participant>.<gid>.commit`, keyed with the secret or the token. With `none` there is no key, and no proof.
+ * Proves that a service voted commit for a branch, when an application relays the vote to the coordinators:
+ * HMAC-SHA-256 over `vote.<participant>.<gid>.commit`, keyed with the secret or the token. With `none` there is no key,
+ * and no proof.
  */
 export function voteProof(credentials: ServiceCredentials, participant: string, gid: string): string {
   const key = credentials === 'none' ? '' : 'token' in credentials ? credentials.token : credentials.secret
   return createHmac('sha256', key).update(`vote.${participant}.${gid}.commit`).digest('hex')
 }
 
-/** Whether a proof is the service's. */
+/** Verifies a proof from `voteProof`. */
 export function isVoteProof(credentials: ServiceCredentials, participant: string, gid: string, proof: string): boolean {
-  return credentials !== 'none' && isSame(proof, voteProof(credentials, participant, gid))
+  return credentials !== 'none' && constantTimeEqual(proof, voteProof(credentials, participant, gid))
 }
 
-/** The headers that show who asks. */
+/** The headers that authenticate a request. */
 export function credentialHeaders(
   credentials: ServiceCredentials,
   seconds: number,
@@ -61,7 +64,7 @@ export function credentialHeaders(
  * Whether a request comes from a caller that has the credentials.
  *
  * @param header looks up a header by its lower-case name
- * @returns undefined when it does; otherwise what is wrong, in words that give nothing away
+ * @returns undefined when it does; otherwise a message that reveals no secret
  */
 export function checkCredentials(
   credentials: ServiceCredentials,
@@ -72,18 +75,19 @@ export function checkCredentials(
   if (credentials === 'none') return undefined
   if ('token' in credentials) {
     const given = header('authorization') ?? ''
-    return isSame(given, `Bearer ${credentials.token}`) ? undefined : 'the bearer token is missing or wrong'
+    return constantTimeEqual(given, `Bearer ${credentials.token}`) ? undefined : 'the bearer token is missing or wrong'
   }
   const given = header(SIGNATURE_HEADER) ?? ''
   const signedSeconds = Number(/^t=(\d{1,12}),v1=[0-9a-f]{64}$/.exec(given)?.[1])
-  if (Number.isNaN(signedSeconds)) return `the ${SIGNATURE_HEADER} header is missing or has another form`
-  if (!isSame(given, signRequest(credentials.secret, signedSeconds, request))) return 'the signature is wrong'
+  if (Number.isNaN(signedSeconds)) return `the ${SIGNATURE_HEADER} header is missing or malformed`
+  if (!constantTimeEqual(given, signRequest(credentials.secret, signedSeconds, request)))
+    return 'the signature is wrong'
   if (Math.abs(seconds - signedSeconds) <= SIGNATURE_SECONDS_MAX) return undefined
-  return `the signature is ${Math.round(Math.abs(seconds - signedSeconds))} s off; set the clocks of both sides right`
+  return `the signature is ${Math.round(Math.abs(seconds - signedSeconds))} s off; synchronize the clocks of both sides`
 }
 
-/** In a time that tells nothing about where they differ, nor about their lengths. */
-function isSame(one: string, other: string): boolean {
+/** Compares digests, so that the time reveals neither the first difference nor the lengths. */
+function constantTimeEqual(one: string, other: string): boolean {
   const digest = (text: string): Buffer => createHash('sha256').update(text).digest()
   return timingSafeEqual(digest(one), digest(other))
 }

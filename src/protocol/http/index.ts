@@ -2,9 +2,9 @@
 export {
   checkCredentials,
   credentialHeaders,
-  credentialsOf,
   isVoteProof,
   type ServiceCredentials,
+  serviceCredentialsOf,
   voteProof,
 } from './credentials.ts'
 export { openApiAnswer, openApiBody, openApiParameter, openApiSchemas, serviceOpenApi } from './openapi.ts'

@@ -16,7 +16,7 @@ import {
   voteAnswer,
 } from './service-protocol.ts'
 
-/** The schemas that the document names, by the names that it gives them. */
+/** The document's component schemas, by name. */
 const SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   PrepareRequest: prepareRequest,
   DecisionRequest: decisionRequest,
@@ -29,7 +29,7 @@ const SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   Problem: problemAnswer,
 }
 
-/** What a service offers to coordinators, as an OpenAPI document. It is committed beside the docs; a test compares both. */
+/** The service protocol as an OpenAPI document. It is committed beside the docs; a test compares both. */
 export function serviceOpenApi(): object {
   return {
     openapi: '3.1.0',
@@ -37,7 +37,7 @@ export function serviceOpenApi(): object {
       title: 'Concordat: a service that takes part in transactions',
       version: '1.0.0',
       description:
-        'What a service offers behind the URL that the coordinators’ configuration names. Coordinators follow no redirects, and take only what stands here for a vote or an acknowledgement. See docs/services.md.',
+        'What a service offers behind the URL that the coordinators’ configuration names. Coordinators follow no redirects, and accept only the responses described here as a vote or an acknowledgement. See docs/services.md.',
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
     },
     servers: [
@@ -95,7 +95,9 @@ export function serviceOpenApi(): object {
   }
 }
 
-/** The document shows what a caller sends. JSON Schema cannot express a `refine`, so the document would lack that rule. */
+/**
+ * The document shows what a caller sends. JSON Schema cannot express a `refine`, so the document would lack that rule.
+ */
 const CONVERSION: Pick<z.core.ToJSONSchemaParams, 'io' | 'override'> = {
   io: 'input',
   override: ({ zodSchema }) => {
@@ -105,9 +107,15 @@ const CONVERSION: Pick<z.core.ToJSONSchemaParams, 'io' | 'override'> = {
 }
 
 /** A parameter of an operation, from the schema that checks it. */
-export function openApiParameter(name: string, place: 'path' | 'query', checkedBy: z.ZodType): object {
+export function openApiParameter(name: string, location: 'path' | 'query', checkedBy: z.ZodType): object {
   const { $schema: _, description, ...schema } = z.toJSONSchema(checkedBy, CONVERSION)
-  return { name, in: place, required: place === 'path', schema, ...(description !== undefined && { description }) }
+  return {
+    name,
+    in: location,
+    required: location === 'path',
+    schema,
+    ...(description !== undefined && { description }),
+  }
 }
 
 /** `components.schemas` of an OpenAPI document. */
@@ -135,7 +143,7 @@ export function openApiAnswer(name: string, description: string): object {
 function decision(operationId: string, word: string, name: string) {
   return {
     operationId,
-    summary: `${word}: tells what was decided`,
+    summary: `${word}: delivers the decision`,
     requestBody: openApiBody('DecisionRequest'),
     responses: {
       '200': openApiAnswer(name, 'It is carried out, durably.'),
@@ -153,9 +161,9 @@ const PROBLEMS: Readonly<Record<string, string>> = {
   '400': `The request is invalid, or its body has more than ${BODY_BYTES_MAX} bytes.`,
   '401': 'The credentials are missing or wrong.',
   '404':
-    'This instance does not know the branch, and another one may. No vote, and at commit no success: it is asked again.',
+    'This instance does not know the branch, and another one may. This is neither a vote nor an acknowledgement, so the coordinators repeat the request.',
   '409': 'The request is for another service or cluster.',
-  '503': 'Not now, or not done yet: it is asked again.',
+  '503': 'Busy, or not finished yet. The coordinators repeat the request.',
 }
 
 function problems(...more: readonly string[]): Record<string, unknown> {

@@ -7,7 +7,7 @@ import {
   TXID_PATTERN,
 } from '../../base/index.ts'
 
-/** What stands behind a service's URL. A change that an older side would misread gets another prefix. */
+/** The paths below a service's URL. An incompatible change needs a new version prefix. */
 export const SERVICE_PATHS = {
   prepare: '/v1/prepare',
   commit: '/v1/commit',
@@ -18,10 +18,12 @@ export const SERVICE_PATHS = {
 /** What a coordinator asks for. */
 export type ServiceOperation = keyof typeof SERVICE_PATHS
 
-/** A request's or an answer's body, at most; a list of branches is longer. Bytes. */
+/** The size limits of a request or response body, and of a list of branches. */
 export const BODY_BYTES_MAX = 16 * 1024
 export const LIST_BYTES_MAX = 1024 * 1024
-/** Branches in one answer to `in-doubt`, at most: those that are due first. The rest comes when these are settled. */
+/**
+ * Limit of the branches in one answer to `in-doubt`. Those due first are listed; the rest follow when these have ended.
+ */
 export const LISTED_MAX = 1_000
 
 const unanchored = ({ source }: RegExp): string => source.slice(1, -1)
@@ -65,7 +67,7 @@ export const decisionRequest = z
   .object(question)
   .meta({ description: 'Brings the decision. The coordinators repeat it until the service acknowledges it.' })
 
-/** A vote. It repeats which branch it is for: an answer that names another one is no vote. */
+/** A vote. It repeats which branch it is for: an answer that names another one is not a vote. */
 export const voteAnswer = z
   .object({
     ...identity,
@@ -85,7 +87,7 @@ export const abortedAnswer = z
   .object({ ...identity, outcome: z.literal('aborted') })
   .meta({ description: 'The branch is durably rolled back, by this request or an earlier one.' })
 
-/** The branch ended otherwise than decided, or is lost: an operator's hand, or a restored backup. */
+/** The branch ended against the decision, or is lost, for example after manual intervention or a restore. */
 export const contradictionAnswer = z
   .object({
     ...identity,
@@ -125,7 +127,7 @@ export const listedBranch = z
   })
   .meta({ description: 'A branch that has not ended.' })
 
-/** What has not ended. */
+/** The answer to `in-doubt`. */
 export const inDoubtAnswer = z
   .object({
     participant,

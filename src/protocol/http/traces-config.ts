@@ -11,7 +11,9 @@ const headerName = z
   .regex(HEADER_NAME, 'expected the name of an HTTP header')
   .refine((name) => !OWN_HEADERS.test(name), 'this header is set by the exporter; leave it out')
 
-/** The key `traces` of coordinators and key-value stores: an OpenTelemetry collector that takes OTLP over HTTP, as JSON. */
+/**
+ * The key `traces` of coordinators and key-value stores: an OpenTelemetry collector that takes OTLP over HTTP, as JSON.
+ */
 export const tracesSchema = z
   .strictObject({
     url: z.url({ protocol: /^https?$/, error: 'expected a URL such as http://127.0.0.1:4318/v1/traces' }),

@@ -1,8 +1,8 @@
 import { assert, type ByteReader, type ByteWriter, CodecError, type Field, nodeIdField } from '../../base/index.ts'
 import type { AppendEntries, Entry, EntryKind, LogIndex, Term } from '../raft-messages.ts'
 
-// AppendEntries is on the hot path, so it is no table of fields: its size is computed first, then every byte is written
-// directly into the batch buffer.
+// AppendEntries is on the hot path, so it is not a table of fields: its size is computed first, then every byte is
+// written directly into the batch buffer.
 
 /** from, to, then term, prevLogIndex, prevLogTerm, leaderCommit, readRound, then the count of entries. */
 const APPEND_HEADER_BYTES = 2 + 2 + 5 * 8 + 4

@@ -28,7 +28,7 @@ export function encodeFrame(message: Message, into: ByteWriter): void {
 }
 
 /** One frame in a buffer of its own. */
-export function frameOf(message: Message): Buffer {
+export function encodeSingleFrame(message: Message): Buffer {
   const writer = new ByteWriter()
   encodeFrame(message, writer)
   return writer.finish()

@@ -6,13 +6,13 @@ import { CLAIMS_MINOR, type Message } from './messages.ts'
  * damage and close the connection.
  *
  * 1.0: everything else.
- * 1.1: leadership transfer, reads from followers, snapshots, members in doubt, the last committed entry in a vote
+ * 1.1: leadership transfer, reads from followers, snapshots, doubtful members, the last committed entry in a vote
  * refusal.
  * 1.2: deadlocks over several databases; participants that contradict a decision, or list their branches in doubt.
  * 1.3: applications report which transactions they run, and learn which databases are not configured at the
  * coordinators.
  * 1.4: a request to commit, PREPARE and a decision name the sender's span. It is left out for an older side.
- * A leader without work rests.
+ * An idle leader slows its heartbeats.
  * 1.5: applications claim their txids; a participant also lists its overdue branches without a vote; an outcome names
  * the participants that have not committed yet; a span comes with its `tracestate`.
  */
@@ -52,8 +52,8 @@ export function minorOf(message: Message): number {
 }
 
 /**
- * Converts `message` for an older side. Before 1.3 evidence had no place after `@` and no mark of a witness row, and would
- * be worthless there with one.
+ * Converts `message` for an older side. Before 1.3 evidence had neither a suffix after `@` nor a witness mark, and such
+ * a release cannot use evidence that has one.
  */
 export function convertFor(minor: number, message: Message): Message {
   if (message.kind === 'inDoubt' && minor < CLAIMS_MINOR) return { ...message, unvoted: undefined }
@@ -68,15 +68,15 @@ export function convertFor(minor: number, message: Message): Message {
     case 'abort':
       return {
         ...message,
-        branches: message.branches.map((branch) => ({ ...branch, evidence: bare(branch.evidence) })),
+        branches: message.branches.map((branch) => ({ ...branch, evidence: legacyEvidence(branch.evidence) })),
       }
     case 'vote':
-      return { ...message, evidence: bare(message.evidence) }
+      return { ...message, evidence: legacyEvidence(message.evidence) }
     default:
       return message
   }
 }
 
-function bare(evidence: string | undefined): string | undefined {
+function legacyEvidence(evidence: string | undefined): string | undefined {
   return (withoutWitnessMark(evidence) ?? evidence)?.replace(/^(\d+)@.*$/, '$1')
 }

@@ -37,7 +37,7 @@ export class ConnectionLimit {
     })
   }
 
-  /** Protects a connection that is in use. @returns releases it */
+  /** Protects a connection that is in use. @returns a function that releases it */
   hold(socket: Socket): () => void {
     const entry = this.#open.get(keyOf(socket))
     if (entry === undefined) return () => {}

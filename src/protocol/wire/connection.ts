@@ -1,13 +1,13 @@
 import type { X509Certificate } from 'node:crypto'
 import { ByteWriter, type Clock, CodecError, type Timer } from '../../base/index.ts'
 import { decodeFrame, encodeFrame } from './codec.ts'
+import { convertFor, minorOf } from './compatibility.ts'
 import { ConnectionClosedError, PeerSilentError, ProtocolError } from './errors.ts'
 import { FRAME_BODY_BYTES_MAX, FrameKind, KindGroup } from './frame.ts'
 import { type FrameReader, frameKindAt } from './frame-reader.ts'
 import { type ConnectionLimits, SILENCE_HEARTBEATS } from './limits.ts'
 import { type Hello, type Message, PROTOCOL_MINOR, type Welcome } from './messages.ts'
 import type { ByteStream } from './network.ts'
-import { convertFor, minorOf } from './compatibility.ts'
 
 /**
  * A batch of this size is sent before the end of the turn: larger batches save nothing, and growing them costs copies.
@@ -18,7 +18,7 @@ const BATCH_BYTES_MIN = 512
 const BATCH_BYTES_START_MAX = 64 * 1024
 /** Ticks per heartbeat: the resolution at which silence is measured. */
 const TICKS_PER_HEARTBEAT = 2
-/** A peer sends about one per tick. A flood of them would keep this thread from all other connections. */
+/** A peer sends about one per tick. A flood of them would starve all other connections. */
 const HEARTBEATS_PER_TICK_MAX = 1000
 /** How long `close` waits for the peer to take the queued bytes. */
 const CLOSE_TIMEOUT_MS = 1000
@@ -294,13 +294,13 @@ export class Connection {
 
 function unreadable(remoteAddress: string, cause: Error): ProtocolError {
   return new ProtocolError(
-    `${remoteAddress} sent what cannot be read: ${cause.message}; the connection is closed; does it run a compatible release?`,
+    `${remoteAddress} sent a malformed frame: ${cause.message}; the connection is closed; does it run a compatible release?`,
     { cause },
   )
 }
 
 function silence(remoteAddress: string, { heartbeatMs }: ConnectionLimits): PeerSilentError {
   return new PeerSilentError(
-    `${remoteAddress} said nothing for ${SILENCE_HEARTBEATS * heartbeatMs} ms; it is stopped, overloaded or cut off; the connection is closed`,
+    `${remoteAddress} sent nothing for ${SILENCE_HEARTBEATS * heartbeatMs} ms; it is stopped, overloaded or cut off; the connection is closed`,
   )
 }

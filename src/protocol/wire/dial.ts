@@ -1,5 +1,5 @@
 import { type Clock, toError } from '../../base/index.ts'
-import { frameOf } from './codec.ts'
+import { encodeSingleFrame } from './codec.ts'
 import { acceptedGroups, Connection } from './connection.ts'
 import { ConnectTimeoutError, HandshakeRejectedError, ProtocolError, RejectionCode, TlsFailedError } from './errors.ts'
 import { awaitFirstFrame } from './first-frame.ts'
@@ -37,7 +37,7 @@ export async function dial(options: DialOptions): Promise<Connection> {
   const limits = { ...DEFAULT_CONNECTION_LIMITS, ...options.limits }
   const stream = await connect(options, limits)
   try {
-    return await greet(stream, options, limits)
+    return await handshake(stream, options, limits)
   } catch (error) {
     stream.destroy()
     throw error
@@ -59,15 +59,16 @@ async function connect(options: DialOptions, limits: ConnectionLimits): Promise<
   }
 }
 
-const EXPOSED = 'a token is sent over TLS or within this machine only, and nothing was sent; give `tls` with `ca`'
+const TOKEN_NEEDS_TLS =
+  'a token is sent over TLS or within this machine only, and nothing was sent; give `tls` with `ca`'
 
-async function greet(stream: ByteStream, options: DialOptions, limits: ConnectionLimits): Promise<Connection> {
+async function handshake(stream: ByteStream, options: DialOptions, limits: ConnectionLimits): Promise<Connection> {
   const { clock, signal } = options
   const hello = typeof options.hello === 'function' ? options.hello() : options.hello
-  if (hello.token !== undefined && stream.isPrivate !== true) throw new TlsFailedError(EXPOSED)
+  if (hello.token !== undefined && stream.isPrivate !== true) throw new TlsFailedError(TOKEN_NEEDS_TLS)
   return new Promise((resolve, reject) => {
-    const onAbort = () => settle(() => reject(toError(signal?.reason)))
-    const settle = (finish: () => void) => {
+    const onAbort = () => conclude(() => reject(toError(signal?.reason)))
+    const conclude = (finish: () => void) => {
       waiting.cancel()
       signal?.removeEventListener('abort', onAbort)
       finish()
@@ -77,32 +78,32 @@ async function greet(stream: ByteStream, options: DialOptions, limits: Connectio
       clock,
       timeoutMs: limits.handshakeTimeoutMs,
       kinds: [FrameKind.welcome, FrameKind.rejected],
-      onMessage: (message, reader) => settle(() => open(message, reader)),
-      onFailure: (error) => settle(() => reject(error)),
+      onMessage: (message, reader) => conclude(() => open(message, reader)),
+      onFailure: (error) => conclude(() => reject(error)),
     })
     const open = (message: Message, reader: FrameReader) => {
-      const objection = objectionTo(message, hello)
-      if (objection !== undefined) return reject(objection)
+      const error = handshakeErrorOf(message, hello)
+      if (error !== undefined) return reject(error)
       const remote = message as Welcome
       resolve(new Connection({ stream, reader, remote, accepts: acceptedGroups(hello.role, 'dialer'), limits, clock }))
     }
     signal?.addEventListener('abort', onAbort, { once: true })
-    stream.write(frameOf(hello))
+    stream.write(encodeSingleFrame(hello))
   })
 }
 
-function objectionTo(message: Message, hello: Hello): Error | undefined {
+function handshakeErrorOf(message: Message, hello: Hello): Error | undefined {
   if (message.kind === 'rejected') return new HandshakeRejectedError(message.code, message.message)
-  if (message.kind !== 'welcome') return new ProtocolError(`a welcome was expected and a ${message.kind} came`)
+  if (message.kind !== 'welcome') return new ProtocolError(`expected a welcome, but received ${message.kind}`)
   if (hello.clusterId === undefined || hello.clusterId === message.clusterId) return undefined
   return new HandshakeRejectedError(
     RejectionCode.wrongCluster,
-    `we look for cluster "${hello.clusterId}" and found "${message.clusterId}"; check the addresses`,
+    `expected cluster "${hello.clusterId}", but found "${message.clusterId}"; check the addresses`,
   )
 }
 
 function connectTimeout({ host, port }: DialOptions, limits: ConnectionLimits): ConnectTimeoutError {
   return new ConnectTimeoutError(
-    `${host}:${port} did not take the connection within ${limits.connectTimeoutMs} ms; is the machine up and the port open?`,
+    `${host}:${port} did not accept the connection within ${limits.connectTimeoutMs} ms; is the machine up and the port open?`,
   )
 }

@@ -27,7 +27,7 @@ export class HandshakeRejectedError extends ConcordatError {
   constructor(peerCode: string, message: string, options?: ErrorOptions) {
     super(`the connection was refused with ${peerCode}: ${message}`, options)
     this.peerCode = peerCode
-    this.retryable = PASSING_REJECTIONS.has(peerCode)
+    this.retryable = TRANSIENT_REJECTIONS.has(peerCode)
   }
 }
 
@@ -80,7 +80,7 @@ export const RejectionCode = {
 } as const
 
 /** Temporary rejections; all others need an operator. */
-const PASSING_REJECTIONS: ReadonlySet<string> = new Set([
+const TRANSIENT_REJECTIONS: ReadonlySet<string> = new Set([
   RejectionCode.tooManyConnections,
   'SHUTTING_DOWN',
   'NODE_RUNS_TWICE',

@@ -4,6 +4,7 @@ import {
   type ByteWriter,
   branchIdField,
   CodecError,
+  enumField,
   type Field,
   list,
   nameField,
@@ -14,12 +15,11 @@ import {
   u8,
   u16,
   u53,
-  word,
 } from '../../base/index.ts'
 import type { BranchRecord, Knowledge } from '../transaction.ts'
 import type { LeaderHint, NodeIdentity } from './messages.ts'
 
-// Fields that several kinds of messages share. A word's index is on the wire, so only append to the lists.
+// Fields that several kinds of messages share. An enum value's index is on the wire, so only append to the lists.
 
 const BRANCH_KINDS = ['local', 'service', 'kv'] as const
 const RECORDED_VOTES = [undefined, 'commit', 'readOnly'] as const
@@ -29,7 +29,7 @@ const ABORT_REASONS = ['votedAbort', 'deadline', 'requested', 'presumed', 'unrea
 /**
  * A flag that a later minor version added after the fields of a frame. It is one byte, left out while the flag is not
  * set, so that the frame keeps the bytes that older releases know. A frame with the flag is malformed for them and is
- * never sent to them (protocol-minor.ts). Bits 1 to 7 are reserved for further flags.
+ * never sent to them (compatibility.ts). Bits 1 to 7 are reserved for further flags.
  */
 export const addedFlag: Field<boolean> = {
   write: (writer, value) => {
@@ -68,7 +68,7 @@ export const longText: Field<string> = {
   },
 }
 
-/** A message for people. A very long one is truncated, because sending a refusal must never fail. */
+/** A human-readable message. A very long one is truncated, because sending a refusal must never fail. */
 export const messageText: Field<string> = {
   write: (writer, value) => writer.text(value.slice(0, 4000)),
   read: text.read,
@@ -82,13 +82,13 @@ export const durationMs: Field<number> = {
   read: u53.read,
 }
 
-/** A list of branches, or of something about each. */
+/** A list with at most one item per branch. */
 export function ofBranches<T>(item: Field<T>): Field<readonly T[]> {
   return list(u8, item, BRANCHES_MAX)
 }
 
-const branchKind = word(BRANCH_KINDS, 'branch kind')
-const recordedVote = word(RECORDED_VOTES, 'recorded vote')
+const branchKind = enumField(BRANCH_KINDS, 'branch kind')
+const recordedVote = enumField(RECORDED_VOTES, 'recorded vote')
 const optionalText = optional(text)
 
 export const branchRecords: Field<readonly BranchRecord[]> = ofBranches(
@@ -109,8 +109,8 @@ export const identity = record<Omit<NodeIdentity, 'run'>>((read) => ({
   durableIndex: read(u53),
 }))
 
-const knowledgeKind = word(KNOWLEDGE, 'outcome')
-const abortReason = word(ABORT_REASONS, 'abort reason')
+const knowledgeKind = enumField(KNOWLEDGE, 'outcome')
+const abortReason = enumField(ABORT_REASONS, 'abort reason')
 const aborted = record<Extract<Knowledge, { kind: 'aborted' }>>((read) => ({
   kind: 'aborted',
   reason: read(abortReason),

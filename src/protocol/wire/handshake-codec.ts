@@ -3,13 +3,13 @@ import {
   type ByteWriter,
   CodecError,
   clusterIdField,
+  enumField,
   type Field,
   flag,
   optional,
   record,
   text,
   u53,
-  word,
 } from '../../base/index.ts'
 import { identity, leaderHint, messageText } from './fields.ts'
 import { MAGIC } from './frame.ts'
@@ -23,6 +23,27 @@ import {
   type Rejected,
   type Welcome,
 } from './messages.ts'
+
+type Given<Message, Needed extends keyof Message, Optional extends keyof Message> = Pick<Message, Needed> & {
+  readonly [Key in Optional]?: Message[Key] | undefined
+}
+
+/** A hello in this release's version, unless `protocolMinor` names an older one. */
+export function helloOf(given: Given<Hello, 'role' | 'name', 'clusterId' | 'node' | 'token' | 'protocolMinor'>): Hello {
+  const { role, name, clusterId, node, token, protocolMinor = PROTOCOL_MINOR } = given
+  const hello = { kind: 'hello', protocolMajor: PROTOCOL_MAJOR, protocolMinor, role, clusterId, node, name } as const
+  return token === undefined ? hello : { ...hello, token }
+}
+
+/** A welcome in this release's version, unless `protocolMinor` names an older one. */
+export function welcomeOf(given: Given<Welcome, 'clusterId' | 'node', 'leader' | 'protocolMinor'>): Welcome {
+  const { clusterId, node, leader, protocolMinor = PROTOCOL_MINOR } = given
+  return { kind: 'welcome', protocolMajor: PROTOCOL_MAJOR, protocolMinor, clusterId, node, leader }
+}
+
+export function rejectionOf(code: string, message: string): Rejected {
+  return { kind: 'rejected', code, message }
+}
 
 // These parts must stay the same in all future versions, because they are read before a version is agreed on: hello and
 // welcome begin with `magic | u16 major | u16 minor`, and the whole of `rejected` is `magic | code | message | …`.
@@ -45,9 +66,9 @@ export const version: Field<Version> = {
   },
 }
 
-const role = word<PeerRole>(['peer', 'client', 'participant', 'kv'], 'role')
+const role = enumField<PeerRole>(['peer', 'client', 'participant', 'kv'], 'role')
 
-/** What a hello holds since the first release. */
+/** The fields of a hello in protocol 1.0. */
 const firstHello = record<Pick<Hello, 'role' | 'clusterId' | 'node' | 'name'>>((read) => ({
   role: read(role),
   clusterId: read(optional(clusterIdField)),
@@ -71,12 +92,12 @@ export const hello: Field<Hello> = {
     if (message.protocolMinor >= 3) token.write(writer, message.token)
   },
   read: (reader) => {
-    const spoken = version.read(reader)
+    const peerVersion = version.read(reader)
     const { node, ...rest } = firstHello.read(reader)
-    const whole = node === undefined ? node : readRun(reader, node, spoken.protocolMinor)
-    const secret = spoken.protocolMinor < 3 ? undefined : token.read(reader)
-    skipNewerFields(reader, spoken)
-    return { kind: 'hello', ...spoken, ...rest, node: whole, ...(secret !== undefined && { token: secret }) }
+    const whole = node === undefined ? node : readRun(reader, node, peerVersion.protocolMinor)
+    const secret = peerVersion.protocolMinor < 3 ? undefined : token.read(reader)
+    skipNewerFields(reader, peerVersion)
+    return { kind: 'hello', ...peerVersion, ...rest, node: whole, ...(secret !== undefined && { token: secret }) }
   },
 }
 
@@ -87,11 +108,11 @@ export const welcome: Field<Welcome> = {
     writeRun(writer, message, message.node)
   },
   read: (reader) => {
-    const spoken = version.read(reader)
+    const peerVersion = version.read(reader)
     const first = firstWelcome.read(reader)
-    const node = readRun(reader, first.node, spoken.protocolMinor)
-    skipNewerFields(reader, spoken)
-    return { kind: 'welcome', ...spoken, ...first, node }
+    const node = readRun(reader, first.node, peerVersion.protocolMinor)
+    skipNewerFields(reader, peerVersion)
+    return { kind: 'welcome', ...peerVersion, ...first, node }
   },
 }
 

@@ -200,13 +200,17 @@ describe('newer minors', () => {
 
 describe('connections of other programs are closed with a clear log line', () => {
   test.each([
-    ['an HTTP request', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'), /an HTTP request came/],
-    ['TLS on the plain port', Buffer.from('160301020001fc0303', 'hex'), /a TLS handshake came, but TLS is off here/],
-    ['random bytes', Buffer.from('9c0ffee123456789', 'hex'), /unknown bytes came/],
-    ['an announced gigabyte', Buffer.from('4000000001', 'hex'), /unknown bytes came/],
-    ['a hello just above the cap', Buffer.from('0001000201', 'hex'), /unknown bytes came/],
-    ['a hello without the magic', Buffer.from('000000200143445451', 'hex'), /unknown bytes came/],
-    ['a message instead of a hello', frame({ kind: 'ping', nonce: 1 }), /unknown bytes came/],
+    ['an HTTP request', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'), /received an HTTP request/],
+    [
+      'TLS on the plain port',
+      Buffer.from('160301020001fc0303', 'hex'),
+      /received a TLS handshake, but TLS is off here/,
+    ],
+    ['random bytes', Buffer.from('9c0ffee123456789', 'hex'), /received unknown bytes/],
+    ['an announced gigabyte', Buffer.from('4000000001', 'hex'), /received unknown bytes/],
+    ['a hello just above the cap', Buffer.from('0001000201', 'hex'), /received unknown bytes/],
+    ['a hello without the magic', Buffer.from('000000200143445451', 'hex'), /received unknown bytes/],
+    ['a message instead of a hello', frame({ kind: 'ping', nonce: 1 }), /received unknown bytes/],
     ['half a hello', Buffer.concat([Buffer.from('0000000b01', 'hex'), frame(hello).subarray(5, 15)]), /cannot be read/],
   ])('%s', async (_, bytes, line) => {
     await world.listen()

@@ -1,4 +1,6 @@
+/** The binary protocol over TCP and TLS: frames, the handshake, connections and listeners. */
 export { decodeFrame, encodeFrame } from './codec.ts'
+export { minorOf } from './compatibility.ts'
 export type { Connection } from './connection.ts'
 export { ConnectionLimit } from './connection-limit.ts'
 export { type DialOptions, dial } from './dial.ts'
@@ -15,7 +17,7 @@ export {
   TlsFailedError,
 } from './errors.ts'
 export { FRAME_BODY_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX } from './frame.ts'
-export { helloOf, rejectionOf, welcomeOf } from './greetings.ts'
+export { helloOf, rejectionOf, welcomeOf } from './handshake-codec.ts'
 export {
   type ConnectionLimits,
   DEFAULT_CONNECTION_LIMITS,
@@ -36,6 +38,5 @@ export type {
   TlsOptions,
 } from './network.ts'
 export { parseEndpoint } from './parse-endpoint.ts'
-export { minorOf } from './compatibility.ts'
 export { tcpNetwork } from './tcp-network.ts'
 export { logReloads, TlsMaterial } from './tls-material.ts'

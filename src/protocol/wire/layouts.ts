@@ -4,6 +4,7 @@ import {
   CodecError,
   checked,
   clusterIdField,
+  enumField,
   type Field,
   flag,
   issuerField,
@@ -16,7 +17,6 @@ import {
   txidField,
   u32,
   u53,
-  word,
 } from '../../base/index.ts'
 import type { BlockingSession, TransactionWait, WaitingBranch, WaitingTransaction } from '../lock-waits.ts'
 import type { InstallSnapshot, LogIndex, ReadKey, SnapshotPosition, Term } from '../raft-messages.ts'
@@ -50,16 +50,16 @@ const readKey = u53 as Field<ReadKey>
 const position = record<SnapshotPosition>((read) => ({ index: read(index), term: read(term) }))
 const lastPosition = last(position)
 const lastTrace = last(traceContextField)
-const snapshotStatus = word(['receiving', 'installed', 'refused'] as const, 'snapshot status')
+const snapshotStatus = enumField(['receiving', 'installed', 'refused'] as const, 'snapshot status')
 
 const optionalText = optional(text)
 const optionalLeader = optional(leaderHint)
 const branchIds = ofBranches(branchIdField)
 const txids = upTo(RUNNING_MAX, txidField)
 const names = upTo(UNCONFIGURED_MAX, text)
-const vote = word(['commit', 'abort', 'readOnly'] as const, 'vote')
-const found = word(['committed', 'aborted', 'none'] as const, 'found')
-const decision = word(['commit', 'abort'] as const, 'decision')
+const vote = enumField(['commit', 'abort', 'readOnly'] as const, 'vote')
+const found = enumField(['committed', 'aborted', 'none'] as const, 'found')
+const decision = enumField(['commit', 'abort'] as const, 'decision')
 
 const workingBranches = ofBranches(
   record<WaitingBranch>((read) => ({
@@ -103,11 +103,11 @@ const heldBranches = upTo(
 const lastHeldBranches = last(heldBranches)
 const lastNames = last(names)
 
-/** What every message of Raft begins with. */
+/** The first fields of every Raft message. */
 const ids = (read: Reading) => ({ from: read(nodeIdField), to: read(nodeIdField), term: read(term) })
 const snapshotIds = (read: Reading) => ({ ...ids(read), snapshot: read(position), snapshotId: read(u53) })
 
-/** The body of each frame, as docs/internals/wire.md draws it. */
+/** The body of each frame, as docs/internals/wire.md documents it. */
 export const LAYOUTS: { readonly [Kind in Message['kind']]: Field<Extract<Message, { readonly kind: Kind }>> } = {
   hello,
   welcome,

@@ -1,12 +1,12 @@
 import type { X509Certificate } from 'node:crypto'
 import { type Clock, type ClusterId, truncate } from '../../base/index.ts'
-import { frameOf } from './codec.ts'
+import { encodeSingleFrame } from './codec.ts'
 import { acceptedGroups, Connection } from './connection.ts'
 import { ConnectionClosedError, HandshakeRejectedError, RejectionCode } from './errors.ts'
 import { awaitFirstFrame } from './first-frame.ts'
 import { FrameKind } from './frame.ts'
 import type { FrameReader } from './frame-reader.ts'
-import { rejectionOf } from './greetings.ts'
+import { rejectionOf } from './handshake-codec.ts'
 import { DEFAULT_LISTENER_LIMITS, type ListenerLimits } from './limits.ts'
 import type { Hello, Rejected, Welcome } from './messages.ts'
 import type { ByteStream, Network, NetworkListener, TlsOptions } from './network.ts'
@@ -35,7 +35,7 @@ export interface ListenerOptions {
    * no cluster.
    */
   readonly clusterId?: ClusterId
-  /** Decides about a hello with a compatible version. Returns a Rejected to refuse it. */
+  /** Accepts or rejects a hello with a compatible version. Returns a Rejected to refuse it. */
   readonly accept: (hello: Hello, remote: RemoteParty) => Welcome | Rejected
   /** Called after the handshake. Set `onMessage` and `onClose` here. */
   readonly onConnection: (connection: Connection) => void
@@ -152,12 +152,12 @@ class StreamListener implements Listener {
   #answerHello(stream: ByteStream, hello: Hello, reader: FrameReader): void {
     this.#handshaking.delete(stream)
     const { remoteAddress: address, certificateName, certificate } = stream
-    const answer = this.#objection(hello) ?? this.#options.accept(hello, { address, certificateName, certificate })
+    const answer = this.#rejectionFor(hello) ?? this.#options.accept(hello, { address, certificateName, certificate })
     if (answer.kind === 'rejected') {
       this.#reject(stream, answer, hello)
       return
     }
-    stream.write(frameOf(answer))
+    stream.write(encodeSingleFrame(answer))
     this.#options.onConnection(this.#open(stream, hello, reader))
   }
 
@@ -175,7 +175,7 @@ class StreamListener implements Listener {
     return connection
   }
 
-  #objection(hello: Hello): Rejected | undefined {
+  #rejectionFor(hello: Hello): Rejected | undefined {
     const ours = this.#options.clusterId
     if (ours !== undefined && hello.clusterId !== ours && (hello.clusterId !== undefined || hello.role === 'peer')) {
       return rejectionOf(
@@ -187,13 +187,13 @@ class StreamListener implements Listener {
       return rejectionOf(RejectionCode.nodeIdentityMissing, 'a peer must say which node it is')
     }
     const full =
-      hello.role === 'peer' ? this.#peers >= this.#limits.peersMax : this.#guests >= this.#limits.connectionsMax
+      hello.role === 'peer' ? this.#peers >= this.#limits.peersMax : this.#nonPeers >= this.#limits.connectionsMax
     return full
-      ? rejectionOf(RejectionCode.tooManyConnections, 'the cap on connections is reached; try again later')
+      ? rejectionOf(RejectionCode.tooManyConnections, 'the connection limit is reached; try again later')
       : undefined
   }
 
-  get #guests(): number {
+  get #nonPeers(): number {
     return this.connections.size - this.#peers
   }
 
@@ -213,9 +213,9 @@ class StreamListener implements Listener {
     const details = { name: hello && truncate(hello.name, 200), role: hello?.role }
     const why = ` with ${code}: ${truncate(message, 1_000)}`
     this.#refusals.add({ level: 'warn', remoteAddress: stream.remoteAddress, kind: code, code, why, details })
-    stream.write(frameOf(answer))
+    stream.write(encodeSingleFrame(answer))
     stream.close()
-    // Until it has taken the answer and hung up it counts as one that waits.
+    // The stream counts against `handshakingMax` until the peer has read the answer and disconnected.
     const timer = clock.after(this.#limits.handshakeTimeoutMs, () => stream.destroy())
     const cancel = () => {
       clock.cancel(timer)

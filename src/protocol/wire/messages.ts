@@ -1,7 +1,7 @@
 import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../../base/index.ts'
 import type { BlockingSession, TransactionWait, WaitingTransaction } from '../lock-waits.ts'
 import type { RaftMessage } from '../raft-messages.ts'
-import type { BranchRecord, Claim, Decision, Knowledge, Outcome, Vote } from '../transaction.ts'
+import type { BranchRecord, Claim, Decision, Knowledge, Vote } from '../transaction.ts'
 
 /** The protocol's version. A newer minor version is accepted; another major version is refused with a clear error. */
 export const PROTOCOL_MAJOR = 1
@@ -32,7 +32,7 @@ export interface Hello {
   readonly token?: string
 }
 
-/** A coordinator's identity: its number, and the directory with its promises. */
+/** A coordinator's identity: its number, and the data directory with its log and votes. */
 export interface NodeIdentity {
   readonly nodeId: NodeId
   /** Generated when the data directory was initialized. Reveals an empty or foreign directory under a known id. */
@@ -173,7 +173,10 @@ export type ClientMessage =
       /** Branches without a vote whose transaction's time is over. Since 1.5; not part of `count`. */
       readonly unvoted?: readonly HeldBranch[] | undefined
     }
-  /** A call to a key-value store (databases/kv defines the payload), or an entry for a replicated log (consensus/replicated-log). */
+  /**
+   * A call to a key-value store (databases/kv defines the payload), or an entry for a replicated log
+   * (consensus/replicated-log).
+   */
   | { readonly kind: 'kvCall'; readonly requestId: RequestId; readonly payload: Uint8Array }
   /** All transactions of this application that wait for a lock now. Replaces the previous report. One-way. */
   | { readonly kind: 'waiting'; readonly transactions: readonly WaitingTransaction[] }
@@ -245,7 +248,7 @@ export type ServerMessage =
       readonly txid: Txid
       readonly branch: BranchId
       readonly statement: number
-      /** A description of the deadlock for people. */
+      /** A human-readable description of the deadlock. */
       readonly cycle: string
     }
   /**
@@ -258,7 +261,10 @@ export type ServerMessage =
    * dead application leaves there.
    */
   | { readonly kind: 'unconfigured'; readonly databases: readonly string[]; readonly configured: readonly string[] }
-  /** The answer to `claim`: the id of this log. The claim was recorded if it named this id. Undefined: this log needs no claims. */
+  /**
+   * The answer to `claim`: the id of this log. The claim was recorded if it named this id. Undefined: this log needs no
+   * claims.
+   */
   | { readonly kind: 'claimed'; readonly requestId: RequestId; readonly logId: string | undefined }
 
 /** Limit of the names in each list of `unconfigured`. */
@@ -273,6 +279,3 @@ export type HandshakeMessage = Hello | Welcome | Rejected
 
 /** Everything that can travel in one frame. */
 export type Message = HandshakeMessage | HeartbeatMessage | RaftMessage | ClientMessage | ServerMessage
-
-/** Re-exported for users of the protocol. */
-export type { Outcome }

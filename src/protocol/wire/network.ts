@@ -79,7 +79,8 @@ export interface Network {
 }
 
 /**
- * TLS 1.3. Each of `key`, `cert` and `ca` is a PEM text or the path of a PEM file, which is read again when it changes.
+ * TLS 1.3. Each of `key`, `cert` and `ca` is a PEM string or the path of a PEM file, which is read again when it
+ * changes.
  */
 export interface TlsOptions {
   /** The private key. Needed to listen, and to dial a listener that requests a certificate. */

@@ -81,7 +81,7 @@ export function remoteOf({
   readonly remoteAddress?: string | undefined
   readonly remotePort?: number | undefined
 }): string {
-  if (remoteAddress === undefined) return 'an address unknown'
+  if (remoteAddress === undefined) return 'an unknown address'
   return remoteAddress.includes(':') ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`
 }
 

@@ -35,7 +35,10 @@ function listenTcp(options: ListenOptions, onStream: (stream: ByteStream) => voi
       ? net.createServer({ noDelay: true, pauseOnConnect: true })
       : tlsServer(options.tls, options, open)
   const limit = new ConnectionLimit(server, streamsMax, (remoteAddress) =>
-    options.onRefused?.(new ConnectFailedError(`the cap of ${streamsMax} open connections is reached`), remoteAddress),
+    options.onRefused?.(
+      new ConnectFailedError(`the limit of ${streamsMax} open connections is reached`),
+      remoteAddress,
+    ),
   )
   if (options.tls === undefined) server.on('connection', (socket) => socket.destroyed || open(socket))
   return new Promise((resolve, reject) => {
@@ -62,9 +65,9 @@ function tlsServer(options: TlsOptions, listen: ListenOptions, onSecure: (socket
     )
   }
   const material = TlsMaterial.of(options)
-  let shown = material.current
+  let installed = material.current
   const server = tls.createServer({
-    ...shown,
+    ...installed,
     requestCert: mutual,
     rejectUnauthorized: request === true,
     noDelay: true,
@@ -72,8 +75,8 @@ function tlsServer(options: TlsOptions, listen: ListenOptions, onSecure: (socket
   })
   const renew = (): void => {
     const { current } = material
-    if (current === shown) return
-    shown = current
+    if (current === installed) return
+    installed = current
     server.setSecureContext(current)
   }
   // Prepended to Node's own listener, so that this connection already uses the current files.
@@ -95,7 +98,7 @@ function tlsServer(options: TlsOptions, listen: ListenOptions, onSecure: (socket
     onSecure(socket)
   })
   server.on('tlsClientError', (error, socket) => {
-    listen.onRefused?.(asTlsFailure(error, 'listen') ?? error, remoteOf(below(socket)))
+    listen.onRefused?.(asTlsFailure(error, 'listen') ?? error, remoteOf(tcpSocketOf(socket)))
     socket.destroy()
   })
   return server
@@ -110,7 +113,7 @@ function untrusted({ authorizationError }: tls.TLSSocket): Error {
 /**
  * A closed TLS socket no longer has its address, but the TCP socket below it does, because its address was read before.
  */
-function below(socket: tls.TLSSocket): net.Socket {
+function tcpSocketOf(socket: tls.TLSSocket): net.Socket {
   const { _parent: parent } = socket as { readonly _parent?: net.Socket }
   return parent ?? socket
 }
@@ -129,19 +132,19 @@ function connectTcp(options: ConnectOptions): Promise<ByteStream> {
   return new Promise((resolve, reject) => {
     const onAbort = () => fail(toError(signal?.reason))
     const onError = (error: Error) => fail(connectFailure(options, error))
-    const settle = () => {
+    const cleanUp = () => {
       signal?.removeEventListener('abort', onAbort)
       socket.off('error', onError)
     }
     const fail = (error: Error) => {
-      settle()
+      cleanUp()
       socket.on('error', () => {}).destroy()
       reject(error)
     }
     signal?.addEventListener('abort', onAbort, { once: true })
     socket.on('error', onError)
     socket.once(options.tls === undefined ? 'connect' : 'secureConnect', () => {
-      settle()
+      cleanUp()
       resolve(new SocketStream(socket, options.gathersWrites))
     })
   })

@@ -3,7 +3,7 @@ import { TlsFailedError } from './errors.ts'
 /** Error codes of Node.js and OpenSSL, with explanations and advice for the operator. */
 const MEANINGS: Readonly<Record<string, string>> = {
   ERR_SSL_WRONG_VERSION_NUMBER: 'the other side does not speak TLS on this port; use TLS on both sides or on neither',
-  ERR_SSL_HTTP_REQUEST: 'a plain HTTP request came to the TLS port',
+  ERR_SSL_HTTP_REQUEST: 'received a plain HTTP request on the TLS port',
   ERR_SSL_PACKET_LENGTH_TOO_LONG: 'the other side does not speak TLS on this port; use TLS on both sides or on neither',
   ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE:
     'the dialer sent no certificate; give it `key` and `cert` signed by our `ca`',

@@ -34,7 +34,7 @@ export class TlsMaterial {
   private constructor(options: TlsOptions) {
     this.#options = options
     this.#files = KEYS.flatMap((key) => (isFile(options[key]) ? String(options[key]) : []))
-    this.#stamp = this.#look()
+    this.#stamp = this.#currentStamp()
     this.#current = read(options)
     this.#context = tls.createSecureContext(this.#current)
   }
@@ -52,7 +52,7 @@ export class TlsMaterial {
   }
 
   #refresh(): void {
-    const stamp = this.#look()
+    const stamp = this.#currentStamp()
     if (stamp === this.#stamp) return
     this.#stamp = stamp
     const { onReload } = this.#options
@@ -66,7 +66,7 @@ export class TlsMaterial {
     }
   }
 
-  #look(): string {
+  #currentStamp(): string {
     return this.#files.map(stampOf).join(' ')
   }
 }
@@ -138,7 +138,7 @@ function readPemFile(key: string, file: string): string {
   }
 }
 
-/** Every PEM text begins with such a line; any other value is a file name. */
+/** Every PEM string begins with such a line; any other value is a file name. */
 function isFile(given: string | Buffer | undefined): given is string {
   return typeof given === 'string' && !given.includes('-----BEGIN')
 }

@@ -92,7 +92,7 @@ describe('TLS', () => {
     world.log.length = 0
     await world.listen()
     await failure({ ca })
-    expect(world.log[0]).toMatch(/a TLS handshake came, but TLS is off here/)
+    expect(world.log[0]).toMatch(/received a TLS handshake, but TLS is off here/)
   })
 
   test('an HTTP request on the TLS port is reported as such', async () => {

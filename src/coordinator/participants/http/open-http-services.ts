@@ -1,5 +1,5 @@
 import { type Clock, ConfigError, toError } from '../../../base/index.ts'
-import { credentialsOf } from '../../../protocol/http/index.ts'
+import { serviceCredentialsOf } from '../../../protocol/http/index.ts'
 import { TlsMaterial } from '../../../protocol/wire/index.ts'
 import type { ServerConfig } from '../../config/index.ts'
 import type { HttpCallerOptions } from './http-caller.ts'
@@ -29,7 +29,7 @@ export function openHttpServices(
     const shared = {
       name,
       clusterId: config.cluster,
-      credentials: credentialsOf(configured),
+      credentials: serviceCredentialsOf(configured),
       ca,
       timeoutMs,
       clock,

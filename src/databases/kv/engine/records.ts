@@ -5,6 +5,7 @@ import {
   CodecError,
   decodeField,
   encodeField,
+  enumField,
   type Field,
   inFormat,
   list,
@@ -15,7 +16,6 @@ import {
   u8,
   u32,
   u53,
-  word,
 } from '../../../base/index.ts'
 import { type HeldLock, keySpan, rangeSpan, type Span } from '../locks/index.ts'
 import { KvLogMalformedError } from './errors.ts'
@@ -133,7 +133,7 @@ const refusalReason: Field<KvRefusalReason> = {
 const copied: Field<Buffer> = { write: bytes.write, read: (reader) => Buffer.from(reader.bytes()) }
 
 const keys = list(u8, key)
-const mode = word(['shared', 'exclusive'] as const, 'lock mode')
+const mode = enumField(['shared', 'exclusive'] as const, 'lock mode')
 const locks = list(
   u32,
   record<HeldLock>((read) => ({ mode: read(mode), span: read(span) })),

@@ -2,6 +2,7 @@ import {
   CodecError,
   decodeField,
   encodeField,
+  enumField,
   type Field,
   flag,
   list,
@@ -11,7 +12,6 @@ import {
   txidField,
   u32,
   variants,
-  word,
 } from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import { decodeValue, encodeValue } from '../engine/values.ts'
@@ -53,7 +53,7 @@ const entries = list(
   u32,
   record<KvEntry>((read) => ({ key: read(text), value: read(value) })),
 )
-const outcome = word(['committed', 'aborted', 'unknown'] as const, 'outcome')
+const outcome = enumField(['committed', 'aborted', 'unknown'] as const, 'outcome')
 
 /**
  * The payloads of kvCall and kvAnswer (docs/internals/wire.md). Numbers are big-endian, a string is a u16 length and

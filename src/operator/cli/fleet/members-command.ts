@@ -1,7 +1,6 @@
 import { type Command, InvalidArgumentError } from 'commander'
-import { stderrColors } from '../../../base/terminal.ts'
 import { printable, toError } from '../../../base/index.ts'
-import { printLine, printLines, printStderr, red } from '../../../base/terminal.ts'
+import { printLine, printLines, printStderr, red, stderrColors } from '../../../base/terminal.ts'
 import {
   AdminRefusedError,
   askOwnMembers,

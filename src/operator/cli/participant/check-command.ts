@@ -46,7 +46,7 @@ export function addCheckCommand(participant: Command): void {
 
 async function check(url: string, flags: CheckFlags): Promise<void> {
   const { cluster: clusterId, name, ca, call, data: body, state: stateUrl, restart, timeout: timeoutMs } = flags
-  const [{ checkService }, { credentialsOf }] = await Promise.all([
+  const [{ checkService }, { serviceCredentialsOf }] = await Promise.all([
     import('../../service-check/index.ts'),
     import('../../../protocol/http/index.ts'),
   ])
@@ -54,7 +54,7 @@ async function check(url: string, flags: CheckFlags): Promise<void> {
     url,
     name,
     clusterId,
-    credentials: credentialsOf(flags),
+    credentials: serviceCredentialsOf(flags),
     ca,
     timeoutMs,
     call: call === undefined ? undefined : { url: call, body },

@@ -1,6 +1,5 @@
 import type { Command } from 'commander'
-import { stderrColors } from '../../../base/terminal.ts'
-import { printLine } from '../../../base/terminal.ts'
+import { printLine, stderrColors } from '../../../base/terminal.ts'
 import type { BackupSummary } from '../../backup/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from '../connection-options.ts'
 import { describeBytes, report } from '../output.ts'
