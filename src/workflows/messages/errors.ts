@@ -1,11 +1,14 @@
 import { ConcordatError } from '../../base/index.ts'
 
-/** A message or an id can't be stored: it is too long, or JSON does not have it. Nothing was written. */
+/** A message or an id can't be stored: it is too long, or not serializable as JSON. Nothing was written. */
 export class MessageValueError extends ConcordatError {
   readonly code = 'MESSAGE_VALUE'
 }
 
-/** The tables of the outbox or the inbox are missing, of another version, or belong to another application. Nothing was changed. */
+/**
+ * The tables of the outbox or the inbox are missing, of another version, or belong to another application. Nothing was
+ * changed.
+ */
 export class MessageTablesError extends ConcordatError {
   readonly code = 'MESSAGE_TABLES'
 }

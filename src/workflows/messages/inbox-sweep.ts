@@ -1,19 +1,20 @@
 import type { InboxTable } from './inbox-table.ts'
 
-/** The rows that one statement reads, and that one statement deletes. */
+/** The number of rows that one statement reads, and that one statement deletes. */
 const WINDOW_ROWS = 10_000
 const BATCH_ROWS = 500
 
 /**
- * One pass over a consumer's ids that deletes the old ones. The table has no index on the time, so the pass follows the primary key, a
- * window at a time: it reads each row once and without locks, and locks only the rows of the batch that it deletes.
+ * One pass over a consumer's ids that deletes the old ones. The table has no index on the time, so the pass follows the
+ * primary key, a window at a time: it reads each row once and without locks, and locks only the rows of the batch that
+ * it deletes.
  */
 export class InboxSweep {
   deleted = 0
   readonly #table: InboxTable
   readonly #consumer: string
   readonly #beforeMs: number
-  /** The end of the last window that was read. */
+  /** The last id of the most recent window. */
   #after: string | undefined
   #isLastWindow = false
   #expired: readonly string[] = []
@@ -28,7 +29,7 @@ export class InboxSweep {
     return this.#isLastWindow && this.#expired.length === 0
   }
 
-  /** Reads at most one window, and deletes at most one batch. It can be repeated after a failure. */
+  /** Reads at most one window and deletes at most one batch. Safe to retry after a failure. */
   async step(): Promise<void> {
     if (this.#expired.length === 0) await this.#readWindow()
     const batch = this.#expired.slice(0, BATCH_ROWS)

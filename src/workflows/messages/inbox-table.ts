@@ -22,8 +22,9 @@ const REPLACED = /[\p{Cs}\uFFFD]/gu
 /**
  * The ids of the messages that consumers have processed.
  *
- * Each id is inserted as it is, so that processes of earlier releases see it. But different ids can share that row: MySQL ignores trailing
- * spaces, and all lone surrogates are stored alike. Such an id is decided by a second row, with its digest.
+ * Each id is inserted verbatim, so that processes of earlier releases see it. But distinct ids can collide on that row:
+ * MySQL ignores trailing spaces, and all lone surrogates are stored as U+FFFD. A second row, keyed by the id's digest,
+ * disambiguates them.
  */
 export class InboxTable extends ApplicationTables {
   readonly #kind: SqlKind
@@ -57,7 +58,9 @@ ${end}`,
     this.#insert = frequent(insertNew(kind, `${table} (consumer, id, done_ms)`, `VALUES (?, ?, ${nowOf(kind)})`))
   }
 
-  /** Waits for a transaction that is adding the same id. @returns false when it is there */
+  /**
+   * Records an id. Blocks while another transaction is inserting the same id. @returns false if the id already exists
+   */
   async add(send: Send, consumer: string, id: string): Promise<boolean> {
     const isInserted = await this.#insertRow(send, consumer, id)
     if (id.search(REPLACED) >= 0) return this.#addReplaced(send, consumer, id, isInserted)
@@ -65,7 +68,7 @@ ${end}`,
     const text = `SELECT ${NO_GUARD} OCTET_LENGTH(id) FROM ${this.#table} WHERE consumer = ? AND id = ? LOCK IN SHARE MODE`
     if (Number((await send(text, consumer, id)).rows[0]?.[0]) === Buffer.byteLength(id)) return false
     if (!(await this.#insertRow(send, consumer, digestOf('id', id)))) return false
-    // The shared row must not expire first: the id would then be inserted without a look at its digest.
+    // The shared row must not expire first: the id would then be inserted without checking its digest.
     await send(`UPDATE ${this.#table} SET done_ms = ${nowOf(this.#kind)} WHERE consumer = ? AND id = ?`, consumer, id)
     return true
   }
@@ -78,7 +81,7 @@ ${end}`,
   /**
    * Reads the next `rows` ids after `after`.
    *
-   * @returns those from before `beforeMs`, and the last one unless fewer were left
+   * @returns the ids recorded before `beforeMs`, and the window's last id unless fewer than `rows` remained
    */
   async window(
     send: Send,
@@ -87,7 +90,7 @@ ${end}`,
     rows: number,
     beforeMs: number,
   ): Promise<{ readonly expired: readonly string[]; readonly last: string | undefined }> {
-    // Left alone, MySQL may start at the consumer's first row each time.
+    // Without the hint, MySQL may scan from the consumer's first row each time.
     const table = this.#kind === 'mysql' ? `${this.#table} FORCE INDEX (PRIMARY)` : this.#table
     const from = `FROM ${table} WHERE consumer = ?${after === undefined ? '' : ' AND id > ?'}`
     const values = after === undefined ? [consumer] : [consumer, after]
@@ -98,7 +101,7 @@ ${end}`,
     return { expired: old.rows.map(([id]) => String(id)), last }
   }
 
-  /** Spares an id that was recorded again since it was read. @returns the number of deleted ids */
+  /** Skips ids that were recorded again since they were read. @returns the number of deleted ids */
   remove(send: Send, consumer: string, ids: readonly string[], beforeMs: number): Promise<number> {
     const keys = ids.map((id) => [consumer, id])
     const where = `done_ms < ${beforeMs}`
@@ -106,8 +109,8 @@ ${end}`,
   }
 
   /**
-   * The shared row does not tell which id it stands for. A marker says that the digests do. Without one, an earlier release wrote the row,
-   * and the id counts as a repeat, as it does there.
+   * The shared row does not identify the original id. A marker row indicates that digest rows exist for it. Without a
+   * marker, an earlier release wrote the row, and the id counts as a duplicate, as it does in that release.
    */
   async #addReplaced(send: Send, consumer: string, id: string, isInserted: boolean): Promise<boolean> {
     const stored = id.replace(REPLACED, '\uFFFD')
@@ -124,7 +127,7 @@ ${end}`,
   }
 }
 
-/** No message has such an id, because it begins with a control character. */
+/** The result begins with a control character, so it can't collide with a message id. */
 function digestOf(purpose: 'id' | 'marker', id: string): string {
   return `\x7f${purpose}:${createHash('sha256').update(id, 'utf16le').digest('hex')}`
 }

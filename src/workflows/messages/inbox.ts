@@ -8,21 +8,24 @@ import { InboxTable } from './inbox-table.ts'
 import { checkText } from './message.ts'
 
 export interface InboxOptions {
-  /** The database in which the messages do their work, as `postgres()` or `mysql()` returns it. */
+  /** The database that the message handlers write to, as returned by `postgres()` or `mysql()`. */
   // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
   readonly database: Resource<any>
-  /** The name of the consumer. Each consumer does its own work for a message. */
+  /** The name of the consumer. Each consumer processes a message independently of the others. */
   readonly name: string
   /** Create missing tables. Default false: create them in a migration (see `schema`). */
   readonly create?: boolean
-  /** The name of the first table, with or without a schema. The other one begins with it. Default `concordat_inbox`. */
+  /**
+   * The name of the main table, optionally schema-qualified. It is the prefix of the other table's name. Default
+   * `concordat_inbox`.
+   */
   readonly table?: string
   /**
-   * Deletes ids in the background once they are older than this. A message that arrives again after that is processed again. Default:
-   * ids are kept.
+   * Deletes ids in the background once they are older than this. A message that arrives again after that is processed
+   * again. Default: ids are kept.
    */
   readonly retentionMs?: number
-  /** Gets failures of the background clean-up. Default: warnings on stderr. */
+  /** Receives failures of the background clean-up. Default: warnings on stderr. */
   readonly logger?: Logger
 }
 
@@ -36,7 +39,7 @@ const checkOptions = option.object({
 const ATTEMPTS = 5
 
 /**
- * Does the work of each message once, however often it arrives. See docs/messages.md.
+ * Processes each message once, however often it is delivered. See docs/messages.md.
  *
  * @throws InvalidOptionsError, MessageValueError
  * @example
@@ -56,7 +59,7 @@ export class Inbox {
   readonly #create: boolean
   readonly #retention: Retention | undefined
 
-  /** Tests may have their own table. */
+  /** @param Table replaced in tests */
   constructor(concordat: Concordat, options: InboxOptions, Table = InboxTable) {
     const { database, create, table, retentionMs, logger } = checkOptions(options)
     checkText('the name of an inbox', options.name, 100)
@@ -77,13 +80,15 @@ export class Inbox {
   }
 
   /**
-   * Runs `work` in a transaction that also records the message's id, so both commit or neither does. That is the caller's transaction, if
-   * there is one. While another process works on the message, the call waits for it. Acknowledge the message to your broker afterwards.
+   * Runs `work` in a transaction that also records the message's id, so both commit or neither does. Uses the caller's
+   * transaction if there is one. Blocks while another process is handling the same message. Acknowledge the message to
+   * your broker afterwards.
    *
-   * @param id the message's id, the same each time it arrives: a string of up to 200 characters
-   * @returns false when the work was done before
-   * @throws what `transaction()` throws. Then the id is not recorded, and the message must be delivered again. A Concordat transaction
-   * around this call can only abort; one that was passed in `options` is rolled back to the start of this call
+   * @param id the message's id, identical on every delivery: a string of up to 200 characters
+   * @returns false if the message was already processed
+   * @throws any error of `transaction()`. The id is then not recorded, and the message must be redelivered. An
+   * enclosing Concordat transaction can only abort; a transaction passed in `options` is rolled back to the start of
+   * this call
    */
   async once(id: string, work: () => unknown, options?: JoinOptions): Promise<boolean> {
     checkText('the id of a message', id, 200)
@@ -99,8 +104,8 @@ export class Inbox {
   }
 
   /**
-   * Deletes the ids of messages that were processed before a time, in small batches. A message that arrives again after that is processed
-   * again.
+   * Deletes the ids of messages that were processed before a time, in small batches. A message that arrives again after
+   * that is processed again.
    *
    * @returns the number of deleted ids
    */
@@ -123,7 +128,7 @@ export class Inbox {
       try {
         return await this.#concordat.transaction({ attempts: ATTEMPTS }, () => take(this.#table.plainly))
       } catch (error) {
-        // If the lost answer was "committed", the next attempt finds the id.
+        // If the transaction did commit, the next attempt finds the id.
         if (!isOutcomeUnknown(error) || attempt >= ATTEMPTS) throw error
       }
     }

@@ -2,18 +2,21 @@ import { MessageValueError } from './errors.ts'
 
 /** What an application sends. */
 export interface Message {
-  /** Where it goes: a topic, a queue, a routing key. Up to 100 characters. */
+  /** The destination: a topic, a queue or a routing key. Up to 100 characters. */
   readonly topic: string
-  /** Messages with the same key leave in the order in which their transactions committed. Up to 200 characters. Default: no order. */
+  /**
+   * Messages with the same key are published in the commit order of their transactions. Up to 200 characters. Default:
+   * unordered.
+   */
   readonly key?: string | undefined
   /** Stored as JSON, up to 256 KiB. */
   readonly value: unknown
   readonly headers?: Readonly<Record<string, string>> | undefined
 }
 
-/** A message that waits in the outbox, as `publish` gets it. */
+/** A pending message in the outbox, as passed to `publish`. */
 export interface WaitingMessage {
-  /** Always the same when a message is published again. */
+  /** Unchanged when the message is published again. */
   readonly id: string
   readonly topic: string
   readonly key: string | undefined
@@ -48,7 +51,7 @@ export function toWaiting(id: string, message: Message): WaitingMessage {
   return { id, topic, key, body, headers }
 }
 
-/** @throws MessageValueError unless it is a string without control characters and of 1 to `max` characters */
+/** @throws MessageValueError unless `text` is a string of 1 to `max` characters without control characters */
 export function checkText(what: string, text: unknown, max: number): asserts text is string {
   // Databases count code points.
   if (typeof text === 'string' && text !== '' && [...text].length <= max && !/\p{Cc}/u.test(text)) return
@@ -67,7 +70,7 @@ function copyOfHeaders(headers: unknown = {}): Record<string, string> {
   return Object.fromEntries(entries) as Record<string, string>
 }
 
-/** A `Map` or `Headers`, which as JSON would be empty. */
+/** Detects a `Map` or `Headers`, which would serialize as an empty object. */
 function isCollection(headers: object): headers is Iterable<[string, unknown]> {
   return Symbol.iterator in headers && !Array.isArray(headers)
 }

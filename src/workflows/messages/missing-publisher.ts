@@ -9,14 +9,17 @@ export interface MissingPublisherParts {
   readonly logger: Logger
 }
 
-/** A publisher looks for messages several times between two checks. */
+/** Long enough for a publisher to poll several times between two checks. */
 const CHECK_MS = 2_000
-/** A publisher whose broker is down takes the lease at least every 30 s. */
+/** A publisher whose broker is down still takes the lease at least every 30 s. */
 const SILENT_MS = 45_000
 /** Limits the load on the database, and repeated warnings. */
 const REST_MS = 60_000
 
-/** In a process that sends but does not publish: warns if a message stays in the table and no other process publishes either. */
+/**
+ * Runs in a process that sends but does not publish. Warns if a message stays in the table and no other process
+ * publishes either.
+ */
 export class MissingPublisher {
   readonly #parts: MissingPublisherParts
   #timer: Timer | undefined
@@ -42,7 +45,7 @@ export class MissingPublisher {
     if (this.#isStopped) return
     const { clock } = this.#parts
     this.#timer = clock.after(Math.max(CHECK_MS, this.#restsUntilMs - clock.monotonicMs()), async () => {
-      // The application may have closed its pool. Other errors of the database show in its own calls.
+      // The application may have closed its pool. Other database errors surface in the application's own calls.
       const waiting = await this.#check(oldest).catch(() => undefined)
       this.#timer = undefined
       if (waiting !== undefined) this.#schedule(waiting)

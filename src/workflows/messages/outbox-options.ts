@@ -4,10 +4,10 @@ import { databaseOption, tableOptions } from '../../databases/sql/index.ts'
 import type { Publish } from './publishing/delivery.ts'
 
 export interface OutboxOptions {
-  /** The database that keeps messages until they are published, as `postgres()` or `mysql()` returns it. */
+  /** The database that stores messages until they are published, as returned by `postgres()` or `mysql()`. */
   // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
   readonly database: Resource<any>
-  /** Gives messages to your broker. Needed in processes that call `start()`. */
+  /** Delivers messages to your broker. Required in processes that call `start()`. */
   readonly publish?: Publish
   /**
    * The application that owns the outbox. Set it if applications share a database: each name has its own tables,
@@ -15,16 +15,20 @@ export interface OutboxOptions {
    */
   readonly name?: string
   /**
-   * Other databases of your transactions. Needed only where the coordinators can't tell whether these have committed: for messages that
-   * 0.3.0 stored, with coordinators of 0.3.0, and if processes with separate logs share the outbox.
+   * The other databases of your transactions. Needed only where the coordinators can't determine whether these have
+   * committed: for messages stored by 0.3.0, with coordinators of 0.3.0, and if processes with separate logs share the
+   * outbox.
    */
   // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
   readonly waitFor?: readonly Resource<any>[]
   /** Create missing tables. Default false: create them in a migration (see `schema`). */
   readonly create?: boolean
-  /** The name of the first table, with or without a schema. The others begin with it. Default without `name`: `concordat_outbox`. */
+  /**
+   * The name of the main table, optionally schema-qualified. It is the prefix of the other tables' names. Default
+   * without `name`: `concordat_outbox`.
+   */
   readonly table?: string
-  /** Gets failures that are tried again. Default: warnings on stderr. */
+  /** Receives failures that are retried. Default: warnings on stderr. */
   readonly logger?: Logger
 }
 

@@ -16,14 +16,14 @@ import { OutboxTable } from './storage/outbox-table.ts'
 export interface ListMessagesOptions {
   /** Default 100, at most 1,000. */
   readonly limit?: number
-  /** List the messages that are set aside, instead of those that wait. */
+  /** List the messages that are set aside instead of the pending ones. */
   readonly setAside?: boolean
 }
 
 const LISTED_MAX = 1_000
 
 /**
- * Messages that leave if their transaction commits, and only then. See docs/messages.md.
+ * A transactional outbox: a message is published if and only if its transaction commits. See docs/messages.md.
  *
  * @throws InvalidOptionsError
  * @example
@@ -39,14 +39,14 @@ export function outbox(concordat: Concordat, options: OutboxOptions): Outbox {
   return new Outbox(concordat, options)
 }
 
-/** What tests replace. */
+/** Dependencies that tests replace. */
 interface OutboxSeams {
   readonly clock?: Clock
   readonly Table?: typeof OutboxTable
   readonly newId?: () => string
 }
 
-/** The messages of an application that wait for its broker. */
+/** Stores an application's messages until they are published to its broker. */
 export class Outbox {
   readonly #table: OutboxTable
   readonly #create: boolean
@@ -55,7 +55,7 @@ export class Outbox {
   readonly #sender: Sender
   readonly #ownership: Ownership
   readonly #missingPublisher: MissingPublisher
-  /** Watches the default table, where messages may be left from before the outbox had a name. */
+  /** Watches the default table, which may still hold messages from before the outbox had a name. */
   readonly #leftBehind: MissingPublisher | undefined
   readonly #publisher: Publisher | undefined
 
@@ -97,10 +97,11 @@ export class Outbox {
   }
 
   /**
-   * Stores a message in the running transaction, or in the one of an ORM that `options.transaction` names. It is published only if that
-   * commits, and after all of its branches have. Outside of a transaction it is stored at once.
+   * Stores a message in the current transaction, or in the ORM transaction given as `options.transaction`. The message
+   * is published only after all branches of that transaction have committed. Outside a transaction it is committed
+   * immediately.
    *
-   * @returns the message's id: your broker's consumers can tell by it that a message came twice
+   * @returns the message's id, which consumers can use to detect duplicates
    * @throws MessageValueError, MessageTablesError
    */
   async send(message: Message, options?: JoinOptions): Promise<string> {
@@ -110,7 +111,7 @@ export class Outbox {
   }
 
   /**
-   * Like `send` for each message, in this order, but with one statement for many. Stores all of them or none.
+   * Like calling `send` for each message in order, but with batched statements. Stores all of the messages or none.
    *
    * @returns their ids
    * @throws MessageValueError, MessageTablesError
@@ -124,8 +125,8 @@ export class Outbox {
   }
 
   /**
-   * From now on this process publishes messages, also those of other processes. One process does it at a time; when it dies, another one
-   * goes on.
+   * Starts publishing messages from this process, including those sent by other processes. One process publishes at a
+   * time; when it dies, another takes over.
    *
    * @throws InvalidOptionsError without `publish`; MessageTablesError
    */
@@ -139,7 +140,7 @@ export class Outbox {
     this.#publisher.start()
   }
 
-  /** The messages that wait to be published, or those that are set aside. The oldest first. */
+  /** Lists the pending messages, or those that are set aside, oldest first. */
   async list({ limit = 100, setAside = false }: ListMessagesOptions = {}): Promise<readonly WaitingMessage[]> {
     const isSetAside = option.flag(setAside, 'setAside')
     await this.#table.open(this.#create)
@@ -149,16 +150,17 @@ export class Outbox {
   }
 
   /**
-   * Keeps a message in the table, but does not publish it until `putBack`. Later messages with its key then leave before it.
+   * Keeps a message in the table, but does not publish it until `putBack`. Later messages with its key overtake it.
    *
-   * @returns false when there is none with this id
+   * @returns false if no message has this id
    */
   setAside(id: string): Promise<boolean> {
     return this.#change(id, (send) => this.#table.marks.setAside(send, id).then(() => true))
   }
 
   /**
-   * Lets a message that was set aside leave: before those of its key that still wait, but after those that have left meanwhile.
+   * Requeues a message that was set aside. It is published before the pending messages of its key, but after those that
+   * were published in the meantime.
    *
    * @returns false when no message with this id is set aside
    */
@@ -166,7 +168,7 @@ export class Outbox {
     return this.#change(id, (send) => this.#table.marks.putBack(send, id))
   }
 
-  /** Deletes a message for good, whether it waits or is set aside. @returns false when there is none with this id */
+  /** Permanently deletes a message, whether pending or set aside. @returns false if no message has this id */
   delete(id: string): Promise<boolean> {
     return this.#change(id, async (send, number) => (await this.#table.remove(send, [{ number, id }])) === 1)
   }
@@ -182,7 +184,10 @@ export class Outbox {
     return isChanged
   }
 
-  /** Lets the batch under way end. Another process goes on at once. Call it before `concordat.close()`. */
+  /**
+   * Waits for the batch in flight, then releases the lease so that another process takes over immediately. Call it
+   * before `concordat.close()`.
+   */
   async close(): Promise<void> {
     this.#missingPublisher.stop()
     this.#leftBehind?.stop()

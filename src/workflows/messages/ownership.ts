@@ -7,12 +7,13 @@ import type { OutboxTable } from './storage/outbox-table.ts'
 const REMEDY =
   "Give each application's outbox its own name. If this is one application, set the same name and table in all of its processes"
 
-/** The outboxes without a name that have started in this process, by database. */
+/** The unnamed outboxes that have started in this process, by database. */
 const started = new WeakMap<object, Set<OutboxSettings>>()
 
 /**
- * A publisher gives every message in its table to its own broker, from any sender. So a table must belong to one application. A name
- * enforces that. Without one, a publisher warns if it seems to be another application than the one that started before.
+ * A publisher delivers every message in its table to its own broker, whichever process sent it, so a table must belong
+ * to a single application. The option `name` enforces that. Without a name, a publisher only warns if the previous
+ * publisher appears to belong to a different application.
  */
 export class Ownership {
   readonly #table: OutboxTable
@@ -28,7 +29,7 @@ export class Ownership {
     const { table, name, logger } = this.#settings
     if (name !== undefined)
       return this.#refuseOther(await this.#table.runPlain((send) => this.#table.meta.claim(send, 'owner', name)))
-    // Publishing does not need the privilege to insert into that table, so a failure must not prevent it.
+    // Publishing does not require the INSERT privilege on the meta table, so a failure here must not prevent it.
     const other =
       this.#otherInProcess() ?? (await this.#table.runPlain((send) => this.#otherInTable(send)).catch(() => undefined))
     if (other === undefined) return

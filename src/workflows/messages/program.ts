@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 
-/** What a process can tell about its application without a `name`. It is a guess, used only for a warning. */
+/** A heuristic identity for an application whose outbox has no `name`. Used only for a warning. */
 export interface Program {
   /** From the nearest package.json. */
   readonly packageName: string
@@ -30,7 +30,10 @@ export function parseProgram(text: string): Program {
   return { packageName, script, publishHash }
 }
 
-/** A deploy may change `publish`, and a web server and its worker share it. So within a package, both must differ. */
+/**
+ * A deploy may change `publish`, and a web server and its worker share it. So within one package, both the script and
+ * `publish` must differ.
+ */
 export function isOtherApplication(a: Program, b: Program): boolean {
   return a.packageName !== b.packageName || (a.script !== b.script && a.publishHash !== b.publishHash)
 }
@@ -40,7 +43,7 @@ function packageNameIn(folder: string): string {
     const { name } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { readonly name?: unknown }
     if (typeof name === 'string') return name
   } catch {
-    // There is none, or it is not readable.
+    // No readable package.json in this folder.
   }
   return dirname(folder) === folder ? '' : packageNameIn(dirname(folder))
 }

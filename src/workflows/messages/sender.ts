@@ -7,11 +7,14 @@ import type { OutboxTable } from './storage/outbox-table.ts'
 export interface SenderParts {
   readonly table: OutboxTable
   readonly database: Resource<unknown>
-  /** Runs before the first message is stored, until it has succeeded. */
+  /** Runs before each insert until it has succeeded once. */
   readonly verify: ((send: Send) => Promise<void>) | undefined
   /** Called when messages were inserted. Their transaction may still be open. */
   readonly onInserted: () => void
-  /** Called when they have committed, if this process sees that. @param completeTxid is set if all other branches have committed too */
+  /**
+   * Called when the messages have committed, if this process observes the commit. @param completeTxid set if all other
+   * branches have committed too
+   */
   readonly onCommitted: (completeTxid?: string) => void
 }
 
@@ -26,14 +29,14 @@ export class Sender {
     this.#parts = parts
   }
 
-  /** @param name of the application's call */
+  /** @param name the public method, for warnings and errors */
   store(name: string, messages: readonly WaitingMessage[], options: JoinOptions | undefined): Promise<void> {
     const { table, onCommitted } = this.#parts
     return table.join({
       name,
       options,
       joined: async (send, tx) => {
-        // Before the insert: if the application catches an error, no message may be left without its txid.
+        // Before the insert: even if the application catches an error, no message may be stored without its txid.
         if (tx !== undefined) await this.#follow(tx, messages)
         await this.#insert(send, messages)
       },

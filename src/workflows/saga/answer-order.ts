@@ -5,33 +5,39 @@ import { answerName, nameInCode } from './replay.ts'
 import type { CodeChanges } from './saga.ts'
 import { Signal } from './signal.ts'
 
-/** If the function does not ask for the next recorded answer within this time, its code has changed, and the record is adapted. */
+/**
+ * If the function does not request the next recorded result within this time, its code has changed, and the recorded
+ * order is adapted.
+ */
 const STALL_MS = 10_000
-/** A recorded answer is dropped when this many others have had to pass it. */
+/** A recorded entry is dropped once this many other results have overtaken it. */
 const PASSES_MAX = 3
 
 /**
- * Gives one run of a function its answers in the order in which earlier runs got them. With parallel branches that order decides who wins a
- * race, which refusal `Promise.all` throws, and which branch gets the second use of a step's name.
+ * Makes the replay of parallel steps and events deterministic: delivers their results to the function in the same order
+ * as in earlier runs. That order decides which branch wins a race, which refusal `Promise.all` throws, and which branch
+ * gets the second use of a step's name.
  *
- * 1. While requests overlap, each answer is given when the function has reacted to the one before.
- * 2. An answer that overlapped another request is recorded before the function's next effect. A sequential saga records nothing.
- * 3. Recorded answers come first, in their order. Of the others, steps come before events, as in releases without the record.
+ * 1. While requests overlap, a result is delivered only after the function has reacted to the previous one.
+ * 2. A result that overlapped another request is recorded before the function's next effect. A sequential saga records
+ *    nothing.
+ * 3. Recorded results come first, in their order. Among the others, steps precede events, as in releases that recorded
+ *    no order.
  */
 export class AnswerOrder {
   readonly #clock: Clock
-  /** The recorded answers, and then those of this run. */
+  /** The recorded order, followed by the results of this run. */
   readonly #log: string[]
   readonly #logged: Set<string>
-  /** How many of them are in the journal, must be there, and have been given in this run. */
+  /** Lengths of prefixes of that order: stored in the journal, required to be stored, and delivered in this run. */
   #stored: number
   #needed: number
   #given = 0
   #notes: number
   readonly #answered = new Set<string>()
-  /** Answers that wait for their turn, the oldest first. */
+  /** Results that are waiting for their turn, oldest first. */
   readonly #ready = new Map<string, Signal>()
-  /** The names of the requests that have not got their answer. */
+  /** The names of the outstanding requests. */
   readonly #open = new Set<string>()
   #isGiving = false
   #stall: Timer | undefined
@@ -47,7 +53,7 @@ export class AnswerOrder {
     this.#needed = this.#log.length
   }
 
-  /** Settles as `answer` does, when it is the turn of this step or event. */
+  /** Resolves or rejects like `result`, but not before the turn of this step or event. */
   async inTurn<T>(name: string, answer: Promise<T>): Promise<T> {
     this.#open.add(name)
     try {
@@ -59,7 +65,7 @@ export class AnswerOrder {
     }
   }
 
-  /** Whether an answer waits for its turn. */
+  /** Whether a result is waiting for its turn. */
   get isHolding(): boolean {
     return this.#ready.size > 0
   }
@@ -93,7 +99,10 @@ export class AnswerOrder {
     this.#ready.delete(name)
   }
 
-  /** A tick that a promise reaction schedules runs after all other reactions. */
+  /**
+   * A `nextTick` callback scheduled from a microtask runs after all pending microtasks, so the function has reacted by
+   * then.
+   */
   #continue(): void {
     if (this.#isGiving) return
     this.#isGiving = true
@@ -117,7 +126,7 @@ export class AnswerOrder {
     this.#continue()
   }
 
-  /** The next of the waiting answers that are not in the record. */
+  /** The next ready result that is not in the recorded order. */
   #unrecorded(): string | undefined {
     let event: string | undefined
     for (const name of this.#ready.keys()) {
@@ -128,7 +137,10 @@ export class AnswerOrder {
     return event
   }
 
-  /** Lets a waiting answer pass the recorded ones that the function does not ask for. The new order is stored, so later runs don't stall. */
+  /**
+   * Lets a ready result overtake recorded ones that the function does not request. The new order is stored, so that
+   * later runs don't stall.
+   */
   #adapt(): void {
     this.#stall = undefined
     const name = this.#unrecorded() ?? this.#log.find((each) => this.#ready.has(each))

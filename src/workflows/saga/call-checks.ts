@@ -5,7 +5,7 @@ import type { Owned } from './journal/saga-rows.ts'
 import { checkMs, checkName } from './json-values.ts'
 import type { SagaOptions } from './saga.ts'
 
-/** The receipt of a reservation's confirmation has a longer name. */
+/** Shorter than a step's name, to leave room for the suffix of the confirmation's receipt. */
 const RESERVATION_NAME_MAX = 90
 
 /** @throws SagaNestedError within the transaction of a step */
@@ -13,7 +13,10 @@ export function assertBetweenSteps(call: string): void {
   if (currentTransaction() !== undefined) throw new SagaNestedError(call)
 }
 
-/** After a crash the outer step answers from its receipt, so the function never names the inner one's compensation. */
+/**
+ * After a crash the outer step is replayed from its receipt, so the function never declares the inner step's
+ * compensation.
+ */
 export function warnIfNested(logger: Logger, { name, id }: Pick<Owned, 'name' | 'id'>, step: string): void {
   if (currentTransaction() === undefined) return
   const risk = "It commits by itself, and can't be compensated after a crash. Begin it before or after that step"
@@ -22,7 +25,7 @@ export function warnIfNested(logger: Logger, { name, id }: Pick<Owned, 'name' | 
 
 const LIMITS = ['attempts', 'timeoutMs']
 
-/** Checks a step or a call before it does anything. @throws InvalidOptionsError, SagaValueError */
+/** Validates the arguments of a step or a call before it runs. @throws InvalidOptionsError, SagaValueError */
 export function checkWork(work: unknown, options: object): void {
   if (typeof work !== 'function') throw new InvalidOptionsError('work', 'a function, such as () => takeSeat()', work)
   checkKeys(options, ['compensate', ...LIMITS])
@@ -33,7 +36,7 @@ export function checkWork(work: unknown, options: object): void {
   checkLimits(options)
 }
 
-/** A misspelt option would be left out in silence. @throws InvalidOptionsError */
+/** Rejects unknown options, so that a misspelled one is not silently ignored. @throws InvalidOptionsError */
 export function checkKeys(options: object, known: readonly string[]): void {
   if (typeof options === 'function')
     throw new InvalidOptionsError('options', `an object with ${known.join(', ')}`, options)

@@ -9,16 +9,16 @@ import type { SagaCode } from './saga.ts'
 export interface StoppingSaga {
   readonly name: string
   readonly id: string
-  /** Why it would stop. */
+  /** Why the saga would become stuck. */
   readonly problem: string
 }
 
-/** What code would make of the sagas that have not ended. */
+/** The result of checking code against the unfinished sagas. */
 export interface SagaCheck {
-  /** How many were checked. */
+  /** The number of sagas checked. */
   readonly checked: number
   readonly stopping: readonly StoppingSaga[]
-  /** Names of such sagas that this code does not define. */
+  /** The names of unfinished sagas that this code does not define. */
   readonly unknown: readonly string[]
 }
 
@@ -28,7 +28,7 @@ interface CheckParts {
   readonly codeOf: (name: string) => SagaCode | undefined
 }
 
-/** Runs code over all sagas that have not ended, without any effect. */
+/** Dry-runs the code against the history of every unfinished saga. Has no side effects. */
 export async function checkSagas({ journal, clock, codeOf }: CheckParts): Promise<SagaCheck> {
   const stopping: StoppingSaga[] = []
   const unknown = new Set<string>()

@@ -1,30 +1,30 @@
 import type { SagaCheck } from './check.ts'
 import { SagaCheckError } from './errors.ts'
 
-/** What `concordat saga check` knows of a module that it loads. */
+/** What `concordat saga check` collects while it loads the application's module. */
 export interface Checking {
-  /** Each `sagas()` adds itself. */
+  /** Each `Sagas` instance registers itself here. */
   readonly made: { check(): Promise<SagaCheck> }[]
-  /** The module tried to do more than defining sagas. It may have caught this error. */
+  /** Set if the module tried to do more than define sagas. The module may have caught this error. */
   misuse?: SagaCheckError
 }
 
-/** The command and the application may have the package in two builds, and share this. */
+/** The command and the application may load different builds of the package, so the state is global. */
 const KEY = Symbol.for('concordat.sagaCheck')
 const shared = globalThis as { [KEY]?: Checking }
 
-/** From now on this process only checks sagas. */
+/** From now on this process only checks sagas: it neither runs nor changes them. */
 export function beginChecking(): Checking {
   shared[KEY] ??= { made: [] }
   return shared[KEY]
 }
 
-/** Defined in a process that only checks sagas. */
+/** Undefined unless this process is in check mode. */
 export function checking(): Checking | undefined {
   return shared[KEY]
 }
 
-/** @throws SagaCheckError in a process that only checks sagas */
+/** @throws SagaCheckError in check mode */
 export function assertNotChecking(): void {
   const current = checking()
   if (current === undefined) return

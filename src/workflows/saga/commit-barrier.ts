@@ -5,15 +5,18 @@ import type { EventRow } from './journal/saga-rows.ts'
 import type { Pacer } from './pacer.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
 
-/** The pauses double up to this. After that the wait counts as an outage: it is logged, and the saga gives up its slot. */
+/**
+ * The polling interval doubles up to this limit. Beyond it the wait counts as an outage: it is logged, and the saga
+ * releases its slot.
+ */
 const POLL_MS_MAX = 512
 
 /**
- * Holds a saga back until the transactions that wrote to it have committed in every participant. Otherwise its next step, or a
- * compensation, could miss the rows of a branch that is still prepared.
+ * Holds a saga back until the transactions that wrote to it have committed in every participant. Otherwise its next
+ * step, or a compensation, could miss the rows of a branch that is still prepared.
  */
 export class CommitBarrier {
-  /** The commit notes of transactions that are complete. */
+  /** The commit notes of transactions that are known to have committed everywhere. */
   readonly passed = new Set<string>()
   readonly #parts: SagaRunParts
   readonly #pacer: Pacer
@@ -23,7 +26,7 @@ export class CommitBarrier {
     this.#pacer = pacer
   }
 
-  /** Waits for the transactions that the commit notes among these rows name. */
+  /** Waits for the transaction of each commit note among `rows`. */
   async pass(rows: readonly EventRow[]): Promise<void> {
     for (const { event } of rows) {
       const txid = txidOf(event)

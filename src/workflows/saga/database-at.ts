@@ -1,17 +1,17 @@
 import { DriverMissingError, ResourceMisconfiguredError } from '../../databases/sql/index.ts'
 
-/** One session of a database, as its driver has it. */
+/** A single connection from the driver's pool. */
 interface Session {
-  /** What statements are sent through. */
+  /** The driver's connection object. */
   readonly client: unknown
   run(text: string): Promise<unknown>
   release(): void
 }
 
-/** A database that a person named by its URL. */
+/** A database that an operator specified by its URL. */
 export interface NamedDatabase {
   readonly kind: 'postgres' | 'mysql'
-  /** The driver's pool, of one connection. */
+  /** The driver's pool, limited to one connection. */
   readonly pool: unknown
   session(): Promise<Session>
   close(): Promise<unknown>
@@ -22,10 +22,10 @@ const KINDS = [
   ['mysql', /^(?:mysql|mariadb):\/\//],
 ] as const
 
-/** A server that does not answer for this long counts as unreachable, in ms. */
+/** A server that does not respond within this time counts as unreachable. */
 const CONNECT_MS_MAX = 5_000
 
-/** Connects at the first statement. @throws DriverMissingError, ResourceMisconfiguredError */
+/** Connects lazily, at the first statement. @throws DriverMissingError, ResourceMisconfiguredError */
 export async function databaseAt(url: string): Promise<NamedDatabase> {
   const kind = KINDS.find(([, form]) => form.test(url))?.[0]
   // The URL may contain a password, so the message does not repeat it.

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/index.ts'
 import type { SagaRow } from './journal/saga-rows.ts'
 
-/** Calls `pass` when a saga has run for too long. */
+/** Calls `onExpired` when a saga exceeds its `deadlineMs`. */
 export class Deadline {
   readonly #clock: Clock
   readonly #untilMs: number
@@ -22,7 +22,7 @@ export class Deadline {
   #look(): void {
     const leftMs = this.#untilMs - this.#clock.monotonicMs()
     if (leftMs <= 0) return this.#pass()
-    // A timer ends after 24 days at the latest, so it looks again.
+    // A timer can't be set for more than 24 days, so check again when it fires.
     this.#timer = this.#clock.after(leftMs, () => this.#look())
   }
 }

@@ -6,14 +6,14 @@ import type { OwnedSaga } from './owned-saga.ts'
 import { nameInCode } from './replay.ts'
 import type { SagaCode } from './saga.ts'
 
-/** Steps in parallel branches may be reached this much later, because the function awaits something else before them. */
+/** How long to wait for parallel branches to reach their steps: the function may await something else first. */
 const PARALLEL_MS = 1_000
-/** The same, before a saga is stopped. */
+/** The same grace period, before the saga is marked as stuck. */
 export const LAST_CHANCE_MS = 2_000
 const POLL_MS = 20
 const NAMED_MAX = 5
 
-/** Whether `isMet` holds within `limitMs`. */
+/** Polls `isMet`. @returns whether it became true within `limitMs` */
 export async function holdsWithin(clock: Clock, limitMs: number, isMet: () => boolean): Promise<boolean> {
   const untilMs = clock.monotonicMs() + limitMs
   for (let pollMs = 0; !isMet(); pollMs = POLL_MS) {
@@ -24,8 +24,8 @@ export async function holdsWithin(clock: Clock, limitMs: number, isMet: () => bo
 }
 
 /**
- * S13: stops a saga whose function does not reach the steps that an earlier run has finished. Its code was changed or is not
- * deterministic, and a step that looks new may repeat one of them under another name.
+ * S13: stops a saga whose function no longer reaches the steps that an earlier run finished. Its code has changed or is
+ * not deterministic, so an apparently new step might repeat a finished one under another name.
  */
 export class DivergenceCheck {
   readonly #clock: Clock
@@ -33,7 +33,10 @@ export class DivergenceCheck {
   readonly #history: SagaHistory
   readonly #code: SagaCode
   readonly #order: AnswerOrder
-  /** Shared by steps that start together. A later step needs a new one, because the real result of this one may lead elsewhere. */
+  /**
+   * Shared by steps that start together. A later step needs a new dry run, because the real result of this step may
+   * change the code path.
+   */
   #rehearsal: Promise<boolean> | undefined
 
   constructor(clock: Clock, saga: OwnedSaga, history: SagaHistory, code: SagaCode, order: AnswerOrder) {
@@ -44,7 +47,10 @@ export class DivergenceCheck {
     this.#order = order
   }
 
-  /** Resolves if a step or an event without a row may start: all finished steps are reached, or will be reached after it. */
+  /**
+   * Resolves if a step or an event without a row may start: the function has reached all finished steps, or will reach
+   * them afterwards.
+   */
   async beforeNew(kind: 'step' | 'event', name: string): Promise<void> {
     if (this.#saga.receipts.isAdded(name) || (await this.#isReached(PARALLEL_MS, this.#steps))) return
     this.#rehearsal ??= this.#rehearse().finally(() => {
@@ -53,7 +59,10 @@ export class DivergenceCheck {
     if (!(await this.#rehearsal)) await this.#stopUnlessReached(`asks for the new ${kind} ${name}`, this.#steps)
   }
 
-  /** Resolves if the saga may wait for an event or a sleep. A new one in place of an earlier one would make it wait again, or for ever. */
+  /**
+   * Resolves if the saga may wait for this event or sleep. A new one that replaces an earlier one would make the saga
+   * wait again, possibly forever.
+   */
   async beforeWait(event: string, asked: ReadonlyMap<string, unknown>): Promise<void> {
     const { events } = this.#history
     const { renamed = {}, removed = [], added = [] } = this.#code.options
@@ -72,7 +81,9 @@ export class DivergenceCheck {
     if (!isSleep) await this.beforeNew('event', event)
   }
 
-  /** Resolves if the saga may end as its function says. */
+  /**
+   * Resolves if the function has reached all finished steps, so that the saga may end. @param how for the error message
+   */
   beforeEnd(how: string): Promise<void> {
     return this.#stopUnlessReached(how, this.#steps)
   }
@@ -81,7 +92,8 @@ export class DivergenceCheck {
 
   async #rehearse(): Promise<boolean> {
     const { receipts, events } = this.#saga
-    // Only the names count here. A compensation that the code no longer declares matters when the saga compensates.
+    // Only the step names matter here. A compensation that the code no longer declares is detected when the saga
+    // compensates.
     const steps = receipts.all.filter(({ state }) => state !== 'due').map((row) => ({ ...row, hasUndo: false }))
     return (
       (await rehearse(this.#clock, { row: this.#history.row, steps, events: [...events.values()] }, this.#code)) ===
@@ -91,7 +103,7 @@ export class DivergenceCheck {
 
   async #stopUnlessReached(what: string, missing: () => readonly string[]): Promise<void> {
     while (!(await this.#isReached(LAST_CHANCE_MS, missing))) {
-      // The function may go on when it gets the answer that is held back.
+      // The function may make progress once it receives the result that is being held back.
       if (this.#order.isHolding) continue
       const unreached = missing()
       const names = unreached.slice(0, NAMED_MAX).join(', ') + (unreached.length > NAMED_MAX ? ' and more' : '')
@@ -101,7 +113,7 @@ export class DivergenceCheck {
     }
   }
 
-  /** Whether nothing is missing in time, or the saga starts no more steps anyway. */
+  /** Whether the function reaches everything in `missing` within `limitMs`, or the saga starts no more steps anyway. */
   #isReached(limitMs: number, missing: () => readonly string[]): Promise<boolean> {
     return holdsWithin(this.#clock, limitMs, () => this.#saga.refusal !== undefined || missing().length === 0)
   }

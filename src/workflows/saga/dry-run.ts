@@ -13,12 +13,15 @@ import { never, Signal } from './signal.ts'
 
 const ignored = (): (() => void) => () => {}
 
-/** A function that reads something between two steps may take this long for it. */
+/** How long the function may be idle between two steps, for example to read something. */
 const IDLE_MS = 1_000
-/** How many requests without a stored answer a function gets answered. It may be in an endless loop. */
+/** The maximum number of made-up results in one dry run. The function may be in an infinite loop. */
 const GUESSES_MAX = 1_000
 
-/** Stands for the result of a step that has not run. Each property and each call of it is itself, and it iterates over nothing. */
+/**
+ * A placeholder for the result of a step that has not run. Every property access and call returns the placeholder
+ * itself, and iterating over it yields nothing.
+ */
 const ANYTHING: unknown = new Proxy(() => {}, {
   get(_, key) {
     if (key === 'then') return undefined
@@ -29,16 +32,16 @@ const ANYTHING: unknown = new Proxy(() => {}, {
 })
 
 /**
- * Tells whether code matches a saga's history, by running its function without any step's work. Finished steps answer from their receipts.
- * An unfinished step ends the run, unless finished ones are still to be reached: it may have been added before them, so it gets a
- * placeholder as its result. An unfinished event or sleep always ends the run.
+ * Checks whether code matches a saga's history, by running its function without executing any step. Finished steps
+ * return the results in their receipts. An unfinished step ends the run, unless finished steps remain to be reached: it
+ * may have been inserted before them, so it returns a placeholder. An unfinished event or sleep always ends the run.
  *
- * @returns why the saga would stop with this code; undefined: it can go on
+ * @returns why the saga would become stuck with this code; undefined if it can continue
  */
 export async function rehearse(clock: Clock, history: SagaHistory, code: SagaCode): Promise<string | undefined> {
   const first = new Rehearsal(clock, history, code, ANYTHING)
   const problem = await first.run()
-  // The code may go on only if the result is falsy.
+  // The path to the finished steps may require a falsy result, so try again with `undefined`.
   if (problem === undefined || !first.hasGuessed) return problem
   return (await new Rehearsal(clock, history, code, undefined).run()) === undefined ? undefined : problem
 }
@@ -53,9 +56,9 @@ class Rehearsal implements Saga {
   readonly #receipts: Receipts
   readonly #order: AnswerOrder
   readonly #events: ReadonlyMap<string, EventRow>
-  /** Why no new step may begin, if the saga compensates or has returned. */
+  /** Why no new step may begin, if the saga is compensating or its function has returned. */
   readonly #refusal: string | undefined
-  /** The compensations and confirmations that must be declared, and were not yet. */
+  /** The compensations and confirmations that the function has yet to declare. */
   readonly #undeclared: Set<string>
   readonly #steps: number
   #requests = 0
@@ -89,7 +92,7 @@ class Rehearsal implements Saga {
 
   async run(): Promise<string | undefined> {
     const ended = Promise.resolve()
-      // A forgotten await must not end the process. The real run reports it.
+      // A missing `await` must not crash the process. The real run reports it.
       .then(() => supervised(ignored, () => this.#code.run(this, fromText(this.#row.input))))
       .then(
         () => 'ends',
@@ -99,7 +102,7 @@ class Rehearsal implements Saga {
     // Steps that the function did not await may follow.
     if (this.#missing.length > 0) await sleep(this.#clock, 0)
     const missing = this.#missing
-    // A saga that compensates needs only the compensations that its function has declared, however that ends.
+    // A compensating saga only needs its function to declare the compensations; how the function ends is irrelevant.
     const canCompensate = missing.length === 0 && !this.#row.hasReturned && this.#refusal !== undefined
     if (end?.startsWith('throws') === true && !canCompensate && this.#unfinished === undefined) return `its code ${end}`
     if (missing.length === 0) return undefined
@@ -133,7 +136,10 @@ class Rehearsal implements Saga {
     )
   }
 
-  /** A saga that goes forward must reach every receipt. One that has ended needs only its compensations or confirmations. */
+  /**
+   * A saga that is running forward must reach every receipt. One whose function has ended needs only its compensations
+   * or confirmations.
+   */
   get #missing(): readonly string[] {
     return [...new Set([...this.#undeclared, ...(this.#refusal === undefined ? this.#receipts.unreached : [])])]
   }
@@ -150,7 +156,7 @@ class Rehearsal implements Saga {
       await this.#order.inTurn(step, Promise.resolve())
       return resultOf(row, stepNoteIn(this.#events, step), this.#code.options) as Stored<T>
     } finally {
-      // Later, as after a real step: two of them at the same time can't have one name.
+      // Release the name asynchronously, as a real step does, so that two concurrent steps with one name are detected.
       await undefined
       this.#receipts.ended(name)
     }
@@ -160,16 +166,16 @@ class Rehearsal implements Saga {
     const name = storedEvent(asked, this.#events, this.#code.options)
     this.#requests += 1
     const event = this.#events.get(name)
-    // A loop may ask for one event for ever.
+    // A loop may request the same event forever.
     const isLooping = this.#requests > this.#events.size + this.#steps + 100 * GUESSES_MAX
     if (event === undefined || event.state === 'awaited' || isLooping) return undefined
     return this.#order.inTurn(answerName(name), Promise.resolve(event))
   }
 
-  /** Answers a request that has no stored answer. */
+  /** Handles a request that has no stored result. */
   async #stop(name: string, mayGuess: boolean): Promise<unknown> {
     if (this.#refusal === undefined) this.#unfinished ??= name
-    // Steps beside this one may reach the rest.
+    // Parallel branches may still reach the missing steps.
     if (this.#missing.length > 0) await sleep(this.#clock, 0)
     if (this.#missing.length === 0) return this.#pass()
     if (this.#guesses >= GUESSES_MAX || (this.#refusal === undefined && !mayGuess)) return never()
@@ -183,7 +189,7 @@ class Rehearsal implements Saga {
     return never()
   }
 
-  /** Resolves when the function asks for nothing more. */
+  /** Resolves when the function has stopped making requests. */
   async #idle(): Promise<undefined> {
     let requests: number
     do {

@@ -1,15 +1,18 @@
 import { ConcordatError, InvalidOptionsError } from '../../base/index.ts'
 
 /**
- * A permanent failure: the seat is taken, the card was declined. Throw it in a step. The saga then compensates, unless its function
- * catches the error. Any other error counts as transient, and the step is retried.
+ * A permanent failure: the seat is taken, the card was declined. Throw it in a step. The saga then compensates, unless
+ * its function catches the error. Any other error counts as transient, and the step is retried.
  */
 export class Refused extends ConcordatError {
   readonly code = 'SAGA_REFUSED'
 
-  /** A refusal that is restored from the journal is an instance of the subclass that was thrown, which is known only by its name. */
+  /**
+   * A refusal that is restored from the journal is an instance of the subclass that was thrown, which is known only by
+   * its name.
+   */
   static override [Symbol.hasInstance](value: unknown): boolean {
-    // biome-ignore lint/complexity/noThisInStatic: `this` is the subclass that is asked about
+    // biome-ignore lint/complexity/noThisInStatic: `this` is the subclass on the right of `instanceof`
     const { name, prototype } = this
     const isInstance = Object.prototype.isPrototypeOf.call(prototype, value as object)
     return isInstance || classNames.get(value as object)?.includes(name) === true
@@ -32,43 +35,49 @@ export class SagaCompensatedError extends ConcordatError {
   readonly code = 'SAGA_COMPENSATED'
 }
 
-/** The saga goes on, but the caller's patience is over. Call `run` again with the same id to wait for the result. */
+/**
+ * The saga is still in progress after the caller's `waitMs`. Call `run` again with the same id to wait for the result.
+ */
 export class SagaPendingError extends ConcordatError {
   readonly code = 'SAGA_PENDING'
   override readonly retryable = true
 }
 
-/** The saga needs a person: a compensation failed many times, or new code lacks a step that must be compensated. */
+/** The saga needs an operator: a compensation failed repeatedly, or new code lacks a step that must be compensated. */
 export class SagaStuckError extends ConcordatError {
   readonly code = 'SAGA_STUCK'
 }
 
-/** A saga with this id was begun with another input. Nothing was changed. */
+/** A saga with this id was begun with a different input. Nothing was changed. */
 export class SagaOtherInputError extends ConcordatError {
   readonly code = 'SAGA_OTHER_INPUT'
 }
 
-/** A name, an id or a value can't be stored: it is too long, or JSON does not have it. Nothing was committed. */
+/** A name, an id or a value can't be stored: it is too long, or not serializable as JSON. Nothing was committed. */
 export class SagaValueError extends ConcordatError {
   readonly code = 'SAGA_VALUE'
 }
 
-/** A saga uses one name for two steps at the same time. Their results could not be told apart after a crash. */
+/** Two concurrent steps of a saga have the same name. Their results would be indistinguishable after a crash. */
 export class SagaStepTwiceError extends ConcordatError {
   readonly code = 'SAGA_STEP_TWICE'
 }
 
-/** A step can't be decided by hand: its saga is not stuck, or is not stuck with that step. Nothing was changed. */
+/** A step can't be overridden: its saga is not stuck, or is not stuck on that step. Nothing was changed. */
 export class SagaOverrideError extends ConcordatError {
   readonly code = 'SAGA_OVERRIDE'
 }
 
-/** A module can't be checked: it does not load, defines no sagas, or begins some. Nothing was changed. */
+/**
+ * A module can't be checked: it fails to load, defines no sagas, or begins sagas while loading. Nothing was changed.
+ */
 export class SagaCheckError extends ConcordatError {
   readonly code = 'SAGA_CHECK'
 }
 
-/** A saga waits or reserves in a step, whose transaction would stay open meanwhile. Nothing was done. */
+/**
+ * `event`, `sleep` or `tcc` was called inside a step, whose transaction would stay open meanwhile. Nothing was done.
+ */
 export class SagaNestedError extends ConcordatError {
   readonly code = 'SAGA_NESTED'
 
@@ -77,7 +86,7 @@ export class SagaNestedError extends ConcordatError {
   }
 }
 
-/** The tables of the sagas are missing, or of another version. Nothing was changed. */
+/** The saga tables are missing or have a different version. Nothing was changed. */
 export class SagaTablesError extends ConcordatError {
   readonly code = 'SAGA_TABLES'
 }
@@ -92,5 +101,8 @@ export class SagaDefinedError extends InvalidOptionsError {
   }
 }
 
-/** Nothing was written: the saga has another epoch, or its step has a receipt already. Never leaves this folder. */
+/**
+ * A conditional write matched no row: the saga's epoch has changed, or the step already has a receipt. Internal to this
+ * module.
+ */
 export class NotWritten extends Error {}

@@ -6,32 +6,38 @@ import type { SagaPoint } from './saga-run-parts.ts'
 import type { Sagas } from './sagas.ts'
 import { Signal } from './signal.ts'
 
-/** One run of a saga in which its process died. */
+/** One run of a saga with an injected crash. */
 export interface CrashedSaga<Input = unknown> {
   readonly id: string
   readonly input: Input
-  /** Where the process died, for a person: `killed after the commit of seat`. */
+  /** A description of the crash, such as `killed after the commit of seat`. */
   readonly death: string
   /** How the saga ended. */
   readonly end: 'done' | 'compensated'
 }
 
-/** Throws when something is wrong after a run. */
+/** Verifies the application's data after a run, and throws if they are wrong. */
 export type CrashCheck<Input = unknown> = (run: CrashedSaga<Input>) => unknown
 
 export interface EveryCrashOptions<Input> {
-  /** The input of run number `run`, from 0. Give each run its own seat, so that runs don't refuse each other. */
+  /**
+   * The input for run number `run`, counted from 0. Give each run its own data, such as its own seat, so that runs
+   * don't conflict.
+   */
   readonly input: (run: number) => Input
   readonly check: CrashCheck<Input>
-  /** What the saga is told, by the names of its events. */
+  /** The data of the events to send to the saga, by event name. */
   readonly events?: Readonly<Record<string, unknown>>
-  /** Cancel the saga at these moments as well. It then ends compensated, unless it had returned. Default false. */
+  /**
+   * Also cancel the saga at the crash points. It then ends compensated, unless its function had returned. Default
+   * false.
+   */
   readonly cancel?: boolean
 }
 
-/** How a process ends at a point. One that is not killed is paused, and resumes when another has taken its saga over. */
+/** A crash to inject. The runner is either killed, or paused until another runner has taken over its saga. */
 interface Death {
-  /** Whether it dies here. @param passed how many points it has passed before */
+  /** Whether to crash at this point. @param passed the number of points passed so far */
   readonly isAt: (point: SagaPoint, passed: number) => boolean
   readonly isKilled: boolean
   readonly isCancelled: boolean
@@ -43,12 +49,13 @@ const WAIT_MS = 60_000
 const LATE_MS = 2_000
 
 /**
- * Runs a saga once for each moment at which its process can die, on your own database. Each time another runner takes the saga over and
- * finishes it, and `check` says whether your data are as they should be.
+ * Runs a saga once for each point at which its process can crash, against your own database. Each time, another runner
+ * takes the saga over and finishes it, and `check` verifies your data.
  *
- * @param input the input of every run, or a function that makes one of the run's number, so that each run has its own seat
+ * @param input the input of every run, or a function that derives it from the run's number, so that each run has its
+ * own data
  * @returns the number of runs
- * @throws Error with the death in its message, when `check` throws or the saga does not end
+ * @throws Error that describes the crash, if `check` throws or the saga does not end
  * @example
  * test('a trip is booked whole or not at all', () =>
  *   everyCrash(bookTrip, (run) => ({ who: 'Ann', seat: run }), async ({ input, end }) => {
@@ -99,7 +106,7 @@ async function walk(sagas: Sagas, name: string, options: EveryCrashOptions<unkno
   await sagas.open()
   sagas.underTest.add(name)
   try {
-    // The first run dies nowhere, and shows the points.
+    // The first run does not crash. It records the crash points.
     await run(undefined)
     for (const death of points.flatMap((_, place) => deathsAt(points, place, options.cancel === true))) await run(death)
   } finally {
@@ -112,10 +119,10 @@ async function walk(sagas: Sagas, name: string, options: EveryCrashOptions<unkno
   return runs
 }
 
-/** @param points those of the first run */
+/** @param points the crash points that the first run recorded */
 function deathsAt(points: readonly SagaPoint[], place: number, cancel: boolean): readonly Death[] {
   const point = points[place]!
-  // A name may contain a part of the run's input. A step that the first run did not have is found by its place.
+  // A step's name may depend on the run's input. A step that the first run did not have is matched by its position.
   const isAt = ({ step, when }: SagaPoint, passed: number): boolean =>
     when === point.when && (step === point.step || (passed === place && points.every((known) => known.step !== step)))
   const killed = { isAt, isKilled: true, isCancelled: false }
@@ -124,7 +131,7 @@ function deathsAt(points: readonly SagaPoint[], place: number, cancel: boolean):
     case 'beforeReceipt':
       return [frozen, ...(cancel ? [{ ...frozen, isCancelled: true }] : [])]
     case 'beforeCommit':
-      // A process that is paused here would keep the others waiting: it has locked the saga's row.
+      // Never paused here: it holds the lock on the saga's row, which would block the other runners.
       return [killed]
     case 'afterCommit':
       return [killed, frozen, ...(cancel ? [{ ...killed, isCancelled: true }] : [])]
@@ -145,7 +152,7 @@ interface Work {
   readonly events: Readonly<Record<string, unknown>>
 }
 
-/** @param points gets what the saga passes */
+/** Runs the saga without a crash. @param points receives the crash points that the saga passes */
 async function runWhole(work: Work, points: SagaPoint[]): Promise<CrashedSaga['end']> {
   const whole = work.sagas.another({ onPoint: (point) => void points.push(point) })
   try {
@@ -156,7 +163,7 @@ async function runWhole(work: Work, points: SagaPoint[]): Promise<CrashedSaga['e
   }
 }
 
-/** Runs the saga in a runner that dies, and lets another one finish it. */
+/** Runs the saga in a runner that crashes, and lets another runner finish it. */
 async function crashOnce(work: Work, death: Death, onDeath: (words: string) => void): Promise<CrashedSaga['end']> {
   const { isAt, isKilled, isCancelled } = death
   const { sagas, name, id } = work
@@ -170,12 +177,12 @@ async function crashOnce(work: Work, death: Death, onDeath: (words: string) => v
       if (isCancelled) await sagas.definition(name).cancel(id, 'it was cancelled')
       reached.fire()
       if (!isKilled) await thawed.fired
-      // The server rolls back what a killed process had not committed.
+      // The server rolls back the open transaction of a killed process.
       else if (point.when !== 'afterCommit') throw new Error('the process was killed')
     },
   })
   const next = sagas.another({ onTaken: (saga) => saga.name === name && saga.id === id && taken.fire() })
-  // A function that goes another way each time may end without reaching the point.
+  // A nondeterministic function may end without reaching the point.
   const late = new Signal()
   const timer = sagas.clock.after(LATE_MS, late.fire)
   const unlessEnded = (signal: Signal): Promise<unknown> =>
@@ -184,11 +191,11 @@ async function crashOnce(work: Work, death: Death, onDeath: (words: string) => v
     await begin(dying, work)
     await unlessEnded(reached)
     await next.start()
-    // The old runner still holds its locks. It loses them when it learns that the saga is no longer its own.
+    // The old runner still holds its locks. It releases them when it discovers that it was replaced.
     await unlessEnded(taken)
     thawed.fire()
     const end = await endOf(next, work)
-    // What the old runner still does must be there when the data are checked.
+    // Wait for the old runner, so that the check sees any late effects of it.
     await dying.runner.ended(name, id)
     return end
   } finally {
@@ -198,7 +205,7 @@ async function crashOnce(work: Work, death: Death, onDeath: (words: string) => v
   }
 }
 
-/** Begins the saga in a new runner, and tells it its events. */
+/** Begins the saga in a new runner, and sends its events. */
 async function begin(sagas: Sagas, { name, id, input, events }: Work): Promise<void> {
   const definition = sagas.definition(name)
   await definition.begin(id, input)

@@ -15,12 +15,15 @@ const CONFIRMATION = { noun: 'confirmation', verb: 'confirmed', end: 'done' } as
 /** After this many failures of one compensation or confirmation the saga is stuck. */
 const FAILURES_MAX = 10
 
-/** The compensations and confirmations that a saga's function has declared. Runs them when the function has ended. */
+/**
+ * Collects the compensations and TCC confirmations that a saga's function declares, and runs them after the function
+ * has ended.
+ */
 export class FollowUps {
   readonly #saga: OwnedSaga
   readonly #clock: Clock
   readonly #declared = new Map<string, FollowUp>()
-  /** Whether an earlier run may have stopped during one of them. */
+  /** Whether an earlier run may have crashed during a compensation or a confirmation. */
   readonly #isResumed: boolean
 
   constructor(saga: OwnedSaga, clock: Clock) {
@@ -33,7 +36,10 @@ export class FollowUps {
     this.#declared.set(step, followUp)
   }
 
-  /** The receipts that need one, in the order in which they run: compensations backwards, then confirmations forwards. */
+  /**
+   * The receipts that still need a follow-up, in execution order: compensations in reverse step order, then
+   * confirmations in step order.
+   */
   pending(hasReturned = this.#saga.hasReturned): readonly StepRow[] {
     const rank = ({ state, place }: StepRow): number => (state === 'due' ? place : -place)
     return this.#saga.receipts.current
@@ -41,16 +47,16 @@ export class FollowUps {
       .sort((a, b) => rank(a) - rank(b))
   }
 
-  /** The pending ones that the function has not declared. */
+  /** The pending follow-ups that the function has not declared. */
   get undeclared(): readonly StepRow[] {
     return this.pending().filter(({ step }) => !this.#declared.has(step))
   }
 
-  /** P7: runs each pending one exactly once, and ends the saga; or leaves it stuck. */
+  /** P7: runs each pending follow-up exactly once and ends the saga, or marks the saga as stuck. */
   async run(): Promise<void> {
     const saga = this.#saga
     await saga.refresh()
-    // A parallel branch may still be on its way to them.
+    // A parallel branch may not have reached its steps yet.
     await holdsWithin(this.#clock, LAST_CHANCE_MS, () => this.undeclared.length === 0)
     const [first, ...others] = this.undeclared
     if (first !== undefined) {
@@ -63,7 +69,7 @@ export class FollowUps {
     for (const row of rows) {
       const problem = await this.#insist(row)
       if (problem === undefined) continue
-      // A retry by a person gets all attempts again.
+      // Reset the count, so that an operator's retry gets the full number of attempts.
       if (saga.noteOf(row.step).followUps !== undefined) await saga.annotate(row.step, { followUps: 0 })
       return saga.stuck(`step ${row.step} can't be ${kindOf(row).verb}: ${shortened(problem)}`)
     }
@@ -72,8 +78,9 @@ export class FollowUps {
   }
 
   /**
-   * Compensates a call that may have happened, before the function gets its refusal and tries something else. If this attempt fails, the
-   * compensation follows at the saga's end, so that a service that is down does not hold up its replacement.
+   * Compensates a call that may have taken effect, before the function receives the refusal and tries an alternative.
+   * If this one attempt fails, the compensation is deferred to the end of the saga, so that an unavailable service does
+   * not delay its fallback.
    */
   async tryEarly(row: StepRow): Promise<void> {
     const followUp = this.#declared.get(row.step)
@@ -82,7 +89,9 @@ export class FollowUps {
     await saga.pacer.attempt(() => saga.annotate(row.step, { followUps: 1 }).then(() => followUp(row))).catch(() => {})
   }
 
-  /** @returns why the saga is stuck */
+  /**
+   * Retries one follow-up until it succeeds or fails permanently. @returns why the saga is stuck; undefined on success
+   */
   async #insist(row: StepRow): Promise<string | undefined> {
     const saga = this.#saga
     const { noun, end } = kindOf(row)

@@ -28,9 +28,12 @@ import type { StepRunner } from './step-runner.ts'
 import { storeRefusal } from './stored-error.ts'
 import type { Unawaited } from './unawaited.ts'
 
-/** A function is cut off after this many futile requests in a row, which are answered at once and would block the event loop. */
+/**
+ * A function is cut off after this many consecutive requests that make no progress. They complete immediately, so a
+ * loop of them would block the event loop.
+ */
 const FUTILE_MAX = 10_000
-/** The same for a saga that starts no more steps, once its function has declared all compensations. */
+/** The lower limit for a saga that starts no more steps, once its function has declared all compensations. */
 const REFUSED_MAX = 10
 
 export interface FunctionRunParts {
@@ -45,7 +48,7 @@ export interface FunctionRunParts {
   readonly waits: SagaWaits
 }
 
-/** One run of a saga's function from its beginning. It is the `saga` that the function gets. */
+/** One execution of a saga's function from the start. Implements the `saga` argument that the function receives. */
 export class FunctionRun implements Saga {
   readonly id: string
   readonly begunAt: Date
@@ -54,11 +57,11 @@ export class FunctionRun implements Saga {
   readonly #saga: OwnedSaga
   readonly #divergence: DivergenceCheck
   readonly #running = new Set<Promise<unknown>>()
-  /** The answer to each event that the function has asked for. Parallel branches may wait for the same one. */
+  /** The result of each event that the function has requested. Parallel branches may wait for the same event. */
   readonly #events = new Map<string, Promise<EventRow>>()
   readonly #cutOff = new Signal()
   #futile = 0
-  /** The function has returned or thrown. What it still awaits does not matter any more. */
+  /** Whether the function has returned or thrown. Events that it still awaits are then ignored. */
   #hasEnded = false
 
   constructor(parts: FunctionRunParts) {
@@ -71,12 +74,15 @@ export class FunctionRun implements Saga {
     this.#divergence = new DivergenceCheck(clock, saga, history, code, this.order)
   }
 
-  /** Whether the function waits for nothing that this runner does. */
+  /** Whether the function is still running, but no work of this runner is outstanding for it. */
   get isIdle(): boolean {
     return !this.#hasEnded && this.#running.size === 0 && !this.order.isHolding
   }
 
-  /** @returns the function's result; undefined when the saga compensates. @throws what is no refusal: then the function runs again */
+  /**
+   * @returns the function's result; undefined if the saga compensates
+   * @throws any error other than a refusal; the function is then run again
+   */
   async run(): Promise<unknown> {
     const { code, history, unawaited } = this.#parts
     const saga = this.#saga
@@ -94,7 +100,7 @@ export class FunctionRun implements Saga {
       return result
     } catch (thrown) {
       const reason = saga.reason ?? refusalOfFunction(thrown)
-      // Before the other steps end: they may be retried for ever.
+      // Before waiting for the other steps, which might otherwise be retried forever.
       if (reason !== undefined) await this.#turn(reason, thrown)
       await this.#untilStepsEnd()
       if (reason === undefined && saga.reason === undefined) throw thrown
@@ -102,7 +108,10 @@ export class FunctionRun implements Saga {
     }
   }
 
-  /** The function will run again. Branches of this run that are still alive get no more answers, or they would repeat its steps. */
+  /**
+   * Called before the function is run again. Surviving branches of this run receive no more results, or they would
+   * repeat the new run's steps.
+   */
   async supersede(): Promise<void> {
     this.#cutOff.fire()
     await this.#saga.append(undefined)
@@ -186,7 +195,7 @@ export class FunctionRun implements Saga {
   /** Waits for steps that the function did not await. */
   async #untilStepsEnd(): Promise<void> {
     const { clock, unawaited } = this.#parts
-    // Afterwards Node has reported rejections, and code that was not awaited has begun its next step.
+    // Yield, so that Node reports unhandled rejections and unawaited code begins its next step.
     if (unawaited.anyFailed) await sleep(clock, 0)
     while (this.#running.size > 0) {
       await Promise.allSettled(this.#running)
@@ -202,7 +211,10 @@ export class FunctionRun implements Saga {
     await saga.annotate(FUNCTION, { refusal: storeRefusal(reason, thrown) })
   }
 
-  /** Every request of the function passes through here. It gets no answer if the saga was left, or the function was cut off. */
+  /**
+   * Every request of the function passes through here. It never completes if the saga was suspended or the function was
+   * cut off.
+   */
   #request<T>(answer: () => Promise<unknown>): Promise<T> {
     const { followUps, waits } = this.#parts
     const isDispensable = (): boolean => this.#saga.refusal !== undefined && followUps.undeclared.length === 0
@@ -216,7 +228,7 @@ export class FunctionRun implements Saga {
     }
   }
 
-  /** Answers from the step's receipt, after running the step if it has no final one. */
+  /** Returns the result in the step's receipt. Runs the step first if it has no final receipt. */
   async #once(
     name: string,
     { undo, confirmed }: { readonly undo: FollowUp | undefined; readonly confirmed?: (step: string) => FollowUp },
@@ -246,7 +258,7 @@ export class FunctionRun implements Saga {
     }
   }
 
-  /** Resolves when the step has a final receipt. @throws Refused when it has none, and the saga starts no more steps */
+  /** Resolves when the step has a final receipt. @throws Refused if it has none and the saga starts no more steps */
   async #complete(step: string, run: (step: string) => Promise<void>): Promise<void> {
     const saga = this.#saga
     const known = saga.receipts.find(step)
@@ -278,7 +290,10 @@ export class FunctionRun implements Saga {
     return answer
   }
 
-  /** Unless the event is over while the saga is busy here, this never resolves: the function runs again when it is. */
+  /**
+   * Resolves only if the event arrives or times out while the saga is still active in this runner. Otherwise the saga
+   * is suspended, and a later run of the function receives the event.
+   */
   async #awaitEvent(event: string, withinMs: number | undefined): Promise<EventRow> {
     const { waits } = this.#parts
     const saga = this.#saga
@@ -303,7 +318,7 @@ export class FunctionRun implements Saga {
     throw thrown
   }
 
-  /** The saga is not left during this. */
+  /** Prevents the saga from being suspended while `work` is pending. */
   async #during<T>(work: Promise<T>): Promise<T> {
     this.#running.add(work)
     try {
@@ -315,7 +330,7 @@ export class FunctionRun implements Saga {
   }
 }
 
-/** `Promise.any` throws all its errors in one. */
+/** Like `refusalReasonOf`, but also accepts the `AggregateError` of `Promise.any` if all of its errors are refusals. */
 function refusalOfFunction(thrown: unknown): string | undefined {
   const reasons = thrown instanceof AggregateError ? thrown.errors.map(refusalOf) : []
   return reasons.length > 0 && !reasons.includes(undefined) ? reasons.join('; ') : refusalOf(thrown)

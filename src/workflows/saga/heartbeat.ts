@@ -3,18 +3,24 @@ import { BEAT_MS, MISSED_MS } from '../sql-tables/index.ts'
 import type { SilentRunner } from './journal/saga-rows.ts'
 import type { RunnerBase } from './saga-run-parts.ts'
 
-/** A runner without a heartbeat for this time counts as dead, although its session is open. If it lives, it can't commit anything more. */
+/**
+ * A runner without a heartbeat for this long counts as dead even if its session is open. If it is alive, the takeover
+ * fences it off.
+ */
 export const SILENT_MS = 3_000
-/** Ends the name of each runner that knows notes. */
+/** The suffix of the name of every runner whose release supports notes. */
 export const RUNNER_MARK = '.n'
 /** After this time the rows of a silent runner are deleted. */
 const FORGOTTEN_MS = 60_000
-/** The longest grace time, and how long one lasts after the last late heartbeat. */
+/** The upper limit of the grace time, and how long it stays in effect after the last late heartbeat. */
 const GRACE_MS_MAX = 10 * 60_000
-/** After a gap in its own heartbeat a runner gives the others this long to send theirs: the database may have been down. */
+/**
+ * After a gap in its own heartbeats, a runner gives the others this long to send theirs: the database may have been
+ * down.
+ */
 const RECOVERY_MS = 1_000
 
-/** Says that a runner lives, and finds those that were killed or have left. */
+/** The runners' failure detector: writes this runner's heartbeats, and detects runners that crashed or shut down. */
 export class Heartbeat {
   /** Runners that missed their heartbeats, and whose sessions have ended. */
   dead: readonly string[] = []
@@ -25,10 +31,13 @@ export class Heartbeat {
   #timer: Timer | undefined
   #beating: Promise<void> | undefined
   #isFailing = false
-  /** The runners that the last heartbeat found: the time in each one's row, and since when it is there. */
+  /**
+   * The runners seen at the last heartbeat: the timestamp in each one's row, and when this runner first saw that
+   * timestamp.
+   */
   #known = new Map<string, { readonly seenMs: number; readonly sinceMs: number }>()
   #beatMs = 0
-  /** The last gap between two heartbeats that was long enough to pass for death. */
+  /** The most recent gap between this runner's heartbeats that was long enough to be mistaken for a crash. */
   #gap = { ms: 0, endMs: Number.NEGATIVE_INFINITY }
   #graceMs = 0
 
@@ -37,22 +46,22 @@ export class Heartbeat {
     this.#onGone = onGone
   }
 
-  /** Whether this runner may take the silence of others for their death. */
+  /** Whether this runner's own heartbeats are regular enough for it to treat silent runners as dead. */
   get isSteady(): boolean {
     const nowMs = this.#parts.clock.monotonicMs()
     return nowMs - this.#beatMs <= SILENT_MS && (this.#gap.ms <= SILENT_MS || nowMs - this.#gap.endMs > RECOVERY_MS)
   }
 
   /**
-   * Another runner took this one for dead. If steps block the event loop or the pool, runners would take sagas from each other for ever.
-   * So this one dates its heartbeats ahead, by twice the gap that it had.
+   * Called when another runner has wrongly declared this one dead. If steps block the event loop or the pool, runners
+   * would take sagas from each other forever. So this runner postdates its heartbeats by twice the gap that it had.
    */
   wasReplaced(): void {
     const gapMs = Math.max(this.#gap.ms, this.#parts.clock.monotonicMs() - this.#beatMs)
     if (gapMs > MISSED_MS) this.#graceMs = Math.min(GRACE_MS_MAX, Math.ceil(Math.max(this.#graceMs, 2 * gapMs)))
   }
 
-  /** The first heartbeat. @throws the journal's error */
+  /** Writes the first heartbeat. @throws any error of the journal */
   async announce(): Promise<void> {
     this.#noteOlder(await this.#exchange(), [])
   }
@@ -66,7 +75,7 @@ export class Heartbeat {
     })
   }
 
-  /** Resolves when no heartbeat is under way any more. */
+  /** Resolves when no heartbeat is in flight. */
   async stop(): Promise<void> {
     if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
     await this.#beating
@@ -106,7 +115,7 @@ export class Heartbeat {
       )
       hasOneLeft = [...before.keys()].some((id) => !this.#known.has(id))
       for (const { id, session, forMs } of all) {
-        // A heartbeat that is dated ahead does not show its age.
+        // The timestamp of a postdated heartbeat understates its age.
         const isMissed = Math.max(forMs, this.#beatMs - this.#known.get(id)!.sinceMs) > MISSED_MS
         if (isMissed && forMs <= SILENT_MS && id !== runner && (await journal.hasEnded(session))) dead.push(id)
       }

@@ -1,6 +1,6 @@
 import { SagaValueError } from './errors.ts'
 
-/** What is left of a value after JSON has stored and read it: a `Date` is a string, a `Map` is empty, and functions are gone. */
+/** The type of a value after a JSON round trip: a `Date` is a string, a `Map` is empty, and functions are gone. */
 export type Stored<T> = T extends { toJSON(): infer Text }
   ? Text
   : T extends string | number | boolean | null | undefined
@@ -22,7 +22,7 @@ const NAME = /^[^\p{Cc}#]+$/u
 const NAME_MAX = 100
 const ID = /^\P{Cc}{1,200}$/u
 
-/** @throws SagaValueError when JSON can't store it, or it is larger than 256 KiB */
+/** @throws SagaValueError if the value is not serializable as JSON, or is larger than 256 KiB */
 export function toText(value: unknown, what: string): string {
   let text: string | undefined
   try {
@@ -39,12 +39,12 @@ export function toText(value: unknown, what: string): string {
   return text ?? ''
 }
 
-/** The inverse of `toText`. An empty text is `undefined`. */
+/** The inverse of `toStoredJson`. An empty string means `undefined`. */
 export function fromText(text: string): unknown {
   return text === '' ? undefined : JSON.parse(text)
 }
 
-/** Whether a receipt holds a value, and not the reason of a refusal. */
+/** Whether a receipt's `result` is a JSON value rather than the reason for a refusal. */
 export function isValue(text: string): boolean {
   try {
     fromText(text)
@@ -59,7 +59,7 @@ export function toReason(message: string): string {
   return isValue(message) ? `${message}.` : message
 }
 
-/** A string as databases store it: half of a surrogate pair becomes U+FFFD. */
+/** Replaces each lone surrogate with U+FFFD, as storing the string in a database does. */
 export function wellFormed(text: string): string {
   return text.replace(/\p{Cs}/gu, '\uFFFD')
 }
@@ -77,7 +77,7 @@ export function checkId(id: unknown): asserts id is string {
   throw new SagaValueError(`the id of a saga is a string of 1 to 200 characters, but it is ${JSON.stringify(id)}`)
 }
 
-/** Checks how long something may last. @throws SagaValueError */
+/** Checks a duration. @throws SagaValueError */
 export function checkMs(what: string, ms: unknown): asserts ms is number {
   if (typeof ms === 'number' && ms >= 0 && ms <= MS_MAX) return
   throw new SagaValueError(

@@ -2,30 +2,30 @@ import { SagaOverrideError } from './errors.ts'
 import type { SagaRow, StepRow } from './journal/saga-rows.ts'
 import { confirmationOf, isDueAfterReturn, mustBeUndone } from './receipts.ts'
 
-/** What a person decides about one step of a stuck saga. */
+/** An operator's override of one step of a stuck saga. */
 export type Override =
-  /** It is neither compensated nor confirmed: the person has dealt with it. */
+  /** Neither compensate nor confirm the step: the operator has handled it manually. */
   | { readonly action: 'skip'; readonly step: string }
-  /** It has this result, as JSON: its compensation or confirmation gets it. */
+  /** Set the step's result, as JSON. Its compensation or confirmation receives that result. */
   | { readonly action: 'answer'; readonly step: string; readonly result: string }
 
-/** Who decided it, and why. */
+/** Who made an override, and why. */
 export interface OverrideAuthor {
   readonly by: string
   readonly reason: string
 }
 
 export interface PlannedOverride {
-  /** The step's receipt afterwards. */
+  /** The step's receipt after the override. */
   readonly after: StepRow
-  /** What it does, for people. */
+  /** A human-readable description of the effect. */
   readonly effect: string
 }
 
 /**
- * What an override would do. Pure.
+ * Computes the effect of an override. Pure.
  *
- * @throws SagaOverrideError when the saga is not stuck, or the step is none of those that it is stuck with
+ * @throws SagaOverrideError if the saga is not stuck, or the step has no pending compensation or confirmation
  */
 export function planOverride(
   saga: Pick<SagaRow, 'name' | 'id' | 'state' | 'hasReturned'> & { readonly hasDiverged?: boolean },

@@ -17,7 +17,7 @@ export async function lookAtOverride(
   return planOverride(row, await journal.steps(send, row), override)
 }
 
-/** Carries out an override, notes who decided it, and lets the saga go on. All of it is one transaction. @throws SagaOverrideError */
+/** Applies an override, records its author and resumes the saga, all in one transaction. @throws SagaOverrideError */
 export async function override(
   journal: SagaJournal,
   name: string,

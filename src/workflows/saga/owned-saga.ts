@@ -24,10 +24,11 @@ import { shortened } from './stored-error.ts'
 import { reasonOf, withObstacle } from './stuck-reason.ts'
 
 /**
- * A saga in the hands of one runner: its epoch, receipts and notes, and why it compensates.
+ * The state of a saga while one runner owns it: its epoch, receipts and notes, and why it compensates.
  *
- * 1. Each write names the epoch. When another runner has taken the saga, the write changes nothing, and the caller's promise never settles.
- * 2. No method throws an error of the journal: each waits until the outage is over.
+ * 1. Each write is conditional on the epoch. After a takeover the write changes nothing, and the caller's promise stays
+ *    pending forever.
+ * 2. No method throws an error of the journal: each retries until the outage is over.
  */
 export class OwnedSaga {
   readonly name: string
@@ -35,7 +36,7 @@ export class OwnedSaga {
   readonly receipts: Receipts
   readonly pacer: Pacer
   readonly commits: CommitBarrier
-  /** The events that are over, and the notes, by their names. */
+  /** The resolved events and the notes, by name. */
   readonly events = new Map<string, EventRow>()
   /** How the saga ended, once this runner has committed that. */
   outcome: SagaEnd | undefined
@@ -46,7 +47,7 @@ export class OwnedSaga {
   /** What the function returned, as JSON. */
   #returned: string | undefined
 
-  /** @param history as it is since this runner took the saga */
+  /** @param history read after this runner took ownership */
   constructor(parts: SagaRunParts, pacer: Pacer, { row, steps, events }: SagaHistory, changes: CodeChanges) {
     this.#parts = parts
     this.pacer = pacer
@@ -61,7 +62,7 @@ export class OwnedSaga {
     this.#remember(events)
   }
 
-  /** What writes name, so that a runner that was replaced changes nothing. */
+  /** The fencing token for writes. */
   get owned(): Owned {
     return { name: this.name, id: this.id, epoch: this.#epoch }
   }
@@ -81,7 +82,7 @@ export class OwnedSaga {
     return this.#reason ?? (this.hasReturned ? 'the saga has returned already' : undefined)
   }
 
-  /** Makes the saga compensate: its function gets the reason as a refusal of its next step. */
+  /** Makes the saga compensate: its function's next step throws a refusal with this reason. */
   turn(reason: string): void {
     if (this.hasReturned || this.#reason !== undefined) return
     this.#reason = shortened(reason)
@@ -92,7 +93,7 @@ export class OwnedSaga {
     return stepNoteIn(this.events, step)
   }
 
-  /** Adds a note. Resolves when it is stored, and all that were added this way before it. */
+  /** Stores a note. Resolves when it and all previously appended notes are stored. */
   append(note: Note | undefined): Promise<unknown> | undefined {
     if (note !== undefined)
       this.#appended = Promise.resolve(this.#appended).then(() => this.#write(async () => {}, { note }))
@@ -104,7 +105,11 @@ export class OwnedSaga {
     await this.#write(async () => {}, { note: stepNote({ ...this.noteOf(step), ...change }) })
   }
 
-  /** Adds the receipt of a step that has none, atomically with a change of its note. @throws NotWritten when the saga was cancelled */
+  /**
+   * Adds the receipt of a step that has none, atomically with a change of its note.
+   *
+   * @throws NotWritten when the saga was cancelled
+   */
   async add(row: StepRow, change?: Partial<StepNote>): Promise<void> {
     const isThere = (): boolean => this.receipts.find(row.step) !== undefined
     const isCancelled = (): boolean => row.state === 'begun' && this.#reason !== undefined
@@ -134,7 +139,7 @@ export class OwnedSaga {
    * Records what the function returned.
    *
    * @param isOver whether nothing is left to confirm
-   * @returns false when the saga was cancelled in the last moment
+   * @returns false if the saga was cancelled before the write
    */
   async return(result: string, isOver: boolean): Promise<boolean> {
     const ended = this.receipts.all.filter((row) => row.state !== 'begun').length
@@ -151,14 +156,17 @@ export class OwnedSaga {
     await this.change('done', this.#returned ?? '')
   }
 
-  /** Stops a saga whose compensation or confirmation can't go on. */
+  /** Marks the saga as stuck because a compensation or a confirmation can't proceed. */
   async stuck(problem: string): Promise<void> {
     this.#logStuck(problem)
     if (this.#returned !== undefined) return this.change(UNCONFIRMED, this.#returned, problem)
     await this.change('stuck', '', this.#reason === undefined ? problem : withObstacle(this.#reason, problem))
   }
 
-  /** Stops a saga whose code does not match its history, after its running attempts. If it was cancelled, the next run compensates it. */
+  /**
+   * Waits for the running attempts, then stops a saga whose code does not match its history. If it was cancelled, the
+   * next run compensates it.
+   */
   async diverge(problem: string): Promise<never> {
     const { journal } = this.#parts
     this.pacer.close()
@@ -169,10 +177,10 @@ export class OwnedSaga {
   }
 
   /**
-   * Asks for an event, and records that the saga waits for it.
+   * Reads an event. If it is unresolved, records that the saga is waiting for it.
    *
-   * @param withinMs after this time it is late
-   * @throws Refused when the saga compensates
+   * @param withinMs the event's timeout
+   * @throws Refused if the saga is compensating
    */
   async listen(event: string, withinMs: number | undefined): Promise<EventRow> {
     const { journal } = this.#parts
@@ -182,7 +190,7 @@ export class OwnedSaga {
         journal.run((send) => journal.events.listen(send, this.owned, event, withinMs, lateWords)),
       )
       if (heard !== undefined && heard.state !== 'awaited') {
-        // The transaction that told it may have other branches.
+        // The transaction that sent the event may have other branches, which `refresh` waits for.
         if (heard.state === 'told') await this.refresh()
         this.events.set(event, heard)
         return heard
@@ -195,10 +203,10 @@ export class OwnedSaga {
   }
 
   /**
-   * Leaves the saga as a row that waits for one of these events.
+   * Suspends the saga until one of `events` is resolved, and gives up ownership.
    *
-   * @param untilMs a time at which it runs again in any case
-   * @returns false when it can go on at once
+   * @param untilMs the time at which it wakes regardless of the events
+   * @returns false if it can continue immediately
    */
   async rest(events: readonly string[], untilMs: number | undefined, order: Note | undefined): Promise<boolean> {
     const { journal, logger } = this.#parts
@@ -207,19 +215,21 @@ export class OwnedSaga {
       return await journal.run(async (send) => {
         const isResting = await journal.rest(send, this.owned, events, untilMs)
         if (isResting && order !== undefined) await journal.events.putNote(send, this.name, this.id, order)
-        // So the next run needs no coordinator.
+        // Delete the commit notes that were already verified, so that the next run needs no coordinator.
         if (isResting)
           for (const note of this.commits.passed) await journal.events.forget(send, this.name, this.id, note)
         return isResting
       })
     } catch (error) {
-      // The runner still has it, and picks it up again.
+      // This runner still owns the saga, and picks it up again at its next poll.
       logger.warn({ saga: this.name, id: this.id, err: toError(error) }, 'a saga could not be left waiting')
       return false
     }
   }
 
-  /** Reads the saga again: a step beside this one may have raised the epoch, and the answer to a commit may have been lost. */
+  /**
+   * Rereads the saga: a parallel step may have incremented the epoch, or the response to a commit may have been lost.
+   */
   async refresh(): Promise<void> {
     const { journal, runner, onReplaced } = this.#parts
     const known = this.receipts.all
@@ -232,13 +242,14 @@ export class OwnedSaga {
     if (row.state === 'running' && row.problem !== undefined) this.turn(row.problem)
     await this.commits.pass(events)
     this.#remember(events)
-    // A step beside the caller may have moved on while this one waited.
+    // Keep the receipts that a parallel step updated while this method was waiting: they are newer.
     for (const step of steps)
       if (this.receipts.find(step.step) === known.find((each) => each.step === step.step)) this.receipts.note(step)
   }
 
   /**
-   * S14: a standby that took over may lack commits that this runner remembers. Then the saga must not end, but run again from its tables.
+   * S14: a promoted standby may lack commits that this runner remembers. In that case this never resolves: the saga
+   * must not end, but run again from its stored state.
    */
   async unlessLost(receipts: readonly StepRow[]): Promise<void> {
     if (receipts.length === 0) return
@@ -248,8 +259,8 @@ export class OwnedSaga {
   }
 
   /**
-   * If an error leaves open whether a commit took effect, brings the receipts up to date. Raising the epoch waits for that commit, or
-   * prevents it.
+   * If `thrown` leaves the outcome of a commit unknown, determines it and updates the receipts. Incrementing the epoch
+   * either waits for that commit or prevents it.
    */
   async resolveUnknown(thrown: unknown): Promise<void> {
     if (!isOutcomeUnknown(thrown)) return
@@ -258,7 +269,9 @@ export class OwnedSaga {
     await this.refresh()
   }
 
-  /** Whether a step has failed because the journal or the coordinators are down or refuse this process, and so through no fault of its own. */
+  /**
+   * Whether a failure is not the step's fault: the journal or the coordinators are down, or deny this process access.
+   */
   async isOutage(thrown: unknown): Promise<boolean> {
     const isOfCoordinators = (error: object): boolean =>
       error instanceof CoordinatorUnavailableError ||
@@ -285,7 +298,10 @@ export class OwnedSaga {
     return this.pacer.throughOutages('a statement in the journal', work)
   }
 
-  /** Writes while the saga is this runner's. @returns false when `isOver` says that the write is not needed any more */
+  /**
+   * Retries a write for as long as this runner owns the saga. @returns false if `isOver` reports that the write is no
+   * longer needed
+   */
   async #write(write: (send: Send) => Promise<void>, { note, isOver }: WriteOptions = {}): Promise<boolean> {
     const { journal } = this.#parts
     const withNote = async (send: Send): Promise<void> => {

@@ -10,7 +10,10 @@ const OUTAGE_PAUSE_MS_MAX = 2_000
 /** During an outage a saga logs its first failure, and then one in this many. */
 const OUTAGE_LOG_EVERY = 30
 
-/** Decides when one saga may work: while it holds a slot, after the pause that follows a failure, and until its runner stops it. */
+/**
+ * Controls when one saga may run an attempt: while it holds a concurrency slot, after the backoff that follows a
+ * failure, and until its runner stops it.
+ */
 export class Pacer {
   readonly #parts: SagaRunParts
   readonly #named: { readonly saga: string; readonly id: string }
@@ -18,9 +21,9 @@ export class Pacer {
   readonly #underWay = new Set<Promise<unknown>>()
   readonly #closing = new Signal()
   readonly #halted = new Signal()
-  /** Ends the pauses that are running now. */
+  /** Callbacks that cut the current backoff pauses short. */
   readonly #wakers = new Set<() => void>()
-  /** How many of the running attempts only wait. */
+  /** The number of running attempts that have finished their work and are only waiting. */
   #pastWork = 0
   #failure: Error | undefined
 
@@ -30,17 +33,17 @@ export class Pacer {
     this.#slot = slot
   }
 
-  /** The last error after which something is retried. */
+  /** The most recent error that caused a retry. */
   get failure(): Error | undefined {
     return this.#failure
   }
 
-  /** Resolves when this runner does nothing more for the saga. */
+  /** Resolves when this runner has stopped working on the saga. */
   get halted(): Promise<void> {
     return this.#halted.fired
   }
 
-  /** Whether an attempt is running, or the pause before one. */
+  /** Whether an attempt is running or backing off. */
   get isBusy(): boolean {
     return this.#underWay.size > 0 || this.#wakers.size > 0
   }
@@ -51,13 +54,13 @@ export class Pacer {
     this.#wake()
   }
 
-  /** This runner writes nothing more for the saga. */
+  /** Like `close`, but also stops all further writes for the saga. */
   halt(): void {
     this.close()
     this.#halted.fire()
   }
 
-  /** Never resolves after `close()`: another runner does what would come next. */
+  /** Never resolves after `close()`: another runner continues the saga. */
   async unlessClosing(): Promise<void> {
     if (this.#closing.isFired) await never()
   }
@@ -80,7 +83,7 @@ export class Pacer {
     this.#underWay.add(attempt)
     try {
       const result = await attempt
-      // A step beside this one may still be failing.
+      // A parallel step may still be failing.
       if (this.#wakers.size === 0) this.#fail(undefined)
       return result
     } finally {
@@ -98,7 +101,9 @@ export class Pacer {
     await this.unlessClosing()
   }
 
-  /** Repeats `work` until the journal or the coordinators answer. So their errors never reach the saga's function. */
+  /**
+   * Retries `work` until the journal or the coordinators respond, so that their errors never reach the saga's function.
+   */
   async throughOutages<T>(what: string, work: () => Promise<T>): Promise<T> {
     const before = this.#failure
     for (let failures = 1; ; failures++) {
@@ -108,7 +113,7 @@ export class Pacer {
         if (failures > 1) this.#fail(before)
         return result
       } catch (thrown) {
-        // The next runner goes on from the tables.
+        // The next runner resumes from the stored state.
         if (this.#closing.isFired) this.halt()
         else if (failures % OUTAGE_LOG_EVERY === 1) this.#warn(`${what} failed and is retried`, thrown, failures)
         await this.#pause(failures, OUTAGE_PAUSE_MS_MAX)
@@ -116,7 +121,10 @@ export class Pacer {
     }
   }
 
-  /** The saga compensates: its steps are not retried, and its compensations don't queue behind the retries of others. */
+  /**
+   * Called when the saga starts to compensate. Cuts backoffs short and clears the failing flag, so that its
+   * compensations don't queue behind the retries of other sagas.
+   */
   endRetries(): void {
     if (!this.#halted.isFired) this.#parts.slots.setFailing(this.#slot, false)
     this.#wake()

@@ -3,7 +3,10 @@ import type { StepRow } from './journal/saga-rows.ts'
 import { wellFormed } from './json-values.ts'
 import type { CodeChanges } from './saga.ts'
 
-/** The receipt of a reservation's confirmation. No step can have this name, because # is not allowed there. */
+/**
+ * The name of the receipt of a reservation's confirmation. It can't collide with a step's name, which may not contain
+ * #.
+ */
 export function confirmationOf(step: string): string {
   return `${step}#confirm`
 }
@@ -13,12 +16,15 @@ export function mustBeUndone({ hasUndo, state }: StepRow): boolean {
   return hasUndo && (state === 'done' || state === 'begun' || state === 'gaveUp')
 }
 
-/** Whether something must still be done for a step of a saga whose function has returned. */
+/** Whether a step still needs a confirmation or a compensation after the saga's function has returned. */
 export function isDueAfterReturn({ hasUndo, state }: StepRow): boolean {
   return state === 'due' || (hasUndo && state === 'gaveUp')
 }
 
-/** The receipts of a saga in memory, and which of them the function has reached. Pure. */
+/**
+ * The receipts of a saga in memory, and which of them the function has reached. A receipt is the stored record of a
+ * step's outcome. Pure.
+ */
 export class Receipts {
   readonly #changes: CodeChanges
   readonly #rows = new Map<string, StepRow>()
@@ -40,12 +46,12 @@ export class Receipts {
     return [...this.#rows.values()]
   }
 
-  /** All but those of steps that are declared as removed. */
+  /** All receipts except those of steps that are declared as removed. */
   get current(): readonly StepRow[] {
     return this.all.filter(({ step }) => !this.#isRemoved(step))
   }
 
-  /** Steps that may have had an effect, and that this run of the function has not asked for. */
+  /** Steps that may have had an effect, and that this run of the function has not requested. */
   get unreached(): ReadonlySet<string> {
     return this.#unreached
   }
@@ -54,7 +60,7 @@ export class Receipts {
     return this.#rows.get(step)
   }
 
-  /** Whether a receipt that was committed earlier is missing here, or the end of its call is. */
+  /** Whether a previously committed receipt is missing here, or has reverted to `begun`. */
   lacks({ step, state }: StepRow): boolean {
     const found = this.find(step)
     return found === undefined || (found.state === 'begun' && state !== 'begun')
@@ -79,16 +85,16 @@ export class Receipts {
     if (mustBeReached && !this.#reached.has(step)) this.#unreached.add(step)
   }
 
-  /** The place of a new step, behind all others. */
+  /** Allocates the position of a new step, after all others. */
   nextPlace(): number {
     this.#lastPlace += 1
     return this.#lastPlace
   }
 
-  /** The function begins anew, so its first step has the first name again. */
+  /** Resets the state for a new run of the function, so that repeated step names are numbered from the start. */
   restart(): void {
     this.#uses.clear()
-    // A sleep that was not over has never ended.
+    // An unfinished sleep never calls `ended`.
     this.#running.clear()
     this.#reached.clear()
     for (const row of this.all) this.note(row)
@@ -97,7 +103,7 @@ export class Receipts {
   /**
    * Begins a step. In a loop the second use of a name is `name#2`.
    *
-   * @returns the name of its receipt; call `ended` with the short one
+   * @returns the name of its receipt; pass the original `name` to `ended`
    * @throws SagaStepTwiceError, SagaValueError
    */
   begin(name: string): string {

@@ -3,12 +3,14 @@ import { TransactionAbortedError } from '../../client/index.ts'
 import { databaseCodesOf } from '../../databases/sql/index.ts'
 import { Refused } from './errors.ts'
 
-/** MySQL's and MariaDB's numbers for a violated constraint. PostgreSQL's codes for it begin with 23. */
+/** The error numbers of MySQL and MariaDB for constraint violations. PostgreSQL's are SQLSTATE class 23. */
 const CONSTRAINTS = new Set([1022, 1048, 1062, 1169, 1216, 1217, 1451, 1452, 1557, 1586, 1761, 1762, 3819, 4025])
 
 /**
- * The reason, if an error is a "no" that no repetition changes: `Refused`, a violated constraint of a database or a key-value store, or a
- * service that voted abort.
+ * Classifies an error as permanent or transient. A refusal is a permanent failure: `Refused`, a constraint violation in
+ * a database or a key-value store, or a service's vote to abort.
+ *
+ * @returns the reason for the refusal; undefined if the error is transient
  */
 export function refusalOf(thrown: unknown): string | undefined {
   for (const error of withCauses(thrown)) {
@@ -26,12 +28,12 @@ function isConstraint(error: object): boolean {
   return code === 'KV_CONSTRAINT' || (typeof code === 'string' && /^23\w{3}$/.test(code))
 }
 
-/** The database's own words. Prisma's message quotes the application's source code. */
+/** Prefers the database's original message, because Prisma's quotes the application's source code. */
 function messageOf(error: { readonly originalMessage?: unknown; readonly message?: unknown }): string {
   return String(error.originalMessage ?? error.message)
 }
 
-/** With a cause, the vote was that of a database, and its error tells. */
+/** An abort vote with a cause came from a database, and is classified by that cause instead. */
 function isVote(error: object): error is TransactionAbortedError {
   return error instanceof TransactionAbortedError && error.reason === 'votedAbort' && error.cause === undefined
 }

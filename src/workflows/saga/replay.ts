@@ -7,39 +7,43 @@ import type { Receipts } from './receipts.ts'
 import type { CodeChanges, SagaOptions } from './saga.ts'
 import { restoreRefusal } from './stored-error.ts'
 
-// What the function gets for a stored row. The first run, each replay and a rehearsal all use these, so they see the same.
+// Converts stored rows into the results that the function receives. First runs, replays and dry runs all use these
+// functions, so they see identical values.
 
 /** The result of a step that has a final receipt. @throws Refused */
 export function resultOf({ state, result }: StepRow, { refusal }: StepNote, { errors = [] }: SagaOptions): unknown {
-  // A compensated call that had no result keeps the reason instead.
+  // A compensated call that had no result stores the reason instead.
   if (state === 'done' || (state === 'undone' && isValue(result))) return fromText(result)
   throw restoreRefusal(refusal ?? { message: result }, errors)
 }
 
-/** The data of an event that is over. @throws Refused when it is late */
+/** The data of a resolved event. @throws Refused if it timed out */
 export function dataOf({ state, data }: EventRow): unknown {
   if (state === 'late') throw new Refused(data)
   return fromText(data)
 }
 
-/** The name of a step, an event or a sleep as the code has it, without the marks of its row. */
+/** The name of a step, an event or a sleep as written in the code, without the prefix and suffix of its stored name. */
 export function nameInCode(stored: string): string {
   return stored.replace(/^#/, '').replace(/#.*$/, '')
 }
 
-/** The row of an event or a sleep: that of its former name, if it was renamed and is over. */
+/** The stored name of an event or a sleep. This is its former name if it was resolved before it was renamed. */
 export function storedEvent(event: string, rows: ReadonlyMap<string, EventRow>, { renamed = {} }: CodeChanges): string {
   const name = nameInCode(event)
   const former = Object.keys(renamed).flatMap((old) => (renamed[old] === name ? [event.replace(name, () => old)] : []))
   return [event, ...former].find((each) => (rows.get(each)?.state ?? 'awaited') !== 'awaited') ?? event
 }
 
-/** An event's name in the order of answers, where a step may have the same one. No step's name begins with #. */
+/**
+ * An event's name in the result order, prefixed to distinguish it from a step of the same name. No step's name begins
+ * with #.
+ */
 export function answerName(event: string): string {
   return `##${event}`
 }
 
-/** Runs `wait` with the event of a sleep. No caller can tell it, because # is not allowed in names, so it ends by being late. */
+/** Implements a sleep as an event that always times out. Its name begins with #, which `tell` rejects. */
 export async function asEvent(
   receipts: Receipts,
   sleep: string,

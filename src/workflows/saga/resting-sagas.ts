@@ -2,7 +2,7 @@ import { toError } from '../../base/index.ts'
 import type { Owned } from './journal/saga-rows.ts'
 import type { RunnerBase } from './saga-run-parts.ts'
 
-/** A saga that has just begun to wait runs again after this time, unless its runner confirms the wait. */
+/** A newly suspended saga wakes after this time, unless its runner confirms the wait first. */
 export const UNCONFIRMED_WAIT_MS = 60_000
 const CONFIRM_AFTER_MS = UNCONFIRMED_WAIT_MS / 2
 
@@ -15,13 +15,14 @@ export interface Wait {
 }
 
 /**
- * Sagas that have recently begun to wait. A runner can't see whether a function awaits something besides its events, and would ask for a
- * step afterwards. If the process dies before that, only a wake-up time lets the saga go on. So each wait starts with one, and the runner
- * removes it when the function has stayed idle for long.
+ * Sagas that this runner suspended recently. A runner can't see whether a function is also awaiting something other
+ * than its events, after which it would request a step. If the process dies before that, only a wake-up time resumes
+ * the saga. So each wait starts with a provisional wake-up time, which the runner removes once the function has stayed
+ * idle for `CONFIRM_AFTER_MS`.
  */
 export class RestingSagas {
   readonly #parts: RunnerBase
-  /** The oldest first. */
+  /** Oldest first. */
   readonly #waits = new Map<string, Wait & { readonly confirmMs: number }>()
   #isConfirming = false
 

@@ -2,7 +2,7 @@ import type { Clock, Logger } from '../../base/index.ts'
 import { Retention } from '../sql-tables/index.ts'
 import type { CleanUp } from './journal/clean-up.ts'
 
-/** Each pass scans the table of sagas. */
+/** The maximum interval between passes. Each pass scans the saga table. */
 const PASS_MS_MAX = 10 * 60_000
 
 /** Deletes sagas in the background, `retentionMs` after their end. */

@@ -29,12 +29,12 @@ const LOOK_MS_MIN = 10
 const LOOK_MS_MAX = 200
 
 export interface DefinitionParts {
-  /** The `Sagas` that made it, for `everyCrash`. */
+  /** The `Sagas` that created the definition, for `everyCrash`. */
   readonly sagas: object
   readonly journal: SagaJournal
   readonly runner: SagaRunner
   readonly clock: Clock
-  /** Of the present code, which `define` may replace. */
+  /** The options of the current code, which `define` may replace. */
   readonly options: () => SagaOptions
 }
 
@@ -55,11 +55,11 @@ export class SagaDefinition<Input, Result> {
   }
 
   /**
-   * Begins the saga, unless there is one with this id, and waits for its result.
+   * Begins the saga, unless one with this id exists, and waits for its result.
    *
-   * @param id your own name for this work, such as an order's number: calling again with it never does the work twice
-   * @throws SagaCompensatedError when the answer was no, and everything is compensated
-   * @throws SagaPendingError after `waitMs` (30,000): the saga goes on
+   * @param id your own idempotency key, such as an order number: calling again with the same id never repeats the work
+   * @throws SagaCompensatedError if the saga failed permanently and was compensated
+   * @throws SagaPendingError after `waitMs` (30,000); the saga continues
    * @throws SagaStuckError, SagaOtherInputError, SagaValueError
    */
   run(id: string, input: Input, { waitMs = WAIT_MS }: { readonly waitMs?: number } = {}): Promise<Stored<Result>> {
@@ -76,10 +76,10 @@ export class SagaDefinition<Input, Result> {
   }
 
   /**
-   * Begins the saga without waiting for it. In a transaction the saga begins if and only if that commits, and its first step runs when
-   * every participant has committed.
+   * Begins the saga without waiting for it. In a transaction the saga begins if and only if that commits, and its first
+   * step runs when every participant has committed.
    *
-   * @returns false when there is one with this id
+   * @returns false if a saga with this id exists
    * @throws SagaOtherInputError, SagaValueError, TransactionEndedError
    */
   async begin(id: string, input: Input, options?: JoinOptions): Promise<boolean> {
@@ -90,8 +90,8 @@ export class SagaDefinition<Input, Result> {
   }
 
   /**
-   * Cancels a running saga. It commits no new step from now on; its function receives `reason` as a refusal, and what was done is
-   * compensated.
+   * Cancels a running saga. It commits no new step from now on; its function receives `reason` as a refusal, and what
+   * was done is compensated.
    *
    * @returns false when it has ended or is already compensating
    */
@@ -107,10 +107,10 @@ export class SagaDefinition<Input, Result> {
   }
 
   /**
-   * Answers `saga.event(event)`, also before the saga asks or has begun. The first answer counts. In a transaction the saga gets it if and
-   * only if that commits.
+   * Sends the event that `saga.event(event)` waits for, even before the saga requests it or has begun. Only the first
+   * data counts. In a transaction, the saga receives the event if and only if that transaction commits.
    *
-   * @returns false when the saga has ended or was cancelled, or the event has another answer or is late
+   * @returns false if the saga has ended or was cancelled, or the event has different data or has timed out
    * @throws SagaValueError, TransactionEndedError
    */
   async tell(id: string, event: string, data?: unknown, options?: JoinOptions): Promise<boolean> {
@@ -122,7 +122,7 @@ export class SagaDefinition<Input, Result> {
     return this.#join('tell', stored, options, tell, () => journal.run(tell))
   }
 
-  /** Lets a stuck saga go on, for example after its code was corrected. @returns false when it is not stuck */
+  /** Resumes a stuck saga, for example after its code was fixed. @returns false if it is not stuck */
   async retry(id: string): Promise<boolean> {
     this.#checkId(id)
     const { journal, runner } = this.#parts
@@ -132,18 +132,18 @@ export class SagaDefinition<Input, Result> {
   }
 
   /**
-   * Leaves out the compensation or the confirmation of a stuck saga's step, because a person has dealt with it. The saga goes on with the
-   * others.
+   * Skips the compensation or the confirmation of a stuck saga's step, because an operator has handled it manually. The
+   * saga continues with the other steps.
    *
-   * @throws SagaOverrideError when the saga is not stuck, or not with this step
+   * @throws SagaOverrideError if the saga is not stuck, or is not stuck on this step
    */
   skip(id: string, step: string, author: OverrideAuthor): Promise<void> {
     return this.#override(id, { action: 'skip', step }, author)
   }
 
   /**
-   * Gives a stuck saga's step its result by hand, for example of a call whose answer was lost. The saga goes on, and the compensation or the
-   * confirmation of the step gets the result.
+   * Manually sets the result of a stuck saga's step, for example of a call whose response was lost. The saga resumes,
+   * and the step's compensation or confirmation receives the result.
    *
    * @throws SagaOverrideError, SagaValueError
    */
@@ -157,7 +157,9 @@ export class SagaDefinition<Input, Result> {
     this.#parts.runner.look()
   }
 
-  /** Runs `write` in the caller's transaction, or else `alone`. Both return whether the saga has something new to do. */
+  /**
+   * Runs `write` in the caller's transaction, or `alone` if there is none. Both return whether the saga has new work.
+   */
   #join(
     name: string,
     id: string,
@@ -175,7 +177,10 @@ export class SagaDefinition<Input, Result> {
     return journal.join({ name, options, joined, alone: () => alone().finally(() => runner.look()) })
   }
 
-  /** Each call that may change something begins with it. @returns the id as the database stores it */
+  /**
+   * Called first by every method that may write, so it also enforces check mode. @returns the id as the database stores
+   * it
+   */
   #checkId(id: unknown): string {
     assertNotChecking()
     checkId(id)
@@ -207,7 +212,8 @@ export class SagaDefinition<Input, Result> {
     const row = await journal.look(send, this.name, id)
     if (row !== undefined) assertSameId(row, id)
     if (row === undefined || row.input === text) return undefined
-    // A column of the type jsonb, for example, gives fields back in another order.
+    // Compare by value: an input that was read from a jsonb column, for example, may have its fields in a different
+    // order.
     if (isDeepStrictEqual(fromText(row.input), fromText(text))) return undefined
     const message = `${this.name} ${JSON.stringify(row.id)} was begun with another input. Take another id for other work`
     throw new SagaOtherInputError(message)
@@ -232,7 +238,10 @@ export class SagaDefinition<Input, Result> {
     }
   }
 
-  /** Why a saga has compensated, with the class and the causes of what its function threw. */
+  /**
+   * Restores the refusal that made the saga compensate, with the class and the causes of the error that its function
+   * threw.
+   */
   async #refusal(id: string, message: string): Promise<Refused> {
     const { journal, options } = this.#parts
     const rows = await journal.runPlain((send) => journal.events.all(send, this.name, id))
@@ -243,7 +252,7 @@ export class SagaDefinition<Input, Result> {
     return restored.cause instanceof Refused && restored.cause.message === message ? restored.cause : restored
   }
 
-  /** Waits while the saga runs in this process. Asks the database unless it ended here. */
+  /** Waits while the saga is running in this process. Then reads its row, unless it ended here. */
   async #look(id: string, waitMs: number): Promise<{ readonly row: SagaEnd | undefined; readonly cause?: unknown }> {
     const { journal, runner, clock } = this.#parts
     const row = await waitAtMost(clock, Math.min(waitMs, WAIT_MS), runner.ended(this.name, id))
@@ -269,7 +278,10 @@ function explainMissing(cause: Error & { readonly code?: unknown }): never {
   throw new SagaTablesError(`the tables of the sagas are missing: ${cause.message}. Call start() first`, { cause })
 }
 
-/** The saga goes on when its database is back, so its caller may wait. @throws what will not pass */
+/**
+ * Swallows a transient error: the saga resumes when its database is back, so the caller can keep waiting. @throws any
+ * other error
+ */
 function passing(cause: unknown): { readonly row: undefined; readonly cause: unknown } {
   if (cause instanceof ConcordatError && cause.retryable) return { row: undefined, cause }
   throw cause

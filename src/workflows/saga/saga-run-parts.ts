@@ -3,12 +3,12 @@ import type { Concordat } from '../../client/index.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
 import type { Slots } from './slots.ts'
 
-/** A moment at which `everyCrash` can end a runner. */
+/** A point at which `everyCrash` can crash a runner. */
 export interface SagaPoint {
   readonly step: string
   /**
-   * - `beforeReceipt`: its work is done, and the saga's row is not locked yet.
-   * - `beforeCommit`: its receipt is written, and nothing is committed.
+   * - `beforeReceipt`: the step's work is done, and the saga's row is not locked yet.
+   * - `beforeCommit`: the step's receipt is written, but nothing is committed.
    */
   readonly when: 'beforeReceipt' | 'beforeCommit' | 'afterCommit'
 }

@@ -14,7 +14,10 @@ import type { Slot } from './slots.ts'
 import { StepRunner } from './step-runner.ts'
 import { Unawaited } from './unawaited.ts'
 
-/** One runner's work on one saga: runs its function, and then confirms or compensates what the steps did. */
+/**
+ * One runner's execution of one saga: runs its function, enforces its deadline, and then confirms or compensates its
+ * steps.
+ */
 export class SagaRun {
   readonly waits: SagaWaits
   readonly #parts: SagaRunParts
@@ -25,7 +28,7 @@ export class SagaRun {
   readonly #unawaited: Unawaited
   #function: FunctionRun | undefined
 
-  /** @param history as it is since this runner took the saga */
+  /** @param history read after this runner took ownership */
   constructor(parts: SagaRunParts, history: SagaHistory, code: SagaCode, slot: Slot, idleMs: number) {
     const { row } = history
     const { clock, logger } = parts
@@ -45,16 +48,16 @@ export class SagaRun {
   }
 
   /**
-   * Resolves when the saga has ended, is stuck, waits, or belongs to another runner. Never rejects.
+   * Resolves when the saga has ended, is stuck, is suspended, or was taken over. Never rejects.
    *
-   * @returns false when the saga can go on at once, in any runner
+   * @returns false if the saga can continue immediately, in any runner
    */
   async finish(): Promise<boolean> {
     const { deadlineMs } = this.#code.options
     const pass = (): void => this.cancel(`it was not over within ${deadlineMs} ms`)
     const deadline =
       deadlineMs === undefined ? undefined : new Deadline(this.#parts.clock, this.#history.row, deadlineMs, pass)
-    // The function may have been called within a transaction of its caller, which has nothing to do with it.
+    // `supervised` also detaches the function from any transaction that the saga's caller has open.
     await Promise.race([this.#saga.pacer.halted, supervised(this.#unawaited.hear, () => this.#finish())])
     this.halt()
     this.waits.stop()
@@ -66,17 +69,17 @@ export class SagaRun {
     return this.#saga.outcome
   }
 
-  /** The epoch with which this run has ended. */
+  /** The epoch at the end of this run. */
   get epoch(): number {
     return this.#saga.owned.epoch
   }
 
-  /** The last error after which something is retried. */
+  /** The most recent error that caused a retry. */
   get failure(): Error | undefined {
     return this.#saga.pacer.failure
   }
 
-  /** Lets the running attempts end, for at most `limitMs`, and starts nothing more. */
+  /** Starts no more attempts, and waits at most `limitMs` for the running ones. */
   async close(limitMs: number): Promise<void> {
     const { pacer } = this.#saga
     pacer.close()
@@ -84,12 +87,12 @@ export class SagaRun {
     pacer.halt()
   }
 
-  /** Does nothing more for the saga, as if its process had been killed. */
+  /** Stops all work on the saga, as if the process had been killed. */
   halt(): void {
     this.#saga.pacer.halt()
   }
 
-  /** Makes the saga compensate: its function gets the reason as a refusal of its next step. */
+  /** Makes the saga compensate: its function's next step throws a refusal with this reason. */
   cancel(reason: string): void {
     this.#saga.turn(reason)
   }

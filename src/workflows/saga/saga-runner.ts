@@ -9,25 +9,28 @@ import type { RunnerBase, SagaRunParts } from './saga-run-parts.ts'
 import { IDLE_MS } from './saga-waits.ts'
 import { type Slot, Slots } from './slots.ts'
 
-/** How often a runner looks for sagas that it was not told of. */
+/** How often a runner polls for sagas that it was not notified of. */
 const LOOK_MS = 1_000
-/** How many sagas it takes over at the same time. Each needs a session, and may wait until a dead runner's last step is decided. */
+/**
+ * The maximum number of concurrent takeovers. Each needs a session, and may block until a dead runner's last step is
+ * decided.
+ */
 const TAKES_MAX = 8
-/** A silence that no runner has. */
+/** A heartbeat age that no runner reaches, which disables takeover by timeout. */
 const NEVER_MS = 2 ** 40
 
 export interface SagaRunnerParts extends RunnerBase {
-  /** How many sagas it works on at a time. */
+  /** The maximum number of sagas that it works on at a time. */
   readonly concurrency: number
   readonly codeOf: (name: string) => SagaCode | undefined
   readonly names: () => readonly string[]
   /** Keeps a session of the journal's pool free for the heartbeat, until the returned function is called. */
   readonly reserveSession: () => (() => void) | undefined
-  /** For `everyCrash`: it has taken a saga over. */
+  /** For `everyCrash`: called after a takeover. */
   readonly onTaken?: ((saga: SagaRow) => void) | undefined
 }
 
-/** Runs the sagas that this process began, and those of dead runners. */
+/** Runs the sagas that this process began, wakes waiting sagas that are due, and takes over those of dead runners. */
 export class SagaRunner {
   readonly #parts: SagaRunnerParts & SagaRunParts
   readonly #slots: Slots
@@ -36,15 +39,15 @@ export class SagaRunner {
   readonly #heartbeat: Heartbeat
   #timer: Timer | undefined
   #looking: Promise<void> | undefined
-  /** Whether it was asked to look while it looked. */
+  /** Whether another poll was requested during the current one. */
   #isWanted = false
-  /** Whether sagas may be waiting for room. */
+  /** Whether sagas may be waiting for a free slot. */
   #hasBacklog = false
-  /** Defined while it runs a saga. */
+  /** Releases the heartbeat's reserved session. Defined while any saga is running. */
   #endReservation: (() => void) | undefined
   #isClosed = false
   #closing: Promise<void> | undefined
-  /** Lets the process end. */
+  /** Releases the hold on the event loop, so that the process can exit. */
   #release: (() => void) | undefined
 
   constructor(parts: SagaRunnerParts) {
@@ -78,16 +81,16 @@ export class SagaRunner {
       this.look()
       void this.#resting.confirmDue()
     })
-    // A process that does nothing else must not end while it waits for sagas.
+    // Keep an otherwise idle process alive while it waits for sagas.
     this.#release = clock.hold?.()
     this.look()
   }
 
-  /** Looks for sagas without a living runner now. */
+  /** Polls now for sagas that have no live runner. */
   look(): void {
     if (!this.isStarted) return
     if (this.#looking !== undefined) {
-      // It may have passed the saga that this caller means.
+      // The current poll may already have missed the caller's saga.
       this.#isWanted = true
       return
     }
@@ -99,9 +102,9 @@ export class SagaRunner {
   }
 
   /**
-   * Begins a saga, and runs it if there is a slot. Otherwise the next runner with one does.
+   * Begins a saga, and runs it if a slot is free. Otherwise the next runner with a free slot runs it.
    *
-   * @param insert adds the row with this runner in it, or with none. Returns undefined when the saga exists
+   * @param insert inserts the row with the given owner, or with none; returns undefined if the saga exists
    */
   async begin(name: string, insert: (runner: string | undefined) => Promise<SagaHistory | undefined>): Promise<void> {
     if (this.isStarted && this.#slots.admits(name)) return this.#arrive(name, () => insert(this.id))
@@ -109,7 +112,10 @@ export class SagaRunner {
     if ((await insert(undefined)) !== undefined) this.look()
   }
 
-  /** Keeps a slot for a saga while `claim` writes this runner into its row, and then runs it. After `close()` others find it abandoned. */
+  /**
+   * Reserves a slot while `claim` makes this runner the saga's owner, then runs the saga. After `close()` the saga is
+   * left for other runners to take over.
+   */
   async #arrive(name: string, claim: () => Promise<SagaHistory | undefined>, idleMs = IDLE_MS): Promise<void> {
     const slot: Slot = { name, isFailing: false }
     // Without a free slot, the saga waits for one before its first attempt.
@@ -146,24 +152,27 @@ export class SagaRunner {
     this.#running.set(key, { run, over })
   }
 
-  /** The function of a waiting saga has gone on. Unless another run has taken the saga, it runs again, with more patience. */
+  /**
+   * Called when the function of a suspended saga turns out to be still active. Runs the saga again with a longer idle
+   * time, unless another run has taken it.
+   */
   async #resume(row: SagaRow, idleMs: number): Promise<void> {
     if (this.#isClosed || this.#running.has(keyOf(row))) return
     this.#resting.delete(keyOf(row))
     await this.#arrive(row.name, () => this.#take(row), idleMs).catch((error) => this.#warn(error))
   }
 
-  /** Resolves when the saga does not run here. @returns its end, if it came here */
+  /** Resolves when the saga is no longer running in this runner. @returns its outcome, if it ended here */
   ended(name: string, id: string): Promise<SagaEnd | undefined> {
     return this.#running.get(keyOf({ name, id }))?.over ?? Promise.resolve(undefined)
   }
 
-  /** Why a saga that runs here does not get on. */
+  /** The error that a saga in this runner is currently retrying, if any. */
   failureOf(name: string, id: string): Error | undefined {
     return this.#running.get(keyOf({ name, id }))?.run.failure
   }
 
-  /** Lets steps under way end, and leaves its sagas to other runners at once. */
+  /** Waits for the running steps, then deregisters so that other runners take over its sagas immediately. */
   close(limitMs: number): Promise<void> {
     this.#closing ??= this.#close(limitMs)
     return this.#closing
@@ -172,15 +181,15 @@ export class SagaRunner {
   async #close(limitMs: number): Promise<void> {
     this.#stopTaking()
     if (this.#timer === undefined) return
-    // The heartbeat goes on meanwhile. Otherwise another runner would take the sagas, and repeat these steps.
+    // Heartbeats continue meanwhile. Otherwise another runner would take the sagas over and repeat these steps.
     await Promise.all([...this.#running.values()].map(({ run }) => run.close(limitMs)))
     await this.#leave().catch((error) => this.#warn(error))
   }
 
   /**
-   * For `everyCrash`: others may take its sagas at once, as if it had been silent for long.
+   * For `everyCrash`: lets other runners take over its sagas immediately, as if its heartbeats had timed out.
    *
-   * @param isKilled false: it goes on with them, like a process that was paused
+   * @param isKilled if false, this runner keeps working on them, like a process that was only paused
    */
   async vanish(isKilled: boolean): Promise<void> {
     this.#stopTaking()
@@ -195,7 +204,7 @@ export class SagaRunner {
     this.#release?.()
   }
 
-  /** The others don't wait for the last look, which may wait for a lock. */
+  /** Deregisters before it awaits the last poll, which may be blocked on a lock and must not delay other runners. */
   async #leave(): Promise<void> {
     const { journal, runner } = this.#parts
     await this.#heartbeat.stop()
@@ -216,7 +225,7 @@ export class SagaRunner {
         return { mine, free: [...abandoned, ...(await journal.due(send, wanted, room))].slice(0, room) }
       })
       this.#hasBacklog = free.length >= room || wanted.length < all.length
-      // These were begun or taken by a statement whose answer was lost.
+      // These were begun or taken over by a statement whose response was lost.
       const lost = mine.filter((saga) => !this.#running.has(keyOf(saga)))
       for (const saga of mine) {
         if (saga.cancelled !== undefined) this.#running.get(keyOf(saga))?.run.cancel(saga.cancelled)
@@ -240,20 +249,21 @@ export class SagaRunner {
     const takeSome = async (): Promise<void> => {
       for (const row of left) {
         if (this.#isClosed || this.#running.has(keyOf(row)) || !this.#parts.names().includes(row.name)) continue
-        // New sagas may have taken the slots. But no other runner takes a saga that has this one in its row.
+        // New sagas may have filled the slots. But a saga that this runner owns must run here: no other runner takes
+        // it.
         if (this.#slots.admits(row.name) || row.runner === this.id) {
           await this.#arrive(row.name, () => this.#take(row)).catch((error) => this.#warn(error))
           continue
         }
         this.#hasBacklog = true
-        // Sagas of other names may be behind these.
+        // Sagas with other names may be queued behind these.
         this.#isWanted ||= this.#slots.free > 0
       }
     }
     await Promise.all(Array.from({ length: Math.min(TAKES_MAX, free.length) }, takeSome))
   }
 
-  /** @returns undefined when another runner was quicker */
+  /** @returns undefined if another runner won the race */
   async #take(row: SagaRow): Promise<SagaHistory | undefined> {
     const { journal, runner } = this.#parts
     const { name, id } = row
@@ -265,7 +275,7 @@ export class SagaRunner {
     })
     if (!isTaken) return undefined
     this.#parts.onTaken?.(row)
-    // Only now: a step that was still being committed has its receipt by now, or never will.
+    // Read only after the takeover: a step that was still committing now has its receipt, or can never commit.
     const history = await journal.runPlain((send) => journal.history(send, name, id))
     // The old runner may have ended the saga since `row` was read.
     const isOpen = history?.row.state === 'running' || history?.row.state === 'turning'

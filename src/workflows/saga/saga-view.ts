@@ -1,7 +1,7 @@
 import type { SagaRow, SagaState } from './journal/saga-rows.ts'
 import { fromText } from './json-values.ts'
 
-/** A saga as lists show it. */
+/** A saga as it appears in listings. */
 export interface SagaView {
   readonly name: string
   readonly id: string

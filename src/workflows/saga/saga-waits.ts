@@ -5,18 +5,24 @@ import type { OwnedSaga } from './owned-saga.ts'
 import { UNCONFIRMED_WAIT_MS, type Wait } from './resting-sagas.ts'
 import { Signal } from './signal.ts'
 
-/** How long a function must be idle before its saga is left as a row. */
+/** How long a function must be idle before its saga is suspended. */
 export const IDLE_MS = 100
 const POLL_MS_MIN = 500
 const POLL_MS_MAX = 30_000
 
-/** The events that one run of a function waits for. When it waits for nothing else, its saga is left as a row. */
+/**
+ * Tracks the events that one run of a function is waiting for. When the function waits for nothing else, suspends the
+ * saga: it then exists only in the journal.
+ */
 export class SagaWaits {
-  /** Resolves if the function goes on after its saga was left, because it had awaited something besides the events. */
+  /**
+   * Fires if the function continues after its saga was suspended, because it was also awaiting something other than the
+   * events.
+   */
   readonly resumed = new Signal()
-  /** Defined once the saga is being left. Resolves to false when it can go on at once. */
+  /** Defined once the saga is being suspended. Resolves to false if it can continue immediately. */
   resting: Promise<boolean> | undefined
-  /** Defined if the saga was left with a wake-up time that it does not need if the function stays idle. */
+  /** Defined if the saga was suspended with a provisional wake-up time; see `SuspendedSagas`. */
   unconfirmed: Wait | undefined
   readonly #clock: Clock
   readonly #saga: OwnedSaga
@@ -24,13 +30,13 @@ export class SagaWaits {
   readonly #deadlineMs: number | undefined
   /** The database's clock minus the monotonic one. */
   readonly #offsetMs: number
-  /** When each event is late, by the database's clock. */
+  /** When each event times out, by the database's clock. */
   readonly #awaited = new Map<string, number | undefined>()
   #idleMs: number
   #idleSinceMs = 0
   #timer: Timer | undefined
 
-  /** @param current the run of the function that is under way */
+  /** @param current returns the current run of the function */
   constructor(
     clock: Clock,
     saga: OwnedSaga,
@@ -46,7 +52,7 @@ export class SagaWaits {
     this.#offsetMs = row.begunMs + row.ageMs - clock.monotonicMs()
   }
 
-  /** How long the next run must wait before it leaves the saga. */
+  /** The idle time that the next run must observe before it suspends the saga. */
   get idleMs(): number {
     return this.#idleMs
   }
@@ -61,10 +67,10 @@ export class SagaWaits {
   }
 
   /**
-   * A saga is not left while one of its steps runs or is retried. So this resolves from time to time while one does, and when the event is
-   * late. Never resolves once the saga is left.
+   * A saga is not suspended while one of its steps is running or backing off, so its events must be polled. In that
+   * state this resolves at growing intervals, and when the event times out. Never resolves once the saga is suspended.
    *
-   * @param round how often it has resolved for this event
+   * @param round the number of times it has resolved for this event
    */
   async whileBusy({ dueMs = Number.POSITIVE_INFINITY }: EventRow, round: number): Promise<void> {
     const { pacer } = this.#saga
@@ -75,12 +81,12 @@ export class SagaWaits {
     } while (!pacer.isBusy)
   }
 
-  /** The function begins anew. */
+  /** Resets the state for a new run of the function. */
   restart(): void {
     this.#awaited.clear()
   }
 
-  /** Something has begun or ended, so the idle time starts again. */
+  /** Restarts the idle timer after any activity. */
   touch(): void {
     if (this.#awaited.size === 0) return
     this.stop()
@@ -93,7 +99,10 @@ export class SagaWaits {
     this.#timer = undefined
   }
 
-  /** Call it when the function does anything. @returns whether that comes too late for this run */
+  /**
+   * Call this on every action of the function. @returns whether the saga is already suspended, so that the action needs
+   * a new run
+   */
   isTooLate(): boolean {
     if (this.resting === undefined) return false
     if (!this.resumed.isFired) this.#idleMs = 2 * (this.#clock.monotonicMs() - this.#idleSinceMs)

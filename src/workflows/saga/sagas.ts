@@ -29,18 +29,30 @@ import { SagaRunner } from './saga-runner.ts'
 import { type SagaView, viewOf } from './saga-view.ts'
 
 export interface SagasOptions {
-  /** The database that keeps the sagas, as `postgres()` or `mysql()` returns it. Steps in it need no coordinator. */
+  /**
+   * The database that stores the sagas, as returned by `postgres()` or `mysql()`. Steps in this database need no
+   * coordinator.
+   */
   // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
   readonly journal: Resource<any>
   /** Create missing tables at the start. Default false: create them in a migration (see `schema`). */
   readonly create?: boolean
-  /** The name of the first table, with or without a schema. The others begin with it. Default `concordat_saga`. */
+  /**
+   * The name of the main table, optionally schema-qualified. It is the prefix of the other tables' names. Default
+   * `concordat_saga`.
+   */
   readonly table?: string
-  /** How many sagas this process works on at a time. Those that wait, or pause between attempts, don't count. Default 50. */
+  /**
+   * How many sagas this process works on at a time. Those that wait, or pause between attempts, don't count. Default
+   * 50.
+   */
   readonly concurrency?: number
-  /** Deletes each saga this long after its end, in the background. Its id then begins a new saga. Default: sagas stay. */
+  /**
+   * Deletes each saga this long after it ends, in the background. Reusing its id then begins a new saga. Default: sagas
+   * are kept.
+   */
   readonly retentionMs?: number
-  /** Gets failures that are tried again. Default: warnings on stderr. */
+  /** Receives failures that are retried. Default: warnings on stderr. */
   readonly logger?: Logger
 }
 
@@ -72,7 +84,7 @@ export function sagas(concordat: Concordat, options: SagasOptions): Sagas {
   return new Sagas(concordat, options)
 }
 
-/** @internal What tests replace. */
+/** @internal Dependencies that tests replace. */
 export interface SagaSeams {
   readonly journal?: SagaJournal
   readonly clock?: Clock
@@ -90,7 +102,7 @@ export class Sagas {
   readonly random: () => number
   /** @internal */
   readonly logger: Logger
-  /** @internal The names of sagas that its runner leaves to those of `everyCrash`. */
+  /** @internal The names of the sagas that this runner ignores while `everyCrash` tests them. */
   readonly underTest = new Set<string>()
   readonly #concordat: Concordat
   readonly #journal: SagaJournal
@@ -133,7 +145,7 @@ export class Sagas {
   }
 
   /**
-   * Gives a saga its code. Each process that runs it needs the same name.
+   * Registers a saga's code. Every process that runs the saga must use the same name.
    *
    * @throws SagaValueError, InvalidOptionsError
    */
@@ -151,7 +163,7 @@ export class Sagas {
   }
 
   /**
-   * From now on this process runs sagas: its own, and those of dead processes.
+   * Starts running sagas in this process: its own, and those of dead processes.
    *
    * @throws SagaTablesError when the tables are missing
    */
@@ -162,12 +174,12 @@ export class Sagas {
     this.#retention?.start()
   }
 
-  /** @internal Checks the tables, and creates them if that is wanted. */
+  /** @internal Checks the tables, and creates them if the option `create` is set. */
   open(): Promise<void> {
     return this.#journal.open(this.#options.create === true)
   }
 
-  /** The newest sagas first, at most `limit` (100). */
+  /** Lists at most `limit` sagas (default 100), newest first. */
   async list({
     state,
     limit = 100,
@@ -181,15 +193,18 @@ export class Sagas {
     return rows.map(viewOf)
   }
 
-  /** Counts the sagas that have not ended, of all processes, for metrics. Reads the whole table: ask at most every few seconds. */
+  /**
+   * Counts the unfinished sagas of all processes, for metrics. Scans the whole table, so call it at most every few
+   * seconds.
+   */
   counts(): Promise<readonly SagaCount[]> {
     return this.#journal.run((send) => this.#journal.operations.counts(send))
   }
 
   /**
-   * Deletes sagas that ended before `before`. One with such an id would do its work again.
+   * Deletes sagas that ended before `before`. Reusing the id of a deleted saga runs its work again.
    *
-   * @returns how many
+   * @returns the number of deleted sagas
    */
   async deleteEnded(before: Date): Promise<number> {
     assertNotChecking()
@@ -201,15 +216,18 @@ export class Sagas {
   }
 
   /**
-   * Runs the functions over all sagas that have not ended, without any effect, and names those that would stop with this code. See
-   * `concordat saga check`.
+   * Dry-runs the defined functions against all unfinished sagas, without side effects, and reports those that would
+   * become stuck with this code. See `concordat saga check`.
    */
   check(): Promise<SagaCheck> {
     const codeOf = (name: string): SagaCode | undefined => this.#codes.get(name)
     return awake(this.clock, () => checkSagas({ journal: this.#journal, clock: this.clock, codeOf }))
   }
 
-  /** Lets steps under way end. Other processes go on with the sagas at once. Call it before `concordat.close()`. */
+  /**
+   * Waits for the running steps. Other processes then take over the sagas immediately. Call it before
+   * `concordat.close()`.
+   */
   close(): Promise<void> {
     return awake(this.clock, async () => {
       await Promise.all([this.#runner.close(CLOSE_MS), this.#retention?.stop()])
@@ -233,7 +251,7 @@ export class Sagas {
     })
   }
 
-  /** @internal The same application in another process: the same code, and a runner of its own. */
+  /** @internal Simulates another process of the same application: the same code, with its own runner. */
   another(seams: SagaSeams): Sagas {
     const own = { clock: this.clock, random: this.random, journal: this.#journal }
     const { retentionMs: _, ...options } = this.#options
@@ -243,7 +261,6 @@ export class Sagas {
   }
 }
 
-/** A name for a runner that no other one has. */
 function drawName(random: () => number): string {
   const word = (): string =>
     Math.floor(random() * 2 ** 32)

@@ -1,4 +1,4 @@
-/** Something that happens once. */
+/** A one-shot latch. */
 export class Signal {
   isFired = false
   fire: () => void = () => {}
@@ -10,7 +10,10 @@ export class Signal {
   })
 }
 
-/** Where a function stops that another runner begins anew. A promise for each, so that nothing keeps the function in memory. */
+/**
+ * Parks a function that another run will replay. Each call returns a new promise, so that the function can be
+ * garbage-collected.
+ */
 export function never(): Promise<never> {
   return new Promise(() => {})
 }

@@ -1,4 +1,7 @@
-/** Sagas that a process keeps in memory between attempts. Beyond this it takes no more sagas of a name that is failing. */
+/**
+ * The number of failing sagas of one name that a process keeps in memory. At this limit it accepts no more sagas of
+ * that name.
+ */
 const FAILING_MAX = 10_000
 
 /** One saga's claim to a slot. */
@@ -14,7 +17,7 @@ export interface Slot {
  * 1. At most `limit` sagas hold a slot.
  * 2. Retries hold at most half of the slots, so that new sagas can start while a service hangs.
  * 3. Sagas of the names that have a failing saga leave a fifth of the slots to the other names.
- * 4. A free slot goes to the oldest waiter that may have it, before any new saga.
+ * 4. A free slot goes to the oldest eligible waiter, before any new saga.
  */
 export class Slots {
   readonly #limit: number
@@ -66,7 +69,7 @@ export class Slots {
     this.#share()
   }
 
-  /** The saga does not run here any more. */
+  /** Removes a saga that no longer runs in this process. */
   leave(slot: Slot): void {
     this.#waiters.delete(slot)
     this.setFailing(slot, false)

@@ -15,21 +15,25 @@ import { shortened, storeRefusal } from './stored-error.ts'
 
 const ATTEMPT_MS = 30_000
 
-/** What follows a step when the saga has ended. */
+/** Which follow-ups a step declares. */
 export interface Sequel {
   readonly hasUndo: boolean
   readonly hasConfirmation?: boolean
 }
 
-/** How `#insist` runs a step or a call. */
+/** How `#retry` runs a step or a call. */
 interface Attempts {
-  /** How many have started in earlier runs. */
+  /** The number of attempts that earlier runs started. */
   readonly started: number
   /** Runs attempt number `attempt`, and writes the receipt. */
   run(attempt: number): Promise<void>
-  /** Whether a failed attempt does not count. */
+  /** Whether a failure was caused by an outage, and so does not count as an attempt. */
   isOutage?(thrown: unknown): Promise<boolean>
-  /** Writes the receipt of a refusal. @param isCertain whether no attempt can have had an effect outside of transactions */
+  /**
+   * Writes the receipt of a refusal.
+   *
+   * @param isCertain whether no attempt can have had an effect outside of transactions
+   */
   refuse(reason: string, note: Partial<StepNote>, isCertain: boolean): Promise<void>
 }
 
@@ -43,7 +47,11 @@ export class StepRunner {
     this.#saga = saga
   }
 
-  /** Runs `work` and writes its receipt in one transaction, or the receipt of its refusal. @throws Refused when the saga compensates */
+  /**
+   * Runs `work` and writes its receipt in one transaction, or the receipt of its refusal.
+   *
+   * @throws Refused when the saga compensates
+   */
   async transact<T>(
     step: string,
     { hasUndo, hasConfirmation = false }: Sequel,
@@ -86,9 +94,9 @@ export class StepRunner {
     await this.#insist(step, limits, {
       started: known === undefined ? 0 : (saga.noteOf(step).attempts ?? 1),
       run: async (attempts) => {
-        // The receipt is on disk before the call leaves, so that no crash hides that it may have happened.
+        // The receipt is durable before the call starts, so that no crash can hide that it may have taken effect.
         if (attempts === 1) await saga.add(row, this.#keyNote(step))
-        // No fence stops a call. So a retry first makes sure that the saga is still this runner's.
+        // An external call can't be fenced, so a retry first verifies that this runner still owns the saga.
         else if (limits.attempts !== undefined) await saga.annotate(step, { attempts })
         else await saga.refresh()
         const result = await this.#callOnce(step, limits, (signal) => work({ key: this.#keyOf(step), signal }))
@@ -120,7 +128,7 @@ export class StepRunner {
     await this.#callOnce(row.step, limits, (signal) =>
       compensate({ key, compensationKey: compensationKeyOf(key), signal }),
     )
-    // A call without a result was refused in this run, and must be so in later ones.
+    // The function saw a call without a result as refused in this run, and must see the same in later runs.
     const result = row.state === 'begun' ? toReason(this.#saga.reason ?? '') : row.result
     await this.#noteCall(`undo ${row.step}`, row, 'undone', result)
   }
@@ -203,7 +211,7 @@ export class StepRunner {
       await onPoint?.({ step: point, when: 'beforeCommit' })
       return receipts
     }
-    // The function may have been called within a transaction of its caller, which has nothing to do with this one.
+    // Detach from any transaction that the saga's caller has open.
     const receipts = await outside(() => concordat.transaction({ timeoutMs }, callback))
     if (distributed !== undefined) await saga.commits.passOwn(distributed)
     await onPoint?.({ step: point, when: 'afterCommit' })
@@ -216,8 +224,9 @@ export class StepRunner {
   }
 
   /**
-   * The note for a new call whose key must be encoded. Earlier releases know only plain keys, so those stay in the sagas that
-   * they began with such an id, and while one of their runners could retry the call.
+   * The note for a new call whose key must be encoded. Earlier releases know only plain keys. So the key stays plain if
+   * such a release began the saga with an id that needs encoding, or while one of its runners is alive and could retry
+   * the call.
    */
   #keyNote(step: string): Partial<StepNote> | undefined {
     const { name, id, events } = this.#saga

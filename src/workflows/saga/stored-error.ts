@@ -3,14 +3,15 @@ import type { StepNote, StoredError } from './journal/notes.ts'
 import { wellFormed } from './json-values.ts'
 import type { ErrorClass } from './saga.ts'
 
-// The function gets a refusal that is rebuilt from its stored form, also in the run in which it happened. So every run sees the same error.
+// The function always receives a refusal rebuilt from its stored form, even in the run that raised it, so that every
+// run sees the same error.
 
 const CAUSES_MAX = 4
 const DEPTH_MAX = 3
 const MESSAGE_MAX = 4_096
 const FIELD_BYTES_MAX = 4_096
 const FIELDS_MAX = 32
-/** HTTP clients attach the request to their errors, with its credentials. */
+/** Not stored, because HTTP clients attach the request to their errors, including its credentials. */
 const OMITTED = new Set(['cause', 'message', 'name', 'stack', 'config', 'request', 'options', 'headers'])
 const BUILT_IN: readonly ErrorClass[] = [Refused, TypeError, RangeError, SyntaxError]
 
@@ -19,12 +20,12 @@ export function storeRefusal(message: string, thrown: unknown): NonNullable<Step
   return { message: shortened(message), cause: thrown === undefined ? undefined : storeError(thrown) }
 }
 
-/** A message may quote a whole response, and the database would refuse it. */
+/** Truncates a message. It may quote a whole response, which the database would reject as too large. */
 export function shortened(message: string): string {
   return message.length <= MESSAGE_MAX ? message : wellFormed(`${message.slice(0, MESSAGE_MAX)}…`)
 }
 
-/** Keeps the class names, the message, the plain data among the fields, and the same of each cause. */
+/** Keeps the class names, the message and the plain-data fields of an error and of each of its causes. */
 function storeError(thrown: unknown, causes = CAUSES_MAX): StoredError {
   if (typeof thrown !== 'object' || thrown === null)
     return { classes: [], name: 'Error', message: shortened(String(thrown)), fields: {} }
@@ -44,9 +45,10 @@ function storeError(thrown: unknown, causes = CAUSES_MAX): StoredError {
 }
 
 /**
- * The error for the function. Its `cause` is what the step threw. If that was a `Refused`, the error has its class and fields too.
+ * Rebuilds the error that the function receives. Its `cause` is what the step threw. If that was a `Refused`, the error
+ * also has its class and fields.
  *
- * @param classes restored with their prototypes
+ * @param classes the error classes whose prototypes are restored
  */
 export function restoreRefusal(
   { message, cause }: NonNullable<StepNote['refusal']>,

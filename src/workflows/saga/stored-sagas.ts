@@ -20,13 +20,13 @@ export interface StoredStep {
 export interface StoredEvent {
   readonly event: string
   readonly state: EventState
-  /** What it was told, or why it is late. */
+  /** The event's data, or the timeout message. */
   readonly data: unknown
-  /** When it will be late. */
+  /** When it times out. */
   readonly due: Date | undefined
 }
 
-/** What a person decided about a step. */
+/** The audit record of an operator's intervention. */
 export interface StoredOverride extends OverrideAuthor {
   readonly step: string
   readonly action: Override['action'] | 'retry' | 'cancel'
@@ -39,7 +39,10 @@ export interface StoredSaga extends SagaView {
   readonly overrides: readonly StoredOverride[]
 }
 
-/** The sagas in a database, without the application that runs them. Its runners see a change within a second. */
+/**
+ * Direct access to the sagas in a database, without the application, for `concordat saga`. Runners notice a change
+ * within a second.
+ */
 export class StoredSagas {
   readonly #journal: SagaJournal
   readonly #database: NamedDatabase
@@ -63,7 +66,7 @@ export class StoredSagas {
     return rows.map(viewOf)
   }
 
-  /** Undefined when there is none with this id. */
+  /** Returns undefined if no saga has this id. */
   async find(name: string, id: string): Promise<StoredSaga | undefined> {
     const { events, overrides } = this.#journal
     const row = await this.#asked((send) => this.#journal.look(send, name, id))
@@ -82,12 +85,12 @@ export class StoredSagas {
     }
   }
 
-  /** @returns false when it is not stuck */
+  /** @returns false if the saga is not stuck */
   retry(name: string, id: string, author: OverrideAuthor): Promise<boolean> {
     return this.#decide(name, id, 'retry', author, (send) => this.#journal.operations.retry(send, name, id))
   }
 
-  /** @returns false when it does not run, or is already compensating */
+  /** @returns false if the saga is not running, or is already compensating */
   cancel(name: string, id: string, author: OverrideAuthor): Promise<boolean> {
     return this.#decide(name, id, 'cancel', author, (send) =>
       this.#journal.operations.cancel(send, name, id, author.reason),
@@ -95,10 +98,10 @@ export class StoredSagas {
   }
 
   /**
-   * Answers an event, as `tell` of the application does.
+   * Sends an event, like `SagaDefinition.tell`.
    *
-   * @param data JSON; an empty text is `undefined`
-   * @returns false when the event has ended otherwise, or the saga has ended
+   * @param data JSON; an empty string means `undefined`
+   * @returns false if the saga has ended, or the event has different data or has timed out
    * @throws SagaValueError
    */
   async tell(name: string, id: string, event: string, data: string): Promise<boolean> {
@@ -113,12 +116,12 @@ export class StoredSagas {
     )
   }
 
-  /** What a decision about a step of a stuck saga would do, for people. @throws SagaOverrideError */
+  /** Describes what an override would do, without applying it. @throws SagaOverrideError */
   async foresee(name: string, id: string, decision: Override): Promise<string> {
     return (await this.#asked((send) => lookAtOverride(this.#journal, send, name, id, decision))).effect
   }
 
-  /** Decides about a step of a stuck saga, and lets the saga go on. @throws SagaOverrideError */
+  /** Overrides a step of a stuck saga, and resumes the saga. @throws SagaOverrideError */
   async override(name: string, id: string, decision: Override, author: OverrideAuthor): Promise<void> {
     await this.#asked(() => override(this.#journal, name, id, decision, author))
   }
@@ -127,7 +130,7 @@ export class StoredSagas {
     await this.#database.close()
   }
 
-  /** Changes a saga, and notes in the same transaction who did it and why. */
+  /** Changes a saga, and records who did it and why in the same transaction. */
   #decide(
     name: string,
     id: string,
@@ -146,7 +149,7 @@ export class StoredSagas {
     })
   }
 
-  /** @throws SagaTablesError with the database's own words */
+  /** @throws SagaTablesError that quotes the database's error */
   async #asked<T>(work: (send: Send) => Promise<T>): Promise<T> {
     return work(this.#journal.plainly).catch((cause: Error) => {
       if (cause instanceof SagaOverrideError) throw cause
@@ -175,7 +178,7 @@ function eventOf({ event, state, data, dueMs }: EventRow): StoredEvent {
   return { event, state, data: readable(data), due }
 }
 
-/** A refusal has its reason where other steps have their result. */
+/** A refused step stores its reason instead of a JSON result. */
 function readable(text: StepRow['result']): unknown {
   return isValue(text) ? fromText(text) : text
 }

@@ -1,12 +1,12 @@
 const JOINT = '; but '
 const OBSTACLE = /; but (?:step .+? can't be compensated: |its code no longer reaches )[\s\S]*$/
 
-/** The problem of a stuck saga: why it compensates, and why that can't go on. */
+/** The `problem` of a stuck saga: why it is compensating, and why compensation can't proceed. */
 export function withObstacle(reason: string, obstacle: string): string {
   return `${reason}${JOINT}${obstacle}`
 }
 
-/** Why a saga compensates, without the temporary failures that delayed it. */
+/** The inverse of `withObstacle`: only the reason why the saga is compensating. */
 export function reasonOf(problem: string | undefined): string | undefined {
   return problem?.replace(OBSTACLE, '')
 }

@@ -3,26 +3,28 @@ import { toError } from '../../base/index.ts'
 import { Refused } from './errors.ts'
 import { refusalOf } from './refusal.ts'
 
-/** How the log names a saga. */
+/** The log fields that identify a saga. */
 interface Named {
   readonly saga: string
   readonly id: string
 }
 
 /**
- * Rejections in a saga's function that no code has handled. Each is a forgotten `await`, and the function went on as if nothing had failed.
+ * Collects the unhandled rejections in a saga's function. Each one is a missing `await`: the function continued as if
+ * nothing had failed.
  *
- * A connection that is opened in the function may keep this object for as long as it is open, so it holds nothing else of the saga.
+ * A connection opened in the function may retain this object for as long as it is open, so the object references
+ * nothing else of the saga.
  */
 export class Unawaited {
   readonly #named: Named
   readonly #logger: Logger
   readonly #rejections = new Set<{ readonly reason: unknown }>()
-  /** What errors came from. */
+  /** The step or event that each error came from. */
   readonly #sources = new WeakMap<object, string>()
-  /** Whether it is decided what becomes of the saga. */
+  /** Whether the saga's outcome is decided. */
   isOver = false
-  /** Whether a step has failed since the function began, so that Node may still be about to tell of it. */
+  /** Whether a step has failed in this run, so that Node may be about to report an unhandled rejection. */
   anyFailed = false
 
   constructor(named: Named, logger: Logger) {
@@ -30,21 +32,24 @@ export class Unawaited {
     this.#logger = logger
   }
 
-  /** The function begins anew. */
+  /** Resets the state for a new run of the function. */
   restart(): void {
     this.#rejections.clear()
     this.isOver = false
     this.anyFailed = false
   }
 
-  /** Notes that `thrown` comes from `source`, and returns it. */
+  /** Records that `thrown` came from `source`, and returns it. */
   failed<Thrown>(source: string, thrown: Thrown): Thrown {
     this.anyFailed = true
     if (thrown instanceof Error) this.#sources.set(thrown, source)
     return thrown
   }
 
-  /** Node tells of a rejection. When it comes too late, it is logged. @returns what to call when it is handled after all */
+  /**
+   * Called for each unhandled rejection. Only logs it if the saga's outcome is already decided. @returns a callback for
+   * when the rejection is handled later
+   */
   readonly hear = (reason: unknown): (() => void) => {
     if (this.isOver) {
       this.#logger.error(

@@ -2,29 +2,32 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Send } from '../../databases/sql/index.ts'
 import { ambience } from '../../databases/sql/index.ts'
 
-/** Application code that a call runs in an ORM's or a driver's own transaction: the work of `once`. */
+/**
+ * The context of application code, such as the `work` of `once`, that runs in an ORM's or a driver's own transaction.
+ */
 interface Scope {
   readonly handle: unknown
   readonly resource: object
   readonly connection: object
-  /** `outside()` and `transaction()` change it, and so leave the scope. */
+  /** `outside()` and `transaction()` change this value, and thereby leave the scope. */
   readonly ambience: unknown
   readonly depth: number
 }
 
 const scopes = new AsyncLocalStorage<Scope>()
-/** The end of the latest savepoint, by its connection or by the scope around it. */
+/** The completion of the most recently queued savepoint, keyed by its connection or by the enclosing scope. */
 const turns = new WeakMap<object, Promise<unknown>>()
 
-/** The handle that a surrounding call was given for this database. Calls within its work need not repeat it. */
+/** The handle that an enclosing call received for this database. Nested calls need not pass it again. */
 export function inheritedHandle(resource: object): unknown {
   const scope = scopes.getStore()
   return scope?.resource === resource && scope.ambience === ambience() ? scope.handle : undefined
 }
 
 /**
- * Runs `work` in a savepoint, and rolls back to it if `work` fails. Concordat can't abort a transaction that is not its own, and the
- * caller may catch the error and commit. Concurrent calls on one connection take turns, because a rollback would undo the others' work.
+ * Runs `work` in a savepoint, and rolls back to it if `work` fails. Concordat can't abort a transaction that is not its
+ * own, and the caller may catch the error and commit. Concurrent calls on one connection take turns, because a rollback
+ * would undo the others' work.
  */
 export function inSavepoint<T>(
   send: Send,

@@ -7,23 +7,26 @@ import { Joiner } from './joiner.ts'
 import { TableSessions } from './table-sessions.ts'
 import { TableSetup, type TablesPlan } from './table-setup.ts'
 
-/** How often a process notes that it lives, and in which session. */
+/** How often a process writes a heartbeat, which includes its session number. */
 export const BEAT_MS = 250
-/** A process counts as dead when it has been silent for this time and that session has ended. Pools close sessions of living ones too. */
+/**
+ * A process counts as dead if it has sent no heartbeat for this long and its session has ended. The session alone
+ * proves nothing: pools also close sessions of live processes.
+ */
 export const MISSED_MS = 600
 
 const ATTEMPTS = 10
-/** A plain statement without an answer is sent again in a transaction, which has limits of its own. */
+/** The timeout of a plain statement. After it, the statement is retried in a transaction, which has its own limits. */
 const ANSWER_MS_MAX = 30_000
 
-/** Tables of ours in a database of the application. */
+/** The base class for a group of Concordat's tables in an application's database. */
 export class ApplicationTables {
   readonly #concordat: Pick<Concordat, 'transaction'>
   readonly #resource: Resource<unknown>
   readonly #sessions: TableSessions
   readonly #setup: TableSetup
   readonly #joiner: Joiner
-  /** Transactions in which no code of the application runs. Needed only until the tables are located. */
+  /** Transactions that run no application code. Needed only until the tables are located. */
   readonly #own = new WeakSet<Transaction>()
 
   constructor(concordat: Pick<Concordat, 'transaction'>, resource: Resource<unknown>, plan: TablesPlan) {
@@ -58,52 +61,61 @@ export class ApplicationTables {
   }
 
   /**
-   * Runs a call of the application in its caller's transaction, after checking the tables. That transaction is the first of:
+   * Runs a public method, such as `send`, in its caller's transaction, after checking the tables. That transaction is
+   * the first of:
    *
    * 1. the ORM's or driver's own transaction whose handle is in the option `transaction`;
-   * 2. the running Concordat transaction, or the ORM's transaction that is nested in it. It aborts if the call is not awaited;
+   * 2. the running Concordat transaction, or the ORM's transaction that is nested in it. It aborts if the call is not
+   *    awaited;
    * 3. none: `call.alone` runs.
    *
    * Call it before the first `await`, so that the transaction counts the call from its start.
    *
-   * @throws TransactionEndedError in code that outlives its transaction; InvalidOptionsError for a handle that is not that of an open
-   * transaction; what `open` throws
+   * @throws TransactionEndedError in code that outlives its transaction; InvalidOptionsError for a handle that does not
+   * belong to an open transaction; any error of `open`
    */
   join<T>(call: JoinedCall<T>): Promise<T> {
     return this.#joiner.join(call)
   }
 
   /**
-   * Checks the tables once, and creates those that are missing if that is wanted.
+   * Checks the tables once, and creates the missing ones if `create` is true.
    *
-   * @param caller a transaction in whose session the check runs, so that it needs no second one
-   * @throws what `plan.error` makes
+   * @param caller runs the check in the caller's transaction, so that it needs no second session
+   * @throws the error created by `plan.error`
    */
   open(create: boolean, caller?: Send): Promise<void> {
     return caller === undefined || this.#setup.isOpen ? this.#setup.open(create) : this.#setup.openIn(caller, create)
   }
 
-  /** Sends in the database's branch of `tx`. */
+  /** Returns a `Send` for this database's branch of `tx`. */
   async sendIn(tx: Transaction): Promise<Send> {
     const send = this.#sessions.over(await tx.enlist(this.#resource))
     return this.#sessions.qualified(send, () => this.#own.has(tx))
   }
 
-  /** The same, for work that others pick up: the branch commits after those in other databases, and then `onCommitted` is called. */
+  /**
+   * Like `sendIn`, for work that other processes pick up: this branch commits after those in other databases, and then
+   * `onCommitted` is called.
+   */
   async sendLastIn(tx: Transaction, onCommitted: () => void): Promise<Send> {
     const send = await this.sendIn(tx)
     commitLast(tx, this.#resource, onCommitted)
     return send
   }
 
-  /** Sends like a plain call of the application: in the transaction around it, or else at once. */
+  /**
+   * Sends like a plain query of the application: in the enclosing transaction if there is one, and otherwise in
+   * autocommit mode.
+   */
   get plainly(): Send {
     return this.#sessions.plainly
   }
 
   /**
-   * For work in the background: each statement commits by itself, and fails when it has no answer in time. Such a statement keeps its
-   * session. Until it ends, the next ones run in transactions, which close theirs: so a locked table does not empty the pool.
+   * For background work: each statement runs in autocommit mode with a timeout. A statement that timed out keeps its
+   * session. Until it ends, later statements run in transactions, which close their sessions on timeout, so that a
+   * locked table does not exhaust the pool.
    */
   sendInTime(clock: Clock): Send {
     let overdue = 0
@@ -118,14 +130,17 @@ export class ApplicationTables {
     }
   }
 
-  /** Runs `work` in a transaction of its own, and again after a passing error or a lost answer: so it may take effect twice. */
+  /**
+   * Runs `work` in a new transaction. Retries after a transient error or an unknown outcome, so `work` must be
+   * idempotent.
+   */
   run<T>(work: (send: Send) => Promise<T>): Promise<T> {
     return untilKnown(() => this.runOnce(work))
   }
 
   /**
-   * Like `run`, for statements that need no transaction around them: each commits by itself, in one round trip. After an error it goes on
-   * like `run`.
+   * Like `run`, for statements that need no enclosing transaction: each autocommits in one round trip. Falls back to
+   * `run` after an error.
    */
   async runPlain<T>(work: (send: Send) => Promise<T>): Promise<T> {
     let hasFailed = false
@@ -140,31 +155,35 @@ export class ApplicationTables {
     try {
       return await outside(() => work(send))
     } catch (thrown) {
-      // What `work` made of the answer is no failure.
+      // No statement failed: `work` itself threw, so don't retry.
       if (!hasFailed) throw thrown
       return this.run(work)
     }
   }
 
-  /** The same for work that must not take effect twice. @throws OutcomeUnknownError when the answer to its commit was lost */
+  /** Like `run`, for work that is not idempotent. @throws OutcomeUnknownError if the response to the commit was lost */
   runOnce<T>(work: (send: Send) => Promise<T>): Promise<T> {
     return this.#transact(this.#sessions.ownIsolation, async (tx) => work(await this.sendIn(tx)))
   }
 
-  /** Like `run`, for deleting old rows: at READ COMMITTED, where InnoDB locks no gaps and PostgreSQL reports no conflicts. */
+  /**
+   * Like `run`, for deleting old rows: at READ COMMITTED, where InnoDB locks no gaps and PostgreSQL reports no
+   * conflicts.
+   */
   runCleanUp<T>(work: (send: Send) => Promise<T>): Promise<T> {
     const isolation = this.#sessions.facts?.logsStatements ? undefined : 'read committed'
     return this.#transact(isolation, async (tx) => work(await this.sendIn(tx)))
   }
 
   /**
-   * Whether the database no longer has a session. It ends those of a killed process at once. Unlike a session lock, this takes no
-   * connection out of a small pool, and leaves nothing behind in a pooler. It is only a hint: no promise rests on it.
+   * Whether a database session has ended. The database ends the sessions of a killed process immediately. Unlike a
+   * session lock, this check ties up no connection of a small pool, and leaves no state in a pooler. It is only a hint:
+   * no guarantee depends on it.
    */
   hasEnded(session: number): Promise<boolean> {
     return outside(() => answeredInTime(this.plainly(findSession(this.#resource.kind), session))).then(
       ({ count }) => count === 0,
-      // The user may lack the right to ask.
+      // The user may lack the privilege to list sessions.
       () => false,
     )
   }
@@ -205,7 +224,7 @@ function noAnswer(): Error {
   return new Error('the database did not answer')
 }
 
-/** Whether an error leaves open if a commit took effect. */
+/** Whether an error leaves it unknown if a commit took effect. */
 export function isOutcomeUnknown(thrown: unknown): boolean {
   const { code } = toError(thrown) as { readonly code?: unknown }
   return typeof code === 'string' && code.endsWith('OUTCOME_UNKNOWN')

@@ -1,7 +1,7 @@
 import { WITHOUT_SAFE_UPDATES } from '../../databases/mysql/index.ts'
 import type { Send, SqlKind, Value } from '../../databases/sql/index.ts'
 
-/** The keys in one statement. */
+/** The maximum number of keys in one statement. */
 const KEYS_MAX = 500
 
 export interface KeyedRows {
@@ -16,10 +16,12 @@ export interface KeyedRows {
 }
 
 /**
- * Deletes rows by their primary key, or by a prefix of it, and visits no other rows. For `IN (…)` MySQL's optimizer often scans the
- * table, and InnoDB then waits for every row that an open transaction has written. A join looks up each key.
+ * Deletes rows by their primary key, or by a prefix of it, and visits no other rows. For `IN (…)` MySQL's optimizer
+ * often scans the table, and InnoDB then waits for every row that an open transaction has written. A join looks up each
+ * key.
  *
- * Under REPEATABLE READ, InnoDB also locks the gap next to a prefix or a missing key. `ApplicationTables.runCleanUp` avoids that.
+ * Under REPEATABLE READ, InnoDB also locks the gap next to a prefix or a missing key. `ApplicationTables.runCleanUp`
+ * avoids that.
  *
  * @returns the number of deleted rows
  */

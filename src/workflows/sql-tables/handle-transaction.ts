@@ -4,7 +4,9 @@ import { askThrough } from '../../databases/sql/index.ts'
 import { connectionOf, ENDED, type HandleConnection, OTHER_DATABASE, refusedHandle } from './handles.ts'
 import type { TableSessions } from './table-sessions.ts'
 
-/** How PostgreSQL, MySQL, postgres.js, Prisma and a branch say that there is no transaction. */
+/**
+ * The error codes with which PostgreSQL, MySQL, postgres.js, Prisma and a branch report that no transaction is open.
+ */
 const NO_TRANSACTION = new Set<unknown>([
   '25P01',
   'ER_SP_DOES_NOT_EXIST',
@@ -12,12 +14,12 @@ const NO_TRANSACTION = new Set<unknown>([
   'P2028',
   'CONNECTION_RELEASED',
 ])
-/** How they answer the other one's SQL. */
+/** The error codes with which PostgreSQL and MySQL reject each other's SQL. */
 const OTHER_DIALECT = new Set<unknown>(['42601', '42703', '42883', 'ER_PARSE_ERROR'])
 
 /** For single-use handles: how many transactions had ended on the connection when the handle was first seen. */
 const firstSeen = new WeakMap<object, number>()
-/** For each resource, the connections that are known to lead to its database. */
+/** For each resource, the connections that were verified to reach its database. */
 const verified = new WeakMap<object, WeakSet<object>>()
 
 /** An ORM's or a driver's own transaction, for the duration of one call. */
@@ -32,7 +34,7 @@ export class HandleTransaction {
     this.#endedBefore = endedBefore
   }
 
-  /** @throws InvalidOptionsError unless the handle's connection leads to the resource's database */
+  /** @throws InvalidOptionsError unless the handle is connected to the resource's database */
   static async of(handle: unknown, resource: Resource<unknown>, sessions: TableSessions): Promise<HandleTransaction> {
     const connection = await connectionOf(handle, resource.kind, (client) => sessions.over(client, true))
     const { tracker, isSingleUse } = connection
@@ -46,8 +48,8 @@ export class HandleTransaction {
   }
 
   /**
-   * Leaves the names of tables as they are. It refuses a statement once the transaction's end was sent, for example because a sibling in
-   * `Promise.all` failed: the statement would commit by itself, or in the connection's next transaction.
+   * Does not qualify table names. Rejects statements once COMMIT or ROLLBACK was sent, for example because a sibling in
+   * `Promise.all` failed: they would autocommit, or run in the connection's next transaction.
    */
   readonly send: Send = async (text, ...values) => {
     if (this.connection.tracker?.ended !== this.#endedBefore) throw refusedHandle(ENDED)
@@ -59,14 +61,14 @@ export class HandleTransaction {
   }
 
   /**
-   * Asks the database, because a server also ends transactions by itself: InnoDB does after a deadlock.
+   * Queries the database, because the server can also end a transaction on its own, as InnoDB does after a deadlock.
    *
-   * @param send with qualified names
-   * @param table any of ours
+   * @param send must qualify table names
+   * @param table any of Concordat's tables
    */
   async assertOpen(send: Send, table: string): Promise<void> {
     if (this.#resource.kind === 'postgres') await send(`LOCK TABLE ${table} IN ACCESS SHARE MODE`)
-    // Queued at once, so that no savepoint of the application comes between them.
+    // Queued together, so that no savepoint of the application comes between them.
     else await Promise.all([send('SAVEPOINT concordat_probe'), send('RELEASE SAVEPOINT concordat_probe')])
   }
 

@@ -4,9 +4,9 @@ import { LENDABLE, type Lendable, type TransactionTracker, track, trackerOf } fr
 import { type MysqlConnection, mysqlSend } from './mysql-send.ts'
 import { rawSqlSend } from './postgres-send.ts'
 
-/** What is behind the handle of an ORM's or a driver's transaction. */
+/** The connection behind the handle of an ORM's or a driver's transaction. */
 export interface HandleConnection {
-  /** Leaves the names of tables as they are. */
+  /** Does not qualify table names. */
   readonly send: Send
   /** The same object for all handles of one transaction. */
   readonly identity: object
@@ -14,7 +14,7 @@ export interface HandleConnection {
   readonly tracker?: TransactionTracker | undefined
   /** The name of the database, if the connection is the session of a branch. */
   readonly branchOf?: string | undefined
-  /** Whether the handle stands for one transaction, which began with BEGIN. A driver's connection serves many. */
+  /** Whether the handle represents a single transaction that began with BEGIN. A driver's connection serves many. */
   readonly isSingleUse: boolean
 }
 
@@ -58,7 +58,7 @@ interface Handle {
 const EXPECTED =
   "the handle of an open transaction in this database, such as the argument of an ORM's transaction callback"
 
-/** @param what completes "but it is" */
+/** @param what completes the error message after "but it is" */
 export function refusedHandle(what: string): InvalidOptionsError {
   return new InvalidOptionsError('transaction', EXPECTED, undefined, what)
 }
@@ -68,7 +68,8 @@ export const OTHER_DATABASE = 'one of another database'
 const ROOT = 'a pool or an ORM itself, which is in no transaction'
 
 /**
- * Finds the connection of a handle. Statements go to the driver where the ORM reveals it, so that no plugin of the ORM changes them.
+ * Finds the connection of a handle. Statements go to the driver where the ORM reveals it, so that no plugin of the ORM
+ * changes them.
  *
  * @param over makes the `Send` for a driver's connection
  * @throws InvalidOptionsError

@@ -1,4 +1,4 @@
-/** Tables of Concordat's own in the application's databases. */
+/** Access to Concordat's own tables in an application's database, shared by sagas, the outbox and the inbox. */
 
 export {
   ApplicationTables,

@@ -19,7 +19,7 @@ export interface JoinerParts {
   readonly sessions: TableSessions
   /** The quoted name of one of the tables. */
   readonly table: string
-  /** Checks the tables. @param caller in the caller's transaction, if there is one */
+  /** Checks the tables. @param caller sends in the caller's transaction, if there is one */
   readonly open: (caller?: Send) => Promise<void>
   readonly sendIn: (tx: Transaction) => Promise<Send>
 }
@@ -39,7 +39,8 @@ export class Joiner {
     const ambient = ambientTransaction()
     const done = ambient?.started(resource.name)
     const tx = ambient?.transaction as Transaction | undefined
-    // A service that joined may answer within the application's code, which would count as not awaited.
+    // A service that joined the transaction may respond from within the application's code. The call would then count
+    // as not awaited.
     if (call.runsApplicationCode && tx !== undefined && isJoined(tx)) done?.()
     // A nested transaction that is not open yet can't be the caller's.
     const nested = ambient && openNested(ambient, resource.name)
@@ -95,7 +96,7 @@ export class Joiner {
     return inSavepoint(send, { handle, resource, connection: identity }, () => call.joined(send, inBranchOf))
   }
 
-  /** Nothing tells whether the open transaction is the caller's, or that of another request. So this can't be an error. */
+  /** The open transaction may belong to the caller or to another request, so this is only a warning. */
   #warnOfOpenTransaction(name: string): void {
     const { resource, sessions } = this.#parts
     if (!sessions.watch?.open.size || this.#warned.has(name)) return
@@ -113,7 +114,10 @@ function isNotFresh(): boolean {
   return false
 }
 
-/** The caller may catch the error of its own code and commit. Half of the work would then count as done. */
+/**
+ * Aborts `tx` if application code fails. Otherwise the caller could catch the error and commit, and partial work would
+ * be recorded as done.
+ */
 async function abortingFor<T>(call: JoinedCall<T>, tx: Transaction, send: Send): Promise<T> {
   try {
     return await call.joined(send, tx)
@@ -121,7 +125,7 @@ async function abortingFor<T>(call: JoinedCall<T>, tx: Transaction, send: Send):
     try {
       if (call.runsApplicationCode) tx.abort(error)
     } catch {
-      // The caller gets the error of its work.
+      // Rethrow the original error instead.
     }
     throw error
   }

@@ -91,11 +91,11 @@ async function sendOver(connection: MysqlConnection, sql: string): Promise<SqlRe
 async function askInUtf8(connection: MysqlConnection, sql: string): Promise<SqlResult> {
   const lent = connection[LENDABLE]
   if (lent !== undefined) {
-    // As one statement of the branch, which would otherwise close a session in which SET was used.
+    // Queued as a single SELECT, because a branch discards a session in which SET was used.
     const send = (): Promise<SqlResult> => askInUtf8(withPromises(lent.client), sql)
     return lent.queue.run({ text: sql, send, commandsOf: () => ['SELECT'] })
   }
-  // All three are queued at once, so no statement of the application comes between them.
+  // All three are queued together, so that no statement of the application comes between them.
   const [, answer] = await Promise.all([
     ask(connection, 'SET @concordat_results = @@character_set_results, character_set_results = utf8mb4'),
     ask(connection, sql),
@@ -117,12 +117,16 @@ function ask(connection: MysqlConnection, sql: string): Promise<Answer> {
 
 function resultOf(sql: string, [result]: Answer): SqlResult {
   if (Array.isArray(result)) return { rows: result, count: result.length }
-  // Without the flag FOUND_ROWS, `affectedRows` omits rows that an UPDATE left as they were. `info` begins with the matched ones.
+  // Without the flag FOUND_ROWS, `affectedRows` omits rows that an UPDATE left as they were. `info` begins with the
+  // matched ones.
   const matched = /^\s*UPDATE\b/i.test(sql) ? /\d+/.exec(result.info ?? '')?.[0] : undefined
   return { rows: [], count: matched === undefined ? result.affectedRows : Number(matched) }
 }
 
-/** The driver's own escaping is wrong with NO_BACKSLASH_ESCAPES, and its strings pass through the connection's character set. */
+/**
+ * The driver's own escaping is wrong with NO_BACKSLASH_ESCAPES, and its strings pass through the connection's character
+ * set.
+ */
 function sqlOf(text: string, values: readonly Value[]): string {
   const complete = IS_SELECT.test(text) ? text.replace(SELECT_END, withLimit) : text
   // MariaDB's mode EMPTY_STRING_IS_NULL does not apply to a hexadecimal literal.

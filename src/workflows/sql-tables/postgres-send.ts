@@ -31,7 +31,7 @@ export interface RawSql {
 }
 
 export interface PostgresQuirks {
-  /** Whether `client_encoding` may differ from UTF-8, which the drivers always use. Asked for each statement. */
+  /** Whether `client_encoding` may differ from UTF-8, which the drivers always use. Evaluated for each statement. */
   readonly mayRecode: () => boolean
   /** Whether a postgres.js pool has `transform.row`, which may damage rows of bytes. */
   readonly transformsRows: boolean
@@ -60,7 +60,7 @@ export function rawSqlSend(orm: RawSql): Send {
   })
 }
 
-/** Prepares nothing: `pg` has no setting that tells whether a pooler on the way allows it. */
+/** Uses no prepared statements: `pg` has no setting that indicates whether an intermediate pooler supports them. */
 function pgSend(client: PgClient): Send {
   return async (text, ...values) => {
     const { rows, rowCount } = await client.query({ text: numbered(text), values, rowMode: 'array', types: OWN_TYPES })
@@ -68,7 +68,7 @@ function pgSend(client: PgClient): Send {
   }
 }
 
-/** Reads bytes, which pass neither the pool's parsers nor its `transform.value`. */
+/** Reads raw bytes, which bypass the pool's parsers and its `transform.value`. */
 function jsSend(client: JsClient, transformsRows: boolean): Send {
   return async (text, ...values) => {
     const query = client.unsafe(numbered(text), values, { prepare: typeof text !== 'string' })
@@ -80,8 +80,8 @@ function jsSend(client: JsClient, transformsRows: boolean): Send {
 }
 
 /**
- * Sends and receives only ASCII, which is the same in every encoding: other strings travel in hexadecimal. A row arrives as one string,
- * so parsers and the names of columns do not matter either.
+ * Sends and receives only ASCII, which is the same in every encoding: other strings travel in hexadecimal. A row
+ * arrives as one string, so parsers and the names of columns do not matter either.
  */
 function asciiSend(send: Send): Send {
   return async (text, ...values): Promise<SqlResult> => {

@@ -4,7 +4,7 @@ import { outside } from '../../databases/sql/index.ts'
 const INTERVAL_MS_MIN = 1_000
 const INTERVAL_MS_MAX = 3_600_000
 const RETRY_MS_MAX = 60_000
-/** Between two batches, so that the application gets its share of the pool and of the database. */
+/** The pause between batches, so that the application gets its share of the pool and of the database. */
 const BATCH_PAUSE_MS = 20
 
 export const retentionOption: option.Check<number | undefined> = option.optional(
@@ -18,7 +18,11 @@ export interface RetentionParts {
   /** What is deleted, for the warning: `ended sagas`. */
   readonly what: string
   readonly retentionMs: number
-  /** Deletes one small batch of the rows that are older than `retentionMs` by the database's clock. @returns whether more may be left */
+  /**
+   * Deletes one small batch of the rows that are older than `retentionMs` by the database's clock.
+   *
+   * @returns whether more may be left
+   */
   readonly deleteBatch: () => Promise<boolean>
   readonly clock: Clock
   readonly logger: Logger
@@ -41,7 +45,7 @@ export class Retention {
   start(): void {
     if (this.#state !== 'new') return
     this.#state = 'started'
-    // Soon, because a process may live for less than an interval.
+    // Start early, because the process may exit before a full interval has passed.
     this.#schedule(INTERVAL_MS_MIN)
   }
 
@@ -58,7 +62,7 @@ export class Retention {
     const { clock, random = Math.random } = this.#parts
     this.#timer = clock.after(delayMs * (0.5 + random()), () => {
       this.#timer = undefined
-      // The timer has the context of the caller of `start`, which may be a transaction.
+      // The timer inherits the async context of the caller of `start`, which may be in a transaction.
       this.#running = outside(() => this.#deleteBatch())
     })
   }
@@ -74,7 +78,7 @@ export class Retention {
       if (!this.#isFailing) logger.warn({ err: toError(error) }, `could not delete ${what}; will try again`)
       this.#isFailing = true
     }
-    // A pass may read the whole table, so a long retention gets rare ones.
+    // A pass may scan the whole table, so the interval grows with the retention period.
     const intervalMs = Math.max(INTERVAL_MS_MIN, retentionMs / 10)
     this.#schedule(hasMore ? BATCH_PAUSE_MS : Math.min(intervalMs, this.#isFailing ? RETRY_MS_MAX : INTERVAL_MS_MAX))
   }

@@ -4,7 +4,7 @@ import { type PostgresQuirks, postgresSend } from './postgres-send.ts'
 
 const NO_QUIRKS: PostgresQuirks = { mayRecode: () => false, transformsRows: false }
 
-/** Sends through a connection of any supported driver. Leaves the names of tables as they are. */
+/** Sends through a connection of any supported driver. Does not qualify table names. */
 export function sendIn(kind: SqlKind, client: unknown, quirks: PostgresQuirks = NO_QUIRKS): Send {
   return kind === 'mysql' ? mysqlSend(client) : postgresSend(client, quirks)
 }

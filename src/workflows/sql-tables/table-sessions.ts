@@ -16,7 +16,9 @@ import { mysqlPoolSend } from './mysql-send.ts'
 import { type PostgresQuirks, postgresSend } from './postgres-send.ts'
 import { sendIn } from './send.ts'
 
-/** How long a transaction waits for a second session. All of them may be held by transactions that wait in the same way. */
+/**
+ * How long a transaction waits for a second session. All of them may be held by transactions that wait in the same way.
+ */
 export const SECOND_SESSION_MS = 1_000
 
 interface AnyPool {
@@ -25,12 +27,12 @@ interface AnyPool {
   readonly config?: { readonly connectionConfig?: { readonly database?: string } }
 }
 
-/** The facts of a session as its pool hands it out. They are read once, as early as possible. */
+/** The settings of a fresh session, for each pool. They are read once, as early as possible. */
 const poolFacts = new WeakMap<object, SessionFacts>()
 
 /**
- * Makes each `Send` for one group of tables. A session is *fresh* if Concordat took it from the pool, and no code of the application has
- * run in it since. Only a fresh session tells where the tables are.
+ * Creates each `Send` for one group of tables. A session is *fresh* if Concordat took it from the pool and no
+ * application code has run in it since. Only a fresh session reliably shows which schema holds the tables.
  */
 export class TableSessions {
   readonly watch: PoolWatch | undefined
@@ -67,26 +69,32 @@ export class TableSessions {
     return poolFacts.get(this.watch ?? this.#resource)
   }
 
-  /** For Concordat's own transactions. At a higher default level PostgreSQL would abort them, and the application's, for no gain. */
+  /**
+   * For Concordat's own transactions. At a higher default level PostgreSQL would abort them, and the application's, for
+   * no gain.
+   */
   get ownIsolation(): IsolationLevel | undefined {
     return (this.facts?.isolation ?? 'read committed') === 'read committed' ? undefined : 'read committed'
   }
 
-  /** Through the pool: in the transaction around the call, or else at once. Leaves the names of tables as they are. */
+  /**
+   * Sends through the pool: in the enclosing transaction if there is one, and otherwise in autocommit mode. Does not
+   * qualify table names.
+   */
   get overPool(): Send {
     this.#overPool ??=
       this.#resource.kind === 'mysql' ? mysqlPoolSend(this.#pool) : postgresSend(this.#pool, this.#quirks)
     return this.#overPool
   }
 
-  /** The same with qualified names. */
+  /** Like `overPool`, but qualifies table names. */
   get plainly(): Send {
     this.#plainly ??= this.qualified(this.overPool, () => ambientTransaction() === undefined)
     return this.#plainly
   }
 
   /**
-   * Through a driver's connection. Leaves the names of tables as they are.
+   * Sends through a driver's connection. Does not qualify table names.
    *
    * @param isForeign whether the connection may belong to another pool, whose encoding is not tracked
    */
@@ -94,7 +102,10 @@ export class TableSessions {
     return sendIn(this.#resource.kind, client, isForeign ? { ...this.#quirks, mayRecode: () => true } : this.#quirks)
   }
 
-  /** While the tables are missing, their names stay as they are, and the database reports the error. */
+  /**
+   * Wraps `send` so that it qualifies table names. While the tables are missing, names stay unqualified and the
+   * database reports the error.
+   */
   qualified(send: Send, isFresh: () => boolean): Send {
     return (text, ...values) => {
       if (this.#location !== undefined) return send(this.#location.qualify(text), ...values)

@@ -14,13 +14,13 @@ import { SECOND_SESSION_MS, type TableSessions } from './table-sessions.ts'
 export interface TablesPlan {
   /** What the tables are for, such as `sagas`. */
   readonly what: string
-  /** Statements that create them. They can be repeated. */
+  /** Idempotent statements that create the tables. */
   readonly schema: readonly string[]
-  /** The table with the row that names the version. Its name ends in `_meta`, and the names of the others begin like it. */
+  /** The table that stores the schema version. Its name ends in `_meta`, and the other tables share its prefix. */
   readonly meta: string
-  /** A release refuses any other one. */
+  /** The schema version. A release rejects any other version. */
   readonly version: number
-  /** Tables that later releases added without a new version. They must be there too. */
+  /** Tables that later releases added without changing the version. They must exist too. */
   readonly added?: readonly string[]
   readonly error: (message: string, options?: ErrorOptions) => ConcordatError
 }
@@ -29,23 +29,27 @@ export interface SetupParts {
   readonly kind: SqlKind
   readonly plan: TablesPlan
   readonly sessions: TableSessions
-  /** Runs `work` in a transaction of its own, in which the names of tables stay as they are. */
+  /** Runs `work` in a new transaction, without qualifying table names. */
   readonly run: <T>(work: (send: Send) => Promise<T>) => Promise<T>
 }
 
 /**
  * Checks the tables, and creates them if that is allowed.
  *
- * A transaction that uses them first must not need a second session: in a burst, all sessions belong to transactions that would wait for
- * one. So it checks them in its own session. What can't be done there is done before the pool's next use: finding the pool's default
- * schema, which the transaction may have changed, and creating the tables, which would commit a MySQL transaction.
+ * The first transaction that uses the tables must not need a second session: in a burst, every session could belong to
+ * a transaction that is waiting for another. So the check runs in that transaction's own session. Two things can't be
+ * done there, and are done in an early check before the pool's next use: finding the pool's default schema, which the
+ * transaction may have changed, and creating the tables, which would implicitly commit a MySQL transaction.
  */
 export class TableSetup {
   mayCreate = false
   readonly #parts: SetupParts
   #isOpen = false
   #opening: Promise<void> | undefined
-  /** Resolves to whether the early check found usable tables. Set only when it has its session, which a caller may be holding. */
+  /**
+   * Resolves to whether the early check found usable tables. Set only once that check has its session, which a caller
+   * may be holding.
+   */
   #early: Promise<boolean> | undefined
 
   constructor(parts: SetupParts) {
@@ -65,13 +69,13 @@ export class TableSetup {
   open(create: boolean): Promise<void> {
     if (this.#isOpen) return Promise.resolve()
     this.#opening ??= this.#open(create).finally(() => {
-      // After a failure: the tables may be created meanwhile.
+      // Allow a retry after a failure: the tables may have been created by then.
       this.#opening = undefined
     })
     return this.#opening
   }
 
-  /** For a caller in a transaction. @param send leaves the names of tables as they are */
+  /** For a caller in a transaction. @param send must not qualify table names */
   async openIn(send: Send, create: boolean): Promise<void> {
     const ask = askThrough(send)
     // Takes the caller's session, if it has none yet. That starts the early check.
@@ -82,7 +86,7 @@ export class TableSetup {
       await this.#check(ask, false, wasUsable)
       this.#isOpen = true
     } catch (error) {
-      // The tables were dropped, or their schema is new. Only a session of our own can deal with that.
+      // The tables were dropped, or their schema is new. Handling that requires a fresh session.
       const opening = this.open(create).then(() => true)
       const isOpen = await (create ? opening : waitAtMost(systemClock, SECOND_SESSION_MS, opening))
       if (isOpen === undefined) throw this.#explain(error)
@@ -108,7 +112,7 @@ export class TableSetup {
     const sendAll = async (send: Send): Promise<void> => {
       for (const statement of this.#creation) await send(statement)
     }
-    // MySQL has no such statements in transactions.
+    // MySQL does not support DDL in transactions.
     await (kind === 'postgres' ? run(sendAll) : outside(() => sendAll(sessions.overPool)))
   }
 
@@ -149,7 +153,8 @@ export class TableSetup {
   async #check(ask: Ask, isFresh: boolean, isVersionKnown = false): Promise<void> {
     const { what, meta, version, added = [], error } = this.#parts.plan
     const location = await this.#parts.sessions.locate(ask, isFresh)
-    // In a fresh session the database says what is missing. Any other session might find tables in the wrong schema.
+    // In a fresh session, let the database report what is missing. Any other session might find tables in the wrong
+    // schema.
     if (location === undefined && !isFresh) throw new Error(`the table ${meta} does not exist`)
     const read = (sql: string): Promise<unknown> => ask(location?.qualifyText(sql) ?? sql)
     for (const table of isVersionKnown ? [meta] : added) await read(`SELECT 1 AS value FROM ${table} WHERE 1 = 0`)
@@ -179,7 +184,7 @@ export class TableSetup {
   }
 }
 
-/** Needs no advice on how to create the tables. */
+/** Wraps a version mismatch, which is reported without the advice on creating the tables. */
 class OtherVersion extends Error {
   readonly reported: Error
 

@@ -4,9 +4,9 @@ import type { RowHead, WaitingRow } from '../storage/rows.ts'
 import type { CommitGate } from './commit-gate.ts'
 import type { Retries } from './retries.ts'
 
-/** Each read names all held messages. When there are this many, the whole outbox waits. */
+/** Each read lists all held messages in its WHERE clause. At this limit the whole outbox pauses. */
 const HELD_MAX = 5_000
-/** How many rows `probe` looks at. */
+/** The maximum number of rows that `probe` examines. */
 const PROBED_MAX = 5_000
 
 export interface BacklogParts {
@@ -16,7 +16,10 @@ export interface BacklogParts {
   readonly retries: Retries
 }
 
-/** Chooses the messages that may leave. A message is held by the gate or until its retry, and it holds back later ones with its key. */
+/**
+ * Selects the messages that are ready to publish. A message is held while the commit gate is closed for it or its retry
+ * is pending, and it blocks later messages with the same key.
+ */
 export class Backlog {
   readonly #parts: BacklogParts
   /** Published, but not deleted yet. */
@@ -26,13 +29,13 @@ export class Backlog {
     this.#parts = parts
   }
 
-  /** Whether a message waits that is not known to be held. */
+  /** Whether any pending message is not known to be held. */
   async hasNew(): Promise<boolean> {
     const { table, send } = this.#parts
     return (await table.heads(send, { limit: 1, except: this.#held })).length > 0
   }
 
-  /** The oldest messages that may leave. */
+  /** The oldest messages that are ready to publish. */
   async next(limit: number): Promise<readonly WaitingRow[]> {
     const { table, send } = this.#parts
     for (let except = this.#held; except.length < HELD_MAX; except = this.#held) {
@@ -43,7 +46,7 @@ export class Backlog {
     return []
   }
 
-  /** One message that shows whether the broker is up: if possible, to a topic in which nothing has failed. */
+  /** Selects one message to test whether the broker is up, preferably to a topic without failures. */
   async probe(): Promise<readonly WaitingRow[]> {
     const { table, send, retries } = this.#parts
     const failing = new Set(retries.rows.map(({ topic }) => topic))
@@ -54,7 +57,7 @@ export class Backlog {
     return ready.length > 0 ? ready : this.next(1)
   }
 
-  /** Empty if the message no longer waits. */
+  /** Returns no rows if the message is no longer pending. */
   async reread({ number, id }: RowHead): Promise<readonly WaitingRow[]> {
     const { table, send } = this.#parts
     return (await table.waiting(send, { limit: 1, numbers: [number] })).filter((row) => row.id === id)
@@ -66,7 +69,9 @@ export class Backlog {
     return this.finishRemoval()
   }
 
-  /** While the database refuses to delete, the same batch would otherwise be published again and again. */
+  /**
+   * Retries the deletion. Otherwise the same batch would be republished for as long as the database rejects the DELETE.
+   */
   async finishRemoval(): Promise<void> {
     const { table, send } = this.#parts
     const rows = this.#confirmed
@@ -97,11 +102,12 @@ export class Backlog {
     return [...this.#parts.gate.held, ...this.#parts.retries.rows]
   }
 
-  /** @param rows for each key, its oldest messages without a gap */
+  /** @param rows a gapless prefix of each key's messages */
   async #ready(rows: readonly WaitingRow[]): Promise<readonly WaitingRow[]> {
     const { gate } = this.#parts
     await gate.admit(rows)
-    // A held row hides its whole key from later reads. So only the first of a key is held: it must not hide an earlier one.
+    // A held row hides its whole key from later reads. So only the first row of a key is held: a later one would hide
+    // it.
     for (const row of firstOfEachKey(rows)) gate.hold(row)
     const blocked = new Set<string | number>()
     return rows.filter(({ number, key = number }) => {
@@ -111,7 +117,7 @@ export class Backlog {
   }
 }
 
-/** A message without a key counts as the first of its own. */
+/** A message without a key is always included. */
 function firstOfEachKey<Row extends RowHead>(rows: readonly Row[]): readonly Row[] {
   const seen = new Set<string | number>()
   return rows.filter(({ number, key = number }) => !seen.has(key) && seen.add(key))

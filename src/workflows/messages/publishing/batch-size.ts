@@ -3,10 +3,13 @@ import type { WaitingRow } from '../storage/rows.ts'
 const MESSAGES_MAX = 200
 /** Half of what Kafka and NATS accept by default. */
 const BYTES_MAX = 512 * 1024
-/** After a failure, this many batches must succeed before the size grows. Otherwise every second one would exceed a broker's limit. */
+/**
+ * The number of successful batches after a failure before the size grows. Otherwise every second batch would exceed a
+ * broker's limit.
+ */
 const SUCCESSES_BEFORE_GROWTH = 4
 
-/** How many messages the next batch may have. It halves after a failure, and doubles after successes. */
+/** The size limit of the next batch. It halves after a failure and doubles after successes. */
 export class BatchSize {
   #limit = MESSAGES_MAX
   #successesToGrow = 0
@@ -23,7 +26,7 @@ export class BatchSize {
       return index > 0 && bytes > BYTES_MAX
     })
     if (excess === -1) return rows
-    // Rows that don't fit were read in vain.
+    // Avoid reading rows that won't fit into the next batch either.
     this.#limit = excess
     return rows.slice(0, excess)
   }

@@ -7,19 +7,22 @@ export interface CommitGateParts {
   readonly branches: OtherBranches
   readonly clock: Clock
   readonly logger: Logger
-  /** Called when a held message may leave. */
+  /** Called when a held message becomes ready to publish. */
   readonly onOpen: () => void
 }
 
-/** How long a batch waits for its transactions, before it leaves without their messages. Acknowledgements are gathered for 25 ms. */
+/**
+ * How long a batch waits for its transactions before it is published without their messages. Acknowledgements are
+ * batched for 25 ms.
+ */
 const PATIENCE_MS = 100
 const POLL_MS_MIN = 10
 const POLL_MS_MAX = 1_000
 const WARN_AFTER_MS = 8_000
 const WARN_EVERY_MS = 60_000
-/** Questions in flight. Each may need a connection of the application's pools. */
+/** The maximum number of concurrent status queries. Each may need a connection from the application's pools. */
 const LANES = 8
-/** Transactions that are remembered as complete. */
+/** The number of fully committed transactions to remember. */
 const COMPLETE_MAX = 10_000
 
 /** The messages of one transaction, or the legacy messages of one read. */
@@ -30,7 +33,10 @@ interface Wait {
   isOver: boolean
 }
 
-/** Keeps each message back until every branch of its transaction has committed. It asks in the background, so other messages can leave. */
+/**
+ * Holds each message back until every branch of its transaction has committed. Polls in the background, so that other
+ * messages are not delayed.
+ */
 export class CommitGate {
   readonly #parts: CommitGateParts
   readonly #byNumber = new Map<number, { readonly row: RowHead; readonly wait: Wait }>()
@@ -45,7 +51,7 @@ export class CommitGate {
     this.#parts = parts
   }
 
-  /** The rows given to `hold`, while they wait. */
+  /** The rows passed to `hold` that are still blocked. */
   get held(): readonly RowHead[] {
     return [...this.#held.values()]
   }
@@ -55,7 +61,7 @@ export class CommitGate {
     return Array.from(this.#byNumber.values(), ({ row }) => row)
   }
 
-  /** Begins to ask about rows that were just read, and waits briefly for the answers. */
+  /** Starts polling the transactions of newly read rows, and waits briefly for the results. */
   async admit(rows: readonly WaitingRow[]): Promise<void> {
     const unknown = rows.filter(({ number }) => !this.#byNumber.has(number))
     const begun = [...this.#beginLegacy(unknown), ...unknown.flatMap((row) => this.#beginTxid(row))]
@@ -63,17 +69,17 @@ export class CommitGate {
     await waitAtMost(this.#parts.clock, PATIENCE_MS, Promise.all(begun.map(({ ended }) => ended.promise)))
   }
 
-  /** Whether an admitted row may leave. */
+  /** Whether an admitted row may be published. */
   isOpen(number: number): boolean {
     return this.#byNumber.get(number)?.wait.isOver ?? true
   }
 
-  /** Adds an admitted row to `held`, unless it may leave. */
+  /** Adds an admitted row to `held`, unless it may be published. */
   hold(row: RowHead): void {
     if (!this.isOpen(row.number)) this.#held.set(row.number, headOf(row))
   }
 
-  /** Notes that every branch of a transaction has committed. */
+  /** Records that every branch of a transaction has committed. */
   complete(txid: string): void {
     this.#complete.add(txid)
     if (this.#complete.size > COMPLETE_MAX) this.#complete.delete(this.#complete.values().next().value!)
@@ -81,7 +87,7 @@ export class CommitGate {
     if (wait !== undefined) this.#end(wait)
   }
 
-  /** For rows that no longer wait in the table. */
+  /** Drops rows that are no longer pending in the table. */
   forget(numbers: readonly number[]): void {
     for (const number of numbers) {
       const wait = this.#byNumber.get(number)?.wait

@@ -7,7 +7,7 @@ import { BatchSize } from './batch-size.ts'
 import type { Lease } from './lease.ts'
 import type { Retries } from './retries.ts'
 
-/** Gives messages to a broker, in this order. Resolves when the broker has confirmed all of them. */
+/** Delivers messages to a broker in the given order. Resolves when the broker has confirmed all of them. */
 export type Publish = (messages: readonly WaitingMessage[]) => Promise<unknown>
 
 export interface DeliveryParts {
@@ -17,18 +17,21 @@ export interface DeliveryParts {
   readonly publish: Publish
   readonly clock: Clock
   readonly logger: Logger
-  /** Called with messages that have left. */
+  /** Called with the messages that were published. */
   readonly onPublished: (rows: readonly WaitingRow[]) => void
 }
 
-/** A broker that does not confirm within this time has failed. */
+/** A publish call that the broker does not confirm within this time counts as failed. */
 const PUBLISH_MS_MAX = 60_000
-/** A broker with a low limit rejects batches again and again, so this is logged at most once in this time. */
+/**
+ * The minimum interval between warnings about failed batches. A broker with a low size limit rejects batches
+ * repeatedly.
+ */
 const BATCH_WARNING_MS = 60_000
 
 /**
- * Gives the backlog to the broker. A batch that fails is halved without a pause, until a single message fails. That message is retried by
- * itself after growing pauses, while messages with other keys leave.
+ * Delivers the backlog to the broker. A failed batch is halved and retried immediately, until a single message fails.
+ * That message is then retried alone with exponential backoff, while messages with other keys are published.
  */
 export class Delivery {
   readonly #parts: DeliveryParts
@@ -39,21 +42,21 @@ export class Delivery {
     this.#parts = parts
   }
 
-  /** Makes one retry that is due, and publishes one batch. @returns false if there was nothing to do */
+  /** Performs one due retry and publishes one batch. @returns false if there was nothing to do */
   async step(): Promise<boolean> {
     const { backlog, retries, clock } = this.#parts
     const { firstOfStreak } = retries
     const rows = firstOfStreak === undefined ? await backlog.next(this.#size.limit) : await backlog.probe()
     const due = retries.due(clock.monotonicMs())
     if (rows.length === 0 && due === undefined) return false
-    // The oldest goes first, so that after an outage the backlog leaves in its order.
+    // Retry the oldest first, so that the backlog is published in order after an outage.
     if (firstOfStreak !== undefined && (await this.#retry(firstOfStreak, firstOfStreak === due))) return true
     if (due !== undefined && due !== firstOfStreak) await this.#retry(due, true)
     if (rows.length > 0) await this.#publishBatch(this.#size.cut(rows))
     return true
   }
 
-  /** @returns whether the message no longer waits */
+  /** @returns whether the message is no longer pending */
   async #retry(head: RowHead, isDue: boolean): Promise<boolean> {
     const { backlog } = this.#parts
     const [row] = await backlog.reread(head)
@@ -73,7 +76,7 @@ export class Delivery {
     else this.#failedTogether(rows.length, error)
   }
 
-  /** @returns the broker's error. @throws the database's */
+  /** Returns an error of the broker, but throws an error of the database. */
   async #publish(rows: readonly WaitingRow[]): Promise<Error | undefined> {
     const { backlog, retries, lease, clock, publish, onPublished } = this.#parts
     const messages = rows.map(({ message }) => message)

@@ -3,18 +3,21 @@ import type { Send } from '../../../databases/sql/index.ts'
 import { BEAT_MS } from '../../sql-tables/index.ts'
 import type { OutboxMeta } from '../storage/outbox-meta.ts'
 
-/** When a process has been silent for this long, another one publishes. Sooner if its session has ended. */
+/**
+ * Another process takes over after the holder has not renewed for this long, or sooner if the holder's session has
+ * ended.
+ */
 const LEASE_MS = 5_000
 
 export interface LeaseParts {
   readonly meta: OutboxMeta
   readonly send: Send
   readonly clock: Clock
-  /** The name of this process in the lease. */
+  /** Identifies this process in the lease. */
   readonly id: string
 }
 
-/** The right to publish. It is renewed only while there is something to publish. */
+/** The lease that elects one publisher for an outbox. It is renewed only while there is something to publish. */
 export class Lease {
   readonly #parts: LeaseParts
   #untilMs = 0
@@ -24,15 +27,15 @@ export class Lease {
     this.#parts = parts
   }
 
-  /** Whether it lasts until `keepDuring` would renew it. */
+  /** Whether the lease was renewed less than one renewal interval ago. */
   get isFresh(): boolean {
     return this.#untilMs - this.#parts.clock.monotonicMs() > LEASE_MS - BEAT_MS
   }
 
-  /** Takes or renews it. @returns false while another process has it */
+  /** Acquires or renews the lease. @returns false while another process holds it */
   async take(): Promise<boolean> {
     const { meta, send, clock, id } = this.#parts
-    // Counted from before the statement, so it never lasts longer here than in the database.
+    // Measured from before the statement, so that the lease never expires later here than in the database.
     const untilMs = clock.monotonicMs() + LEASE_MS
     const isOurs = await meta.lease(send, id, LEASE_MS)
     this.#untilMs = isOurs ? untilMs : 0
@@ -56,7 +59,7 @@ export class Lease {
 
   async leave(): Promise<void> {
     const { meta, send, id } = this.#parts
-    // A late renewal would take the lease again.
+    // A renewal still in flight would reacquire the lease.
     await this.#renewing
     await meta.leave(send, id)
   }

@@ -1,17 +1,17 @@
 import { type Concordat, clusterOf, uncommitted } from '../../../client/index.ts'
 import type { Resource } from '../../../databases/sql/index.ts'
 
-/** Returns the names of the participants that have not committed yet. It is called until there are none. */
+/** Returns the names of the participants that have not committed yet. Polled until there are none. */
 export type Uncommitted = () => Promise<readonly string[]>
 
 /** Finds out whether the other branches of a message's transaction have committed. */
 export interface OtherBranches {
   of(txid: string): Uncommitted
-  /** For messages without a recorded txid that are visible now. Undefined if there is nothing to wait for. */
+  /** For currently visible messages without a recorded txid. Undefined if there is nothing to wait for. */
   ofLegacy(): Uncommitted | undefined
 }
 
-/** @param waitFor the option of the outbox */
+/** @param waitFor see `OutboxOptions.waitFor` */
 export function otherBranches(concordat: Concordat, waitFor: readonly Resource<unknown>[]): OtherBranches {
   return {
     of: (txid) => () => uncommitted(concordat, txid, waitFor),
@@ -20,8 +20,8 @@ export function otherBranches(concordat: Concordat, waitFor: readonly Resource<u
 }
 
 /**
- * Waits for all branches of this cluster that are prepared at the first call. A message is visible only after all branches of its
- * transaction were prepared, so those that have not committed are among them (S17).
+ * Waits for all branches of this cluster that are prepared at the first call. A message is visible only after all
+ * branches of its transaction were prepared, so those that have not committed are among them (S17).
  */
 function preparedNow(concordat: Concordat, databases: readonly Resource<unknown>[]): Uncommitted {
   let awaited: ReadonlySet<string> | undefined

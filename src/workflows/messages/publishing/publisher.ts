@@ -17,16 +17,16 @@ export interface PublisherParts {
   readonly branches: OtherBranches
   readonly clock: Clock
   readonly logger: Logger
-  /** The name of this process in the lease. */
+  /** Identifies this process in the lease. */
   readonly id: string
 }
 
-/** How often a process looks for messages that it was not notified of. */
+/** How often a process polls for messages that it was not notified of. */
 const LOOK_MS = 500
 /** The shortest time between two searches for orphaned marks. */
 const SWEEP_MS = 60_000
 
-/** Publishes the waiting messages of an outbox, while no other process does. */
+/** Publishes the pending messages of an outbox while this process holds the lease. */
 export class Publisher {
   readonly #parts: PublisherParts
   readonly #send: Send
@@ -39,13 +39,13 @@ export class Publisher {
   #looking: Promise<void> | undefined
   #looksAgain = false
   #closing: Promise<void> | undefined
-  /** Whether held messages may have left the table since that was checked. */
+  /** Whether held messages may have been removed from the table since the last check. */
   #areHoldsStale = false
-  /** Whether the table of keys may have rows that are not needed any more. */
+  /** Whether the key table may have rows that are no longer needed. */
   #hasUsedKeys = false
   #hasPublished = false
   #sweptMs = Number.NEGATIVE_INFINITY
-  /** Lets the process end. */
+  /** Releases the hold on the event loop, so that the process can exit. */
   #release: (() => void) | undefined
 
   constructor(parts: PublisherParts) {
@@ -75,12 +75,12 @@ export class Publisher {
     if (this.#isClosed) return
     const { clock } = this.#parts
     this.#timer ??= clock.every(LOOK_MS, () => this.refresh())
-    // A process that does nothing else must not end while it waits for messages.
+    // Keep an otherwise idle process alive while it waits for messages.
     this.#release ??= clock.hold?.()
     this.look()
   }
 
-  /** Looks for messages now. */
+  /** Polls for messages now. */
   look(): void {
     if (!this.isStarted) return
     if (this.#looking !== undefined) {
@@ -95,18 +95,18 @@ export class Publisher {
     })
   }
 
-  /** Like `look`, after a message may have been deleted or set aside. */
+  /** Like `poll`, after a message may have been deleted or set aside. */
   refresh(): void {
     this.#areHoldsStale = true
     this.look()
   }
 
-  /** Notes that this process saw every branch of a transaction commit, which saves asking the coordinators. */
+  /** Records that this process saw every branch of a transaction commit, which saves a query to the coordinators. */
   complete(txid: string): void {
     if (this.isStarted) this.#gate.complete(txid)
   }
 
-  /** Lets a batch under way end, and leaves the others to another process at once. */
+  /** Waits for the batch in flight, then releases the lease so that another process takes over immediately. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -130,7 +130,8 @@ export class Publisher {
       await this.#backlog.finishRemoval()
       await this.#checkHolds()
       if (this.#isPaused) return
-      // A process that has the lease looks at once. Others look first, because asking for the lease is a write.
+      // The lease holder publishes right away. Other processes check for work first, because acquiring the lease is a
+      // write.
       if (!this.#lease.isFresh && !(await this.#hasWork())) return await this.#cleanUp()
       while (!this.#isClosed && !this.#isPaused && (this.#lease.isFresh || (await this.#lease.take()))) {
         if (!(await this.#delivery.step())) return await this.#cleanUp()
@@ -155,7 +156,10 @@ export class Publisher {
     await this.#backlog.forgetMissing()
   }
 
-  /** Runs when nothing is ready to leave. A row that stays does no harm, so errors are ignored: MariaDB before 10.6 has no SKIP LOCKED. */
+  /**
+   * Runs when nothing is ready to publish. Leftover rows are harmless, so errors are ignored: MariaDB before 10.6 has
+   * no SKIP LOCKED.
+   */
   async #cleanUp(): Promise<void> {
     const { table, clock } = this.#parts
     if (this.#hasUsedKeys) this.#hasUsedKeys = await table.removeKeys(this.#send).catch(() => false)

@@ -1,7 +1,7 @@
 import { headOf, type RowHead } from '../storage/rows.ts'
 
 const PAUSE_MS_MAX = 30_000
-/** When more messages than this fail one after the other, the broker is probably down, and the whole outbox pauses. */
+/** After more consecutive message failures than this, the broker is probably down, and the whole outbox pauses. */
 const STREAK_MAX = 3
 
 interface Retry {
@@ -11,12 +11,12 @@ interface Retry {
 }
 
 /**
- * The messages that the broker did not accept although they were published alone, and when to try each again. An error does not say
- * whether the broker is down or rejects that message. It shows when the broker accepts another one.
+ * The messages that the broker rejected even when published alone, and when to retry each. An error does not reveal
+ * whether the broker is down or rejects that one message; only the success of another message does.
  */
 export class Retries {
   readonly #all = new Map<number, Retry>()
-  /** Those that failed first after the last success, oldest first. */
+  /** The messages whose first failure came after the last success, oldest first. */
   #streak: RowHead[] = []
   #pausedUntilMs = 0
 
@@ -40,7 +40,7 @@ export class Retries {
     return first?.row
   }
 
-  /** @returns how often this message has failed */
+  /** @returns the number of times this message has failed */
   failed(row: RowHead, nowMs: number): number {
     const retry = this.#all.get(row.number) ?? { row: headOf(row), failures: 0, dueMs: 0 }
     if (retry.failures === 0) {

@@ -3,10 +3,13 @@ import { type Frequent, frequent, type Send } from '../../../databases/sql/index
 import { deleteByKey } from '../../sql-tables/index.ts'
 import { placeholders } from './placeholders.ts'
 
-/** The rows that one clean-up deletes. */
+/** The maximum number of rows that one clean-up deletes. */
 export const KEYS_MAX = 1_000
 
-/** A row for each key in use. A sender locks it until its transaction ends. The row has no other purpose, so an unlocked one can be deleted. */
+/**
+ * One row for each key in use, which a sender locks until its transaction ends. The row has no other purpose, so an
+ * unlocked one can be deleted.
+ */
 export class KeyLocks {
   readonly #kind: SqlKind
   readonly #table: string
@@ -38,7 +41,7 @@ export class KeyLocks {
     return rows.map(([key]) => String(key))
   }
 
-  /** Deletes the rows that no sender has locked. Never waits for a lock. @param send in a transaction */
+  /** Deletes the rows that no sender has locked. Never waits for a lock. @param send must run in a transaction */
   async removeUnlocked(send: Send, keys: readonly string[]): Promise<void> {
     const { rows } = await send(
       `SELECT message_key FROM ${this.#table} WHERE message_key IN (${placeholders(keys)}) FOR UPDATE SKIP LOCKED`,
@@ -49,8 +52,9 @@ export class KeyLocks {
   }
 
   /**
-   * With `innodb_snapshot_isolation`, MariaDB aborts a transaction that locks a row which was changed after its snapshot: that is every
-   * sender that had to wait. No one reads this row, so the check is turned off for this statement. The application's statements keep it.
+   * With `innodb_snapshot_isolation`, MariaDB aborts a transaction that locks a row which was changed after its
+   * snapshot: that is every sender that had to wait. No one reads this row, so the check is turned off for this
+   * statement. The application's statements keep it.
    */
   async #lockStatement(send: Send): Promise<Frequent> {
     const hasSetting =

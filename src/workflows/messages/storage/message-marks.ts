@@ -8,14 +8,14 @@ import { placeholders } from './placeholders.ts'
 //   \x01aside:<message id>           the message is set aside
 //   \x01txid:<message id>:<txid>     its transaction has other branches
 //
-// So tables of version 1 need no migration, and a publisher of version 0.3.0 passes nothing of this on to the broker. A mark is committed with
-// its message or after it, and deleted after it. A mark without a message has no effect.
+// So tables of version 1 need no migration, and a publisher of version 0.3.0 does not forward marks to the broker. A
+// mark is committed with or after its message, and deleted after it. A mark without a message has no effect.
 const ASIDE = '\x01aside:'
 const TXID = '\x01txid:'
-/** The rows of one statement. */
+/** The maximum number of rows in one statement. */
 const ROWS_MAX = 500
 
-/** A part of a statement. */
+/** An SQL fragment with its parameters. */
 interface Expression {
   readonly text: string
   readonly values: readonly string[]
@@ -26,15 +26,15 @@ export class MessageMarks {
   readonly #kind: SqlKind
   readonly #table: string
 
-  /** @param table the table of keys, quoted */
+  /** @param table the quoted name of the key table */
   constructor(kind: SqlKind, table: string) {
     this.#kind = kind
     this.#table = table
   }
 
   /**
-   * A condition on a row of the messages. It costs one index lookup for each row, and none while no message is set aside. `NOT IN` may become
-   * a join, after which the whole table is sorted.
+   * A predicate on a message row. It costs one index lookup for each row, and none while no message is set aside.
+   * `NOT IN` may be planned as a join, which would sort the whole table.
    */
   get isSetAside(): Expression {
     const any = this.#first(ASIDE)
@@ -69,7 +69,10 @@ export class MessageMarks {
     )
   }
 
-  /** One index lookup for each range. Given `OR`, PostgreSQL tests every row against every range while its statistics are out of date. */
+  /**
+   * One index lookup for each range. Given `OR`, PostgreSQL tests every row against every range while its statistics
+   * are out of date.
+   */
   #selectRanges(ranges: readonly unknown[]): string {
     if (this.#kind === 'mysql') {
       const where = placeholders(ranges, '(message_key > ? AND message_key < ?)', ' OR ')

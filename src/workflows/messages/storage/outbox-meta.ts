@@ -2,17 +2,20 @@ import type { Send } from '../../../databases/sql/index.ts'
 import { insertNew, nowOf, type SqlKind, sessionOf } from '../../../databases/sql/index.ts'
 import { MISSED_MS } from '../../sql-tables/index.ts'
 
-/** Row 1 has the version and the lease. Version 0.3.0 reads no other row. These have their value in the column `publisher`. */
+/**
+ * Row 1 holds the version and the lease; version 0.3.0 reads no other row. The rows below store their value in the
+ * column `publisher`.
+ */
 const ROWS = {
   /** The `name` of the outbox that owns the tables. */
   owner: 2,
-  /** The `Program` that started a publisher without a name last. */
+  /** The `Program` that most recently started an unnamed publisher. */
   program: 3,
 } as const
 
 export type MetaEntry = keyof typeof ROWS
 
-/** The table that says who publishes. */
+/** The outbox's meta table: the publisher's lease and the owner. */
 export class OutboxMeta {
   readonly #kind: SqlKind
   readonly #table: string
@@ -27,13 +30,13 @@ export class OutboxMeta {
     this.#hasEnded = hasEnded
   }
 
-  /** Takes or renews the right to publish. @returns false while another process has it */
+  /** Acquires or renews the publisher's lease. @returns false while another process holds it */
   async lease(send: Send, publisher: string, forMs: number): Promise<boolean> {
     const take = `UPDATE ${this.#table} SET publisher = REPLACE(?, '%', CONCAT(${sessionOf(this.#kind)})), until_ms = ${this.#now} + ${forMs}`
     const own = patternOf(publisher)
     const isFree = `publisher LIKE ? OR publisher IS NULL OR until_ms < ${this.#now}`
     if ((await send(`${take} WHERE one = 1 AND (${isFree})`, own, own)).count === 1) return true
-    // The lease of a killed process ends early.
+    // Take over early if the holder has missed renewals and its session has ended.
     const isSilent = `one = 1 AND until_ms < ${this.#now} + ${forMs - MISSED_MS}`
     const holder = String((await send(`SELECT publisher FROM ${this.#table} WHERE ${isSilent}`)).rows[0]?.[0])
     const [, session] = holder.split('@')
@@ -41,7 +44,7 @@ export class OutboxMeta {
     return (await send(`${take} WHERE ${isSilent} AND publisher = ?`, own, holder)).count === 1
   }
 
-  /** Lets another process publish at once. */
+  /** Releases the lease, so that another process can acquire it immediately. */
   async leave(send: Send, publisher: string): Promise<void> {
     await send(`UPDATE ${this.#table} SET publisher = NULL WHERE one = 1 AND publisher LIKE ?`, patternOf(publisher))
   }
@@ -73,7 +76,7 @@ export class OutboxMeta {
   }
 }
 
-/** The lease names its publisher, and in place of % the session that renewed it last. */
+/** The lease is stored as `<publisher>@<session>`, where the session is the one that last renewed it. */
 function patternOf(publisher: string): string {
   return `${publisher}@%`
 }

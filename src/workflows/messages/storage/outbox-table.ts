@@ -11,19 +11,25 @@ import { placeholders } from './placeholders.ts'
 import type { RowHead, Selection, WaitingRow } from './rows.ts'
 
 const VERSION = 1
-/** The rows of one INSERT. With the largest messages it stays below MariaDB's default `max_allowed_packet`, even when escaped. */
+/**
+ * The maximum number of rows in one INSERT. Even with the largest messages, escaped, it stays below MariaDB's default
+ * `max_allowed_packet`.
+ */
 const ROWS_MAX = 25
-/** Precedes the JSON of the headers, where parsers ignore it. It says that a message without a txid has no other branch to wait for. */
+/**
+ * A prefix of the headers' JSON, which parsers ignore. It indicates that the sender records txids, so a message without
+ * one has no other branch to wait for.
+ */
 const RECORDS_TXID = ' '
 
 /**
- * The messages that wait to be published.
+ * The table of pending messages.
  *
- * 1. A message's row is written in the transaction that sends it, so both are there, or neither.
- * 2. A transaction that sends with a key holds a lock on the key until it has committed. So messages of a key have rising numbers in the
- *    order of their commits, and none becomes visible before an earlier one.
- * 3. One process publishes at a time: the one whose lease has not run out. If a replaced one goes on, it only repeats messages: both
- *    publish the oldest of each key first, and delete only what the broker has confirmed.
+ * 1. A message's row is written in the transaction that sends it, so both commit or neither does.
+ * 2. A transaction that sends with a key holds a lock on the key until it has committed. So the messages of a key are
+ *    numbered in commit order, and none becomes visible before an earlier one.
+ * 3. Only the holder of the lease publishes. A deposed publisher that keeps running causes only duplicates: both
+ *    publish the oldest message of each key first, and delete only what the broker has confirmed.
  * 4. The publisher never waits for a sender. It reads without locks, and deletes committed rows by their primary key.
  */
 export class OutboxTable extends ApplicationTables {
@@ -32,7 +38,7 @@ export class OutboxTable extends ApplicationTables {
   readonly #keys: KeyLocks
   readonly #kind: SqlKind
   readonly #table: string
-  /** For one row, for two, and so on. */
+  /** INSERT statements for 1 to `ROWS_MAX` rows. */
   readonly #inserts: readonly Frequent[]
 
   constructor(concordat: Concordat, resource: Resource<unknown>, name: string) {
@@ -91,13 +97,13 @@ export class OutboxTable extends ApplicationTables {
     })
   }
 
-  /** The number of the message with this id, if it waits or is set aside. */
+  /** The number of the message with this id, if it is pending or set aside. */
   async numberOf(send: Send, id: string): Promise<number | undefined> {
     const { rows } = await send(`SELECT number FROM ${this.#table} WHERE id = ?`, id)
     return rows[0] && Number(rows[0][0])
   }
 
-  /** @returns how many of them were still there */
+  /** @returns the number of deleted rows */
   async remove(send: Send, rows: readonly Pick<RowHead, 'number' | 'id'>[]): Promise<number> {
     const keys = rows.map(({ number, id }) => [number, id] as const)
     if (this.#kind === 'mysql')
@@ -108,7 +114,7 @@ export class OutboxTable extends ApplicationTables {
     return (await send(`DELETE FROM ${this.#table} WHERE ${where}`, ...ids)).count
   }
 
-  /** Deletes the rows of keys that no transaction sends with now. @returns whether more may be left */
+  /** Deletes the rows of keys that no open transaction uses. @returns whether more may remain */
   async removeKeys(plainly: Send): Promise<boolean> {
     const keys = await this.#keys.list(plainly)
     if (keys.length > 0) await this.runCleanUp((send) => this.#keys.removeUnlocked(send, keys))
@@ -131,8 +137,8 @@ export class OutboxTable extends ApplicationTables {
   }
 
   /**
-   * Always one statement that begins with the oldest row. Continuing after the last number of an earlier statement would miss a message that
-   * committed in between, and find the next one with its key.
+   * Always a single statement that scans from the oldest row. Resuming after the last number of an earlier statement
+   * could skip a message that committed in between, and return a later one with the same key.
    */
   #from({ limit, numbers, except = [], isSetAside = false }: Selection): { text: string; values: readonly string[] } {
     const keys = [...new Set(except.flatMap(({ key }) => key ?? []))]

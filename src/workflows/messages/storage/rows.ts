@@ -1,8 +1,11 @@
 import type { WaitingMessage } from '../message.ts'
 
-/** A message's place in the table, without its content. */
+/** A message's row without its content. */
 export interface RowHead {
-  /** After a failover that lost commits, the database may give it to another message. So a row is identified by its number and its id. */
+  /**
+   * After a failover that lost commits, the database may reuse the number. So a row is identified by its number and its
+   * id.
+   */
   readonly number: number
   readonly id: string
   readonly topic: string
@@ -11,7 +14,7 @@ export interface RowHead {
 
 export interface WaitingRow extends RowHead {
   readonly message: WaitingMessage
-  /** Of its transaction, if that has other branches. */
+  /** The txid of the sending transaction, if it has other branches. */
   readonly txid: string | undefined
   /** Whether version 0.3.0 stored it, which recorded no txid. */
   readonly isLegacy: boolean
@@ -22,7 +25,7 @@ export interface Selection {
   readonly limit: number
   /** Only the rows with these numbers. Not empty. */
   readonly numbers?: readonly number[]
-  /** Neither these rows nor any other with their keys. */
+  /** Excludes these rows, and all others with the same keys. */
   readonly except?: readonly RowHead[]
   /** Selects the messages that are set aside instead of the others. */
   readonly isSetAside?: boolean

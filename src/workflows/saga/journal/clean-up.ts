@@ -2,13 +2,16 @@ import type { Send, SqlKind } from '../../../databases/sql/index.ts'
 import { type ApplicationTables, deleteByKey } from '../../sql-tables/index.ts'
 import type { SagaTables } from './tables.ts'
 
-/** No index has the time at which a saga ended. So one scan of the table finds many, and each transaction deletes few. */
+/**
+ * The end time of a saga is not indexed. So one table scan collects many keys, which are then deleted in small
+ * transactions.
+ */
 const FOUND_MAX = 50_000
 const BATCH = 500
 
 type Key = readonly string[]
 
-/** Deletes the sagas that ended before a time, and the events that were told before it for a saga that has never begun. */
+/** Deletes the sagas that ended before a cutoff, and the events sent before it to sagas that never began. */
 export class CleanUp {
   readonly #journal: ApplicationTables
   readonly #kind: SqlKind
@@ -25,7 +28,7 @@ export class CleanUp {
     return Number((await this.#find(`SELECT ${this.#tables.now}`))[0]?.[0])
   }
 
-  /** Deletes one batch for each step of the iteration, and yields the number of deleted sagas. */
+  /** Deletes one batch per iteration, and yields the number of deleted sagas. */
   async *batches(beforeMs: number): AsyncGenerator<number> {
     const { saga, event } = this.#tables
     const isOld = `state IN ('done', 'compensated') AND changed_ms < ${Math.floor(beforeMs)}`
@@ -52,7 +55,10 @@ export class CleanUp {
     return (await this.#journal.runPlain((send) => send(select))).rows.map((row) => row.map(String))
   }
 
-  /** Another process may have deleted some of them, and a new saga may have one of their ids. Its rows must stay. */
+  /**
+   * Another process may have deleted some of these sagas, and a new saga may have reused one of their ids. Its rows
+   * must be kept.
+   */
   async #deleteSagas(keys: readonly Key[], isOld: string): Promise<number> {
     const { saga, step, event, override } = this.#tables
     const remove = (send: Send, table: string, where = 'TRUE'): Promise<number> =>

@@ -4,7 +4,7 @@ import { isNote, type Note } from './notes.ts'
 import type { EventRow, EventState, Owned } from './saga-rows.ts'
 import { type SagaTables, WAKE } from './tables.ts'
 
-/** What sagas wait for. The first answer to an event counts; being late is one, too. */
+/** The table of events and notes. An event is resolved once: by the first `tell`, or by its timeout. */
 export class EventTable {
   readonly #tables: SagaTables
 
@@ -13,10 +13,10 @@ export class EventTable {
   }
 
   /**
-   * Begins to wait for an event, unless the saga does already or the event is over.
+   * Registers that the saga waits for an event, unless the event already has a row. Marks an overdue event as late.
    *
-   * @param withinMs from now; after it the event is late
-   * @returns undefined when the saga has another runner or was cancelled
+   * @param withinMs the timeout, counted from now
+   * @returns undefined if the saga has another runner or was cancelled
    */
   async listen(
     send: Send,
@@ -38,7 +38,10 @@ export class EventTable {
     return (await this.#find(send, name, id, 'AND event = ?', event))[0]
   }
 
-  /** Makes sure that a saga wakes in time. @returns false when one of the events is over */
+  /**
+   * Stores the earliest time at which a suspended saga must wake. @returns false if one of the events is already
+   * resolved
+   */
   async await(
     send: Send,
     name: string,
@@ -48,7 +51,7 @@ export class EventTable {
   ): Promise<boolean> {
     const { event: table, lock, insertNew } = this.#tables
     const marks = events.map(() => '?').join(', ')
-    // The lock reads what others have committed, also where a transaction otherwise sees one moment.
+    // A locking read sees the latest committed rows, even in a transaction that otherwise reads from a snapshot.
     const rows = await this.#find(send, name, id, `AND event IN (${marks}) ${lock}`, ...events)
     if (rows.some(({ state }) => state !== 'awaited')) return false
     const times = [untilMs, ...rows.map(({ dueMs }) => dueMs)].filter((time) => time !== undefined)
@@ -72,7 +75,7 @@ export class EventTable {
     await send(frequent(text), name, id, note, number ?? null, data)
   }
 
-  /** The same behind the fence, in a transaction. @throws NotWritten */
+  /** Like `putNote`, but fenced by the epoch. Must run in a transaction. @throws NotWritten */
   async putOwnedNote(send: Send, { name, id, epoch }: Owned, note: Note): Promise<void> {
     const { saga, lock } = this.#tables
     const { rows } = await send(
@@ -85,7 +88,7 @@ export class EventTable {
     await this.putNote(send, name, id, note)
   }
 
-  /** @returns false when the event is over */
+  /** Stores the data of an event. @returns false if the event is already resolved */
   async tell(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
     if (await this.add(send, name, id, event, data)) return true
     const { event: table, now } = this.#tables
@@ -94,20 +97,23 @@ export class EventTable {
     return (await send(answer, data, name, id, event)).count === 1
   }
 
-  /** Stores an answer that no saga has asked for. `due_ms` dates it, so that it can be deleted if no saga begins. @returns false when the event has a row */
+  /**
+   * Stores an event that no saga has requested yet. `due_ms` holds the current time, so that the row can expire if the
+   * saga never begins. @returns false if the event already has a row
+   */
   async add(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
     const { event: table, now, insertNew } = this.#tables
     const text = insertNew(`${table} (name, id, event, state, due_ms, data)`, `VALUES (?, ?, ?, 'told', ${now}, ?)`)
     return (await send(text, name, id, event, data)).count === 1
   }
 
-  /** Whether this is the answer that an event has. */
+  /** Whether the event was resolved with exactly this data. */
   async has(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
     const [row] = await this.#find(send, name, id, 'AND event = ?', event)
     return row?.state === 'told' && row.data === data
   }
 
-  /** The events of a saga, for people. */
+  /** The events of a saga, without its notes. */
   async of(send: Send, name: string, id: string): Promise<readonly EventRow[]> {
     return (await this.all(send, name, id)).filter(({ event }) => !isNote(event))
   }

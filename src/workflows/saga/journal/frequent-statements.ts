@@ -3,14 +3,14 @@ import { frequent } from '../../../databases/sql/index.ts'
 import { DIVERGED, sagaColumns } from './saga-rows.ts'
 import { OPEN, type SagaTables } from './tables.ts'
 
-/** The statements that every saga sends. `SagaJournal` says what they mean. */
+/** The statements that every saga sends. The methods of `SagaJournal` document them. */
 export function frequentStatements(kind: SqlKind, { saga, step, now, lock, insertNew }: SagaTables) {
   const owned = 'name = ? AND id = ? AND epoch = ?'
   const begin = insertNew(
     `${saga} (name, id, state, input, epoch, runner, begun_ms, changed_ms)`,
     `VALUES (?, ?, 'running', ?, 1, ?, ${now}, ${now})`,
   )
-  // The fence: the lock and the look at the epoch are a part of the statement that writes a receipt.
+  // The fence: the statement that writes a receipt also locks the saga's row and checks its epoch.
   const addStep = (condition: string): string =>
     insertNew(
       `${step} (name, id, step, place, state, has_undo, result)`,
@@ -33,7 +33,8 @@ export function frequentStatements(kind: SqlKind, { saga, step, now, lock, inser
       AND EXISTS (SELECT 1 FROM ${saga} WHERE ${owned} ${lock})`),
     return: frequent(returns),
     countEnded: frequent(countEnded),
-    // Both in one. InnoDB would lock the rows that it counts, and wait for those of the next saga.
+    // Counts and updates in one statement. Not for InnoDB, which would lock the counted rows and wait for those of the
+    // adjacent saga.
     returnCounting: kind === 'postgres' ? frequent(`${returns} AND (${countEnded}) >= ?`) : undefined,
     change: frequent(`UPDATE ${saga} SET state = ?, result = ?, problem = ?, changed_ms = ${now} WHERE ${owned}`),
   }

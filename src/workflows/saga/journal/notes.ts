@@ -2,17 +2,23 @@ import { createHash } from 'node:crypto'
 import { parseTxid, txidTimeMs } from '../../../base/index.ts'
 import type { EventRow } from './saga-rows.ts'
 
-// Notes are rows of the event table that record facts about a saga. Their names begin with ##, which the name of no event or sleep does,
-// so older releases ignore them and the tables need no migration.
+// Notes are rows of the event table that hold metadata about a saga. Their names begin with ##, unlike those of events
+// and sleeps, so older releases ignore them and the tables need no migration.
 
 /** `due_ms` holds the highest version of the code that has run the saga. */
 export const VERSION_NOTE = '##version'
 /** The saga's name or id is not valid in an HTTP header, and its calls use encoded keys. */
 export const KEYS_NOTE = '##keys'
-/** Followed by the txid of a transaction that wrote to the saga and had other branches, which may commit later. `due_ms` is its time. */
+/**
+ * Followed by the txid of a transaction that wrote to the saga and had other branches, which may commit later. `due_ms`
+ * holds the txid's timestamp.
+ */
 const COMMIT_NOTE = '##commit:'
 
-/** Followed by a number. Holds the names of steps and events, in the order in which the function got their answers. */
+/**
+ * Followed by a sequence number. Holds the names of steps and events, in the order in which the function received their
+ * results.
+ */
 const ORDER_NOTE = '##order:'
 
 export interface Note {
@@ -31,22 +37,22 @@ export interface StoredError {
   readonly cause?: StoredError | undefined
 }
 
-/** In place of a step's name, for the refusal that the function threw. */
+/** The step name under which the refusal thrown by the function itself is stored. */
 export const FUNCTION = ''
 
-/** Facts about a step that its receipt has no column for. */
+/** Metadata of a step for which its receipt has no column. */
 export interface StepNote {
   readonly step: string
   /** How many attempts have started. Only counted for a step with the option `attempts`. */
   readonly attempts?: number
   /** How many attempts to compensate or confirm it have started. */
   readonly followUps?: number
-  /** The key of a call, if it is encoded. */
+  /** The idempotency key of a call, if it is encoded. */
   readonly key?: string
   readonly refusal?: { readonly message: string; readonly cause?: StoredError | undefined }
 }
 
-/** A note as it is read back. */
+/** The row that reading this note from the journal would return. */
 export function rowOf({ note, data = '', number }: Note): EventRow {
   return { event: note, state: 'note', data, dueMs: number }
 }
@@ -55,7 +61,7 @@ export function isNote(event: string): boolean {
   return event.startsWith('##')
 }
 
-/** A hash, because a step's name may fill the column. */
+/** Hashed, because a step's name may already be as long as the column allows. */
 function stepNoteName(step: string): string {
   return `##step:${createHash('sha256').update(step).digest('base64url')}`
 }
@@ -75,7 +81,7 @@ export function orderNote(number: number, from: number, names: readonly string[]
   return { note: ORDER_NOTE + number, data: JSON.stringify({ from, names }), number }
 }
 
-/** The order that the notes among these rows record, and the number of these notes. */
+/** The result order recorded by the order notes among `rows`, and the number of those notes. */
 export function orderOf(rows: Iterable<EventRow>): { readonly names: readonly string[]; readonly notes: number } {
   const notes = [...rows].filter(({ event }) => event.startsWith(ORDER_NOTE)).sort((a, b) => a.dueMs! - b.dueMs!)
   const order: string[] = []

@@ -13,7 +13,7 @@ export interface SagaCount {
   readonly oldestMs: number
 }
 
-/** What people and applications do with sagas from outside. None of it needs the saga's runner. */
+/** Queries and commands that operators and applications run on sagas. None of them involves the saga's runner. */
 export class Operations {
   readonly #tables: SagaTables
 
@@ -21,7 +21,7 @@ export class Operations {
     this.#tables = tables
   }
 
-  /** The newest first. */
+  /** Lists sagas, newest first. */
   async list(send: Send, state: SagaState | undefined, limit: number): Promise<readonly SagaRow[]> {
     const where = state === undefined ? '' : ' WHERE state IN (?, ?, ?)'
     const values = state === undefined ? [] : state === 'stuck' ? [state, UNCONFIRMED, DIVERGED] : [state, state, state]
@@ -33,7 +33,7 @@ export class Operations {
     return rows.map(sagaOf)
   }
 
-  /** Counts the sagas that have not ended. Reads the whole table, because no index has the waiting and the stuck ones. */
+  /** Counts the unfinished sagas. Scans the whole table, because no index covers the waiting and stuck ones. */
   async counts(send: Send): Promise<readonly SagaCount[]> {
     const { saga, now } = this.#tables
     // A derived table, because MariaDB with ONLY_FULL_GROUP_BY does not recognize a repeated expression.
@@ -51,7 +51,7 @@ export class Operations {
     }))
   }
 
-  /** Some sagas that have not ended, in the order of names and ids, behind the one that is given. */
+  /** The next page of unfinished sagas after `after`, ordered by name and id. */
   async unended(send: Send, after: { readonly name: string; readonly id: string }): Promise<readonly SagaRow[]> {
     const { rows } = await send(
       `SELECT ${sagaColumns(this.#tables.now)} FROM ${this.#tables.saga} s
@@ -63,14 +63,16 @@ export class Operations {
     return rows.map(sagaOf)
   }
 
-  /** Asks a running saga to compensate. From now on it commits no new step. @returns false when it does not run */
+  /**
+   * Requests that a running saga compensate. From now on it commits no new step. @returns false if it is not running
+   */
   async cancel(send: Send, name: string, id: string, reason: string): Promise<boolean> {
     const text = `UPDATE ${this.#tables.saga} SET problem = ?, state = 'running'
       WHERE name = ? AND id = ? AND (state = '${DIVERGED}' OR (state IN ('running', 'waiting') AND problem IS NULL AND result IS NULL))`
     return (await send(text, reason, name, id)).count === 1
   }
 
-  /** Changes the receipt of a stuck saga's step, for a person. The saga's row is locked. */
+  /** Replaces the receipt of a stuck saga's step, for an override. The caller must have locked the saga's row. */
   async replaceStep(send: Send, name: string, id: string, { step, state, hasUndo, result }: StepRow): Promise<void> {
     const text = `UPDATE ${this.#tables.step} SET state = ?, has_undo = ${hasUndo ? 1 : 0}, result = ?
       WHERE name = ? AND id = ? AND step = ?`
@@ -82,7 +84,7 @@ export class Operations {
     await send(`UPDATE ${this.#tables.saga} SET changed_ms = changed_ms WHERE name = ? AND id = ?`, name, id)
   }
 
-  /** Lets a stuck saga go on. @returns false when it is not stuck */
+  /** Resumes a stuck saga. @returns false if it is not stuck */
   async retry(send: Send, name: string, id: string): Promise<boolean> {
     const { saga } = this.#tables
     const where = 'WHERE name = ? AND id = ? AND state'

@@ -1,9 +1,9 @@
 import type { Send } from '../../../databases/sql/index.ts'
 import type { SagaTables } from './tables.ts'
 
-/** What a person decided about a step, as it is stored. */
+/** The audit record of an operator's intervention. */
 export interface OverrideRow {
-  /** Empty when it is about the whole saga. */
+  /** Empty if the action applies to the whole saga. */
   readonly step: string
   readonly action: 'skip' | 'answer' | 'retry' | 'cancel'
   readonly by: string
@@ -11,7 +11,7 @@ export interface OverrideRow {
   readonly atMs: number
 }
 
-/** What people decided about the steps of stuck sagas. It stays with the saga. */
+/** The audit trail of operators' interventions. Its rows are deleted together with their saga. */
 export class OverrideTable {
   readonly #tables: SagaTables
 
@@ -30,7 +30,7 @@ export class OverrideTable {
     await send(text, name, id, step, action, by, reason)
   }
 
-  /** The oldest first. */
+  /** The records of one saga, oldest first. */
   async of(send: Send, name: string, id: string): Promise<readonly OverrideRow[]> {
     const text = `SELECT step, action, who, reason, at_ms FROM ${this.#tables.override} WHERE name = ? AND id = ? ORDER BY at_ms`
     const { rows } = await send(text, name, id)

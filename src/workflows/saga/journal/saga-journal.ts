@@ -25,16 +25,17 @@ import {
 } from './saga-rows.ts'
 import { OPEN, type SagaTables, SESSION, sagaTables, TABLES_VERSION, WAKE } from './tables.ts'
 
-/** A saga whose code did not match its history is tried again after this time: another process may have other code. */
+/** A saga whose code did not match its history is retried after this time: another process may have different code. */
 export const RECHECK_MS = 60_000
 const PROBE_MS = 5_000
 
 /**
- * The sagas' tables in the application's database.
+ * The saga tables in the application's database.
  *
- * 1. A step's receipt is written in the transaction that does its work: both are there, or neither.
- * 2. Each of these transactions holds a lock on the saga's row and has read its epoch. A runner that takes the saga over raises the
- *    epoch, which waits for them. So afterwards every earlier step has its receipt, or never will.
+ * 1. A step's receipt is written in the transaction that does its work: both commit, or neither does.
+ * 2. Each such transaction holds a lock on the saga's row and has checked its epoch. A runner that takes the saga over
+ *    increments the epoch, which waits for those locks. After that, every earlier step either has its receipt or can
+ *    never commit.
  */
 export class SagaJournal extends ApplicationTables {
   readonly cleanUp: CleanUp
@@ -67,10 +68,10 @@ export class SagaJournal extends ApplicationTables {
   }
 
   /**
-   * Adds a saga.
+   * Inserts a saga.
    *
-   * @param runner who runs it; undefined: the runner that looks next
-   * @returns undefined when there is one with this id
+   * @param runner its owner; undefined leaves it to the next runner that polls
+   * @returns undefined if a saga with this id exists
    */
   async begin(
     send: Send,
@@ -91,7 +92,7 @@ export class SagaJournal extends ApplicationTables {
     return rows[0] && sagaOf(rows[0])
   }
 
-  /** Whether the database answers a first attempt to read a saga. */
+  /** Probes the database with a single attempt to read the saga. */
   isReachable({ name, id }: Owned): Promise<boolean> {
     const read = async (tx: Transaction): Promise<unknown> => this.look(await this.sendIn(tx), name, id)
     return outside(() => this.#concordat.transaction({ attempts: 1, timeoutMs: PROBE_MS }, read)).then(
@@ -100,7 +101,10 @@ export class SagaJournal extends ApplicationTables {
     )
   }
 
-  /** Reads the receipts before the notes, so it has the notes that were committed with each receipt. */
+  /**
+   * Reads the receipts before the notes, so that the result includes every note that was committed with one of its
+   * receipts.
+   */
   async history(send: Send, name: string, id: string): Promise<SagaHistory | undefined> {
     const steps = await this.steps(send, { name, id })
     const events = await this.events.all(send, name, id)
@@ -108,7 +112,10 @@ export class SagaJournal extends ApplicationTables {
     return row && { row, steps, events }
   }
 
-  /** If `tx` turns out to have branches besides the journal's, adds a note with its txid to the saga, and calls `onNoted`. */
+  /**
+   * If `tx` turns out to have branches besides the journal's, adds a note with its txid to the saga, and calls
+   * `onNoted`.
+   */
   noteCommit(
     tx: Transaction,
     send: Send,
@@ -121,7 +128,7 @@ export class SagaJournal extends ApplicationTables {
     })
   }
 
-  /** The open sagas of a runner, and why they were cancelled if they were. */
+  /** The open sagas of a runner, each with its cancellation reason, if any. */
   async ofRunner(
     send: Send,
     runner: string,
@@ -136,7 +143,10 @@ export class SagaJournal extends ApplicationTables {
     }))
   }
 
-  /** Open sagas that can be run here, and that no living runner has. @param dead runners that count as dead before `silentMs` */
+  /**
+   * Open sagas that this process can run and that no live runner owns. @param dead runners that count as dead even
+   * before `silentMs`
+   */
   async abandoned(
     send: Send,
     wanted: readonly Runnable[],
@@ -155,7 +165,7 @@ export class SagaJournal extends ApplicationTables {
     return rows.map(sagaOf)
   }
 
-  /** Waiting sagas that can be run here, and whose time has come. */
+  /** Waiting sagas that this process can run and whose wake-up time has passed. */
   async due(send: Send, wanted: readonly Runnable[], limit: number): Promise<readonly SagaRow[]> {
     const { saga, event, now } = this.#tables
     const { rows } = await send(
@@ -174,7 +184,10 @@ export class SagaJournal extends ApplicationTables {
     return `COALESCE((${stored}), 0) <= CASE ${own} ELSE -1 END`
   }
 
-  /** Raises the epoch, and so takes the saga from the runner that has it. @returns false when another one was quicker */
+  /**
+   * Takes the saga over by incrementing its epoch, which fences off the previous runner. @returns false if another
+   * runner won the race
+   */
   async take(send: Send, { name, id, epoch }: Owned, runner: string): Promise<boolean> {
     const isTaken = (await send(this.#sql.take, runner, name, id, epoch)).count === 1
     if (isTaken) await this.events.forget(send, name, id, WAKE)
@@ -182,10 +195,12 @@ export class SagaJournal extends ApplicationTables {
   }
 
   /**
-   * Lets a running saga wait for one of these events, without a runner. For a waiting one it replaces `untilMs`.
+   * Suspends a running saga until one of `events` is resolved; it then has no runner. For a saga that is already
+   * waiting, replaces `untilMs`.
    *
-   * @param untilMs a time at which it runs again in any case
-   * @returns false when one of them is over already, or the saga was cancelled: then the next runner goes on with it
+   * @param untilMs the time at which it wakes regardless of the events
+   * @returns false if one of the events is already resolved or the saga was cancelled; the next runner then continues
+   * it
    */
   async rest(
     send: Send,
@@ -194,7 +209,7 @@ export class SagaJournal extends ApplicationTables {
     untilMs: number | undefined,
   ): Promise<boolean> {
     const { saga, now } = this.#tables
-    // The saga's row first: `tell` changes it too. So either of both sees what the other did.
+    // Update the saga's row first. `tell` also updates it, so the two are serialized and no wake-up is lost.
     const text = `UPDATE ${saga} SET state = 'waiting', runner = NULL, changed_ms = ${now}
       WHERE name = ? AND id = ? AND epoch = ? AND state IN ('running', 'waiting') AND problem IS NULL AND result IS NULL`
     if ((await send(text, name, id, epoch)).count !== 1) return false
@@ -203,7 +218,10 @@ export class SagaJournal extends ApplicationTables {
     return false
   }
 
-  /** Stops a running saga whose code does not match its history. @returns false when it was cancelled, or has another runner */
+  /**
+   * Stops a running saga whose code does not match its history. @returns false if it was cancelled or has another
+   * runner
+   */
   async diverge(send: Send, { name, id, epoch }: Owned, problem: string): Promise<boolean> {
     const { saga, now } = this.#tables
     const text = `UPDATE ${saga} SET state = '${DIVERGED}', problem = ?, runner = NULL, changed_ms = ${now}
@@ -215,21 +233,26 @@ export class SagaJournal extends ApplicationTables {
   }
 
   /**
-   * Stores the answer to an event, also for a saga that has not begun. Repeating it changes nothing.
+   * Stores the data of an event, even for a saga that has not begun. Idempotent.
    *
-   * @returns false when the saga has ended or compensates, or the event has ended otherwise
+   * @returns false if the saga has ended or is compensating, or the event has different data or has timed out
    */
   async tell(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
-    // A plain read, because InnoDB would lock the gap of a missing row, and concurrent transactions would deadlock on their inserts.
+    // A nonlocking read: InnoDB would lock the gap of a missing row, and concurrent transactions would deadlock on
+    // their inserts.
     const saga = await this.look(send, name, id)
     if (saga !== undefined) assertSameId(saga, id)
-    // A saga that begins meanwhile finds this row when it asks. If it has asked first, the row is not added.
+    // A saga that begins concurrently finds this row when it requests the event. If its request came first, the insert
+    // does nothing.
     if (saga === undefined && (await this.events.add(send, name, id, event, data))) return true
     const isTold = (await this.wake(send, name, id)) && (await this.events.tell(send, name, id, event, data))
     return isTold || this.events.has(send, name, id, event, data)
   }
 
-  /** Locks a saga that can still get events, and makes it run if it waits. @returns false when there is no such saga */
+  /**
+   * Locks a saga that can still receive events, and makes it runnable if it is waiting. @returns false if there is no
+   * such saga
+   */
   protected async wake(send: Send, name: string, id: string): Promise<boolean> {
     const { saga, now } = this.#tables
     const text = `UPDATE ${saga} SET state = CASE state WHEN 'waiting' THEN 'running' ELSE state END, changed_ms = GREATEST(${now}, changed_ms + 1)
@@ -251,22 +274,26 @@ export class SagaJournal extends ApplicationTables {
   /** @throws NotWritten */
   async addStep(send: Send, owned: Owned, { step, place, state, hasUndo, result }: StepRow): Promise<void> {
     const { name, id, epoch } = owned
-    // After a saga was cancelled nothing new begins. What was refused before is still noted.
+    // A cancelled saga begins no new step, but the refusal of an earlier step is still recorded.
     const text = state === 'refused' ? this.#sql.addRefusal : this.#sql.addStep
     written(await send(text, step, place, state, hasUndo ? 1 : 0, storable(result), name, id, epoch))
   }
 
-  /** @throws NotWritten, also when the receipt has this state: an earlier attempt has committed after all */
+  /**
+   * @throws NotWritten if the epoch has changed, or the receipt already has this state because an earlier attempt did
+   * commit
+   */
   async changeStep(send: Send, owned: Owned, step: string, state: StepState, result: string): Promise<void> {
     const { name, id, epoch } = owned
     written(await send(this.#sql.changeStep, state, storable(result), name, id, step, state, name, id, epoch))
   }
 
   /**
-   * Notes what the function returned, unless the saga was cancelled.
+   * Records the function's result, unless the saga was cancelled.
    *
    * @param state `running` when reservations are still to be confirmed
-   * @param ended how many steps have ended. S14: with fewer receipts the database has lost commits, and nothing is written
+   * @param ended the number of steps that have ended. S14: fewer receipts mean that the database has lost commits, so
+   * nothing is written
    * @throws NotWritten
    */
   async return(
@@ -283,7 +310,7 @@ export class SagaJournal extends ApplicationTables {
     written(await send(this.#sql.return, state, result, name, id, epoch))
   }
 
-  /** Changes a saga that is compensating or has returned. @throws NotWritten */
+  /** Changes the state of a saga that is compensating or whose function has returned. @throws NotWritten */
   async change(
     send: Send,
     { name, id, epoch }: Owned,
@@ -296,12 +323,12 @@ export class SagaJournal extends ApplicationTables {
     )
   }
 
-  /** Says that a runner lives. @param graceMs dates the heartbeat ahead */
+  /** Writes a runner's heartbeat. @param graceMs postdates the heartbeat */
   async beat(send: Send, runner: string, graceMs = 0): Promise<void> {
     await send(this.#tables.beat, runner, graceMs, runner + SESSION)
   }
 
-  /** All runners that have not left, and how long each has been silent. */
+  /** All registered runners, with the age of each one's last heartbeat. */
   async runners(send: Send): Promise<readonly SilentRunner[]> {
     const { runner, now } = this.#tables
     const { rows } = await send(`SELECT r.id, s.seen_ms, r.seen_ms, ${now} - r.seen_ms FROM ${runner} r
@@ -314,20 +341,20 @@ export class SagaJournal extends ApplicationTables {
     }))
   }
 
-  /** Says that a runner is gone. Others may take its sagas at once. */
+  /** Deregisters a runner. Other runners may take over its sagas immediately. */
   async leave(send: Send, runner: string): Promise<void> {
     await send(`DELETE FROM ${this.#tables.runner} WHERE id IN (?, ?)`, runner, runner + SESSION)
   }
 }
 
-/** MySQL and MariaDB find a saga by an id that differs in trailing spaces. @throws SagaValueError */
+/** MySQL and MariaDB also match an id that differs in trailing spaces. @throws SagaValueError */
 export function assertSameId(found: SagaRow, id: string): void {
   if (found.id === id) return
   const ids = `${JSON.stringify(id)} and ${JSON.stringify(found.id)}`
   throw new SagaValueError(`the database can't tell the ids ${ids} apart, because it ignores trailing spaces`)
 }
 
-/** A reason may quote any error, and PostgreSQL refuses a string with a NUL. JSON has none. */
+/** A reason may quote any error message, and PostgreSQL rejects strings that contain NUL. JSON never contains one. */
 function storable(text: string): string {
   return text.replaceAll('\0', '\uFFFD')
 }

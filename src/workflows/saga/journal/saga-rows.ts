@@ -1,23 +1,23 @@
 /**
- * - `running`: its function runs, or will run again after a crash; or it has returned, and reservations are being confirmed.
- * - `waiting`: for an event or a time. No process has it in memory.
- * - `turning`: the answer was no, and what was done is being compensated.
+ * - `running`: its function is running, or will run again after a crash; or it has returned, and reservations are being
+ *   confirmed.
+ * - `waiting`: suspended until an event or a time. No process has it in memory.
+ * - `turning`: it failed permanently, and its steps are being compensated.
  * - `done` and `compensated`: it has ended.
- * - `stuck`: a person must decide.
+ * - `stuck`: an operator must intervene.
  */
 export type SagaState = 'running' | 'waiting' | 'turning' | 'done' | 'compensated' | 'stuck'
 
 /**
- * - `begun`: a call has left, and may have happened.
+ * - `begun`: a call was started, and may have taken effect.
  * - `done`: it has a result.
- * - `refused`: the answer was no, and nothing was done.
- * - `gaveUp`: a call has failed for good, and one of its attempts may have had an effect.
+ * - `refused`: it failed permanently, and had no effect.
+ * - `gaveUp`: a call failed permanently, but one of its attempts may have taken effect.
  * - `undone`: it is compensated.
- * - `due`: a confirmation that follows when the saga has returned.
+ * - `due`: a confirmation that runs after the function has returned.
  */
 export type StepState = 'begun' | 'done' | 'refused' | 'gaveUp' | 'undone' | 'due'
 
-/** A saga as its row shows it. */
 export interface SagaRow {
   readonly name: string
   readonly id: string
@@ -25,9 +25,9 @@ export interface SagaRow {
   /** JSON. */
   readonly input: string
   readonly result: string
-  /** Its function has returned `result`. From then on it can't compensate. */
+  /** Whether its function has returned `result`. From then on the saga can't compensate. */
   readonly hasReturned: boolean
-  /** It is stuck because its code does not match its history. */
+  /** Whether it is stuck because its code does not match its history. */
   readonly hasDiverged: boolean
   /** Why it compensates or is stuck. */
   readonly problem: string | undefined
@@ -41,38 +41,46 @@ export interface SagaRow {
 /** The part of a saga's row that its caller receives. */
 export type SagaEnd = Pick<SagaRow, 'state' | 'result' | 'problem'>
 
-/** How a saga is stored that is stuck because a reservation can't be confirmed. It has returned, so it must not compensate. */
+/**
+ * The stored state of a saga that is stuck because a reservation can't be confirmed. Its function has returned, so it
+ * must not compensate.
+ */
 export const UNCONFIRMED = 'unconfirmed'
 
-/** How a saga is stored that is stuck because its code does not match its history. It goes on when the code does. */
+/**
+ * The stored state of a saga that is stuck because its code does not match its history. It resumes once matching code
+ * is deployed.
+ */
 export const DIVERGED = 'diverged'
 
 /**
- * - `awaited`: the saga waits for it.
- * - `told`: it has its data.
- * - `late`: no answer came in time.
- * - `note`: no event, see notes.ts.
+ * - `awaited`: the saga is waiting for it.
+ * - `told`: its data has arrived.
+ * - `late`: it timed out.
+ * - `note`: the row is a note, not an event; see notes.ts.
+ *
+ * An event that is `told` or `late` is *resolved*.
  */
 export type EventState = 'awaited' | 'told' | 'late' | 'note'
 
 export interface EventRow {
   readonly event: string
   readonly state: EventState
-  /** JSON, or why it is late. */
+  /** JSON, or the timeout message. */
   readonly data: string
-  /** When it will be late, by the database's clock. */
+  /** When it times out, by the database's clock. */
   readonly dueMs: number | undefined
 }
 
-/** A saga with everything that is stored of it. */
+/** Everything that is stored about a saga. */
 export interface SagaHistory {
   readonly row: SagaRow
   readonly steps: readonly StepRow[]
-  /** With the notes. */
+  /** Includes the notes. */
   readonly events: readonly EventRow[]
 }
 
-/** The sagas of one name that a process can run: those up to its version. */
+/** A process can run the sagas of this name whose version is at most `version`. */
 export interface Runnable {
   readonly name: string
   readonly version: number
@@ -81,7 +89,7 @@ export interface Runnable {
 /** The receipt of a step. */
 export interface StepRow {
   readonly step: string
-  /** The order in which steps began. Compensations run backwards. */
+  /** The position in the order in which the steps began. Compensations run in reverse order. */
   readonly place: number
   readonly state: StepState
   readonly hasUndo: boolean
@@ -89,7 +97,10 @@ export interface StepRow {
   readonly result: string
 }
 
-/** The saga that a runner works on. Every change names its epoch, so a runner that was replaced changes nothing more. */
+/**
+ * Identifies a saga that a runner owns. Every write is conditional on the epoch, which fences off a runner that was
+ * replaced.
+ */
 export interface Owned {
   readonly name: string
   readonly id: string
@@ -100,7 +111,7 @@ export interface SilentRunner {
   readonly id: string
   /** The session of its last heartbeat. */
   readonly session: number
-  /** The time in its row, and how long ago that is. */
+  /** The timestamp of its last heartbeat, and the age of that timestamp. */
   readonly seenMs: number
   readonly forMs: number
 }

@@ -1,23 +1,24 @@
 import { columnsOf, insertNew, nowOf, quoted, type SqlKind, sessionOf } from '../../../databases/sql/index.ts'
 
 /**
- * The version of the tables. A release refuses any other one. Later releases add only tables, never columns: so releases work side by side
- * on the same sagas, and no ALTER TABLE waits behind a long transaction while all others wait behind it.
+ * The schema version. A release rejects any other version. Later releases add only tables, never columns, so that
+ * releases can work side by side on the same sagas, and no ALTER TABLE queues behind a long transaction and blocks all
+ * other statements.
  */
 export const TABLES_VERSION = 1
 export const DEFAULT_TABLE = 'concordat_saga'
 
-/** What differs between the databases that can keep sagas. */
+/** The quoted table names, and the SQL fragments that differ between dialects. */
 export interface SagaTables {
   readonly saga: string
   readonly step: string
   readonly runner: string
-  /** What sagas wait for, and what they were told. */
+  /** Awaited and received events, and notes. */
   readonly event: string
-  /** What people decided about stuck sagas. */
+  /** The audit trail of operators' interventions. */
   readonly override: string
   readonly meta: string
-  /** Statements that create the tables. They can be repeated. */
+  /** Idempotent statements that create the tables. */
   readonly schema: readonly string[]
   /** The database's clock in ms since 1970, because the clocks of runners differ. */
   readonly now: string
@@ -25,7 +26,7 @@ export interface SagaTables {
   readonly lock: string
   /** Adds rows unless they exist, and counts only new ones. @param source VALUES, or a SELECT */
   insertNew(into: string, source: string): string
-  /** Ends an INSERT that changes these columns if a row with its key exists. */
+  /** The clause that turns an INSERT into an upsert of `columns`. */
   readonly replacing: (key: string, columns: readonly string[]) => string
   /** Adds or renews a runner's two rows. */
   readonly beat: string
@@ -34,13 +35,16 @@ export interface SagaTables {
 /** The states of a saga that a runner works on, for SQL. */
 export const OPEN = "'running', 'turning'"
 
-/** The event in whose row stands when a waiting saga must run even if it is told nothing. */
+/** The name of the event row that stores when a waiting saga must wake even if no event arrives. */
 export const WAKE = '#wake'
 
-/** Ends the id of a runner's second row, which holds its last session in place of a time: see `TABLES_VERSION` on columns. */
+/**
+ * The id suffix of a runner's second row, which holds its last session number instead of a time. `TABLES_VERSION`
+ * explains why this is not a column.
+ */
 export const SESSION = '#session'
 
-/** @param table the name of the first table, with or without a schema; the others begin with it */
+/** @param table the name of the main table, optionally schema-qualified; it is the prefix of the other tables' names */
 export function sagaTables(kind: SqlKind, table: string): SagaTables {
   const named = (suffix: string): string => quoted(kind, `${table}${suffix}`)
   const [saga, step, runner, meta] = ['', '_step', '_runner', '_meta'].map(named) as [string, string, string, string]
@@ -78,7 +82,7 @@ export function sagaTables(kind: SqlKind, table: string): SagaTables {
   changed_ms bigint NOT NULL,
   PRIMARY KEY (name, id)${kind === 'postgres' ? '' : ', KEY by_state (state)'}
 ${end}`,
-      // Ended sagas are many, and open ones are looked for each second.
+      // A partial index: most sagas have ended, and runners poll for the open ones every second.
       ...(kind === 'postgres'
         ? [`CREATE INDEX IF NOT EXISTS ${indexNamed('_open')} ON ${saga} (state) WHERE state IN (${OPEN})`]
         : []),
