@@ -21,7 +21,7 @@ export class SimEvents extends EventTable {
     { name, id, epoch }: Owned,
     event: string,
     withinMs: number | undefined,
-    lateWords: string,
+    timeoutMessage: string,
   ): Promise<EventRow | undefined> {
     const { session } = send as Carrier
     const saga = await session.lock('saga', keyOf(name, id))
@@ -32,9 +32,9 @@ export class SimEvents extends EventTable {
     }
     const row = await this.#find(send, name, id, event)
     const isLate = row?.state === 'awaited' && row.dueMs !== undefined && Number(row.dueMs) <= this.#nowMs()
-    if (isLate) await this.#put(send, { ...row, state: 'late', data: lateWords })
-    const heard = await this.#find(send, name, id, event)
-    return heard && viewOf(heard)
+    if (isLate) await this.#put(send, { ...row, state: 'late', data: timeoutMessage })
+    const stored = await this.#find(send, name, id, event)
+    return stored && viewOf(stored)
   }
 
   override async await(

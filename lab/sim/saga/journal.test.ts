@@ -53,7 +53,7 @@ function drawCall(prng: Prng, epochs: ReadonlyMap<string, number>): Call {
     ['changeStep', (journal, send) => journal.changeStep(send, owned, step, stepState, '8')],
     ['listen', (journal, send) => journal.events.listen(send, owned, event, withinMs, 'late')],
     ['tell', (journal, send) => journal.tell(send, 'saga', id, event, prng.pick(['1']))],
-    ['rest', (journal, send) => journal.rest(send, owned, [event], withinMs)],
+    ['suspend', (journal, send) => journal.suspend(send, owned, [event], withinMs)],
     ['cancel', (journal, send) => journal.operations.cancel(send, 'saga', id, 'changed my mind')],
     ['retry', (journal, send) => journal.operations.retry(send, 'saga', id)],
     ['return', (journal, send) => journal.return(send, owned, 'running', '9', place % 3)],
@@ -81,7 +81,7 @@ async function answerOf(journal: SagaJournal, { run }: Call): Promise<unknown> {
     })
   const found = await journal.run(async (send) => {
     const rows = ['1', '2'].map(async (id) => ({
-      saga: await journal.look(send, 'saga', id),
+      saga: await journal.find(send, 'saga', id),
       steps: (await journal.steps(send, { name: 'saga', id })).toSorted((a, b) => a.step.localeCompare(b.step)),
     }))
     return [await rows[0], await rows[1]]
@@ -112,7 +112,7 @@ test('the simulated journal does to rows what the statements of the real one do'
         ...{ seed, count, call: call.words, answer: due },
       })
       for (const id of ['1', '2']) {
-        const row = await real.run((send) => real.look(send, 'saga', id))
+        const row = await real.run((send) => real.find(send, 'saga', id))
         if (row !== undefined) epochs.set(id, row.epoch)
       }
     }

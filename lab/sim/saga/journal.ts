@@ -75,10 +75,10 @@ export class SimJournal extends SagaJournal {
       ...{ key, name, id, state: 'running', input, epoch: 1, begunMs: now, changedMs: now },
       ...(runner !== undefined && { runner }),
     })
-    return this.look(send, name, id)
+    return this.find(send, name, id)
   }
 
-  override async look(send: Send, name: string, id: string): Promise<SagaRow | undefined> {
+  override async find(send: Send, name: string, id: string): Promise<SagaRow | undefined> {
     const row = await (send as Carrier).session.read('saga', keyOf(name, id))
     return row && this.#view(row)
   }
@@ -138,15 +138,15 @@ export class SimJournal extends SagaJournal {
     return true
   }
 
-  override async rest(
+  override async suspend(
     send: Send,
     { name, id, epoch }: Owned,
     events: readonly string[],
     untilMs: number | undefined,
   ): Promise<boolean> {
     const row = await this.#lockRow(send, name, id)
-    const mayRest = row?.epoch === epoch && isOpen(row)
-    if (!mayRest) return false
+    const maySuspend = row?.epoch === epoch && isOpen(row)
+    if (!maySuspend) return false
     const { runner: _, ...others } = row
     const isAwaiting = await this.events.await(send, name, id, events, untilMs)
     await this.#put(send, { ...others, state: isAwaiting ? 'waiting' : 'running' } as Row)

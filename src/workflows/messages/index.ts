@@ -1,3 +1,5 @@
+/** Reliable messaging: a transactional outbox for senders, and a deduplicating inbox for consumers. */
+
 export { MessageTablesError, MessageValueError } from './errors.ts'
 export { Inbox, type InboxOptions, inbox } from './inbox.ts'
 export type { Message, WaitingMessage } from './message.ts'

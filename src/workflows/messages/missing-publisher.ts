@@ -14,7 +14,7 @@ const CHECK_MS = 2_000
 /** A publisher whose broker is down still takes the lease at least every 30 s. */
 const SILENT_MS = 45_000
 /** Limits the load on the database, and repeated warnings. */
-const REST_MS = 60_000
+const QUIET_MS = 60_000
 
 /**
  * Runs in a process that sends but does not publish. Warns if a message stays in the table and no other process
@@ -23,7 +23,7 @@ const REST_MS = 60_000
 export class MissingPublisher {
   readonly #parts: MissingPublisherParts
   #timer: Timer | undefined
-  #restsUntilMs = 0
+  #quietUntilMs = 0
   #isStopped = false
 
   constructor(parts: MissingPublisherParts) {
@@ -44,7 +44,7 @@ export class MissingPublisher {
   #schedule(oldest: number | undefined): void {
     if (this.#isStopped) return
     const { clock } = this.#parts
-    this.#timer = clock.after(Math.max(CHECK_MS, this.#restsUntilMs - clock.monotonicMs()), async () => {
+    this.#timer = clock.after(Math.max(CHECK_MS, this.#quietUntilMs - clock.monotonicMs()), async () => {
       // The application may have closed its pool. Other database errors surface in the application's own calls.
       const waiting = await this.#check(oldest).catch(() => undefined)
       this.#timer = undefined
@@ -60,7 +60,7 @@ export class MissingPublisher {
     if (oldest === undefined) return undefined
     const hasPublisher = await table.meta.hasPublisher(send, SILENT_MS)
     if (!hasPublisher && oldest.number !== previous) return oldest.number
-    this.#restsUntilMs = clock.monotonicMs() + REST_MS
+    this.#quietUntilMs = clock.monotonicMs() + QUIET_MS
     if (hasPublisher) return oldest.number
     const remedy = 'call start() of an outbox with the option publish, in this process or in another one'
     if (!this.#isStopped)

@@ -32,7 +32,7 @@ export interface OutboxOptions {
   readonly logger?: Logger
 }
 
-export const DEFAULT_TABLE = 'concordat_outbox'
+export const DEFAULT_OUTBOX_TABLE = 'concordat_outbox'
 
 const checks = {
   database: databaseOption,
@@ -47,7 +47,7 @@ const checks = {
     ),
     [],
   ),
-  ...tableOptions(DEFAULT_TABLE),
+  ...tableOptions(DEFAULT_OUTBOX_TABLE),
   logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
 } satisfies option.ChecksOf<OutboxOptions>
 

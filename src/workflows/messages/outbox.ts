@@ -6,11 +6,11 @@ import { checkConcordat, type JoinOptions } from '../sql-tables/index.ts'
 import { MessageValueError } from './errors.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
 import { MissingPublisher } from './missing-publisher.ts'
-import { checkOutboxOptions, DEFAULT_TABLE, type OutboxOptions } from './outbox-options.ts'
+import { checkOutboxOptions, DEFAULT_OUTBOX_TABLE, type OutboxOptions } from './outbox-options.ts'
 import { Ownership } from './ownership.ts'
 import { otherBranches } from './publishing/other-branches.ts'
 import { Publisher } from './publishing/publisher.ts'
-import { Sender } from './sender.ts'
+import { OutboxWriter } from './sender.ts'
 import { OutboxTable } from './storage/outbox-table.ts'
 
 export interface ListMessagesOptions {
@@ -52,7 +52,7 @@ export class Outbox {
   readonly #create: boolean
   readonly #clock: Clock
   readonly #newId: () => string
-  readonly #sender: Sender
+  readonly #writer: OutboxWriter
   readonly #ownership: Ownership
   readonly #missingPublisher: MissingPublisher
   /** Watches the default table, which may still hold messages from before the outbox had a name. */
@@ -72,10 +72,10 @@ export class Outbox {
     this.#ownership = new Ownership(table, settings)
     this.#missingPublisher = new MissingPublisher({ table, name: settings.table, clock, logger })
     if (isTableNamed) {
-      const unnamed = new Table(concordat, database, DEFAULT_TABLE)
-      this.#leftBehind = new MissingPublisher({ table: unnamed, name: DEFAULT_TABLE, clock, logger })
+      const unnamed = new Table(concordat, database, DEFAULT_OUTBOX_TABLE)
+      this.#leftBehind = new MissingPublisher({ table: unnamed, name: DEFAULT_OUTBOX_TABLE, clock, logger })
     }
-    this.#sender = new Sender({
+    this.#writer = new OutboxWriter({
       table,
       database,
       verify: name === undefined || isTableNamed ? undefined : (send) => this.#ownership.verify(send),
@@ -83,7 +83,7 @@ export class Outbox {
       onCommitted: (completeTxid) => {
         this.#missingPublisher.watch()
         if (completeTxid !== undefined) this.#publisher?.complete(completeTxid)
-        this.#publisher?.look()
+        this.#publisher?.poll()
       },
     })
     if (publish === undefined) return
@@ -106,7 +106,7 @@ export class Outbox {
    */
   async send(message: Message, options?: JoinOptions): Promise<string> {
     const row = toWaiting(this.#newId(), message)
-    await this.#sender.store('send', [row], options)
+    await this.#writer.store('send', [row], options)
     return row.id
   }
 
@@ -120,7 +120,7 @@ export class Outbox {
     if (!Array.isArray(messages))
       throw new MessageValueError('sendAll() takes a list of messages; give a single one to send()')
     const rows = Array.from(messages, (message) => toWaiting(this.#newId(), message))
-    if (rows.length > 0) await this.#sender.store('sendAll', rows, options)
+    if (rows.length > 0) await this.#writer.store('sendAll', rows, options)
     return rows.map(({ id }) => id)
   }
 
@@ -132,7 +132,7 @@ export class Outbox {
    */
   async start(): Promise<void> {
     if (this.#publisher === undefined)
-      throw new InvalidOptionsError('publish', 'set in a process that starts', undefined)
+      throw new InvalidOptionsError('publish', 'set in a process that calls start()', undefined)
     await this.#table.open(this.#create)
     await this.#ownership.claim()
     this.#missingPublisher.stop()

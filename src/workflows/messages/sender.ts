@@ -4,7 +4,7 @@ import type { JoinOptions } from '../sql-tables/index.ts'
 import type { WaitingMessage } from './message.ts'
 import type { OutboxTable } from './storage/outbox-table.ts'
 
-export interface SenderParts {
+export interface OutboxWriterParts {
   readonly table: OutboxTable
   readonly database: Resource<unknown>
   /** Runs before each insert until it has succeeded once. */
@@ -19,13 +19,13 @@ export interface SenderParts {
 }
 
 /** Stores messages in their caller's transaction. */
-export class Sender {
-  readonly #parts: SenderParts
+export class OutboxWriter {
+  readonly #parts: OutboxWriterParts
   /** The ids of each transaction's messages whose txid is not recorded yet. */
   readonly #unmarked = new WeakMap<Transaction, string[]>()
   #isVerified = false
 
-  constructor(parts: SenderParts) {
+  constructor(parts: OutboxWriterParts) {
     this.#parts = parts
   }
 

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/index.ts'
 import { type Note, orderNote, orderOf } from './journal/notes.ts'
 import type { EventRow } from './journal/saga-rows.ts'
-import { answerName, nameInCode } from './replay.ts'
+import { eventOrderName, nameInCode } from './replay.ts'
 import type { CodeChanges } from './saga.ts'
 import { Signal } from './signal.ts'
 
@@ -11,7 +11,7 @@ import { Signal } from './signal.ts'
  */
 const STALL_MS = 10_000
 /** A recorded entry is dropped once this many other results have overtaken it. */
-const PASSES_MAX = 3
+const OVERTAKES_MAX = 3
 
 /**
  * Makes the replay of parallel steps and events deterministic: delivers their results to the function in the same order
@@ -24,40 +24,40 @@ const PASSES_MAX = 3
  * 3. Recorded results come first, in their order. Among the others, steps precede events, as in releases that recorded
  *    no order.
  */
-export class AnswerOrder {
+export class ResultOrder {
   readonly #clock: Clock
   /** The recorded order, followed by the results of this run. */
-  readonly #log: string[]
-  readonly #logged: Set<string>
+  readonly #order: string[]
+  readonly #ordered: Set<string>
   /** Lengths of prefixes of that order: stored in the journal, required to be stored, and delivered in this run. */
   #stored: number
   #needed: number
-  #given = 0
+  #delivered = 0
   #notes: number
-  readonly #answered = new Set<string>()
+  readonly #deliveredNames = new Set<string>()
   /** Results that are waiting for their turn, oldest first. */
   readonly #ready = new Map<string, Signal>()
   /** The names of the outstanding requests. */
   readonly #open = new Set<string>()
-  #isGiving = false
+  #isDelivering = false
   #stall: Timer | undefined
-  #passes = 0
+  #overtakes = 0
 
   constructor(clock: Clock, rows: Iterable<EventRow>, { removed = [] }: CodeChanges) {
     const recorded = orderOf(rows)
     this.#clock = clock
-    this.#log = recorded.names.filter((name) => !removed.includes(nameInCode(name.replace(answerName(''), ''))))
-    this.#logged = new Set(this.#log)
+    this.#order = recorded.names.filter((name) => !removed.includes(nameInCode(name.replace(eventOrderName(''), ''))))
+    this.#ordered = new Set(this.#order)
     this.#notes = recorded.notes
-    this.#stored = this.#log.length === recorded.names.length ? this.#log.length : 0
-    this.#needed = this.#log.length
+    this.#stored = this.#order.length === recorded.names.length ? this.#order.length : 0
+    this.#needed = this.#order.length
   }
 
   /** Resolves or rejects like `result`, but not before the turn of this step or event. */
-  async inTurn<T>(name: string, answer: Promise<T>): Promise<T> {
+  async inTurn<T>(name: string, result: Promise<T>): Promise<T> {
     this.#open.add(name)
     try {
-      return await answer
+      return await result
     } finally {
       const turn = this.#enter(name)
       if (turn !== undefined) await turn
@@ -73,28 +73,29 @@ export class AnswerOrder {
   /** The part of the order that must be stored before the next effect, if any. */
   takeUnstored(): Note | undefined {
     if (this.#needed === this.#stored) return undefined
-    const note = orderNote(this.#notes++, this.#stored, this.#log.slice(this.#stored, this.#needed))
+    const note = orderNote(this.#notes++, this.#stored, this.#order.slice(this.#stored, this.#needed))
     this.#stored = this.#needed
     return note
   }
 
   #enter(name: string): Promise<void> | undefined {
-    if (this.#answered.has(name)) return undefined
-    if (this.#open.size === 1 && this.#given === this.#log.length && !this.#isGiving) return void this.#give(name)
+    if (this.#deliveredNames.has(name)) return undefined
+    if (this.#open.size === 1 && this.#delivered === this.#order.length && !this.#isDelivering)
+      return void this.#deliver(name)
     const turn = this.#ready.get(name) ?? new Signal()
     this.#ready.set(name, turn)
     this.#continue()
     return turn.fired
   }
 
-  #give(name: string): void {
-    if (!this.#logged.has(name)) {
-      this.#logged.add(name)
-      this.#log.push(name)
-      if (this.#open.size > 1) this.#needed = this.#log.length
+  #deliver(name: string): void {
+    if (!this.#ordered.has(name)) {
+      this.#ordered.add(name)
+      this.#order.push(name)
+      if (this.#open.size > 1) this.#needed = this.#order.length
     }
-    this.#given += 1
-    this.#answered.add(name)
+    this.#delivered += 1
+    this.#deliveredNames.add(name)
     this.#ready.get(name)?.fire()
     this.#ready.delete(name)
   }
@@ -104,25 +105,25 @@ export class AnswerOrder {
    * then.
    */
   #continue(): void {
-    if (this.#isGiving) return
-    this.#isGiving = true
-    queueMicrotask(() => process.nextTick(() => this.#giveNext()))
+    if (this.#isDelivering) return
+    this.#isDelivering = true
+    queueMicrotask(() => process.nextTick(() => this.#deliverNext()))
   }
 
-  #giveNext(): void {
-    this.#isGiving = false
+  #deliverNext(): void {
+    this.#isDelivering = false
     if (this.#ready.size === 0) return
-    const next = this.#log[this.#given] ?? this.#unrecorded()!
+    const next = this.#order[this.#delivered] ?? this.#unrecorded()!
     if (!this.#ready.has(next)) {
       this.#stall ??= this.#clock.after(STALL_MS, () => this.#adapt())
       return
     }
     if (this.#stall !== undefined) {
       this.#clock.cancel(this.#stall)
-      this.#passes = 0
+      this.#overtakes = 0
     }
     this.#stall = undefined
-    this.#give(next)
+    this.#deliver(next)
     this.#continue()
   }
 
@@ -130,8 +131,8 @@ export class AnswerOrder {
   #unrecorded(): string | undefined {
     let event: string | undefined
     for (const name of this.#ready.keys()) {
-      if (this.#logged.has(name)) continue
-      if (!name.startsWith(answerName(''))) return name
+      if (this.#ordered.has(name)) continue
+      if (!name.startsWith(eventOrderName(''))) return name
       event ??= name
     }
     return event
@@ -143,17 +144,17 @@ export class AnswerOrder {
    */
   #adapt(): void {
     this.#stall = undefined
-    const name = this.#unrecorded() ?? this.#log.find((each) => this.#ready.has(each))
+    const name = this.#unrecorded() ?? this.#order.find((each) => this.#ready.has(each))
     if (name === undefined) return
-    const rest = this.#log.splice(this.#given).filter((each) => each !== name)
-    if (++this.#passes >= PASSES_MAX) {
-      this.#logged.delete(rest.shift()!)
-      this.#passes = 0
+    const rest = this.#order.splice(this.#delivered).filter((each) => each !== name)
+    if (++this.#overtakes >= OVERTAKES_MAX) {
+      this.#ordered.delete(rest.shift()!)
+      this.#overtakes = 0
     }
-    this.#log.push(name, ...rest)
-    this.#logged.add(name)
-    this.#stored = Math.min(this.#stored, this.#given)
-    this.#needed = this.#log.length
+    this.#order.push(name, ...rest)
+    this.#ordered.add(name)
+    this.#stored = Math.min(this.#stored, this.#delivered)
+    this.#needed = this.#order.length
     this.#continue()
   }
 }

@@ -28,7 +28,7 @@ const LIMITS = ['attempts', 'timeoutMs']
 /** Validates the arguments of a step or a call before it runs. @throws InvalidOptionsError, SagaValueError */
 export function checkWork(work: unknown, options: object): void {
   if (typeof work !== 'function') throw new InvalidOptionsError('work', 'a function, such as () => takeSeat()', work)
-  checkKeys(options, ['compensate', ...LIMITS])
+  checkOptionNames(options, ['compensate', ...LIMITS])
   const { compensate } = options as { readonly compensate?: unknown }
   if (compensate !== undefined && typeof compensate !== 'function') {
     throw new InvalidOptionsError('compensate', 'a function, such as () => freeSeat()', compensate)
@@ -37,7 +37,7 @@ export function checkWork(work: unknown, options: object): void {
 }
 
 /** Rejects unknown options, so that a misspelled one is not silently ignored. @throws InvalidOptionsError */
-export function checkKeys(options: object, known: readonly string[]): void {
+export function checkOptionNames(options: object, known: readonly string[]): void {
   if (typeof options === 'function')
     throw new InvalidOptionsError('options', `an object with ${known.join(', ')}`, options)
   const unknown = Object.keys(options).find((key) => !known.includes(key))
@@ -54,7 +54,7 @@ function checkLimits({ attempts, timeoutMs }: { readonly attempts?: unknown; rea
 
 /** Checks the options of `define`. @throws SagaValueError, InvalidOptionsError */
 export function checkSagaOptions(options: SagaOptions): void {
-  checkKeys(options, ['deadlineMs', 'version', 'renamed', 'removed', 'added', 'errors', 'replace'])
+  checkOptionNames(options, ['deadlineMs', 'version', 'renamed', 'removed', 'added', 'errors', 'replace'])
   const { deadlineMs, version, renamed = {}, removed = [], added = [], errors = [] } = options
   if (deadlineMs !== undefined) checkMs('deadlineMs', deadlineMs)
   if (version !== undefined && !(Number.isSafeInteger(version) && version >= 1))
@@ -71,7 +71,7 @@ export function checkSagaOptions(options: SagaOptions): void {
 
 /** Checks a reservation before it reserves anything. @throws SagaValueError, InvalidOptionsError */
 export function checkReservation(name: string, reservation: object, limits: object): void {
-  checkKeys(limits, LIMITS)
+  checkOptionNames(limits, LIMITS)
   checkLimits(limits)
   checkName('reservation', name, RESERVATION_NAME_MAX)
   for (const part of ['try', 'confirm', 'cancel']) {

@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/index.ts'
-import { rehearse } from './dry-run.ts'
+import { dryRun } from './dry-run.ts'
 import { unlessMissing } from './journal/missing-table.ts'
 import { VERSION_NOTE } from './journal/notes.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
@@ -44,11 +44,11 @@ export async function checkSagas({ journal, clock, codeOf }: CheckParts): Promis
     const problem =
       version > (code.options.version ?? 0)
         ? `it needs version ${version}, and this code has ${code.options.version ?? 'none'}`
-        : await rehearse(clock, { row, steps, events }, code)
+        : await dryRun(clock, { row, steps, events }, code)
     if (problem !== undefined) stopping.push({ name, id, problem })
   }
   for (let last = { name: '', id: '' }; ; ) {
-    const rows = await unlessMissing(journal.operations.unended(journal.plainly, last))
+    const rows = await unlessMissing(journal.operations.unfinished(journal.plainly, last))
     if (rows.length === 0) return { checked, stopping, unknown: [...unknown] }
     await Promise.all(rows.map(check))
     last = rows.at(-1)!

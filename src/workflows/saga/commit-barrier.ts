@@ -2,7 +2,7 @@ import { sleep } from '../../base/index.ts'
 import { hasCommittedEverywhere, type Transaction, uncommitted } from '../../client/index.ts'
 import { commitNote, txidOf } from './journal/notes.ts'
 import type { EventRow } from './journal/saga-rows.ts'
-import type { Pacer } from './pacer.ts'
+import type { RetryPacer } from './pacer.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
 
 /**
@@ -19,9 +19,9 @@ export class CommitBarrier {
   /** The commit notes of transactions that are known to have committed everywhere. */
   readonly passed = new Set<string>()
   readonly #parts: SagaRunParts
-  readonly #pacer: Pacer
+  readonly #pacer: RetryPacer
 
-  constructor(parts: SagaRunParts, pacer: Pacer) {
+  constructor(parts: SagaRunParts, pacer: RetryPacer) {
     this.#parts = parts
     this.#pacer = pacer
   }

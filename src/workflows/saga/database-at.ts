@@ -9,7 +9,7 @@ interface Session {
 }
 
 /** A database that an operator specified by its URL. */
-export interface NamedDatabase {
+export interface UrlDatabase {
   readonly kind: 'postgres' | 'mysql'
   /** The driver's pool, limited to one connection. */
   readonly pool: unknown
@@ -26,14 +26,14 @@ const KINDS = [
 const CONNECT_MS_MAX = 5_000
 
 /** Connects lazily, at the first statement. @throws DriverMissingError, ResourceMisconfiguredError */
-export async function databaseAt(url: string): Promise<NamedDatabase> {
+export async function openDatabaseUrl(url: string): Promise<UrlDatabase> {
   const kind = KINDS.find(([, form]) => form.test(url))?.[0]
   // The URL may contain a password, so the message does not repeat it.
   if (kind === undefined) throw new ResourceMisconfiguredError('sagas', 'write its URL as postgres://… or mysql://…')
   return kind === 'postgres' ? openPostgres(url) : openMysql(url)
 }
 
-async function openPostgres(url: string): Promise<NamedDatabase> {
+async function openPostgres(url: string): Promise<UrlDatabase> {
   const pg = await import('pg').catch(() => undefined)
   if (pg === undefined) return openPostgresJs(url)
   const pool = new pg.default.Pool({ connectionString: url, max: 1, connectionTimeoutMillis: CONNECT_MS_MAX })
@@ -45,7 +45,7 @@ async function openPostgres(url: string): Promise<NamedDatabase> {
   return { kind: 'postgres', pool, session, close: () => pool.end() }
 }
 
-async function openPostgresJs(url: string): Promise<NamedDatabase> {
+async function openPostgresJs(url: string): Promise<UrlDatabase> {
   const js = await import('postgres').catch(() => undefined)
   if (js === undefined) {
     throw new DriverMissingError('no PostgreSQL driver is installed; run "npm install pg" (or "npm install postgres")')
@@ -58,7 +58,7 @@ async function openPostgresJs(url: string): Promise<NamedDatabase> {
   return { kind: 'postgres', pool: sql, session, close: () => sql.end({ timeout: 1 }) }
 }
 
-async function openMysql(url: string): Promise<NamedDatabase> {
+async function openMysql(url: string): Promise<UrlDatabase> {
   const mysql = await import('mysql2/promise').catch((cause: unknown) => {
     throw new DriverMissingError('no MySQL driver is installed; run "npm install mysql2"', { cause })
   })

@@ -5,24 +5,24 @@ import type { SagaRow } from './journal/saga-rows.ts'
 export class Deadline {
   readonly #clock: Clock
   readonly #untilMs: number
-  readonly #pass: () => void
+  readonly #onExpired: () => void
   #timer: Timer | undefined
 
-  constructor(clock: Clock, { ageMs }: SagaRow, deadlineMs: number, pass: () => void) {
+  constructor(clock: Clock, { ageMs }: SagaRow, deadlineMs: number, onExpired: () => void) {
     this.#clock = clock
     this.#untilMs = clock.monotonicMs() + deadlineMs - ageMs
-    this.#pass = pass
-    this.#look()
+    this.#onExpired = onExpired
+    this.#check()
   }
 
   stop(): void {
     if (this.#timer !== undefined) this.#clock.cancel(this.#timer)
   }
 
-  #look(): void {
+  #check(): void {
     const leftMs = this.#untilMs - this.#clock.monotonicMs()
-    if (leftMs <= 0) return this.#pass()
+    if (leftMs <= 0) return this.#onExpired()
     // A timer can't be set for more than 24 days, so check again when it fires.
-    this.#timer = this.#clock.after(leftMs, () => this.#look())
+    this.#timer = this.#clock.after(leftMs, () => this.#check())
   }
 }

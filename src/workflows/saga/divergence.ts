@@ -1,6 +1,6 @@
 import { type Clock, sleep } from '../../base/index.ts'
-import type { AnswerOrder } from './answer-order.ts'
-import { rehearse } from './dry-run.ts'
+import type { ResultOrder } from './answer-order.ts'
+import { dryRun } from './dry-run.ts'
 import type { SagaHistory } from './journal/saga-rows.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { nameInCode } from './replay.ts'
@@ -9,7 +9,7 @@ import type { SagaCode } from './saga.ts'
 /** How long to wait for parallel branches to reach their steps: the function may await something else first. */
 const PARALLEL_MS = 1_000
 /** The same grace period, before the saga is marked as stuck. */
-export const LAST_CHANCE_MS = 2_000
+export const FINAL_GRACE_MS = 2_000
 const POLL_MS = 20
 const NAMED_MAX = 5
 
@@ -32,14 +32,14 @@ export class DivergenceCheck {
   readonly #saga: OwnedSaga
   readonly #history: SagaHistory
   readonly #code: SagaCode
-  readonly #order: AnswerOrder
+  readonly #order: ResultOrder
   /**
    * Shared by steps that start together. A later step needs a new dry run, because the real result of this step may
    * change the code path.
    */
-  #rehearsal: Promise<boolean> | undefined
+  #dryRun: Promise<boolean> | undefined
 
-  constructor(clock: Clock, saga: OwnedSaga, history: SagaHistory, code: SagaCode, order: AnswerOrder) {
+  constructor(clock: Clock, saga: OwnedSaga, history: SagaHistory, code: SagaCode, order: ResultOrder) {
     this.#clock = clock
     this.#saga = saga
     this.#history = history
@@ -53,10 +53,10 @@ export class DivergenceCheck {
    */
   async beforeNew(kind: 'step' | 'event', name: string): Promise<void> {
     if (this.#saga.receipts.isAdded(name) || (await this.#isReached(PARALLEL_MS, this.#steps))) return
-    this.#rehearsal ??= this.#rehearse().finally(() => {
-      this.#rehearsal = undefined
+    this.#dryRun ??= this.#passesDryRun().finally(() => {
+      this.#dryRun = undefined
     })
-    if (!(await this.#rehearsal)) await this.#stopUnlessReached(`asks for the new ${kind} ${name}`, this.#steps)
+    if (!(await this.#dryRun)) await this.#stopUnlessReached(`asks for the new ${kind} ${name}`, this.#steps)
   }
 
   /**
@@ -90,19 +90,19 @@ export class DivergenceCheck {
 
   readonly #steps = (): readonly string[] => [...this.#saga.receipts.unreached]
 
-  async #rehearse(): Promise<boolean> {
+  async #passesDryRun(): Promise<boolean> {
     const { receipts, events } = this.#saga
     // Only the step names matter here. A compensation that the code no longer declares is detected when the saga
     // compensates.
     const steps = receipts.all.filter(({ state }) => state !== 'due').map((row) => ({ ...row, hasUndo: false }))
     return (
-      (await rehearse(this.#clock, { row: this.#history.row, steps, events: [...events.values()] }, this.#code)) ===
+      (await dryRun(this.#clock, { row: this.#history.row, steps, events: [...events.values()] }, this.#code)) ===
       undefined
     )
   }
 
   async #stopUnlessReached(what: string, missing: () => readonly string[]): Promise<void> {
-    while (!(await this.#isReached(LAST_CHANCE_MS, missing))) {
+    while (!(await this.#isReached(FINAL_GRACE_MS, missing))) {
       // The function may make progress once it receives the result that is being held back.
       if (this.#order.isHolding) continue
       const unreached = missing()

@@ -1,13 +1,13 @@
 import { type Clock, sleep, toError } from '../../base/index.ts'
 import { supervised } from '../../databases/sql/index.ts'
-import { AnswerOrder } from './answer-order.ts'
+import { ResultOrder } from './answer-order.ts'
 import { Refused } from './errors.ts'
 import { stepNoteIn } from './journal/notes.ts'
 import type { EventRow, SagaHistory, SagaRow } from './journal/saga-rows.ts'
-import { fromText, type Stored, wellFormed } from './json-values.ts'
+import { fromStoredJson, type Stored, wellFormed } from './json-values.ts'
 import { confirmationOf, isDueAfterReturn, mustBeUndone, Receipts } from './receipts.ts'
-import { refusalOf } from './refusal.ts'
-import { answerName, asEvent, dataOf, resultOf, storedEvent } from './replay.ts'
+import { refusalReasonOf } from './refusal.ts'
+import { asEvent, eventDataOf, eventOrderName, stepResultOf, storedEvent } from './replay.ts'
 import type { CallOptions, Saga, SagaCode, StepOptions } from './saga.ts'
 import { never, Signal } from './signal.ts'
 
@@ -38,15 +38,15 @@ const ANYTHING: unknown = new Proxy(() => {}, {
  *
  * @returns why the saga would become stuck with this code; undefined if it can continue
  */
-export async function rehearse(clock: Clock, history: SagaHistory, code: SagaCode): Promise<string | undefined> {
-  const first = new Rehearsal(clock, history, code, ANYTHING)
+export async function dryRun(clock: Clock, history: SagaHistory, code: SagaCode): Promise<string | undefined> {
+  const first = new DryRun(clock, history, code, ANYTHING)
   const problem = await first.run()
   // The path to the finished steps may require a falsy result, so try again with `undefined`.
   if (problem === undefined || !first.hasGuessed) return problem
-  return (await new Rehearsal(clock, history, code, undefined).run()) === undefined ? undefined : problem
+  return (await new DryRun(clock, history, code, undefined).run()) === undefined ? undefined : problem
 }
 
-class Rehearsal implements Saga {
+class DryRun implements Saga {
   readonly id: string
   readonly begunAt: Date
   readonly #clock: Clock
@@ -54,7 +54,7 @@ class Rehearsal implements Saga {
   readonly #code: SagaCode
   readonly #placeholder: unknown
   readonly #receipts: Receipts
-  readonly #order: AnswerOrder
+  readonly #order: ResultOrder
   readonly #events: ReadonlyMap<string, EventRow>
   /** Why no new step may begin, if the saga is compensating or its function has returned. */
   readonly #refusal: string | undefined
@@ -65,7 +65,7 @@ class Rehearsal implements Saga {
   #guesses = 0
   /** The first step or event that is not finished. */
   #unfinished: string | undefined
-  readonly #passed = new Signal()
+  readonly #succeeded = new Signal()
 
   constructor(clock: Clock, { row, steps, events }: SagaHistory, code: SagaCode, placeholder: unknown) {
     this.id = row.id
@@ -77,7 +77,7 @@ class Rehearsal implements Saga {
     this.#placeholder = placeholder
     this.#receipts = new Receipts(steps, code.options)
     this.#events = new Map(events.map((event) => [event.event, event]))
-    this.#order = new AnswerOrder(clock, events, code.options)
+    this.#order = new ResultOrder(clock, events, code.options)
     const ended = row.hasReturned || row.state === 'turning' ? 'it has ended' : undefined
     this.#refusal = row.hasDiverged ? undefined : (row.problem ?? ended)
     const open = this.#receipts.current.filter(
@@ -93,12 +93,12 @@ class Rehearsal implements Saga {
   async run(): Promise<string | undefined> {
     const ended = Promise.resolve()
       // A missing `await` must not crash the process. The real run reports it.
-      .then(() => supervised(ignored, () => this.#code.run(this, fromText(this.#row.input))))
+      .then(() => supervised(ignored, () => this.#code.run(this, fromStoredJson(this.#row.input))))
       .then(
         () => 'ends',
-        (error: unknown) => (refusalOf(error) === undefined ? `throws ${String(toError(error))}` : 'compensates'),
+        (error: unknown) => (refusalReasonOf(error) === undefined ? `throws ${String(toError(error))}` : 'compensates'),
       )
-    const end = await Promise.race([ended, this.#passed.fired.then(() => undefined), this.#idle()])
+    const end = await Promise.race([ended, this.#succeeded.fired.then(() => undefined), this.#idle()])
     // Steps that the function did not await may follow.
     if (this.#missing.length > 0) await sleep(this.#clock, 0)
     const missing = this.#missing
@@ -112,27 +112,29 @@ class Rehearsal implements Saga {
   }
 
   step<T>(name: string, _work: unknown, { compensate }: StepOptions<T> = {}): Promise<Stored<T>> {
-    return this.#answer(name, compensate !== undefined)
+    return this.#replayStep(name, compensate !== undefined)
   }
 
   call<T>(name: string, _work: unknown, { compensate }: CallOptions<T> = {}): Promise<Stored<T>> {
-    return this.#answer(name, compensate !== undefined)
+    return this.#replayStep(name, compensate !== undefined)
   }
 
   tcc<T>(name: string): Promise<Stored<T>> {
-    return this.#answer(name, true, true)
+    return this.#replayStep(name, true, true)
   }
 
   async event<T>(name: string): Promise<Stored<T>> {
-    const event = await this.#over(wellFormed(name))
-    return (event === undefined ? await this.#stop(name, this.#receipts.isAdded(name)) : dataOf(event)) as Stored<T>
+    const event = await this.#resolvedEvent(wellFormed(name))
+    return (
+      event === undefined ? await this.#withoutResult(name, this.#receipts.isAdded(name)) : eventDataOf(event)
+    ) as Stored<T>
   }
 
   sleep(_ms: number, name = 'sleep'): Promise<void> {
     return asEvent(
       this.#receipts,
       name,
-      async (event) => (await this.#over(event)) ?? this.#stop(event, this.#receipts.isAdded(name)),
+      async (event) => (await this.#resolvedEvent(event)) ?? this.#withoutResult(event, this.#receipts.isAdded(name)),
     )
   }
 
@@ -144,17 +146,17 @@ class Rehearsal implements Saga {
     return [...new Set([...this.#undeclared, ...(this.#refusal === undefined ? this.#receipts.unreached : [])])]
   }
 
-  async #answer<T>(name: string, hasUndo: boolean, hasConfirmation = false): Promise<Stored<T>> {
+  async #replayStep<T>(name: string, hasUndo: boolean, hasConfirmation = false): Promise<Stored<T>> {
     const step = this.#receipts.begin(name)
     try {
       this.#requests += 1
       if (hasUndo) this.#undeclared.delete(step)
       if (hasConfirmation) this.#undeclared.delete(confirmationOf(step))
       const row = this.#receipts.find(step)
-      if (row === undefined || row.state === 'begun') return (await this.#stop(step, true)) as Stored<T>
-      if (this.#unfinished !== undefined && this.#missing.length === 0) return await this.#pass()
+      if (row === undefined || row.state === 'begun') return (await this.#withoutResult(step, true)) as Stored<T>
+      if (this.#unfinished !== undefined && this.#missing.length === 0) return await this.#succeed()
       await this.#order.inTurn(step, Promise.resolve())
-      return resultOf(row, stepNoteIn(this.#events, step), this.#code.options) as Stored<T>
+      return stepResultOf(row, stepNoteIn(this.#events, step), this.#code.options) as Stored<T>
     } finally {
       // Release the name asynchronously, as a real step does, so that two concurrent steps with one name are detected.
       await undefined
@@ -162,30 +164,30 @@ class Rehearsal implements Saga {
     }
   }
 
-  async #over(asked: string): Promise<EventRow | undefined> {
+  async #resolvedEvent(asked: string): Promise<EventRow | undefined> {
     const name = storedEvent(asked, this.#events, this.#code.options)
     this.#requests += 1
     const event = this.#events.get(name)
     // A loop may request the same event forever.
     const isLooping = this.#requests > this.#events.size + this.#steps + 100 * GUESSES_MAX
     if (event === undefined || event.state === 'awaited' || isLooping) return undefined
-    return this.#order.inTurn(answerName(name), Promise.resolve(event))
+    return this.#order.inTurn(eventOrderName(name), Promise.resolve(event))
   }
 
   /** Handles a request that has no stored result. */
-  async #stop(name: string, mayGuess: boolean): Promise<unknown> {
+  async #withoutResult(name: string, mayGuess: boolean): Promise<unknown> {
     if (this.#refusal === undefined) this.#unfinished ??= name
     // Parallel branches may still reach the missing steps.
     if (this.#missing.length > 0) await sleep(this.#clock, 0)
-    if (this.#missing.length === 0) return this.#pass()
+    if (this.#missing.length === 0) return this.#succeed()
     if (this.#guesses >= GUESSES_MAX || (this.#refusal === undefined && !mayGuess)) return never()
     this.#guesses += 1
     if (this.#refusal !== undefined) throw new Refused(this.#refusal)
     return this.#placeholder
   }
 
-  #pass(): Promise<never> {
-    this.#passed.fire()
+  #succeed(): Promise<never> {
+    this.#succeeded.fire()
     return never()
   }
 

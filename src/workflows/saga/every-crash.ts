@@ -1,5 +1,5 @@
 import { InvalidOptionsError } from '../../base/index.ts'
-import { checkKeys } from './call-checks.ts'
+import { checkOptionNames } from './call-checks.ts'
 import { SagaCompensatedError } from './errors.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 import type { SagaPoint } from './saga-run-parts.ts'
@@ -36,14 +36,14 @@ export interface EveryCrashOptions<Input> {
 }
 
 /** A crash to inject. The runner is either killed, or paused until another runner has taken over its saga. */
-interface Death {
+interface Crash {
   /** Whether to crash at this point. @param passed the number of points passed so far */
   readonly isAt: (point: SagaPoint, passed: number) => boolean
   readonly isKilled: boolean
   readonly isCancelled: boolean
 }
 
-const ALONE = 'left alone'
+const NO_CRASH = 'left alone'
 const WAIT_MS = 60_000
 /** A runner that has not reached a point by then may never reach it. */
 const LATE_MS = 2_000
@@ -77,54 +77,55 @@ export async function everyCrash(
   options = {},
 ): Promise<number> {
   if (typeof saga !== 'object') throw new InvalidOptionsError('saga', 'what define() returned', saga)
-  if ('define' in saga) return walk(saga, input as string, check as EveryCrashOptions<unknown>)
-  if (typeof check !== 'function') throw new InvalidOptionsError('check', 'a function that looks at your data', check)
-  checkKeys(options, ['events', 'cancel'])
+  if ('define' in saga) return runAllCrashes(saga, input as string, check as EveryCrashOptions<unknown>)
+  if (typeof check !== 'function') throw new InvalidOptionsError('check', 'a function that checks your data', check)
+  checkOptionNames(options, ['events', 'cancel'])
   const inputOf = (run: number): unknown => (typeof input === 'function' ? input(run) : input)
-  return walk(saga.sagas as Sagas, saga.name, { ...options, input: inputOf, check })
+  return runAllCrashes(saga.sagas as Sagas, saga.name, { ...options, input: inputOf, check })
 }
 
-async function walk(sagas: Sagas, name: string, options: EveryCrashOptions<unknown>): Promise<number> {
+async function runAllCrashes(sagas: Sagas, name: string, options: EveryCrashOptions<unknown>): Promise<number> {
   const series = `crash-${sagas.clock.wallMs().toString(36)}-${Math.floor(sagas.random() * 36 ** 4).toString(36)}`
   const points: SagaPoint[] = []
   let runs = 0
   let survived = 0
-  const run = async (death: Death | undefined): Promise<void> => {
+  const run = async (crash: Crash | undefined): Promise<void> => {
     const work = { sagas, name, id: `${series}-${runs}`, input: options.input(runs), events: options.events ?? {} }
     runs += 1
-    let words = ALONE
-    const onDeath = (how: string): void => {
-      words = how
+    let description = NO_CRASH
+    const onCrash = (how: string): void => {
+      description = how
     }
-    const ending = death === undefined ? runWhole(work, points) : crashOnce(work, death, onDeath)
+    const ending = crash === undefined ? runWithoutCrash(work, points) : crashOnce(work, crash, onCrash)
     const end = await ending.catch((cause: Error) => {
-      throw new Error(`when the process was ${words}, the saga did not end: ${cause.message}`, { cause })
+      throw new Error(`when the process was ${description}, the saga did not end: ${cause.message}`, { cause })
     })
-    if (death !== undefined && words === ALONE) survived += 1
-    await checkRun({ id: work.id, input: work.input, death: words, end }, options.check)
+    if (crash !== undefined && description === NO_CRASH) survived += 1
+    await checkRun({ id: work.id, input: work.input, death: description, end }, options.check)
   }
   await sagas.open()
   sagas.underTest.add(name)
   try {
     // The first run does not crash. It records the crash points.
     await run(undefined)
-    for (const death of points.flatMap((_, place) => deathsAt(points, place, options.cancel === true))) await run(death)
+    for (const crash of points.flatMap((_, index) => crashesAt(points, index, options.cancel === true)))
+      await run(crash)
   } finally {
     sagas.underTest.delete(name)
   }
   if (survived > 0) {
-    const words = `${survived} of ${runs} runs ended before the moment at which they should die, so those crashes are not tested`
-    sagas.logger.warn({ saga: name }, `everyCrash: ${words}. Give each run an input that takes the way of the first`)
+    const warning = `${survived} of ${runs} runs ended before their crash point, so those crashes are not tested`
+    sagas.logger.warn({ saga: name }, `everyCrash: ${warning}. Every input must follow the same code path as the first`)
   }
   return runs
 }
 
 /** @param points the crash points that the first run recorded */
-function deathsAt(points: readonly SagaPoint[], place: number, cancel: boolean): readonly Death[] {
-  const point = points[place]!
+function crashesAt(points: readonly SagaPoint[], index: number, cancel: boolean): readonly Crash[] {
+  const point = points[index]!
   // A step's name may depend on the run's input. A step that the first run did not have is matched by its position.
   const isAt = ({ step, when }: SagaPoint, passed: number): boolean =>
-    when === point.when && (step === point.step || (passed === place && points.every((known) => known.step !== step)))
+    when === point.when && (step === point.step || (passed === index && points.every((known) => known.step !== step)))
   const killed = { isAt, isKilled: true, isCancelled: false }
   const frozen = { isAt, isKilled: false, isCancelled: false }
   switch (point.when) {
@@ -138,7 +139,7 @@ function deathsAt(points: readonly SagaPoint[], place: number, cancel: boolean):
   }
 }
 
-function wordsOf({ isKilled, isCancelled }: Death, point: SagaPoint): string {
+function describeCrash({ isKilled, isCancelled }: Crash, point: SagaPoint): string {
   const what = `${isCancelled ? 'cancelled and ' : ''}${isKilled ? 'killed' : 'frozen'}`
   return `${what} ${point.when === 'afterCommit' ? 'after' : 'before'} the commit of ${point.step}`
 }
@@ -153,7 +154,7 @@ interface Work {
 }
 
 /** Runs the saga without a crash. @param points receives the crash points that the saga passes */
-async function runWhole(work: Work, points: SagaPoint[]): Promise<CrashedSaga['end']> {
+async function runWithoutCrash(work: Work, points: SagaPoint[]): Promise<CrashedSaga['end']> {
   const whole = work.sagas.another({ onPoint: (point) => void points.push(point) })
   try {
     await begin(whole, work)
@@ -164,15 +165,19 @@ async function runWhole(work: Work, points: SagaPoint[]): Promise<CrashedSaga['e
 }
 
 /** Runs the saga in a runner that crashes, and lets another runner finish it. */
-async function crashOnce(work: Work, death: Death, onDeath: (words: string) => void): Promise<CrashedSaga['end']> {
-  const { isAt, isKilled, isCancelled } = death
+async function crashOnce(
+  work: Work,
+  crash: Crash,
+  onCrash: (description: string) => void,
+): Promise<CrashedSaga['end']> {
+  const { isAt, isKilled, isCancelled } = crash
   const { sagas, name, id } = work
   const [reached, thawed, taken] = [new Signal(), new Signal(), new Signal()]
   let passed = 0
   const dying = sagas.another({
     onPoint: async (point) => {
       if (reached.isFired || !isAt(point, passed++)) return
-      onDeath(wordsOf(death, point))
+      onCrash(describeCrash(crash, point))
       await dying.runner.vanish(isKilled)
       if (isCancelled) await sagas.definition(name).cancel(id, 'it was cancelled')
       reached.fire()
@@ -229,7 +234,7 @@ async function checkRun(run: CrashedSaga, check: CrashCheck): Promise<void> {
   try {
     await check(run)
   } catch (cause) {
-    const words = `when the process was ${run.death}, the saga ended as ${run.end}, and: ${(cause as Error).message}`
-    throw new Error(words, { cause })
+    const message = `when the process was ${run.death}, the saga ended as ${run.end}, and: ${(cause as Error).message}`
+    throw new Error(message, { cause })
   }
 }

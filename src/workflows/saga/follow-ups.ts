@@ -1,11 +1,11 @@
 import { type Clock, toError } from '../../base/index.ts'
-import { holdsWithin, LAST_CHANCE_MS } from './divergence.ts'
+import { FINAL_GRACE_MS, holdsWithin } from './divergence.ts'
 import { NotWritten } from './errors.ts'
 import type { StepRow } from './journal/saga-rows.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { isDueAfterReturn, mustBeUndone } from './receipts.ts'
-import { refusalOf } from './refusal.ts'
-import { shortened } from './stored-error.ts'
+import { refusalReasonOf } from './refusal.ts'
+import { truncated } from './stored-error.ts'
 
 /** Compensates or confirms one step, and records that in its receipt. */
 export type FollowUp = (receipt: StepRow) => Promise<unknown>
@@ -19,7 +19,7 @@ const FAILURES_MAX = 10
  * Collects the compensations and TCC confirmations that a saga's function declares, and runs them after the function
  * has ended.
  */
-export class FollowUps {
+export class Compensator {
   readonly #saga: OwnedSaga
   readonly #clock: Clock
   readonly #declared = new Map<string, FollowUp>()
@@ -57,7 +57,7 @@ export class FollowUps {
     const saga = this.#saga
     await saga.refresh()
     // A parallel branch may not have reached its steps yet.
-    await holdsWithin(this.#clock, LAST_CHANCE_MS, () => this.undeclared.length === 0)
+    await holdsWithin(this.#clock, FINAL_GRACE_MS, () => this.undeclared.length === 0)
     const [first, ...others] = this.undeclared
     if (first !== undefined) {
       const steps = [first, ...others].map(({ step }) => step).join(', ')
@@ -67,13 +67,13 @@ export class FollowUps {
     }
     const rows = this.pending()
     for (const row of rows) {
-      const problem = await this.#insist(row)
+      const problem = await this.#retry(row)
       if (problem === undefined) continue
       // Reset the count, so that an operator's retry gets the full number of attempts.
       if (saga.noteOf(row.step).followUps !== undefined) await saga.annotate(row.step, { followUps: 0 })
-      return saga.stuck(`step ${row.step} can't be ${kindOf(row).verb}: ${shortened(problem)}`)
+      return saga.stuck(`step ${row.step} can't be ${kindOf(row).verb}: ${truncated(problem)}`)
     }
-    await saga.unlessLost(rows.map((row) => ({ ...row, state: kindOf(row).end })))
+    await saga.verifyDurable(rows.map((row) => ({ ...row, state: kindOf(row).end })))
     await (saga.hasReturned ? saga.end() : saga.change('compensated', '', saga.reason))
   }
 
@@ -82,7 +82,7 @@ export class FollowUps {
    * If this one attempt fails, the compensation is deferred to the end of the saga, so that an unavailable service does
    * not delay its fallback.
    */
-  async tryEarly(row: StepRow): Promise<void> {
+  async compensateEarly(row: StepRow): Promise<void> {
     const followUp = this.#declared.get(row.step)
     const saga = this.#saga
     if (followUp === undefined || !row.hasUndo || saga.noteOf(row.step).followUps !== undefined) return
@@ -92,7 +92,7 @@ export class FollowUps {
   /**
    * Retries one follow-up until it succeeds or fails permanently. @returns why the saga is stuck; undefined on success
    */
-  async #insist(row: StepRow): Promise<string | undefined> {
+  async #retry(row: StepRow): Promise<string | undefined> {
     const saga = this.#saga
     const { noun, end } = kindOf(row)
     const started = saga.noteOf(row.step).followUps ?? 0
@@ -109,7 +109,7 @@ export class FollowUps {
         if (thrown instanceof NotWritten) await saga.refresh()
         else await saga.resolveUnknown(thrown)
         if (saga.receipts.find(row.step)?.state === end) return undefined
-        const reason = refusalOf(thrown)
+        const reason = refusalReasonOf(thrown)
         if (reason !== undefined) return reason
         const counts = !(await saga.isOutage(thrown))
         if (counts && followUps >= FAILURES_MAX) return toError(thrown).message

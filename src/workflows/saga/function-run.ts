@@ -1,17 +1,17 @@
 import { type Clock, type Logger, sleep } from '../../base/index.ts'
 import type { Transaction } from '../../client/index.ts'
-import { AnswerOrder } from './answer-order.ts'
-import { assertBetweenSteps, checkKeys, checkReservation, checkWork, warnIfNested } from './call-checks.ts'
+import { ResultOrder } from './answer-order.ts'
+import { assertBetweenSteps, checkOptionNames, checkReservation, checkWork, warnIfNested } from './call-checks.ts'
 import { DivergenceCheck } from './divergence.ts'
 import { Refused } from './errors.ts'
-import type { FollowUp, FollowUps } from './follow-ups.ts'
+import type { Compensator, FollowUp } from './follow-ups.ts'
 import { FUNCTION } from './journal/notes.ts'
 import type { EventRow, SagaHistory } from './journal/saga-rows.ts'
-import { checkMs, checkName, fromText, type Stored, wellFormed } from './json-values.ts'
+import { checkMs, checkName, fromStoredJson, type Stored, wellFormed } from './json-values.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { confirmationOf } from './receipts.ts'
-import { refusalOf } from './refusal.ts'
-import { answerName, asEvent, dataOf, resultOf, storedEvent } from './replay.ts'
+import { refusalReasonOf } from './refusal.ts'
+import { asEvent, eventDataOf, eventOrderName, stepResultOf, storedEvent } from './replay.ts'
 import type {
   CallContext,
   CallOptions,
@@ -22,11 +22,11 @@ import type {
   StepLimits,
   StepOptions,
 } from './saga.ts'
-import type { SagaWaits } from './saga-waits.ts'
+import type { EventWaits } from './saga-waits.ts'
 import { never, Signal } from './signal.ts'
 import type { StepRunner } from './step-runner.ts'
 import { storeRefusal } from './stored-error.ts'
-import type { Unawaited } from './unawaited.ts'
+import type { UnhandledRejections } from './unawaited.ts'
 
 /**
  * A function is cut off after this many consecutive requests that make no progress. They complete immediately, so a
@@ -43,16 +43,16 @@ export interface FunctionRunParts {
   readonly history: SagaHistory
   readonly code: SagaCode
   readonly steps: StepRunner
-  readonly followUps: FollowUps
-  readonly unawaited: Unawaited
-  readonly waits: SagaWaits
+  readonly compensator: Compensator
+  readonly rejections: UnhandledRejections
+  readonly waits: EventWaits
 }
 
 /** One execution of a saga's function from the start. Implements the `saga` argument that the function receives. */
 export class FunctionRun implements Saga {
   readonly id: string
   readonly begunAt: Date
-  readonly order: AnswerOrder
+  readonly order: ResultOrder
   readonly #parts: FunctionRunParts
   readonly #saga: OwnedSaga
   readonly #divergence: DivergenceCheck
@@ -68,7 +68,7 @@ export class FunctionRun implements Saga {
     const { clock, saga, history, code } = parts
     this.id = saga.id
     this.begunAt = new Date(history.row.begunMs)
-    this.order = new AnswerOrder(clock, saga.events.values(), code.options)
+    this.order = new ResultOrder(clock, saga.events.values(), code.options)
     this.#parts = parts
     this.#saga = saga
     this.#divergence = new DivergenceCheck(clock, saga, history, code, this.order)
@@ -84,24 +84,24 @@ export class FunctionRun implements Saga {
    * @throws any error other than a refusal; the function is then run again
    */
   async run(): Promise<unknown> {
-    const { code, history, unawaited } = this.#parts
+    const { code, history, rejections } = this.#parts
     const saga = this.#saga
     try {
-      const running = (async () => code.run(this, fromText(history.row.input)))()
+      const running = (async () => code.run(this, fromStoredJson(history.row.input)))()
       const result = await Promise.race([running, this.#cutOff.fired]).finally(() => this.#end())
       await this.#untilStepsEnd()
       if (this.#cutOff.isFired && saga.refusal === undefined)
         await saga.diverge(
           `its function loops without progress: ${FUTILE_MAX} requests in a row were invalid, or asked again for an event that is over`,
         )
-      unawaited.check()
+      rejections.check()
       if (saga.receipts.unreached.size > 0)
         await this.#divergence.beforeEnd('returns').then(() => this.#untilStepsEnd())
       return result
     } catch (thrown) {
-      const reason = saga.reason ?? refusalOfFunction(thrown)
+      const reason = saga.reason ?? functionRefusalReasonOf(thrown)
       // Before waiting for the other steps, which might otherwise be retried forever.
-      if (reason !== undefined) await this.#turn(reason, thrown)
+      if (reason !== undefined) await this.#beginCompensation(reason, thrown)
       await this.#untilStepsEnd()
       if (reason === undefined && saga.reason === undefined) throw thrown
       return undefined
@@ -122,8 +122,9 @@ export class FunctionRun implements Saga {
       checkWork(work, options)
       const { compensate } = options
       const undo: FollowUp | undefined =
-        compensate && ((row) => this.#parts.steps.undo(row, (tx) => compensate(fromText(row.result) as Stored<T>, tx)))
-      return this.#once(name, { undo }, (step) =>
+        compensate &&
+        ((row) => this.#parts.steps.undo(row, (tx) => compensate(fromStoredJson(row.result) as Stored<T>, tx)))
+      return this.#stepResult(name, { undo }, (step) =>
         this.#parts.steps.transact(step, { hasUndo: undo !== undefined }, work, options),
       )
     })
@@ -140,10 +141,10 @@ export class FunctionRun implements Saga {
       const undo: FollowUp | undefined =
         compensate &&
         ((row) => {
-          const result = row.state === 'done' ? (fromText(row.result) as Stored<T>) : undefined
+          const result = row.state === 'done' ? (fromStoredJson(row.result) as Stored<T>) : undefined
           return this.#parts.steps.undoCall(row, options, (context) => compensate(result, context))
         })
-      return this.#once(name, { undo }, (step) => this.#parts.steps.call(step, undo !== undefined, work, options))
+      return this.#stepResult(name, { undo }, (step) => this.#parts.steps.call(step, undo !== undefined, work, options))
     })
   }
 
@@ -151,12 +152,13 @@ export class FunctionRun implements Saga {
     return this.#request(() => {
       assertBetweenSteps('tcc()')
       checkReservation(name, reservation, limits)
-      const reserved = (step: string): Stored<T> => fromText(this.#saga.receipts.find(step)?.result ?? '') as Stored<T>
+      const reserved = (step: string): Stored<T> =>
+        fromStoredJson(this.#saga.receipts.find(step)?.result ?? '') as Stored<T>
       const undo: FollowUp = (row) => this.#parts.steps.undo(row, (tx) => reservation.cancel(reserved(row.step), tx))
       const confirmed = (step: string): FollowUp => {
         return (row) => this.#parts.steps.confirm(row, (tx) => reservation.confirm(reserved(step), tx))
       }
-      return this.#once(name, { undo, confirmed }, (step) =>
+      return this.#stepResult(name, { undo, confirmed }, (step) =>
         this.#parts.steps.transact(step, { hasUndo: true, hasConfirmation: true }, (tx) => reservation.try(tx), limits),
       )
     })
@@ -166,15 +168,15 @@ export class FunctionRun implements Saga {
     const event = await this.#request<EventRow>(() => {
       assertBetweenSteps('event()')
       checkName('event', name)
-      checkKeys(options, ['withinMs'])
+      checkOptionNames(options, ['withinMs'])
       const { withinMs } = options
       if (withinMs !== undefined) checkMs('withinMs', withinMs)
-      return this.#hear(wellFormed(name), withinMs)
+      return this.#eventResult(wellFormed(name), withinMs)
     })
     try {
-      return dataOf(event) as Stored<T>
+      return eventDataOf(event) as Stored<T>
     } catch (late) {
-      throw this.#parts.unawaited.failed(`event ${name}`, late)
+      throw this.#parts.rejections.failed(`event ${name}`, late)
     }
   }
 
@@ -183,7 +185,7 @@ export class FunctionRun implements Saga {
       assertBetweenSteps('sleep()')
       checkName('pause', name)
       checkMs('ms', ms)
-      return asEvent(this.#saga.receipts, name, (event) => this.#hear(event, ms))
+      return asEvent(this.#saga.receipts, name, (event) => this.#eventResult(event, ms))
     })
   }
 
@@ -194,20 +196,20 @@ export class FunctionRun implements Saga {
 
   /** Waits for steps that the function did not await. */
   async #untilStepsEnd(): Promise<void> {
-    const { clock, unawaited } = this.#parts
+    const { clock, rejections } = this.#parts
     // Yield, so that Node reports unhandled rejections and unawaited code begins its next step.
-    if (unawaited.anyFailed) await sleep(clock, 0)
+    if (rejections.anyFailed) await sleep(clock, 0)
     while (this.#running.size > 0) {
       await Promise.allSettled(this.#running)
       await sleep(clock, 0)
     }
   }
 
-  async #turn(reason: string, thrown: unknown): Promise<void> {
+  async #beginCompensation(reason: string, thrown: unknown): Promise<void> {
     const saga = this.#saga
     await this.#divergence.beforeEnd('throws a refusal')
     if (saga.refusal !== undefined) return
-    saga.turn(reason)
+    saga.beginCompensation(reason)
     await saga.annotate(FUNCTION, { refusal: storeRefusal(reason, thrown) })
   }
 
@@ -216,8 +218,8 @@ export class FunctionRun implements Saga {
    * cut off.
    */
   #request<T>(answer: () => Promise<unknown>): Promise<T> {
-    const { followUps, waits } = this.#parts
-    const isDispensable = (): boolean => this.#saga.refusal !== undefined && followUps.undeclared.length === 0
+    const { compensator, waits } = this.#parts
+    const isDispensable = (): boolean => this.#saga.refusal !== undefined && compensator.undeclared.length === 0
     if (this.#futile >= FUTILE_MAX || (this.#futile >= REFUSED_MAX && isDispensable())) this.#cutOff.fire()
     if (this.#cutOff.isFired || waits.isTooLate()) return never()
     try {
@@ -229,12 +231,12 @@ export class FunctionRun implements Saga {
   }
 
   /** Returns the result in the step's receipt. Runs the step first if it has no final receipt. */
-  async #once(
+  async #stepResult(
     name: string,
     { undo, confirmed }: { readonly undo: FollowUp | undefined; readonly confirmed?: (step: string) => FollowUp },
     run: (step: string) => Promise<void>,
   ): Promise<unknown> {
-    const { logger, followUps, code, unawaited } = this.#parts
+    const { logger, compensator, code, rejections } = this.#parts
     const saga = this.#saga
     let step: string | undefined
     this.#futile += 1
@@ -242,17 +244,17 @@ export class FunctionRun implements Saga {
       checkName('step', name)
       step = saga.receipts.begin(name)
       warnIfNested(logger, saga, step)
-      if (undo !== undefined) followUps.declare(step, undo)
-      if (confirmed !== undefined) followUps.declare(confirmationOf(step), confirmed(step))
+      if (undo !== undefined) compensator.declare(step, undo)
+      if (confirmed !== undefined) compensator.declare(confirmationOf(step), confirmed(step))
       // Many steps may start at once, and only one that fails without a receipt is futile.
       this.#futile -= 1
-      await this.#during(this.order.inTurn(step, this.#complete(step, run))).catch((refused) =>
+      await this.#keepActive(this.order.inTurn(step, this.#complete(step, run))).catch((refused) =>
         this.#failFutile(refused),
       )
       this.#futile = 0
-      return resultOf(saga.receipts.find(step)!, saga.noteOf(step), code.options)
+      return stepResultOf(saga.receipts.find(step)!, saga.noteOf(step), code.options)
     } catch (thrown) {
-      throw unawaited.failed(`step ${name}`, thrown)
+      throw rejections.failed(`step ${name}`, thrown)
     } finally {
       if (step !== undefined) saga.receipts.ended(name)
     }
@@ -264,17 +266,17 @@ export class FunctionRun implements Saga {
     const known = saga.receipts.find(step)
     if (known === undefined && saga.receipts.unreached.size > 0) await this.#divergence.beforeNew('step', step)
     if (known === undefined || known.state === 'begun') {
-      const refusal = saga.refusal ?? (this.#parts.unawaited.isOver ? 'the saga has ended already' : undefined)
+      const refusal = saga.refusal ?? (this.#parts.rejections.isOver ? 'the saga has ended already' : undefined)
       if (refusal !== undefined) throw new Refused(refusal)
       await saga.pacer.unlessClosing()
       await saga.append(this.order.takeUnstored())
       await run(step)
     }
     const row = saga.receipts.find(step)!
-    if (row.state === 'gaveUp' && saga.refusal === undefined) await this.#parts.followUps.tryEarly(row)
+    if (row.state === 'gaveUp' && saga.refusal === undefined) await this.#parts.compensator.compensateEarly(row)
   }
 
-  #hear(name: string, withinMs: number | undefined): Promise<EventRow> {
+  #eventResult(name: string, withinMs: number | undefined): Promise<EventRow> {
     const { code, waits } = this.#parts
     const event = storedEvent(name, this.#saga.events, code.options)
     const known = this.#events.get(event)
@@ -283,7 +285,7 @@ export class FunctionRun implements Saga {
       return known
     }
     const answer = this.order
-      .inTurn(answerName(event), this.#awaitEvent(event, withinMs))
+      .inTurn(eventOrderName(event), this.#awaitEvent(event, withinMs))
       .catch((refused) => this.#failFutile(refused))
       .finally(() => waits.touch())
     this.#events.set(event, answer)
@@ -302,13 +304,13 @@ export class FunctionRun implements Saga {
       return saga.listen(event, withinMs)
     }
     const first = (): Promise<EventRow> => this.#divergence.beforeWait(event, this.#events).then(listen)
-    let row = saga.events.get(event) ?? (await this.#during(first()))
+    let row = saga.events.get(event) ?? (await this.#keepActive(first()))
     for (let round = 0; row.state === 'awaited'; round++) {
       waits.add(row)
       await waits.whileBusy(row, round)
       if (this.#hasEnded) return never()
       waits.delete(event)
-      row = await this.#during(listen())
+      row = await this.#keepActive(listen())
     }
     return row
   }
@@ -319,7 +321,7 @@ export class FunctionRun implements Saga {
   }
 
   /** Prevents the saga from being suspended while `work` is pending. */
-  async #during<T>(work: Promise<T>): Promise<T> {
+  async #keepActive<T>(work: Promise<T>): Promise<T> {
     this.#running.add(work)
     try {
       return await work
@@ -331,7 +333,7 @@ export class FunctionRun implements Saga {
 }
 
 /** Like `refusalReasonOf`, but also accepts the `AggregateError` of `Promise.any` if all of its errors are refusals. */
-function refusalOfFunction(thrown: unknown): string | undefined {
-  const reasons = thrown instanceof AggregateError ? thrown.errors.map(refusalOf) : []
-  return reasons.length > 0 && !reasons.includes(undefined) ? reasons.join('; ') : refusalOf(thrown)
+function functionRefusalReasonOf(thrown: unknown): string | undefined {
+  const reasons = thrown instanceof AggregateError ? thrown.errors.map(refusalReasonOf) : []
+  return reasons.length > 0 && !reasons.includes(undefined) ? reasons.join('; ') : refusalReasonOf(thrown)
 }

@@ -1,6 +1,6 @@
 import { type Timer, toError } from '../../base/index.ts'
 import { BEAT_MS, MISSED_MS } from '../sql-tables/index.ts'
-import type { SilentRunner } from './journal/saga-rows.ts'
+import type { RunnerHeartbeat } from './journal/saga-rows.ts'
 import type { RunnerBase } from './saga-run-parts.ts'
 
 /**
@@ -63,7 +63,7 @@ export class Heartbeat {
 
   /** Writes the first heartbeat. @throws any error of the journal */
   async announce(): Promise<void> {
-    this.#noteOlder(await this.#exchange(), [])
+    this.#detectOlderRunners(await this.#exchange(), [])
   }
 
   start(): void {
@@ -81,18 +81,18 @@ export class Heartbeat {
     await this.#beating
   }
 
-  #exchange(): Promise<readonly SilentRunner[]> {
+  #exchange(): Promise<readonly RunnerHeartbeat[]> {
     const { journal, runner } = this.#parts
     return journal.runPlain((send) => journal.beat(send, runner, this.#graceMs).then(() => journal.runners(send)))
   }
 
-  #noteOlder(all: readonly SilentRunner[], dead: readonly string[]): void {
+  #detectOlderRunners(all: readonly RunnerHeartbeat[], dead: readonly string[]): void {
     this.hasOlderRunners = all.some(
       ({ id, forMs }) => !id.endsWith(RUNNER_MARK) && forMs <= SILENT_MS && !dead.includes(id),
     )
   }
 
-  #noteBeat(): void {
+  #recordBeat(): void {
     const nowMs = this.#parts.clock.monotonicMs()
     if (nowMs - this.#beatMs > MISSED_MS) this.#gap = { ms: nowMs - this.#beatMs, endMs: nowMs }
     if (nowMs - this.#gap.endMs > GRACE_MS_MAX) this.#graceMs = 0
@@ -105,7 +105,7 @@ export class Heartbeat {
     let hasOneLeft = false
     try {
       const all = await this.#exchange()
-      this.#noteBeat()
+      this.#recordBeat()
       const before = this.#known
       this.#known = new Map(
         all.map(({ id, seenMs }) => [
@@ -119,14 +119,14 @@ export class Heartbeat {
         const isMissed = Math.max(forMs, this.#beatMs - this.#known.get(id)!.sinceMs) > MISSED_MS
         if (isMissed && forMs <= SILENT_MS && id !== runner && (await journal.hasEnded(session))) dead.push(id)
       }
-      this.#noteOlder(all, dead)
+      this.#detectOlderRunners(all, dead)
       // One at a time, so that the next heartbeat is not late.
       const old = all.find(({ forMs }) => forMs > FORGOTTEN_MS)
       if (old !== undefined) await journal.runPlain((send) => journal.leave(send, old.id))
       this.#isFailing = false
     } catch (error) {
       if (!this.#isFailing)
-        logger.warn({ err: toError(error) }, 'the heartbeat of the sagas failed; this is tried again')
+        logger.warn({ err: toError(error) }, 'the heartbeat of the sagas failed; it will be retried')
       this.#isFailing = true
     }
     this.dead = dead

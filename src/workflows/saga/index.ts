@@ -1,5 +1,7 @@
+/** Sagas: durable workflows whose steps are journaled in the application's database and compensated on failure. */
+
 export type { SagaCheck, StoppingSaga } from './check.ts'
-export { beginChecking } from './checking.ts'
+export { enterCheckMode } from './checking.ts'
 export {
   Refused,
   SagaCheckError,
@@ -17,7 +19,7 @@ export { type CrashCheck, type CrashedSaga, type EveryCrashOptions, everyCrash }
 export type { SagaCount } from './journal/operations.ts'
 export type { SagaState } from './journal/saga-rows.ts'
 export type { Stored } from './json-values.ts'
-export type { Override, OverrideAuthor } from './override-plan.ts'
+export type { OverrideAuthor, StepOverride } from './override-plan.ts'
 export type {
   CallContext,
   CallOptions,

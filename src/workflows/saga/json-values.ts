@@ -23,7 +23,7 @@ const NAME_MAX = 100
 const ID = /^\P{Cc}{1,200}$/u
 
 /** @throws SagaValueError if the value is not serializable as JSON, or is larger than 256 KiB */
-export function toText(value: unknown, what: string): string {
+export function toStoredJson(value: unknown, what: string): string {
   let text: string | undefined
   try {
     text = JSON.stringify(value)
@@ -40,14 +40,14 @@ export function toText(value: unknown, what: string): string {
 }
 
 /** The inverse of `toStoredJson`. An empty string means `undefined`. */
-export function fromText(text: string): unknown {
+export function fromStoredJson(text: string): unknown {
   return text === '' ? undefined : JSON.parse(text)
 }
 
 /** Whether a receipt's `result` is a JSON value rather than the reason for a refusal. */
 export function isValue(text: string): boolean {
   try {
-    fromText(text)
+    fromStoredJson(text)
     return true
   } catch {
     return false
@@ -67,8 +67,8 @@ export function wellFormed(text: string): string {
 /** Checks the name of a saga or a step. @throws SagaValueError */
 export function checkName(what: string, name: unknown, max = NAME_MAX): asserts name is string {
   if (typeof name === 'string' && NAME.test(name) && [...name].length <= max) return
-  const [article, words] = [/^[aeiou]/.test(what) ? 'an' : 'a', JSON.stringify(name)]
-  throw new SagaValueError(`the name of ${article} ${what} has 1 to ${max} characters and no #, but it is ${words}`)
+  const [article, shown] = [/^[aeiou]/.test(what) ? 'an' : 'a', JSON.stringify(name)]
+  throw new SagaValueError(`the name of ${article} ${what} has 1 to ${max} characters and no #, but it is ${shown}`)
 }
 
 /** @throws SagaValueError */

@@ -7,7 +7,7 @@ import { type CrashedSaga, everyCrash, Refused, type Saga, Sagas, sagas } from '
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'mistakes'))
 
 test.each<[string, (saga: Saga) => unknown, string]>([
-  ['a bug', () => JSON.parse('{'), 'It is tried again, because of an error'],
+  ['a bug', () => JSON.parse('{'), 'It is being retried after an error'],
   ['an event in a step', (saga) => saga.step('a', () => saga.event('b')), 'event() was called within a step'],
   ['a reservation in a step', (saga) => saga.step('a', () => saga.tcc('b', {} as never)), 'tcc() was called within'],
   ['no confirmation', (saga) => saga.tcc('a', { try: () => 1, cancel: () => 1 } as never), 'option confirm must be a'],

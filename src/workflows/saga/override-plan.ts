@@ -3,7 +3,7 @@ import type { SagaRow, StepRow } from './journal/saga-rows.ts'
 import { confirmationOf, isDueAfterReturn, mustBeUndone } from './receipts.ts'
 
 /** An operator's override of one step of a stuck saga. */
-export type Override =
+export type StepOverride =
   /** Neither compensate nor confirm the step: the operator has handled it manually. */
   | { readonly action: 'skip'; readonly step: string }
   /** Set the step's result, as JSON. Its compensation or confirmation receives that result. */
@@ -30,11 +30,11 @@ export interface PlannedOverride {
 export function planOverride(
   saga: Pick<SagaRow, 'name' | 'id' | 'state' | 'hasReturned'> & { readonly hasDiverged?: boolean },
   steps: readonly StepRow[],
-  override: Override,
+  override: StepOverride,
 ): PlannedOverride {
   const what = `${saga.name} ${saga.id}`
   if (saga.state !== 'stuck') {
-    throw new SagaOverrideError(`${what} is ${saga.state}, and only the steps of a stuck saga can be decided by hand`)
+    throw new SagaOverrideError(`${what} is ${saga.state}, and only the steps of a stuck saga can be overridden`)
   }
   if (saga.hasDiverged === true) {
     throw new SagaOverrideError(
@@ -58,5 +58,5 @@ export function planOverride(
     return { after: { ...row, state: 'done', result: override.result }, effect }
   }
   if (row.state === 'due') return { after: { ...row, state: 'done' }, effect: `${row.step} does not run` }
-  return { after: { ...row, hasUndo: false }, effect: `${row.step} is not compensated, and what it did stays` }
+  return { after: { ...row, hasUndo: false }, effect: `${row.step} is not compensated, and its effects remain` }
 }

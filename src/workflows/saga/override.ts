@@ -2,17 +2,17 @@ import { InvalidOptionsError } from '../../base/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
 import { SagaOverrideError } from './errors.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
-import { type Override, type OverrideAuthor, type PlannedOverride, planOverride } from './override-plan.ts'
+import { type OverrideAuthor, type PlannedOverride, planOverride, type StepOverride } from './override-plan.ts'
 
 /** Reads a saga and plans an override. @throws SagaOverrideError */
-export async function lookAtOverride(
+export async function previewOverride(
   journal: SagaJournal,
   send: Send,
   name: string,
   id: string,
-  override: Override,
+  override: StepOverride,
 ): Promise<PlannedOverride> {
-  const row = await journal.look(send, name, id)
+  const row = await journal.find(send, name, id)
   if (row === undefined) throw new SagaOverrideError(`there is no saga ${name} ${id}`)
   return planOverride(row, await journal.steps(send, row), override)
 }
@@ -22,7 +22,7 @@ export async function override(
   journal: SagaJournal,
   name: string,
   id: string,
-  override: Override,
+  override: StepOverride,
   author: OverrideAuthor,
 ): Promise<PlannedOverride> {
   for (const key of ['by', 'reason'] as const) {
@@ -31,7 +31,7 @@ export async function override(
   }
   return journal.runOnce(async (send) => {
     await journal.operations.lock(send, name, id)
-    const planned = await lookAtOverride(journal, send, name, id, override)
+    const planned = await previewOverride(journal, send, name, id, override)
     await journal.operations.replaceStep(send, name, id, planned.after)
     await journal.overrides.add(send, name, id, { step: override.step, action: override.action, ...author })
     await journal.operations.retry(send, name, id)

@@ -15,13 +15,13 @@ import {
   type StepState,
   UNCONFIRMED,
 } from './journal/saga-rows.ts'
-import type { Pacer } from './pacer.ts'
+import type { RetryPacer } from './pacer.ts'
 import { Receipts } from './receipts.ts'
 import type { CodeChanges } from './saga.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
 import { never } from './signal.ts'
-import { shortened } from './stored-error.ts'
-import { reasonOf, withObstacle } from './stuck-reason.ts'
+import { truncated } from './stored-error.ts'
+import { withObstacle, withoutObstacle } from './stuck-reason.ts'
 
 /**
  * The state of a saga while one runner owns it: its epoch, receipts and notes, and why it compensates.
@@ -34,7 +34,7 @@ export class OwnedSaga {
   readonly name: string
   readonly id: string
   readonly receipts: Receipts
-  readonly pacer: Pacer
+  readonly pacer: RetryPacer
   readonly commits: CommitBarrier
   /** The resolved events and the notes, by name. */
   readonly events = new Map<string, EventRow>()
@@ -48,14 +48,14 @@ export class OwnedSaga {
   #returned: string | undefined
 
   /** @param history read after this runner took ownership */
-  constructor(parts: SagaRunParts, pacer: Pacer, { row, steps, events }: SagaHistory, changes: CodeChanges) {
+  constructor(parts: SagaRunParts, pacer: RetryPacer, { row, steps, events }: SagaHistory, changes: CodeChanges) {
     this.#parts = parts
     this.pacer = pacer
     this.name = row.name
     this.id = row.id
     this.#epoch = row.epoch
     // A running saga has a problem only if it was cancelled.
-    this.#reason = reasonOf(row.problem) ?? (row.state === 'turning' ? 'it is compensating' : undefined)
+    this.#reason = withoutObstacle(row.problem) ?? (row.state === 'turning' ? 'it is compensating' : undefined)
     this.#returned = row.hasReturned ? row.result : undefined
     this.receipts = new Receipts(steps, changes)
     this.commits = new CommitBarrier(parts, pacer)
@@ -83,9 +83,9 @@ export class OwnedSaga {
   }
 
   /** Makes the saga compensate: its function's next step throws a refusal with this reason. */
-  turn(reason: string): void {
+  beginCompensation(reason: string): void {
     if (this.hasReturned || this.#reason !== undefined) return
-    this.#reason = shortened(reason)
+    this.#reason = truncated(reason)
     this.pacer.endRetries()
   }
 
@@ -110,7 +110,7 @@ export class OwnedSaga {
    *
    * @throws NotWritten when the saga was cancelled
    */
-  async add(row: StepRow, change?: Partial<StepNote>): Promise<void> {
+  async addReceipt(row: StepRow, change?: Partial<StepNote>): Promise<void> {
     const isThere = (): boolean => this.receipts.find(row.step) !== undefined
     const isCancelled = (): boolean => row.state === 'begun' && this.#reason !== undefined
     const write = (send: Send): Promise<void> => this.#parts.journal.addStep(send, this.owned, row)
@@ -118,16 +118,16 @@ export class OwnedSaga {
     const isWritten = await this.#write(write, { note, isOver: () => isThere() || isCancelled() })
     if (isThere()) return
     if (!isWritten) throw new NotWritten()
-    this.receipts.note(row)
+    this.receipts.record(row)
   }
 
   /** Changes the receipt of a step, atomically with its note. */
-  async note(row: StepRow, state: StepState, result: string, change?: Partial<StepNote>): Promise<void> {
+  async changeReceipt(row: StepRow, state: StepState, result: string, change?: Partial<StepNote>): Promise<void> {
     const write = (send: Send): Promise<void> =>
       this.#parts.journal.changeStep(send, this.owned, row.step, state, result)
     const isOver = (): boolean => this.receipts.find(row.step)?.state === state
     const note = change && stepNote({ ...this.noteOf(row.step), ...change })
-    if (await this.#write(write, { note, isOver })) this.receipts.note({ ...row, state, result })
+    if (await this.#write(write, { note, isOver })) this.receipts.record({ ...row, state, result })
   }
 
   async change(state: SagaState | typeof UNCONFIRMED, result: string, problem?: string): Promise<void> {
@@ -184,20 +184,20 @@ export class OwnedSaga {
    */
   async listen(event: string, withinMs: number | undefined): Promise<EventRow> {
     const { journal } = this.#parts
-    const lateWords = `no answer to ${JSON.stringify(event)} came within ${withinMs} ms`
+    const timeoutMessage = `no answer to ${JSON.stringify(event)} came within ${withinMs} ms`
     for (;;) {
-      const heard = await this.#access(() =>
-        journal.run((send) => journal.events.listen(send, this.owned, event, withinMs, lateWords)),
+      const row = await this.#access(() =>
+        journal.run((send) => journal.events.listen(send, this.owned, event, withinMs, timeoutMessage)),
       )
-      if (heard !== undefined && heard.state !== 'awaited') {
+      if (row !== undefined && row.state !== 'awaited') {
         // The transaction that sent the event may have other branches, which `refresh` waits for.
-        if (heard.state === 'told') await this.refresh()
-        this.events.set(event, heard)
-        return heard
+        if (row.state === 'told') await this.refresh()
+        this.events.set(event, row)
+        return row
       }
       if (this.refusal !== undefined) throw new Refused(this.refusal)
       await this.pacer.unlessClosing()
-      if (heard !== undefined) return heard
+      if (row !== undefined) return row
       await this.refresh()
     }
   }
@@ -208,21 +208,21 @@ export class OwnedSaga {
    * @param untilMs the time at which it wakes regardless of the events
    * @returns false if it can continue immediately
    */
-  async rest(events: readonly string[], untilMs: number | undefined, order: Note | undefined): Promise<boolean> {
+  async suspend(events: readonly string[], untilMs: number | undefined, order: Note | undefined): Promise<boolean> {
     const { journal, logger } = this.#parts
     this.pacer.halt()
     try {
       return await journal.run(async (send) => {
-        const isResting = await journal.rest(send, this.owned, events, untilMs)
-        if (isResting && order !== undefined) await journal.events.putNote(send, this.name, this.id, order)
+        const isSuspended = await journal.suspend(send, this.owned, events, untilMs)
+        if (isSuspended && order !== undefined) await journal.events.putNote(send, this.name, this.id, order)
         // Delete the commit notes that were already verified, so that the next run needs no coordinator.
-        if (isResting)
+        if (isSuspended)
           for (const note of this.commits.passed) await journal.events.forget(send, this.name, this.id, note)
-        return isResting
+        return isSuspended
       })
     } catch (error) {
       // This runner still owns the saga, and picks it up again at its next poll.
-      logger.warn({ saga: this.name, id: this.id, err: toError(error) }, 'a saga could not be left waiting')
+      logger.warn({ saga: this.name, id: this.id, err: toError(error) }, 'a saga could not be suspended')
       return false
     }
   }
@@ -239,19 +239,19 @@ export class OwnedSaga {
     if (history?.row.runner !== runner || known.some((receipt) => stored.lacks(receipt))) return this.#abandon()
     const { row, steps, events } = history
     this.#epoch = row.epoch
-    if (row.state === 'running' && row.problem !== undefined) this.turn(row.problem)
+    if (row.state === 'running' && row.problem !== undefined) this.beginCompensation(row.problem)
     await this.commits.pass(events)
     this.#remember(events)
     // Keep the receipts that a parallel step updated while this method was waiting: they are newer.
     for (const step of steps)
-      if (this.receipts.find(step.step) === known.find((each) => each.step === step.step)) this.receipts.note(step)
+      if (this.receipts.find(step.step) === known.find((each) => each.step === step.step)) this.receipts.record(step)
   }
 
   /**
    * S14: a promoted standby may lack commits that this runner remembers. In that case this never resolves: the saga
    * must not end, but run again from its stored state.
    */
-  async unlessLost(receipts: readonly StepRow[]): Promise<void> {
+  async verifyDurable(receipts: readonly StepRow[]): Promise<void> {
     if (receipts.length === 0) return
     const { journal } = this.#parts
     const stored = new Receipts(await this.#access(() => journal.runPlain((send) => journal.steps(send, this.owned))))
@@ -286,7 +286,7 @@ export class OwnedSaga {
   }
 
   #logStuck(problem: string): void {
-    this.#parts.logger.error({ saga: this.name, id: this.id, problem }, 'a saga is stuck and needs a person')
+    this.#parts.logger.error({ saga: this.name, id: this.id, problem }, 'a saga is stuck and needs an operator')
   }
 
   #abandon(): Promise<never> {

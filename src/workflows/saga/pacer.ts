@@ -14,7 +14,7 @@ const OUTAGE_LOG_EVERY = 30
  * Controls when one saga may run an attempt: while it holds a concurrency slot, after the backoff that follows a
  * failure, and until its runner stops it.
  */
-export class Pacer {
+export class RetryPacer {
   readonly #parts: SagaRunParts
   readonly #named: { readonly saga: string; readonly id: string }
   readonly #slot: Slot

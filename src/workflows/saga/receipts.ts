@@ -39,7 +39,7 @@ export class Receipts {
 
   constructor(rows: readonly StepRow[], changes: CodeChanges = {}) {
     this.#changes = changes
-    for (const row of rows) this.note(row)
+    for (const row of rows) this.record(row)
   }
 
   get all(): readonly StepRow[] {
@@ -76,7 +76,7 @@ export class Receipts {
     return this.#changes.added?.includes(shortName(step)) === true
   }
 
-  note(row: StepRow): void {
+  record(row: StepRow): void {
     const { step, state } = row
     this.#rows.set(step, row)
     this.#lastPlace = Math.max(this.#lastPlace, row.place)
@@ -97,7 +97,7 @@ export class Receipts {
     // An unfinished sleep never calls `ended`.
     this.#running.clear()
     this.#reached.clear()
-    for (const row of this.all) this.note(row)
+    for (const row of this.all) this.record(row)
   }
 
   /**

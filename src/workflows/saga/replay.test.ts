@@ -70,7 +70,7 @@ describe.each(drivers)('sagas in ordinary application code over $driver', ({ ope
     }
   })
 
-  test('the caller gets the class of the refusal, and a huge message is shortened', async () => {
+  test('the caller gets the class of the refusal, and a huge message is truncated', async () => {
     const saga = await deploy('declined', (each) =>
       each.call('pay', () => Promise.reject(new Declined('x'.repeat(100_000)))),
     )

@@ -2,7 +2,7 @@ import { Refused } from './errors.ts'
 import type { StepNote } from './journal/notes.ts'
 import type { EventRow, StepRow } from './journal/saga-rows.ts'
 import { WAKE } from './journal/tables.ts'
-import { fromText, isValue, wellFormed } from './json-values.ts'
+import { fromStoredJson, isValue, wellFormed } from './json-values.ts'
 import type { Receipts } from './receipts.ts'
 import type { CodeChanges, SagaOptions } from './saga.ts'
 import { restoreRefusal } from './stored-error.ts'
@@ -11,16 +11,16 @@ import { restoreRefusal } from './stored-error.ts'
 // functions, so they see identical values.
 
 /** The result of a step that has a final receipt. @throws Refused */
-export function resultOf({ state, result }: StepRow, { refusal }: StepNote, { errors = [] }: SagaOptions): unknown {
+export function stepResultOf({ state, result }: StepRow, { refusal }: StepNote, { errors = [] }: SagaOptions): unknown {
   // A compensated call that had no result stores the reason instead.
-  if (state === 'done' || (state === 'undone' && isValue(result))) return fromText(result)
+  if (state === 'done' || (state === 'undone' && isValue(result))) return fromStoredJson(result)
   throw restoreRefusal(refusal ?? { message: result }, errors)
 }
 
 /** The data of a resolved event. @throws Refused if it timed out */
-export function dataOf({ state, data }: EventRow): unknown {
+export function eventDataOf({ state, data }: EventRow): unknown {
   if (state === 'late') throw new Refused(data)
-  return fromText(data)
+  return fromStoredJson(data)
 }
 
 /** The name of a step, an event or a sleep as written in the code, without the prefix and suffix of its stored name. */
@@ -39,7 +39,7 @@ export function storedEvent(event: string, rows: ReadonlyMap<string, EventRow>, 
  * An event's name in the result order, prefixed to distinguish it from a step of the same name. No step's name begins
  * with #.
  */
-export function answerName(event: string): string {
+export function eventOrderName(event: string): string {
   return `##${event}`
 }
 

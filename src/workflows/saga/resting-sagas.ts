@@ -20,7 +20,7 @@ export interface Wait {
  * the saga. So each wait starts with a provisional wake-up time, which the runner removes once the function has stayed
  * idle for `CONFIRM_AFTER_MS`.
  */
-export class RestingSagas {
+export class SuspendedSagas {
   readonly #parts: RunnerBase
   /** Oldest first. */
   readonly #waits = new Map<string, Wait & { readonly confirmMs: number }>()
@@ -52,7 +52,7 @@ export class RestingSagas {
       for (const [key, { owned, events, untilMs, confirmMs }] of this.#waits) {
         if (confirmMs > clock.monotonicMs()) break
         this.#waits.delete(key)
-        await journal.run((send) => journal.rest(send, owned, events, untilMs))
+        await journal.run((send) => journal.suspend(send, owned, events, untilMs))
       }
     } catch (error) {
       logger.debug({ err: toError(error) }, 'the wait of a saga could not be confirmed, so it runs once more')

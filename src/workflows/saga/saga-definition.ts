@@ -4,7 +4,7 @@ import type { Transaction } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
 import type { JoinOptions } from '../sql-tables/index.ts'
 import { isHeaderValue, plainKey } from './call-keys.ts'
-import { assertNotChecking } from './checking.ts'
+import { assertNotInCheckMode } from './checking.ts'
 import {
   Refused,
   SagaCompensatedError,
@@ -17,16 +17,16 @@ import { MISSING } from './journal/missing-table.ts'
 import { FUNCTION, KEYS_NOTE, type Note, rowOf, stepNoteIn, VERSION_NOTE } from './journal/notes.ts'
 import { assertSameId, type SagaJournal } from './journal/saga-journal.ts'
 import type { SagaEnd, SagaHistory } from './journal/saga-rows.ts'
-import { checkId, checkName, fromText, type Stored, toText, wellFormed } from './json-values.ts'
+import { checkId, checkName, fromStoredJson, type Stored, toStoredJson, wellFormed } from './json-values.ts'
 import { override } from './override.ts'
-import type { Override, OverrideAuthor } from './override-plan.ts'
+import type { OverrideAuthor, StepOverride } from './override-plan.ts'
 import type { SagaOptions } from './saga.ts'
 import type { SagaRunner } from './saga-runner.ts'
 import { restoreRefusal } from './stored-error.ts'
 
 const WAIT_MS = 30_000
-const LOOK_MS_MIN = 10
-const LOOK_MS_MAX = 200
+const POLL_MS_MIN = 10
+const POLL_MS_MAX = 200
 
 export interface DefinitionParts {
   /** The `Sagas` that created the definition, for `everyCrash`. */
@@ -117,7 +117,7 @@ export class SagaDefinition<Input, Result> {
     const stored = this.#checkId(id)
     checkName('event', event)
     const { journal } = this.#parts
-    const text = toText(data, `the data of ${event}`)
+    const text = toStoredJson(data, `the data of ${event}`)
     const tell = (send: Send): Promise<boolean> => journal.tell(send, this.name, stored, wellFormed(event), text)
     return this.#join('tell', stored, options, tell, () => journal.run(tell))
   }
@@ -148,10 +148,10 @@ export class SagaDefinition<Input, Result> {
    * @throws SagaOverrideError, SagaValueError
    */
   async answer(id: string, step: string, result: unknown, author: OverrideAuthor): Promise<void> {
-    await this.#override(id, { action: 'answer', step, result: toText(result, `the result of ${step}`) }, author)
+    await this.#override(id, { action: 'answer', step, result: toStoredJson(result, `the result of ${step}`) }, author)
   }
 
-  async #override(id: string, decision: Override, author: OverrideAuthor): Promise<void> {
+  async #override(id: string, decision: StepOverride, author: OverrideAuthor): Promise<void> {
     this.#checkId(id)
     await override(this.#parts.journal, this.name, id, decision, author)
     this.#parts.runner.look()
@@ -182,13 +182,13 @@ export class SagaDefinition<Input, Result> {
    * it
    */
   #checkId(id: unknown): string {
-    assertNotChecking()
+    assertNotInCheckMode()
     checkId(id)
     return wellFormed(id)
   }
 
   #checkInput(input: Input): string {
-    return toText(input, `the input of ${this.name}`)
+    return toStoredJson(input, `the input of ${this.name}`)
   }
 
   /** The notes with which a new saga begins. */
@@ -209,32 +209,32 @@ export class SagaDefinition<Input, Result> {
       for (const note of notes) await journal.events.putNote(send, this.name, id, note)
       return { row: begun, steps: [], events: notes.map(rowOf) }
     }
-    const row = await journal.look(send, this.name, id)
+    const row = await journal.find(send, this.name, id)
     if (row !== undefined) assertSameId(row, id)
     if (row === undefined || row.input === text) return undefined
     // Compare by value: an input that was read from a jsonb column, for example, may have its fields in a different
     // order.
-    if (isDeepStrictEqual(fromText(row.input), fromText(text))) return undefined
-    const message = `${this.name} ${JSON.stringify(row.id)} was begun with another input. Take another id for other work`
+    if (isDeepStrictEqual(fromStoredJson(row.input), fromStoredJson(text))) return undefined
+    const message = `${this.name} ${JSON.stringify(row.id)} was begun with another input. Use a different id for different work`
     throw new SagaOtherInputError(message)
   }
 
   async #wait(id: string, waitMs: number): Promise<Stored<Result>> {
     const { clock } = this.#parts
     const untilMs = clock.monotonicMs() + waitMs
-    for (let lookMs = LOOK_MS_MIN; ; lookMs = Math.min(LOOK_MS_MAX, lookMs * 2)) {
-      const { row, cause } = await this.#look(id, Math.max(0, untilMs - clock.monotonicMs()))
+    for (let pollMs = POLL_MS_MIN; ; pollMs = Math.min(POLL_MS_MAX, pollMs * 2)) {
+      const { row, cause } = await this.#poll(id, Math.max(0, untilMs - clock.monotonicMs()))
       const what = `${this.name} ${JSON.stringify(id)}`
-      if (row?.state === 'done') return fromText(row.result) as Stored<Result>
+      if (row?.state === 'done') return fromStoredJson(row.result) as Stored<Result>
       if (row?.state === 'compensated') {
         const refusal = await this.#refusal(id, row.problem ?? '')
         throw new SagaCompensatedError(`${what} failed, and is compensated: ${refusal.message}`, {
           cause: refusal,
         })
       }
-      if (row?.state === 'stuck') throw new SagaStuckError(`${what} needs a person: ${row.problem}`)
+      if (row?.state === 'stuck') throw new SagaStuckError(`${what} needs an operator: ${row.problem}`)
       if (clock.monotonicMs() >= untilMs) throw this.#pending(what, id, waitMs, row, cause)
-      await sleep(clock, lookMs)
+      await sleep(clock, pollMs)
     }
   }
 
@@ -253,21 +253,21 @@ export class SagaDefinition<Input, Result> {
   }
 
   /** Waits while the saga is running in this process. Then reads its row, unless it ended here. */
-  async #look(id: string, waitMs: number): Promise<{ readonly row: SagaEnd | undefined; readonly cause?: unknown }> {
+  async #poll(id: string, waitMs: number): Promise<{ readonly row: SagaEnd | undefined; readonly cause?: unknown }> {
     const { journal, runner, clock } = this.#parts
     const row = await waitAtMost(clock, Math.min(waitMs, WAIT_MS), runner.ended(this.name, id))
     if (row !== undefined) return { row }
-    return journal.runPlain((send) => journal.look(send, this.name, id)).then((row) => ({ row }), passing)
+    return journal.runPlain((send) => journal.find(send, this.name, id)).then((row) => ({ row }), ignoreTransient)
   }
 
   #pending(what: string, id: string, waitMs: number, row: SagaEnd | undefined, lost: unknown): SagaPendingError {
     const { runner } = this.#parts
     const failure = row && runner.failureOf(this.name, id)
-    const now = failure === undefined ? 'It goes on' : `It is tried again, because of an error: ${failure.message}`
-    const state = row?.state === 'waiting' ? 'It waits for an event or a time' : now
+    const now = failure === undefined ? 'It is still running' : `It is being retried after an error: ${failure.message}`
+    const state = row?.state === 'waiting' ? 'It is waiting for an event or a timer' : now
     const hint = runner.isStarted ? '' : '. This process runs no sagas: call start() here, or in another process'
     return new SagaPendingError(
-      `${what} is not over after ${waitMs} ms. ${state}. Run it again with this id to wait for it${hint}`,
+      `${what} has not finished after ${waitMs} ms. ${state}. Run it again with this id to wait for it${hint}`,
       { cause: failure ?? lost },
     )
   }
@@ -282,7 +282,7 @@ function explainMissing(cause: Error & { readonly code?: unknown }): never {
  * Swallows a transient error: the saga resumes when its database is back, so the caller can keep waiting. @throws any
  * other error
  */
-function passing(cause: unknown): { readonly row: undefined; readonly cause: unknown } {
+function ignoreTransient(cause: unknown): { readonly row: undefined; readonly cause: unknown } {
   if (cause instanceof ConcordatError && cause.retryable) return { row: undefined, cause }
   throw cause
 }

@@ -1,7 +1,7 @@
 import type { Clock, Logger } from '../../base/index.ts'
 import type { Concordat } from '../../client/index.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
-import type { Slots } from './slots.ts'
+import type { ConcurrencySlots } from './slots.ts'
 
 /** A point at which `everyCrash` can crash a runner. */
 export interface SagaPoint {
@@ -27,7 +27,7 @@ export interface RunnerBase {
 }
 
 export interface SagaRunParts extends RunnerBase {
-  readonly slots: Slots
+  readonly slots: ConcurrencySlots
   /** Called when another runner has taken a saga that this one was running. */
   readonly onReplaced: () => void
   /** Whether a runner of a release that ignores notes is alive. */

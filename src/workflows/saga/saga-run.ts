@@ -1,31 +1,31 @@
 import { waitAtMost } from '../../base/index.ts'
 import { supervised } from '../../databases/sql/index.ts'
 import { Deadline } from './deadline.ts'
-import { FollowUps } from './follow-ups.ts'
+import { Compensator } from './follow-ups.ts'
 import { FunctionRun, type FunctionRunParts } from './function-run.ts'
 import type { SagaEnd, SagaHistory } from './journal/saga-rows.ts'
-import { toText } from './json-values.ts'
+import { toStoredJson } from './json-values.ts'
 import { OwnedSaga } from './owned-saga.ts'
-import { Pacer } from './pacer.ts'
+import { RetryPacer } from './pacer.ts'
 import type { SagaCode } from './saga.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
-import { SagaWaits } from './saga-waits.ts'
+import { EventWaits } from './saga-waits.ts'
 import type { Slot } from './slots.ts'
 import { StepRunner } from './step-runner.ts'
-import { Unawaited } from './unawaited.ts'
+import { UnhandledRejections } from './unawaited.ts'
 
 /**
  * One runner's execution of one saga: runs its function, enforces its deadline, and then confirms or compensates its
  * steps.
  */
 export class SagaRun {
-  readonly waits: SagaWaits
+  readonly waits: EventWaits
   readonly #parts: SagaRunParts
   readonly #history: SagaHistory
   readonly #code: SagaCode
   readonly #saga: OwnedSaga
-  readonly #followUps: FollowUps
-  readonly #unawaited: Unawaited
+  readonly #compensator: Compensator
+  readonly #rejections: UnhandledRejections
   #function: FunctionRun | undefined
 
   /** @param history read after this runner took ownership */
@@ -35,10 +35,10 @@ export class SagaRun {
     this.#parts = parts
     this.#history = history
     this.#code = code
-    this.#saga = new OwnedSaga(parts, new Pacer(parts, row.id, slot), history, code.options)
-    this.#followUps = new FollowUps(this.#saga, clock)
-    this.#unawaited = new Unawaited({ saga: row.name, id: row.id }, logger)
-    this.waits = new SagaWaits(
+    this.#saga = new OwnedSaga(parts, new RetryPacer(parts, row.id, slot), history, code.options)
+    this.#compensator = new Compensator(this.#saga, clock)
+    this.#rejections = new UnhandledRejections({ saga: row.name, id: row.id }, logger)
+    this.waits = new EventWaits(
       clock,
       this.#saga,
       row,
@@ -54,15 +54,15 @@ export class SagaRun {
    */
   async finish(): Promise<boolean> {
     const { deadlineMs } = this.#code.options
-    const pass = (): void => this.cancel(`it was not over within ${deadlineMs} ms`)
+    const onExpired = (): void => this.cancel(`it was not over within ${deadlineMs} ms`)
     const deadline =
-      deadlineMs === undefined ? undefined : new Deadline(this.#parts.clock, this.#history.row, deadlineMs, pass)
+      deadlineMs === undefined ? undefined : new Deadline(this.#parts.clock, this.#history.row, deadlineMs, onExpired)
     // `supervised` also detaches the function from any transaction that the saga's caller has open.
-    await Promise.race([this.#saga.pacer.halted, supervised(this.#unawaited.hear, () => this.#finish())])
+    await Promise.race([this.#saga.pacer.halted, supervised(this.#rejections.report, () => this.#finish())])
     this.halt()
     this.waits.stop()
     deadline?.stop()
-    return (await this.waits.resting) ?? true
+    return (await this.waits.suspension) ?? true
   }
 
   get outcome(): SagaEnd | undefined {
@@ -94,7 +94,7 @@ export class SagaRun {
 
   /** Makes the saga compensate: its function's next step throws a refusal with this reason. */
   cancel(reason: string): void {
-    this.#saga.turn(reason)
+    this.#saga.beginCompensation(reason)
   }
 
   async #finish(): Promise<void> {
@@ -102,7 +102,7 @@ export class SagaRun {
     const saga = this.#saga
     const parts: FunctionRunParts = {
       ...{ clock, logger, saga, history: this.#history, code: this.#code, steps: new StepRunner(this.#parts, saga) },
-      ...{ followUps: this.#followUps, unawaited: this.#unawaited, waits: this.waits },
+      ...{ compensator: this.#compensator, rejections: this.#rejections, waits: this.waits },
     }
     await saga.commits.pass(this.#history.events)
     for (let failures = 1; ; failures++) {
@@ -110,7 +110,7 @@ export class SagaRun {
         if (failures > 1) await saga.refresh()
         saga.receipts.restart()
         this.waits.restart()
-        this.#unawaited.restart()
+        this.#rejections.restart()
         this.#function = new FunctionRun(parts)
         return await this.#conclude(await this.#function.run())
       } catch (thrown) {
@@ -123,12 +123,12 @@ export class SagaRun {
   /** The function has ended. Records whether the saga completes or compensates, then does so. */
   async #conclude(result: unknown): Promise<void> {
     const saga = this.#saga
-    this.#unawaited.isOver = true
+    this.#rejections.isOver = true
     if (saga.refusal === undefined) {
-      const isOver = this.#followUps.pending(true).length === 0
-      if ((await saga.return(toText(result, `the result of ${saga.name}`), isOver)) && isOver) return
+      const isOver = this.#compensator.pending(true).length === 0
+      if ((await saga.return(toStoredJson(result, `the result of ${saga.name}`), isOver)) && isOver) return
     }
     if (!saga.hasReturned && this.#history.row.state !== 'turning') await saga.change('turning', '', saga.reason)
-    await this.#followUps.run()
+    await this.#compensator.run()
   }
 }

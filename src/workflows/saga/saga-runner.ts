@@ -2,15 +2,15 @@ import { type Timer, toError } from '../../base/index.ts'
 import { Heartbeat, SILENT_MS } from './heartbeat.ts'
 import { VERSION_NOTE } from './journal/notes.ts'
 import type { Runnable, SagaEnd, SagaHistory, SagaRow } from './journal/saga-rows.ts'
-import { RestingSagas } from './resting-sagas.ts'
+import { SuspendedSagas } from './resting-sagas.ts'
 import type { SagaCode } from './saga.ts'
 import { SagaRun } from './saga-run.ts'
 import type { RunnerBase, SagaRunParts } from './saga-run-parts.ts'
 import { IDLE_MS } from './saga-waits.ts'
-import { type Slot, Slots } from './slots.ts'
+import { ConcurrencySlots, type Slot } from './slots.ts'
 
 /** How often a runner polls for sagas that it was not notified of. */
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /**
  * The maximum number of concurrent takeovers. Each needs a session, and may block until a dead runner's last step is
  * decided.
@@ -33,14 +33,14 @@ export interface SagaRunnerParts extends RunnerBase {
 /** Runs the sagas that this process began, wakes waiting sagas that are due, and takes over those of dead runners. */
 export class SagaRunner {
   readonly #parts: SagaRunnerParts & SagaRunParts
-  readonly #slots: Slots
-  readonly #resting: RestingSagas
+  readonly #slots: ConcurrencySlots
+  readonly #suspended: SuspendedSagas
   readonly #running = new Map<string, { readonly run: SagaRun; readonly over: Promise<SagaEnd | undefined> }>()
   readonly #heartbeat: Heartbeat
   #timer: Timer | undefined
-  #looking: Promise<void> | undefined
+  #polling: Promise<void> | undefined
   /** Whether another poll was requested during the current one. */
-  #isWanted = false
+  #shouldPollAgain = false
   /** Whether sagas may be waiting for a free slot. */
   #hasBacklog = false
   /** Releases the heartbeat's reserved session. Defined while any saga is running. */
@@ -51,14 +51,14 @@ export class SagaRunner {
   #release: (() => void) | undefined
 
   constructor(parts: SagaRunnerParts) {
-    this.#slots = new Slots(parts.concurrency, () => this.#hasBacklog && this.look())
+    this.#slots = new ConcurrencySlots(parts.concurrency, () => this.#hasBacklog && this.look())
     this.#parts = {
       ...parts,
       slots: this.#slots,
       onReplaced: () => this.#heartbeat.wasReplaced(),
       hasOlderRunners: () => this.#heartbeat.hasOlderRunners,
     }
-    this.#resting = new RestingSagas(parts)
+    this.#suspended = new SuspendedSagas(parts)
     this.#heartbeat = new Heartbeat(parts, () => this.look())
   }
 
@@ -77,9 +77,9 @@ export class SagaRunner {
     await this.#heartbeat.announce()
     if (this.#timer !== undefined || this.#isClosed) return
     this.#heartbeat.start()
-    this.#timer = clock.every(LOOK_MS, () => {
+    this.#timer = clock.every(POLL_MS, () => {
       this.look()
-      void this.#resting.confirmDue()
+      void this.#suspended.confirmDue()
     })
     // Keep an otherwise idle process alive while it waits for sagas.
     this.#release = clock.hold?.()
@@ -89,15 +89,15 @@ export class SagaRunner {
   /** Polls now for sagas that have no live runner. */
   look(): void {
     if (!this.isStarted) return
-    if (this.#looking !== undefined) {
+    if (this.#polling !== undefined) {
       // The current poll may already have missed the caller's saga.
-      this.#isWanted = true
+      this.#shouldPollAgain = true
       return
     }
-    this.#isWanted = false
-    this.#looking = this.#look().finally(() => {
-      this.#looking = undefined
-      if (this.#isWanted) this.look()
+    this.#shouldPollAgain = false
+    this.#polling = this.#poll().finally(() => {
+      this.#polling = undefined
+      if (this.#shouldPollAgain) this.look()
     })
   }
 
@@ -107,7 +107,7 @@ export class SagaRunner {
    * @param insert inserts the row with the given owner, or with none; returns undefined if the saga exists
    */
   async begin(name: string, insert: (runner: string | undefined) => Promise<SagaHistory | undefined>): Promise<void> {
-    if (this.isStarted && this.#slots.admits(name)) return this.#arrive(name, () => insert(this.id))
+    if (this.isStarted && this.#slots.admits(name)) return this.#startRun(name, () => insert(this.id))
     this.#hasBacklog = true
     if ((await insert(undefined)) !== undefined) this.look()
   }
@@ -116,7 +116,7 @@ export class SagaRunner {
    * Reserves a slot while `claim` makes this runner the saga's owner, then runs the saga. After `close()` the saga is
    * left for other runners to take over.
    */
-  async #arrive(name: string, claim: () => Promise<SagaHistory | undefined>, idleMs = IDLE_MS): Promise<void> {
+  async #startRun(name: string, claim: () => Promise<SagaHistory | undefined>, idleMs = IDLE_MS): Promise<void> {
     const slot: Slot = { name, isFailing: false }
     // Without a free slot, the saga waits for one before its first attempt.
     void this.#slots.acquire(slot)
@@ -134,7 +134,7 @@ export class SagaRunner {
 
   #run(run: SagaRun, row: SagaRow, slot: Slot): void {
     const key = keyOf(row)
-    this.#resting.delete(key)
+    this.#suspended.delete(key)
     this.#endReservation ??= this.#parts.reserveSession()
     const over = run.finish().then((isOver) => {
       this.#running.delete(key)
@@ -145,7 +145,7 @@ export class SagaRunner {
       this.#slots.leave(slot)
       const { waits } = run
       if (!isOver) this.look()
-      else if (waits.unconfirmed !== undefined && !this.#isClosed) this.#resting.add(key, waits.unconfirmed)
+      else if (waits.unconfirmed !== undefined && !this.#isClosed) this.#suspended.add(key, waits.unconfirmed)
       void waits.resumed.fired.then(() => this.#resume({ ...row, epoch: run.epoch }, waits.idleMs))
       return run.outcome
     })
@@ -158,8 +158,8 @@ export class SagaRunner {
    */
   async #resume(row: SagaRow, idleMs: number): Promise<void> {
     if (this.#isClosed || this.#running.has(keyOf(row))) return
-    this.#resting.delete(keyOf(row))
-    await this.#arrive(row.name, () => this.#take(row), idleMs).catch((error) => this.#warn(error))
+    this.#suspended.delete(keyOf(row))
+    await this.#startRun(row.name, () => this.#take(row), idleMs).catch((error) => this.#warn(error))
   }
 
   /** Resolves when the saga is no longer running in this runner. @returns its outcome, if it ended here */
@@ -199,7 +199,7 @@ export class SagaRunner {
 
   #stopTaking(): void {
     this.#isClosed = true
-    this.#resting.clear()
+    this.#suspended.clear()
     if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
     this.#release?.()
   }
@@ -208,10 +208,10 @@ export class SagaRunner {
   async #leave(): Promise<void> {
     const { journal, runner } = this.#parts
     await this.#heartbeat.stop()
-    await journal.runPlain((send) => journal.leave(send, runner)).finally(() => this.#looking)
+    await journal.runPlain((send) => journal.leave(send, runner)).finally(() => this.#polling)
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { journal, runner, names } = this.#parts
     try {
       const all = names()
@@ -231,7 +231,7 @@ export class SagaRunner {
         if (saga.cancelled !== undefined) this.#running.get(keyOf(saga))?.run.cancel(saga.cancelled)
       }
       for (const { name, id } of lost) {
-        const row = await journal.runPlain((send) => journal.look(send, name, id))
+        const row = await journal.runPlain((send) => journal.find(send, name, id))
         if (row?.runner === runner && (row.state === 'running' || row.state === 'turning')) free.push(row)
       }
       await this.#takeAll(free)
@@ -252,12 +252,12 @@ export class SagaRunner {
         // New sagas may have filled the slots. But a saga that this runner owns must run here: no other runner takes
         // it.
         if (this.#slots.admits(row.name) || row.runner === this.id) {
-          await this.#arrive(row.name, () => this.#take(row)).catch((error) => this.#warn(error))
+          await this.#startRun(row.name, () => this.#take(row)).catch((error) => this.#warn(error))
           continue
         }
         this.#hasBacklog = true
         // Sagas with other names may be queued behind these.
-        this.#isWanted ||= this.#slots.free > 0
+        this.#shouldPollAgain ||= this.#slots.free > 0
       }
     }
     await Promise.all(Array.from({ length: Math.min(TAKES_MAX, free.length) }, takeSome))
@@ -283,7 +283,7 @@ export class SagaRunner {
   }
 
   #warn(error: unknown): void {
-    this.#parts.logger.warn({ err: toError(error) }, 'the sagas could not be looked after; this is tried again')
+    this.#parts.logger.warn({ err: toError(error) }, 'the saga runner could not access its journal; it will retry')
   }
 }
 

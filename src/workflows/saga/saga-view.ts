@@ -1,5 +1,5 @@
 import type { SagaRow, SagaState } from './journal/saga-rows.ts'
-import { fromText } from './json-values.ts'
+import { fromStoredJson } from './json-values.ts'
 
 /** A saga as it appears in listings. */
 export interface SagaView {
@@ -13,6 +13,14 @@ export interface SagaView {
   readonly begunAt: Date
 }
 
-export function viewOf({ name, id, state, input, result, problem, begunMs }: SagaRow): SagaView {
-  return { name, id, state, input: fromText(input), result: fromText(result), problem, begunAt: new Date(begunMs) }
+export function sagaViewOf({ name, id, state, input, result, problem, begunMs }: SagaRow): SagaView {
+  return {
+    name,
+    id,
+    state,
+    input: fromStoredJson(input),
+    result: fromStoredJson(result),
+    problem,
+    begunAt: new Date(begunMs),
+  }
 }

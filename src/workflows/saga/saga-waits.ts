@@ -1,5 +1,5 @@
 import { type Clock, sleep, type Timer } from '../../base/index.ts'
-import type { AnswerOrder } from './answer-order.ts'
+import type { ResultOrder } from './answer-order.ts'
 import type { EventRow, SagaRow } from './journal/saga-rows.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { UNCONFIRMED_WAIT_MS, type Wait } from './resting-sagas.ts'
@@ -14,14 +14,14 @@ const POLL_MS_MAX = 30_000
  * Tracks the events that one run of a function is waiting for. When the function waits for nothing else, suspends the
  * saga: it then exists only in the journal.
  */
-export class SagaWaits {
+export class EventWaits {
   /**
    * Fires if the function continues after its saga was suspended, because it was also awaiting something other than the
    * events.
    */
   readonly resumed = new Signal()
   /** Defined once the saga is being suspended. Resolves to false if it can continue immediately. */
-  resting: Promise<boolean> | undefined
+  suspension: Promise<boolean> | undefined
   /** Defined if the saga was suspended with a provisional wake-up time; see `SuspendedSagas`. */
   unconfirmed: Wait | undefined
   readonly #clock: Clock
@@ -91,7 +91,7 @@ export class SagaWaits {
     if (this.#awaited.size === 0) return
     this.stop()
     this.#idleSinceMs = this.#clock.monotonicMs()
-    this.#timer = this.#clock.after(this.#idleMs, () => this.#rest())
+    this.#timer = this.#clock.after(this.#idleMs, () => this.#suspend())
   }
 
   stop(): void {
@@ -104,13 +104,13 @@ export class SagaWaits {
    * a new run
    */
   isTooLate(): boolean {
-    if (this.resting === undefined) return false
+    if (this.suspension === undefined) return false
     if (!this.resumed.isFired) this.#idleMs = 2 * (this.#clock.monotonicMs() - this.#idleSinceMs)
     this.resumed.fire()
     return true
   }
 
-  #rest(): void {
+  #suspend(): void {
     const run = this.#function()
     if (this.#awaited.size === 0 || run?.isIdle !== true) return
     const events = [...this.#awaited.keys()]
@@ -118,13 +118,13 @@ export class SagaWaits {
     const wakeMs = Math.ceil(this.#offsetMs + this.#clock.monotonicMs() + UNCONFIRMED_WAIT_MS)
     const wakesAnyway = [untilMs, ...this.#awaited.values()].some((dueMs) => dueMs !== undefined && dueMs <= wakeMs)
     if (!wakesAnyway) this.unconfirmed = { owned: this.#saga.owned, events, untilMs }
-    this.resting = this.#saga.rest(events, wakesAnyway ? untilMs : wakeMs, run.order.takeUnstored())
+    this.suspension = this.#saga.suspend(events, wakesAnyway ? untilMs : wakeMs, run.order.takeUnstored())
   }
 }
 
 interface IdleFunction {
   readonly isIdle: boolean
-  readonly order: AnswerOrder
+  readonly order: ResultOrder
 }
 
 interface WaitOptions {

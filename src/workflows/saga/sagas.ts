@@ -13,20 +13,20 @@ import { databaseOption, tableOptions } from '../../databases/sql/index.ts'
 import { checkConcordat, type Retention, retentionOption } from '../sql-tables/index.ts'
 import { checkSagaOptions } from './call-checks.ts'
 import { checkSagas, type SagaCheck } from './check.ts'
-import { assertNotChecking, checking } from './checking.ts'
+import { assertNotInCheckMode, checkMode } from './checking.ts'
 import { SagaDefinedError } from './errors.ts'
 import { RUNNER_MARK } from './heartbeat.ts'
 import type { SagaCount } from './journal/operations.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import type { SagaRow, SagaState } from './journal/saga-rows.ts'
-import { DEFAULT_TABLE } from './journal/tables.ts'
+import { DEFAULT_SAGA_TABLE } from './journal/tables.ts'
 import { checkName } from './json-values.ts'
 import { sagaRetention } from './retention.ts'
 import type { SagaCode, SagaFunction, SagaOptions } from './saga.ts'
 import { SagaDefinition } from './saga-definition.ts'
 import type { SagaPoint } from './saga-run-parts.ts'
 import { SagaRunner } from './saga-runner.ts'
-import { type SagaView, viewOf } from './saga-view.ts'
+import { type SagaView, sagaViewOf } from './saga-view.ts'
 
 export interface SagasOptions {
   /**
@@ -58,7 +58,7 @@ export interface SagasOptions {
 
 const checkOptions = option.object({
   journal: databaseOption,
-  ...tableOptions(DEFAULT_TABLE),
+  ...tableOptions(DEFAULT_SAGA_TABLE),
   concurrency: option.withDefault(option.whole(1, Number.POSITIVE_INFINITY, 'a whole number from 1'), 50),
   retentionMs: retentionOption,
   logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
@@ -114,7 +114,7 @@ export class Sagas {
   constructor(concordat: Concordat, options: SagasOptions, seams: SagaSeams = {}) {
     const { clock = systemClock, random = Math.random, onPoint, onTaken } = seams
     const { journal, table, concurrency, retentionMs, logger } = checkOptions(options)
-    checking()?.made.push(this)
+    checkMode()?.made.push(this)
     this.#concordat = concordat
     this.#options = options
     this.clock = clock
@@ -129,7 +129,7 @@ export class Sagas {
       clock,
       random,
       logger,
-      runner: drawName(random),
+      runner: randomRunnerName(random),
       concurrency,
       codeOf: (name) => this.#codes.get(name),
       names: () => [...this.#codes.keys()].filter((name) => !this.underTest.has(name)),
@@ -168,7 +168,7 @@ export class Sagas {
    * @throws SagaTablesError when the tables are missing
    */
   async start(): Promise<void> {
-    if (checking() !== undefined) return
+    if (checkMode() !== undefined) return
     await this.open()
     await this.#runner.start()
     this.#retention?.start()
@@ -190,7 +190,7 @@ export class Sagas {
     const rows = await this.#journal.run((send) =>
       this.#journal.operations.list(send, state, Math.max(1, Math.min(LISTED_MAX, Math.floor(limit)))),
     )
-    return rows.map(viewOf)
+    return rows.map(sagaViewOf)
   }
 
   /**
@@ -207,7 +207,7 @@ export class Sagas {
    * @returns the number of deleted sagas
    */
   async deleteEnded(before: Date): Promise<number> {
-    assertNotChecking()
+    assertNotInCheckMode()
     const beforeMs = before instanceof Date ? before.getTime() : Number.NaN
     if (Number.isNaN(beforeMs)) throw new InvalidOptionsError('before', 'a valid Date', before)
     let deleted = 0
@@ -261,7 +261,7 @@ export class Sagas {
   }
 }
 
-function drawName(random: () => number): string {
+function randomRunnerName(random: () => number): string {
   const word = (): string =>
     Math.floor(random() * 2 ** 32)
       .toString(16)

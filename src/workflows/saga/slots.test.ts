@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import { type Slot, Slots } from './slots.ts'
+import { ConcurrencySlots, type Slot } from './slots.ts'
 
 const slotsFor = (name: string, count: number): Slot[] =>
   Array.from({ length: count }, () => ({ name, isFailing: false }))
 
 test('a released slot goes to the oldest waiter, and only then to a new saga', async () => {
   let offers = 0
-  const slots = new Slots(1, () => ++offers)
+  const slots = new ConcurrencySlots(1, () => ++offers)
   const [first, second] = slotsFor('trip', 2) as [Slot, Slot]
   expect(slots.acquire(first)).toBeUndefined()
   const granted = slots.acquire(second)
@@ -19,7 +19,7 @@ test('a released slot goes to the oldest waiter, and only then to a new saga', a
 })
 
 test('retries get half of the slots, and their name four fifths', () => {
-  const slots = new Slots(10, () => {})
+  const slots = new ConcurrencySlots(10, () => {})
   const retries = slotsFor('greet', 10)
   for (const slot of retries) slots.setFailing(slot, true)
   expect(retries.filter((slot) => slots.acquire(slot) === undefined)).toHaveLength(5)

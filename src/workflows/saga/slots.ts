@@ -19,7 +19,7 @@ export interface Slot {
  * 3. Sagas of the names that have a failing saga leave a fifth of the slots to the other names.
  * 4. A free slot goes to the oldest eligible waiter, before any new saga.
  */
-export class Slots {
+export class ConcurrencySlots {
   readonly #limit: number
   readonly #onFree: () => void
   readonly #held = new Set<Slot>()

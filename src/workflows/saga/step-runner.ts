@@ -5,18 +5,18 @@ import { compensationKeyOf, encodeKey, isHeaderValue, plainKey } from './call-ke
 import { NotWritten, Refused } from './errors.ts'
 import { KEYS_NOTE, type StepNote } from './journal/notes.ts'
 import type { StepRow, StepState } from './journal/saga-rows.ts'
-import { toReason, toText } from './json-values.ts'
+import { toReason, toStoredJson } from './json-values.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { confirmationOf } from './receipts.ts'
-import { refusalOf } from './refusal.ts'
+import { refusalReasonOf } from './refusal.ts'
 import type { CallContext, CompensationContext, StepLimits } from './saga.ts'
 import type { SagaRunParts } from './saga-run-parts.ts'
-import { shortened, storeRefusal } from './stored-error.ts'
+import { storeRefusal, truncated } from './stored-error.ts'
 
 const ATTEMPT_MS = 30_000
 
 /** Which follow-ups a step declares. */
-export interface Sequel {
+export interface StepFollowUps {
   readonly hasUndo: boolean
   readonly hasConfirmation?: boolean
 }
@@ -54,7 +54,7 @@ export class StepRunner {
    */
   async transact<T>(
     step: string,
-    { hasUndo, hasConfirmation = false }: Sequel,
+    { hasUndo, hasConfirmation = false }: StepFollowUps,
     work: (tx: Transaction) => Promise<T> | T,
     limits: StepLimits,
   ): Promise<void> {
@@ -63,12 +63,12 @@ export class StepRunner {
     const place = saga.receipts.nextPlace()
     const row = (state: StepState, result: string): StepRow => ({ step, place, state, hasUndo, result })
     const confirmation: StepRow = { step: confirmationOf(step), place, state: 'due', hasUndo: false, result: '' }
-    await this.#insist(step, limits, {
+    await this.#retry(step, limits, {
       started: saga.noteOf(step).attempts ?? 0,
       run: async (attempts) => {
         if (limits.attempts !== undefined) await saga.annotate(step, { attempts })
         await this.#transaction(step, limits, async (tx) => {
-          const receipts = [row('done', toText(await work(tx), `the result of step ${step}`))]
+          const receipts = [row('done', toStoredJson(await work(tx), `the result of step ${step}`))]
           if (hasConfirmation) receipts.push(confirmation)
           await onPoint?.({ step, when: 'beforeReceipt' })
           const send = await journal.sendIn(tx)
@@ -77,7 +77,7 @@ export class StepRunner {
         })
       },
       isOutage: (thrown) => saga.isOutage(thrown),
-      refuse: (reason, note) => saga.add(row('refused', reason), note),
+      refuse: (reason, note) => saga.addReceipt(row('refused', reason), note),
     })
   }
 
@@ -91,18 +91,18 @@ export class StepRunner {
     const saga = this.#saga
     const known = saga.receipts.find(step)
     const row: StepRow = known ?? { step, place: saga.receipts.nextPlace(), state: 'begun', hasUndo, result: '' }
-    await this.#insist(step, limits, {
+    await this.#retry(step, limits, {
       started: known === undefined ? 0 : (saga.noteOf(step).attempts ?? 1),
       run: async (attempts) => {
         // The receipt is durable before the call starts, so that no crash can hide that it may have taken effect.
-        if (attempts === 1) await saga.add(row, this.#keyNote(step))
+        if (attempts === 1) await saga.addReceipt(row, this.#keyNote(step))
         // An external call can't be fenced, so a retry first verifies that this runner still owns the saga.
         else if (limits.attempts !== undefined) await saga.annotate(step, { attempts })
         else await saga.refresh()
         const result = await this.#callOnce(step, limits, (signal) => work({ key: this.#keyOf(step), signal }))
-        await this.#noteCall(step, row, 'done', toText(result, `the result of call ${step}`))
+        await this.#recordCall(step, row, 'done', toStoredJson(result, `the result of call ${step}`))
       },
-      refuse: (reason, note, isCertain) => saga.note(row, isCertain ? 'refused' : 'gaveUp', reason, note),
+      refuse: (reason, note, isCertain) => saga.changeReceipt(row, isCertain ? 'refused' : 'gaveUp', reason, note),
     })
   }
 
@@ -110,12 +110,12 @@ export class StepRunner {
   async undo(row: StepRow, compensate: (tx: Transaction) => unknown): Promise<void> {
     const confirmation = this.#saga.receipts.find(confirmationOf(row.step))
     const ends = [row, ...(confirmation === undefined ? [] : [confirmation])]
-    await this.#follow(`undo ${row.step}`, compensate, 'undone', ends)
+    await this.#runFollowUp(`undo ${row.step}`, compensate, 'undone', ends)
   }
 
   /** Confirms a reservation, and records it in the same transaction. @param row the receipt of the confirmation */
   async confirm(row: StepRow, confirm: (tx: Transaction) => unknown): Promise<void> {
-    await this.#follow(`confirm ${row.step}`, confirm, 'done', [row])
+    await this.#runFollowUp(`confirm ${row.step}`, confirm, 'done', [row])
   }
 
   /** Runs the compensation of a call, and records it afterwards. */
@@ -130,10 +130,10 @@ export class StepRunner {
     )
     // The function saw a call without a result as refused in this run, and must see the same in later runs.
     const result = row.state === 'begun' ? toReason(this.#saga.reason ?? '') : row.result
-    await this.#noteCall(`undo ${row.step}`, row, 'undone', result)
+    await this.#recordCall(`undo ${row.step}`, row, 'undone', result)
   }
 
-  async #follow(
+  async #runFollowUp(
     point: string,
     work: (tx: Transaction) => unknown,
     state: StepState,
@@ -149,23 +149,23 @@ export class StepRunner {
     })
   }
 
-  async #noteCall(point: string, row: StepRow, state: StepState, result: string): Promise<void> {
+  async #recordCall(point: string, row: StepRow, state: StepState, result: string): Promise<void> {
     const { onPoint } = this.#parts
     await onPoint?.({ step: point, when: 'beforeReceipt' })
     await onPoint?.({ step: point, when: 'beforeCommit' })
-    await this.#saga.note(row, state, result)
+    await this.#saga.changeReceipt(row, state, result)
     await onPoint?.({ step: point, when: 'afterCommit' })
   }
 
   /** Repeats attempts until the step has a final receipt. @throws Refused when the saga compensates before that */
-  async #insist(
+  async #retry(
     step: string,
     { attempts: limit = Number.POSITIVE_INFINITY }: StepLimits,
     attempts: Attempts,
   ): Promise<void> {
     const saga = this.#saga
     const refuse = (message: string, isCertain: boolean, thrown?: unknown): Promise<void> =>
-      attempts.refuse(toReason(shortened(message)), { refusal: storeRefusal(message, thrown) }, isCertain)
+      attempts.refuse(toReason(truncated(message)), { refusal: storeRefusal(message, thrown) }, isCertain)
     if (attempts.started >= limit)
       return refuse(`${step} failed ${attempts.started} times: its process stopped during the last attempt`, false)
     for (let attempt = attempts.started + 1; ; ) {
@@ -183,7 +183,7 @@ export class StepRunner {
           if (saga.reason !== undefined) throw new Refused(saga.reason)
           continue
         }
-        const reason = refusalOf(thrown)
+        const reason = refusalReasonOf(thrown)
         if (reason !== undefined) return refuse(reason, attempt === 1, thrown)
         const counts = !(Number.isFinite(limit) && (await attempts.isOutage?.(thrown)))
         if (counts && attempt >= limit)
@@ -215,7 +215,7 @@ export class StepRunner {
     const receipts = await outside(() => concordat.transaction({ timeoutMs }, callback))
     if (distributed !== undefined) await saga.commits.passOwn(distributed)
     await onPoint?.({ step: point, when: 'afterCommit' })
-    for (const receipt of receipts) saga.receipts.note(receipt)
+    for (const receipt of receipts) saga.receipts.record(receipt)
   }
 
   #keyOf(step: string): string {

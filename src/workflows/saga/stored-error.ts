@@ -17,18 +17,18 @@ const BUILT_IN: readonly ErrorClass[] = [Refused, TypeError, RangeError, SyntaxE
 
 /** @param thrown what caused the refusal, if anything did */
 export function storeRefusal(message: string, thrown: unknown): NonNullable<StepNote['refusal']> {
-  return { message: shortened(message), cause: thrown === undefined ? undefined : storeError(thrown) }
+  return { message: truncated(message), cause: thrown === undefined ? undefined : storeError(thrown) }
 }
 
 /** Truncates a message. It may quote a whole response, which the database would reject as too large. */
-export function shortened(message: string): string {
+export function truncated(message: string): string {
   return message.length <= MESSAGE_MAX ? message : wellFormed(`${message.slice(0, MESSAGE_MAX)}…`)
 }
 
 /** Keeps the class names, the message and the plain-data fields of an error and of each of its causes. */
 function storeError(thrown: unknown, causes = CAUSES_MAX): StoredError {
   if (typeof thrown !== 'object' || thrown === null)
-    return { classes: [], name: 'Error', message: shortened(String(thrown)), fields: {} }
+    return { classes: [], name: 'Error', message: truncated(String(thrown)), fields: {} }
   const { name = 'Error', message = '', cause, driverError, code } = thrown as Readonly<Record<string, unknown>>
   const next = cause ?? driverError
   // `code` may be a getter of the class.
@@ -38,7 +38,7 @@ function storeError(thrown: unknown, causes = CAUSES_MAX): StoredError {
   return {
     classes: classesNamed(thrown) ?? classesOf(thrown),
     name: String(name),
-    message: shortened(String(message)),
+    message: truncated(String(message)),
     fields: Object.fromEntries(fields.slice(0, FIELDS_MAX)),
     cause: next === undefined || next === null || causes === 0 ? undefined : storeError(next, causes - 1),
   }

@@ -1,15 +1,15 @@
 import type { Transaction } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
-import { databaseAt, type NamedDatabase } from './database-at.ts'
+import { openDatabaseUrl, type UrlDatabase } from './database-at.ts'
 import { SagaOverrideError, SagaTablesError } from './errors.ts'
 import { unlessMissing } from './journal/missing-table.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import type { EventRow, EventState, SagaState, StepRow, StepState } from './journal/saga-rows.ts'
-import { DEFAULT_TABLE } from './journal/tables.ts'
-import { checkName, fromText, isValue, toText } from './json-values.ts'
-import { lookAtOverride, override } from './override.ts'
-import type { Override, OverrideAuthor } from './override-plan.ts'
-import { type SagaView, viewOf } from './saga-view.ts'
+import { DEFAULT_SAGA_TABLE } from './journal/tables.ts'
+import { checkName, fromStoredJson, isValue, toStoredJson } from './json-values.ts'
+import { override, previewOverride } from './override.ts'
+import type { OverrideAuthor, StepOverride } from './override-plan.ts'
+import { type SagaView, sagaViewOf } from './saga-view.ts'
 
 export interface StoredStep {
   readonly step: string
@@ -29,7 +29,7 @@ export interface StoredEvent {
 /** The audit record of an operator's intervention. */
 export interface StoredOverride extends OverrideAuthor {
   readonly step: string
-  readonly action: Override['action'] | 'retry' | 'cancel'
+  readonly action: StepOverride['action'] | 'retry' | 'cancel'
   readonly at: Date
 }
 
@@ -45,16 +45,16 @@ export interface StoredSaga extends SagaView {
  */
 export class StoredSagas {
   readonly #journal: SagaJournal
-  readonly #database: NamedDatabase
+  readonly #database: UrlDatabase
 
-  private constructor(journal: SagaJournal, database: NamedDatabase) {
+  private constructor(journal: SagaJournal, database: UrlDatabase) {
     this.#journal = journal
     this.#database = database
   }
 
   /** Connects at the first call. @throws DriverMissingError, ResourceMisconfiguredError */
-  static async at(url: string, table = DEFAULT_TABLE): Promise<StoredSagas> {
-    const database = await databaseAt(url)
+  static async at(url: string, table = DEFAULT_SAGA_TABLE): Promise<StoredSagas> {
+    const database = await openDatabaseUrl(url)
     const { kind, pool } = database
     const transaction = (_options: unknown, work: (tx: Transaction) => Promise<unknown>): Promise<unknown> =>
       inTransaction(database, work)
@@ -62,37 +62,37 @@ export class StoredSagas {
   }
 
   async list(state: SagaState | undefined, limit: number): Promise<readonly SagaView[]> {
-    const rows = await this.#asked((send) => this.#journal.operations.list(send, state, limit))
-    return rows.map(viewOf)
+    const rows = await this.#withTableErrors((send) => this.#journal.operations.list(send, state, limit))
+    return rows.map(sagaViewOf)
   }
 
   /** Returns undefined if no saga has this id. */
   async find(name: string, id: string): Promise<StoredSaga | undefined> {
     const { events, overrides } = this.#journal
-    const row = await this.#asked((send) => this.#journal.look(send, name, id))
+    const row = await this.#withTableErrors((send) => this.#journal.find(send, name, id))
     if (row === undefined) return undefined
     const { plainly } = this.#journal
-    const [steps, heard, decided] = [
+    const [steps, eventRows, overrideRows] = [
       await this.#journal.steps(plainly, row),
       await unlessMissing(events.of(plainly, name, id)),
       await unlessMissing(overrides.of(plainly, name, id)),
     ]
     return {
-      ...viewOf(row),
+      ...sagaViewOf(row),
       steps: steps.map(({ step, state, result }) => ({ step, state, result: readable(result) })),
-      events: heard.map(eventOf),
-      overrides: decided.map(({ atMs, ...rest }) => ({ ...rest, at: new Date(atMs) })),
+      events: eventRows.map(eventOf),
+      overrides: overrideRows.map(({ atMs, ...rest }) => ({ ...rest, at: new Date(atMs) })),
     }
   }
 
   /** @returns false if the saga is not stuck */
   retry(name: string, id: string, author: OverrideAuthor): Promise<boolean> {
-    return this.#decide(name, id, 'retry', author, (send) => this.#journal.operations.retry(send, name, id))
+    return this.#audited(name, id, 'retry', author, (send) => this.#journal.operations.retry(send, name, id))
   }
 
   /** @returns false if the saga is not running, or is already compensating */
   cancel(name: string, id: string, author: OverrideAuthor): Promise<boolean> {
-    return this.#decide(name, id, 'cancel', author, (send) =>
+    return this.#audited(name, id, 'cancel', author, (send) =>
       this.#journal.operations.cancel(send, name, id, author.reason),
     )
   }
@@ -106,24 +106,24 @@ export class StoredSagas {
    */
   async tell(name: string, id: string, event: string, data: string): Promise<boolean> {
     checkName('event', event)
-    const text = toText(fromText(data), `the data of ${event}`)
-    return this.#asked(() =>
+    const text = toStoredJson(fromStoredJson(data), `the data of ${event}`)
+    return this.#withTableErrors(() =>
       this.#journal.run(
         async (send) =>
           // An operator who names an unknown saga has probably mistyped its id.
-          (await this.#journal.look(send, name, id)) !== undefined && this.#journal.tell(send, name, id, event, text),
+          (await this.#journal.find(send, name, id)) !== undefined && this.#journal.tell(send, name, id, event, text),
       ),
     )
   }
 
   /** Describes what an override would do, without applying it. @throws SagaOverrideError */
-  async foresee(name: string, id: string, decision: Override): Promise<string> {
-    return (await this.#asked((send) => lookAtOverride(this.#journal, send, name, id, decision))).effect
+  async preview(name: string, id: string, decision: StepOverride): Promise<string> {
+    return (await this.#withTableErrors((send) => previewOverride(this.#journal, send, name, id, decision))).effect
   }
 
   /** Overrides a step of a stuck saga, and resumes the saga. @throws SagaOverrideError */
-  async override(name: string, id: string, decision: Override, author: OverrideAuthor): Promise<void> {
-    await this.#asked(() => override(this.#journal, name, id, decision, author))
+  async override(name: string, id: string, decision: StepOverride, author: OverrideAuthor): Promise<void> {
+    await this.#withTableErrors(() => override(this.#journal, name, id, decision, author))
   }
 
   async close(): Promise<void> {
@@ -131,7 +131,7 @@ export class StoredSagas {
   }
 
   /** Changes a saga, and records who did it and why in the same transaction. */
-  #decide(
+  #audited(
     name: string,
     id: string,
     action: 'retry' | 'cancel',
@@ -139,7 +139,7 @@ export class StoredSagas {
     change: (send: Send) => Promise<boolean>,
   ): Promise<boolean> {
     const { overrides } = this.#journal
-    return this.#asked(async (plainly) => {
+    return this.#withTableErrors(async (plainly) => {
       const [hasTable] = await unlessMissing(overrides.of(plainly, name, id).then(() => [true]))
       return this.#journal.runOnce(async (send) => {
         const isChanged = await change(send)
@@ -150,7 +150,7 @@ export class StoredSagas {
   }
 
   /** @throws SagaTablesError that quotes the database's error */
-  async #asked<T>(work: (send: Send) => Promise<T>): Promise<T> {
+  async #withTableErrors<T>(work: (send: Send) => Promise<T>): Promise<T> {
     return work(this.#journal.plainly).catch((cause: Error) => {
       if (cause instanceof SagaOverrideError) throw cause
       throw new SagaTablesError(`the tables of the sagas can't be read: ${cause.message || String(cause)}`, { cause })
@@ -158,7 +158,7 @@ export class StoredSagas {
   }
 }
 
-async function inTransaction(database: NamedDatabase, work: (tx: Transaction) => Promise<unknown>): Promise<unknown> {
+async function inTransaction(database: UrlDatabase, work: (tx: Transaction) => Promise<unknown>): Promise<unknown> {
   const session = await database.session()
   try {
     await session.run('BEGIN')
@@ -180,5 +180,5 @@ function eventOf({ event, state, data, dueMs }: EventRow): StoredEvent {
 
 /** A refused step stores its reason instead of a JSON result. */
 function readable(text: StepRow['result']): unknown {
-  return isValue(text) ? fromText(text) : text
+  return isValue(text) ? fromStoredJson(text) : text
 }

@@ -1,7 +1,7 @@
 import type { Logger } from '../../base/index.ts'
 import { toError } from '../../base/index.ts'
 import { Refused } from './errors.ts'
-import { refusalOf } from './refusal.ts'
+import { refusalReasonOf } from './refusal.ts'
 
 /** The log fields that identify a saga. */
 interface Named {
@@ -16,7 +16,7 @@ interface Named {
  * A connection opened in the function may retain this object for as long as it is open, so the object references
  * nothing else of the saga.
  */
-export class Unawaited {
+export class UnhandledRejections {
   readonly #named: Named
   readonly #logger: Logger
   readonly #rejections = new Set<{ readonly reason: unknown }>()
@@ -50,11 +50,11 @@ export class Unawaited {
    * Called for each unhandled rejection. Only logs it if the saga's outcome is already decided. @returns a callback for
    * when the rejection is handled later
    */
-  readonly hear = (reason: unknown): (() => void) => {
+  readonly report = (reason: unknown): (() => void) => {
     if (this.isOver) {
       this.#logger.error(
         { ...this.#named, err: this.#errorOf(reason) },
-        'a saga has ended without something that failed',
+        'a promise that a saga did not await was rejected after its function had ended',
       )
       return () => {}
     }
@@ -71,7 +71,7 @@ export class Unawaited {
   #errorOf(reason: unknown): Error {
     const cause = toError(reason)
     const source = this.#sources.get(cause) ?? 'a promise'
-    const words = `${source} failed, and the function did not await it: ${cause.message}. Write await before each step`
-    return refusalOf(cause) === undefined ? new Error(words, { cause }) : new Refused(words, { cause })
+    const message = `${source} failed, and the function did not await it: ${cause.message}. Write await before each step`
+    return refusalReasonOf(cause) === undefined ? new Error(message, { cause }) : new Refused(message, { cause })
   }
 }

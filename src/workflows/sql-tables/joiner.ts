@@ -64,7 +64,7 @@ export class Joiner {
     const { sessions, open, sendIn } = this.#parts
     if (!sessions.hasPool) {
       await open()
-      return abortingFor(call, tx, await sendIn(tx))
+      return abortOnFailure(call, tx, await sendIn(tx))
     }
     const inside = nested && sessions.over(nested.session)
     const send: Send = (text, ...values) => {
@@ -72,7 +72,7 @@ export class Joiner {
       return (inside !== undefined && nested?.state === 'open' ? inside : sessions.overPool)(text, ...values)
     }
     await open(send)
-    return abortingFor(call, tx, sessions.qualified(send, isNotFresh))
+    return abortOnFailure(call, tx, sessions.qualified(send, isNotFresh))
   }
 
   async #inHandle<T>(
@@ -118,7 +118,7 @@ function isNotFresh(): boolean {
  * Aborts `tx` if application code fails. Otherwise the caller could catch the error and commit, and partial work would
  * be recorded as done.
  */
-async function abortingFor<T>(call: JoinedCall<T>, tx: Transaction, send: Send): Promise<T> {
+async function abortOnFailure<T>(call: JoinedCall<T>, tx: Transaction, send: Send): Promise<T> {
   try {
     return await call.joined(send, tx)
   } catch (error) {

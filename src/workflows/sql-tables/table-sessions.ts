@@ -118,9 +118,9 @@ export class TableSessions {
     const find = (facts: SessionFacts): Promise<TableLocation | undefined> =>
       TableLocation.find(this.#resource.kind, this.#meta, facts, ask)
     const known = this.facts
-    let found = await find(known ?? (await (isFresh ? this.#learn(ask) : this.factsFor(ask))))
+    let found = await find(known ?? (await (isFresh ? this.#readPoolFacts(ask) : this.factsFor(ask))))
     // A schema of the search path may have been created since.
-    if (found === undefined && isFresh && known !== undefined) found = await find(await this.#learn(ask))
+    if (found === undefined && isFresh && known !== undefined) found = await find(await this.#readPoolFacts(ask))
     this.#location = found
     return found
   }
@@ -129,7 +129,7 @@ export class TableSessions {
   async factsFor(ask: Ask): Promise<SessionFacts> {
     if (this.facts !== undefined) return this.facts
     // The caller took its session before these tables were declared, or from another pool.
-    const learning = this.#inFreshSession((fresh) => this.#learn(fresh))
+    const learning = this.#inFreshSession((fresh) => this.#readPoolFacts(fresh))
     const learned = await waitAtMost(systemClock, SECOND_SESSION_MS, learning)
     if (learned !== undefined) return learned
     const facts = await readFacts(this.#resource.kind, ask)
@@ -157,7 +157,7 @@ export class TableSessions {
     return outside(() => work(askThrough(this.overPool)))
   }
 
-  async #learn(fresh: Ask): Promise<SessionFacts> {
+  async #readPoolFacts(fresh: Ask): Promise<SessionFacts> {
     const facts = await readFacts(this.#resource.kind, fresh)
     poolFacts.set(this.watch ?? this.#resource, facts)
     return facts

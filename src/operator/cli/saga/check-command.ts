@@ -29,8 +29,8 @@ export function addCheckCommand(saga: Command): void {
 
 /** @throws SagaCheckError */
 async function checkModule(path: string): Promise<SagaCheck> {
-  const { beginChecking, SagaCheckError } = await import('../../../workflows/saga/index.ts')
-  const checking = beginChecking()
+  const { enterCheckMode, SagaCheckError } = await import('../../../workflows/saga/index.ts')
+  const checking = enterCheckMode()
   await import(pathToFileURL(resolve(path)).href).catch((cause: unknown) => {
     if (checking.misuse !== undefined) return
     throw new SagaCheckError(`${path} can't be loaded: ${toError(cause).message}`, { cause })

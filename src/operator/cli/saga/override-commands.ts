@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { printLine } from '../../../base/terminal.ts'
-import type { Override, StoredSaga } from '../../../workflows/saga/index.ts'
+import type { StepOverride, StoredSaga } from '../../../workflows/saga/index.ts'
 import { confirmWords } from '../confirmation.ts'
 import { printJson } from '../output.ts'
 import { type OperatorFlags, reasonOf, whoIs } from '../override-options.ts'
@@ -37,9 +37,9 @@ function addOverrideOptions(command: Command): Command {
     .option('--yes', 'do not ask for confirmation, for scripts')
 }
 
-async function decide(name: string, id: string, override: Override, flags: OverrideFlags): Promise<void> {
+async function decide(name: string, id: string, override: StepOverride, flags: OverrideFlags): Promise<void> {
   await within(flags, async (sagas) => {
-    const effect = await sagas.foresee(name, id, override)
+    const effect = await sagas.preview(name, id, override)
     if (!flags.json) printLine(`${name} ${id} is stuck. If you go on, ${effect}. Then the saga goes on.`)
     const words = `${override.action} ${override.step}`
     const reason = await reasonOf(flags, words, 'with the saga')

@@ -15,7 +15,7 @@ export interface CommitGateParts {
  * How long a batch waits for its transactions before it is published without their messages. Acknowledgements are
  * batched for 25 ms.
  */
-const PATIENCE_MS = 100
+const BATCH_WAIT_MS = 100
 const POLL_MS_MIN = 10
 const POLL_MS_MAX = 1_000
 const WARN_AFTER_MS = 8_000
@@ -66,7 +66,7 @@ export class CommitGate {
     const unknown = rows.filter(({ number }) => !this.#byNumber.has(number))
     const begun = [...this.#beginLegacy(unknown), ...unknown.flatMap((row) => this.#beginTxid(row))]
     if (begun.length === 0) return
-    await waitAtMost(this.#parts.clock, PATIENCE_MS, Promise.all(begun.map(({ ended }) => ended.promise)))
+    await waitAtMost(this.#parts.clock, BATCH_WAIT_MS, Promise.all(begun.map(({ ended }) => ended.promise)))
   }
 
   /** Whether an admitted row may be published. */

@@ -4,7 +4,7 @@ import type { WaitingMessage } from '../message.ts'
 import type { RowHead, WaitingRow } from '../storage/rows.ts'
 import type { Backlog } from './backlog.ts'
 import { BatchSize } from './batch-size.ts'
-import type { Lease } from './lease.ts'
+import type { PublisherLease } from './lease.ts'
 import type { Retries } from './retries.ts'
 
 /** Delivers messages to a broker in the given order. Resolves when the broker has confirmed all of them. */
@@ -13,7 +13,7 @@ export type Publish = (messages: readonly WaitingMessage[]) => Promise<unknown>
 export interface DeliveryParts {
   readonly backlog: Backlog
   readonly retries: Retries
-  readonly lease: Lease
+  readonly lease: PublisherLease
   readonly publish: Publish
   readonly clock: Clock
   readonly logger: Logger

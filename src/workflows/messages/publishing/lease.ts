@@ -9,7 +9,7 @@ import type { OutboxMeta } from '../storage/outbox-meta.ts'
  */
 const LEASE_MS = 5_000
 
-export interface LeaseParts {
+export interface PublisherLeaseParts {
   readonly meta: OutboxMeta
   readonly send: Send
   readonly clock: Clock
@@ -18,12 +18,12 @@ export interface LeaseParts {
 }
 
 /** The lease that elects one publisher for an outbox. It is renewed only while there is something to publish. */
-export class Lease {
-  readonly #parts: LeaseParts
+export class PublisherLease {
+  readonly #parts: PublisherLeaseParts
   #untilMs = 0
   #renewing: Promise<void> | undefined
 
-  constructor(parts: LeaseParts) {
+  constructor(parts: PublisherLeaseParts) {
     this.#parts = parts
   }
 

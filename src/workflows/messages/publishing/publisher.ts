@@ -7,7 +7,7 @@ import type { WaitingRow } from '../storage/rows.ts'
 import { Backlog } from './backlog.ts'
 import { CommitGate } from './commit-gate.ts'
 import { Delivery, type Publish } from './delivery.ts'
-import { Lease } from './lease.ts'
+import { PublisherLease } from './lease.ts'
 import type { OtherBranches } from './other-branches.ts'
 import { Retries } from './retries.ts'
 
@@ -22,7 +22,7 @@ export interface PublisherParts {
 }
 
 /** How often a process polls for messages that it was not notified of. */
-const LOOK_MS = 500
+const POLL_MS = 500
 /** The shortest time between two searches for orphaned marks. */
 const SWEEP_MS = 60_000
 
@@ -30,14 +30,14 @@ const SWEEP_MS = 60_000
 export class Publisher {
   readonly #parts: PublisherParts
   readonly #send: Send
-  readonly #lease: Lease
+  readonly #lease: PublisherLease
   readonly #gate: CommitGate
   readonly #retries = new Retries()
   readonly #backlog: Backlog
   readonly #delivery: Delivery
   #timer: Timer | undefined
-  #looking: Promise<void> | undefined
-  #looksAgain = false
+  #polling: Promise<void> | undefined
+  #shouldPollAgain = false
   #closing: Promise<void> | undefined
   /** Whether held messages may have been removed from the table since the last check. */
   #areHoldsStale = false
@@ -52,8 +52,8 @@ export class Publisher {
     const { table, publish, branches, clock, logger, id } = parts
     const send = table.sendInTime(clock)
     const retries = this.#retries
-    const lease = new Lease({ meta: table.meta, send, clock, id })
-    const gate = new CommitGate({ branches, clock, logger, onOpen: () => this.look() })
+    const lease = new PublisherLease({ meta: table.meta, send, clock, id })
+    const gate = new CommitGate({ branches, clock, logger, onOpen: () => this.poll() })
     const backlog = new Backlog({ table, send, gate, retries })
     const onPublished = (rows: readonly WaitingRow[]): void => {
       this.#hasPublished = true
@@ -74,31 +74,31 @@ export class Publisher {
   start(): void {
     if (this.#isClosed) return
     const { clock } = this.#parts
-    this.#timer ??= clock.every(LOOK_MS, () => this.refresh())
+    this.#timer ??= clock.every(POLL_MS, () => this.refresh())
     // Keep an otherwise idle process alive while it waits for messages.
     this.#release ??= clock.hold?.()
-    this.look()
+    this.poll()
   }
 
   /** Polls for messages now. */
-  look(): void {
+  poll(): void {
     if (!this.isStarted) return
-    if (this.#looking !== undefined) {
-      this.#looksAgain = true
+    if (this.#polling !== undefined) {
+      this.#shouldPollAgain = true
       return
     }
-    this.#looking = outside(() => this.#publishAll()).finally(() => {
-      this.#looking = undefined
-      if (!this.#looksAgain) return
-      this.#looksAgain = false
-      this.look()
+    this.#polling = outside(() => this.#publishAll()).finally(() => {
+      this.#polling = undefined
+      if (!this.#shouldPollAgain) return
+      this.#shouldPollAgain = false
+      this.poll()
     })
   }
 
   /** Like `poll`, after a message may have been deleted or set aside. */
   refresh(): void {
     this.#areHoldsStale = true
-    this.look()
+    this.poll()
   }
 
   /** Records that this process saw every branch of a transaction commit, which saves a query to the coordinators. */
@@ -119,7 +119,7 @@ export class Publisher {
   async #close(): Promise<void> {
     if (this.#timer === undefined) return
     this.#parts.clock.cancel(this.#timer)
-    await this.#looking
+    await this.#polling
     this.#gate.close()
     await this.#lease.leave().catch((error: unknown) => this.#warn(error, 'could not end its lease'))
     this.#release?.()
@@ -138,7 +138,7 @@ export class Publisher {
         await this.#checkHolds()
       }
     } catch (error) {
-      this.#warn(error, 'could not use its tables; this is tried again')
+      this.#warn(error, 'could not use its tables; it will retry')
     }
   }
 

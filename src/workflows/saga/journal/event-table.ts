@@ -23,7 +23,7 @@ export class EventTable {
     { name, id, epoch }: Owned,
     event: string,
     withinMs: number | undefined,
-    lateWords: string,
+    timeoutMessage: string,
   ): Promise<EventRow | undefined> {
     const { event: table, saga, now, lock, insertNew } = this.#tables
     const due = withinMs === undefined ? 'NULL' : `${now} + ${Math.ceil(withinMs)}`
@@ -34,7 +34,7 @@ export class EventTable {
     await send(add, event, name, id, epoch)
     const end = `UPDATE ${table} SET state = 'late', data = ?
       WHERE name = ? AND id = ? AND event = ? AND state = 'awaited' AND due_ms <= ${now}`
-    await send(end, lateWords, name, id, event)
+    await send(end, timeoutMessage, name, id, event)
     return (await this.#find(send, name, id, 'AND event = ?', event))[0]
   }
 

@@ -20,7 +20,7 @@ export function frequentStatements(kind: SqlKind, { saga, step, now, lock, inser
   const countEnded = `SELECT count(*) FROM ${step} WHERE name = ? AND id = ? AND state <> 'begun'`
   return {
     begin: frequent(kind === 'postgres' ? `${begin} RETURNING begun_ms` : begin),
-    look: frequent(`SELECT ${sagaColumns(now)} FROM ${saga} s WHERE name = ? AND id = ?`),
+    find: frequent(`SELECT ${sagaColumns(now)} FROM ${saga} s WHERE name = ? AND id = ?`),
     steps: frequent(
       `SELECT step, place, state, has_undo, result FROM ${step} WHERE name = ? AND id = ? ORDER BY place`,
     ),

@@ -2,7 +2,7 @@ import type { Send } from '../../../databases/sql/index.ts'
 import { DIVERGED, type SagaRow, type SagaState, type StepRow, sagaColumns, sagaOf, UNCONFIRMED } from './saga-rows.ts'
 import type { SagaTables } from './tables.ts'
 
-const READ_AT_ONCE = 100
+const PAGE_ROWS = 100
 
 /** The sagas of one name that are in one state. */
 export interface SagaCount {
@@ -52,10 +52,10 @@ export class Operations {
   }
 
   /** The next page of unfinished sagas after `after`, ordered by name and id. */
-  async unended(send: Send, after: { readonly name: string; readonly id: string }): Promise<readonly SagaRow[]> {
+  async unfinished(send: Send, after: { readonly name: string; readonly id: string }): Promise<readonly SagaRow[]> {
     const { rows } = await send(
       `SELECT ${sagaColumns(this.#tables.now)} FROM ${this.#tables.saga} s
-        WHERE state NOT IN ('done', 'compensated') AND (name > ? OR (name = ? AND id > ?)) ORDER BY name, id LIMIT ${READ_AT_ONCE}`,
+        WHERE state NOT IN ('done', 'compensated') AND (name > ? OR (name = ? AND id > ?)) ORDER BY name, id LIMIT ${PAGE_ROWS}`,
       after.name,
       after.name,
       after.id,
@@ -88,9 +88,9 @@ export class Operations {
   async retry(send: Send, name: string, id: string): Promise<boolean> {
     const { saga } = this.#tables
     const where = 'WHERE name = ? AND id = ? AND state'
-    const turns = `UPDATE ${saga} SET state = 'turning', runner = NULL ${where} = 'stuck'`
-    if ((await send(turns, name, id)).count === 1) return true
-    const confirms = `UPDATE ${saga} SET state = 'running', runner = NULL, problem = NULL ${where} IN ('${UNCONFIRMED}', '${DIVERGED}')`
-    return (await send(confirms, name, id)).count === 1
+    const resumeCompensation = `UPDATE ${saga} SET state = 'turning', runner = NULL ${where} = 'stuck'`
+    if ((await send(resumeCompensation, name, id)).count === 1) return true
+    const resumeForward = `UPDATE ${saga} SET state = 'running', runner = NULL, problem = NULL ${where} IN ('${UNCONFIRMED}', '${DIVERGED}')`
+    return (await send(resumeForward, name, id)).count === 1
   }
 }

@@ -13,10 +13,10 @@ import {
   DIVERGED,
   type Owned,
   type Runnable,
+  type RunnerHeartbeat,
   type SagaHistory,
   type SagaRow,
   type SagaState,
-  type SilentRunner,
   type StepRow,
   type StepState,
   sagaColumns,
@@ -83,18 +83,18 @@ export class SagaJournal extends ApplicationTables {
     const { count, rows } = await send(this.#sql.begin, name, id, input, runner ?? null)
     if (count !== 1) return undefined
     // MySQL has no RETURNING.
-    const begunMs = rows[0]?.[0] ?? (await this.look(send, name, id))?.begunMs
+    const begunMs = rows[0]?.[0] ?? (await this.find(send, name, id))?.begunMs
     return sagaOf([name, id, 'running', input, null, null, 1, runner ?? null, begunMs, 0])
   }
 
-  async look(send: Send, name: string, id: string): Promise<SagaRow | undefined> {
-    const { rows } = await send(this.#sql.look, name, id)
+  async find(send: Send, name: string, id: string): Promise<SagaRow | undefined> {
+    const { rows } = await send(this.#sql.find, name, id)
     return rows[0] && sagaOf(rows[0])
   }
 
   /** Probes the database with a single attempt to read the saga. */
   isReachable({ name, id }: Owned): Promise<boolean> {
-    const read = async (tx: Transaction): Promise<unknown> => this.look(await this.sendIn(tx), name, id)
+    const read = async (tx: Transaction): Promise<unknown> => this.find(await this.sendIn(tx), name, id)
     return outside(() => this.#concordat.transaction({ attempts: 1, timeoutMs: PROBE_MS }, read)).then(
       () => true,
       () => false,
@@ -108,7 +108,7 @@ export class SagaJournal extends ApplicationTables {
   async history(send: Send, name: string, id: string): Promise<SagaHistory | undefined> {
     const steps = await this.steps(send, { name, id })
     const events = await this.events.all(send, name, id)
-    const row = await this.look(send, name, id)
+    const row = await this.find(send, name, id)
     return row && { row, steps, events }
   }
 
@@ -202,7 +202,7 @@ export class SagaJournal extends ApplicationTables {
    * @returns false if one of the events is already resolved or the saga was cancelled; the next runner then continues
    * it
    */
-  async rest(
+  async suspend(
     send: Send,
     { name, id, epoch }: Owned,
     events: readonly string[],
@@ -227,7 +227,7 @@ export class SagaJournal extends ApplicationTables {
     const text = `UPDATE ${saga} SET state = '${DIVERGED}', problem = ?, runner = NULL, changed_ms = ${now}
       WHERE name = ? AND id = ? AND epoch = ? AND state = 'running' AND problem IS NULL AND result IS NULL`
     if ((await send(text, storable(problem), name, id, epoch)).count !== 1) return false
-    const { begunMs, ageMs } = (await this.look(send, name, id))!
+    const { begunMs, ageMs } = (await this.find(send, name, id))!
     await this.events.putNote(send, name, id, { note: WAKE, number: begunMs + ageMs + RECHECK_MS })
     return true
   }
@@ -240,7 +240,7 @@ export class SagaJournal extends ApplicationTables {
   async tell(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
     // A nonlocking read: InnoDB would lock the gap of a missing row, and concurrent transactions would deadlock on
     // their inserts.
-    const saga = await this.look(send, name, id)
+    const saga = await this.find(send, name, id)
     if (saga !== undefined) assertSameId(saga, id)
     // A saga that begins concurrently finds this row when it requests the event. If its request came first, the insert
     // does nothing.
@@ -329,7 +329,7 @@ export class SagaJournal extends ApplicationTables {
   }
 
   /** All registered runners, with the age of each one's last heartbeat. */
-  async runners(send: Send): Promise<readonly SilentRunner[]> {
+  async runners(send: Send): Promise<readonly RunnerHeartbeat[]> {
     const { runner, now } = this.#tables
     const { rows } = await send(`SELECT r.id, s.seen_ms, r.seen_ms, ${now} - r.seen_ms FROM ${runner} r
       JOIN ${runner} s ON s.id = CONCAT(r.id, '${SESSION}')`)

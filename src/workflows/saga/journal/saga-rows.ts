@@ -107,7 +107,7 @@ export interface Owned {
   readonly epoch: number
 }
 
-export interface SilentRunner {
+export interface RunnerHeartbeat {
   readonly id: string
   /** The session of its last heartbeat. */
   readonly session: number

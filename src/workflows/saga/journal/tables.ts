@@ -6,7 +6,7 @@ import { columnsOf, insertNew, nowOf, quoted, type SqlKind, sessionOf } from '..
  * other statements.
  */
 export const TABLES_VERSION = 1
-export const DEFAULT_TABLE = 'concordat_saga'
+export const DEFAULT_SAGA_TABLE = 'concordat_saga'
 
 /** The quoted table names, and the SQL fragments that differ between dialects. */
 export interface SagaTables {
