@@ -4,7 +4,7 @@ import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type ClusterId, option, parseClusterId, parseNodeId, systemClock, toError } from '../base/index.ts'
 import { Replica } from '../consensus/replica/index.ts'
-import { Coordinator, databaseHolder, localClient } from '../coordinator/commit/index.ts'
+import { Coordinator, localClient, remoteDatabase } from '../coordinator/commit/index.ts'
 import { DeadlockDetector } from '../coordinator/deadlock/index.ts'
 import { Resolver } from '../coordinator/resolver/index.ts'
 import type { Resource } from '../databases/sql/index.ts'
@@ -57,7 +57,12 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCo
   coordinator.observe({
     leading: () => coordinator.liftGuard('an embedded coordinator lifts its guard itself', () => {}),
   })
-  const resolver = new Resolver({ ...parts, coordinator, holders: resources.map(databaseHolder), seed: randomSeed() })
+  const resolver = new Resolver({
+    ...parts,
+    coordinator,
+    participants: resources.map(remoteDatabase),
+    seed: randomSeed(),
+  })
   const deadlocks = new DeadlockDetector({ resources, clock: systemClock, logger })
   const close = async (): Promise<void> => {
     deadlocks.close()

@@ -4,7 +4,7 @@ import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
 import { book, noMariadb, Trips } from '../../lab/support/client/trips.ts'
 import { type NodeId, parseClusterId, silentLogger, systemClock } from '../base/index.ts'
 import { Replica } from '../consensus/replica/index.ts'
-import { Coordinator, databaseHolder, localClient } from '../coordinator/commit/index.ts'
+import { Coordinator, localClient, remoteDatabase } from '../coordinator/commit/index.ts'
 import { Resolver } from '../coordinator/resolver/index.ts'
 import type { CoordinatorClient } from '../protocol/index.ts'
 import { Concordat } from './index.ts'
@@ -40,8 +40,8 @@ beforeAll(async () => {
   const parts = { clusterId, clock: systemClock, seed: 1 }
   coordinator = new Coordinator({ ...parts, log })
   const databases = [trips.flights, trips.payments, ...(trips.hotels === undefined ? [] : [trips.hotels])]
-  const holders = databases.map(databaseHolder)
-  resolver = new Resolver({ ...parts, coordinator, holders, options: { scanMs: 50, graceMs: GRACE_MS } })
+  const participants = databases.map(remoteDatabase)
+  resolver = new Resolver({ ...parts, coordinator, participants, options: { scanMs: 50, graceMs: GRACE_MS } })
   await coordinator.start()
   resolver.start()
   coordinators = localClient(coordinator, systemClock)

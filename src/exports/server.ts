@@ -70,9 +70,9 @@ export {
   /** @deprecated internal to the `concordat` command */
   configKeys,
   /** @deprecated internal to the `concordat` command */
-  loadConfigAs,
+  type FlagOverride as Override,
   /** @deprecated internal to the `concordat` command */
-  type Override,
+  loadConfigAs,
 } from '../coordinator/config/index.ts'
 export {
   /** @deprecated internal to the coordinators */

@@ -126,7 +126,7 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
     'a leader refuses a txid as foreign without confirming that it still leads',
     'src/coordinator/commit/leading-coordinator.ts',
     '    const deposed = (): void =>',
-    "    if (!this.#over) return refusal('TXN_FOREIGN')\n    const deposed = (): void =>",
+    "    if (!this.#ended) return refusal('TXN_FOREIGN')\n    const deposed = (): void =>",
   ),
   {
     profile: 'participants',

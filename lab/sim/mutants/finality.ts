@@ -36,8 +36,8 @@ export const FINALITY_MUTANTS: readonly Mutant[] = [
     'an abort is accepted behind the watermark, where a commit may have been forgotten (P2)',
     edit(
       LEADER,
-      "if (known.kind !== 'unknown') return this.#tellUnnamed(",
-      "if (known.kind !== 'unknown' && known.kind !== 'forgotten') return this.#tellUnnamed(",
+      "if (known.kind !== 'unknown') return this.#deliverAbort(",
+      "if (known.kind !== 'unknown' && known.kind !== 'forgotten') return this.#deliverAbort(",
     ),
     edit(
       APPLY,

@@ -61,8 +61,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'src/coordinator/commit/leading-coordinator.ts',
-        find: 'if (open !== undefined) {\n      open.wait(this.#telling(',
-        replace: 'if (open?.round !== undefined) {\n      open.wait(this.#telling(',
+        find: 'if (open !== undefined) {\n      open.wait(this.#withAbortDelivery(',
+        replace: 'if (open?.round !== undefined) {\n      open.wait(this.#withAbortDelivery(',
       },
     ],
   },

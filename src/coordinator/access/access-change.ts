@@ -1,7 +1,14 @@
 import { createHash } from 'node:crypto'
-import type { ServerConfig } from '../config/index.ts'
-import { type AccessConfig, type CallerRole, checkAccess, checkGateway, isReserved, ROLES } from '../config/index.ts'
 import { ConfigError } from '../../base/index.ts'
+import type { ServerConfig } from '../config/index.ts'
+import {
+  type AccessConfig,
+  type CallerRole,
+  checkAccessConfig,
+  checkGateway,
+  isReserved,
+  ROLES,
+} from '../config/index.ts'
 
 export interface AccessChange {
   readonly access: AccessConfig | undefined
@@ -31,7 +38,7 @@ export function changeAccess(
       refuse(`access.${role}`, 'is missing, which gives the role to everyone. Write [] for no one, or "*" for everyone')
   const access = { ...wanted, ...Object.fromEntries(opened.map((role) => [role, []])) }
   const needsRestart = (key: string, message: string): never => refuse(key, `${message}. That needs a restart`)
-  checkAccess({ ...running, access }, needsRestart)
+  checkAccessConfig({ ...running, access }, needsRestart)
   checkGateway({ ...running, access }, needsRestart)
   return { access, emptied: opened }
 }

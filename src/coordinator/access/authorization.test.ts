@@ -15,7 +15,7 @@ import { AdminRefusedError, type AskOptions, answerOf, askLeader, connect } from
 import { type CallerRole, ROLES } from '../config/access-config.ts'
 import { configSchema } from '../config/config.ts'
 import { CoordinatorServer } from '../server/server.ts'
-import { type Caller, InboundAccess } from './authorization.ts'
+import { Authorizer, type Caller } from './authorization.ts'
 import { tlsOptionsOf } from './tls-options.ts'
 
 const TOKEN = 'a-token-for-dashboards'
@@ -86,7 +86,7 @@ test('a token gives its own role and no other, without a certificate, and stands
 })
 
 test('a peer whose certificate is not for the address of the node that it claims to be is refused', async () => {
-  const access = new InboundAccess({ access: { tokens: [] }, tls: { ca } })
+  const access = new Authorizer({ access: { tokens: [] }, tls: { ca } })
   const connection = await connectAs(application)
   const hello = { ...HELLO, role: 'peer', node: { nodeId: 2, storeId: 's', durableIndex: 0 } } as never
   const remote = { address: '10.0.0.9:5000', certificate: connection.certificate! }
@@ -94,7 +94,7 @@ test('a peer whose certificate is not for the address of the node that it claims
     /"node-1".*not valid for 10\.0\.0\.2/,
   )
   expect(access.denialOfHello(hello, remote, () => '127.0.0.1:7400')).toBeUndefined()
-  const named = new InboundAccess({ access: { coordinator: ['node2'], tokens: [] }, tls: { ca } })
+  const named = new Authorizer({ access: { coordinator: ['node2'], tokens: [] }, tls: { ca } })
   expect(named.denialOfHello(hello, remote, () => '127.0.0.1:7400')).toMatchObject({ code: 'ACCESS_DENIED' })
 })
 
@@ -102,7 +102,7 @@ test("an operator's certificate keeps its name beside a token of another role", 
   const tokens = [{ name: 'grafana', role: 'viewer' as const, sha256 }]
   const remote = { address: '10.0.0.9:5000', certificate: (await connectAs(application)).certificate! }
   const nameWith = (operator: string) =>
-    new InboundAccess({ access: { operator: [operator], tokens }, tls: { ca } }).callerOf(remote, TOKEN).name
+    new Authorizer({ access: { operator: [operator], tokens }, tls: { ca } }).callerOf(remote, TOKEN).name
   expect([nameWith('node-1'), nameWith('anna')]).toEqual(['node-1', 'grafana'])
 })
 
@@ -139,7 +139,7 @@ test('a coordinator that its own configuration would keep out does not start', (
 })
 
 test('each role may do what is its own', () => {
-  const access = new InboundAccess({ access: { tokens: [] } })
+  const access = new Authorizer({ access: { tokens: [] } })
   const may = (role: CallerRole): string => {
     const caller: Caller = { address: 'a:1', name: 'x', credentials: {}, roles: new Set([role]), isCoordinator: false }
     return ACTIONS.filter((action) => access.denialOf(caller, action) === undefined).join(' ')

@@ -4,7 +4,7 @@ import { resourceOfJoined } from '../../protocol/index.ts'
 import type { Connection, Hello, RemoteParty } from '../../protocol/wire/index.ts'
 import { parseEndpoint } from '../../protocol/wire/index.ts'
 import { type AccessConfig, type AccessKeys, type CallerRole, isReserved, ROLES } from '../config/index.ts'
-import { type Credentials, covers, credentialsOf, matches } from './credentials.ts'
+import { type Credentials, callerCredentials, isValidForHost, matchesName } from './credentials.ts'
 
 /** The proven identity of the other side of a connection. */
 export interface Caller {
@@ -34,7 +34,7 @@ const READERS: readonly CallerRole[] = ['viewer', 'operator', 'coordinator']
  * The roles that may open a connection (`as …`), send a message or call an admin method. Everything that is not listed
  * is for operators only.
  */
-const RIGHTS: ReadonlyMap<string, readonly CallerRole[]> = new Map(
+const PERMISSIONS: ReadonlyMap<string, readonly CallerRole[]> = new Map(
   Object.entries({
     'as peer': ['coordinator'],
     'as participant': ['participant'],
@@ -65,7 +65,7 @@ const RIGHTS: ReadonlyMap<string, readonly CallerRole[]> = new Map(
   } satisfies Record<string, readonly CallerRole[]>),
 )
 
-/** The key in RIGHTS for an admin method. */
+/** The key in PERMISSIONS for an admin method. */
 export function actionOf(method: string, question: unknown): string {
   const decides = method === 'outcome' && (question as { readonly settle?: unknown } | null)?.settle === true
   return decides ? 'outcome with settle' : method
@@ -75,7 +75,7 @@ const OPERATORS: readonly CallerRole[] = ['operator']
 const EVERY_ROLE: ReadonlySet<CallerRole> = new Set(ROLES)
 
 /** Checks the rights of every connection, message and admin method. */
-export class InboundAccess {
+export class Authorizer {
   #config: AccessConfig | undefined
   /** Under mutual TLS, a caller without a certificate has only the role of its token. */
   readonly #isMutual: boolean
@@ -103,8 +103,8 @@ export class InboundAccess {
   }
 
   callerOf({ address, certificate }: RemoteParty, secret: string | undefined): Caller {
-    const hasFleetHost = certificate !== undefined && this.#fleet().some((host) => covers(certificate, host))
-    return this.callerWith(address, credentialsOf(certificate, secret), hasFleetHost)
+    const hasFleetHost = certificate !== undefined && this.#fleet().some((host) => isValidForHost(certificate, host))
+    return this.callerWith(address, callerCredentials(certificate, secret), hasFleetHost)
   }
 
   /**
@@ -118,7 +118,7 @@ export class InboundAccess {
     const token = tokenSha256 === undefined ? undefined : this.#tokenOf(tokenSha256)
     const isFree = (role: CallerRole): boolean =>
       !isReserved(config, role) && (!this.#isMutual || certificate !== undefined)
-    const isNamed = (role: CallerRole): boolean => names.some((each) => matches(config?.[role], each))
+    const isNamed = (role: CallerRole): boolean => names.some((each) => matchesName(config?.[role], each))
     // An operator acts under the name that has this role. Otherwise any token would let one person approve their own order.
     const isOperator = token?.role !== 'operator' && (isNamed('operator') || isFree('operator'))
     const known = { address, credentials, name: isOperator ? (names[0] ?? token?.name) : (token?.name ?? names[0]) }
@@ -136,9 +136,9 @@ export class InboundAccess {
     return { ...known, roles: new Set(hasWrongToken ? [] : roles), isCoordinator, hasWrongToken }
   }
 
-  /** @param action a key of RIGHTS, or an operator's method @returns undefined if the caller has the right */
+  /** @param action a key of PERMISSIONS, or an operator's method @returns undefined if the caller has the right */
   denialOf(caller: Caller, action: string): Denial | undefined {
-    const needed = RIGHTS.get(action) ?? OPERATORS
+    const needed = PERMISSIONS.get(action) ?? OPERATORS
     if (needed.some((role) => caller.roles.has(role))) return undefined
     return { code: 'ACCESS_DENIED', message: explain(caller, action, needed) }
   }
@@ -173,7 +173,7 @@ export class InboundAccess {
   ): Denial | undefined {
     const denial = this.denialOf(caller, 'as peer')
     if (denial !== undefined || this.#config === undefined || isReserved(this.#config, 'coordinator')) return denial
-    if (certificate === undefined || host === undefined || covers(certificate, host)) return undefined
+    if (certificate === undefined || host === undefined || isValidForHost(certificate, host)) return undefined
     const message = `the certificate of ${JSON.stringify(caller.name)} at ${caller.address} is not valid for ${host}, the address of that coordinator in this fleet. Issue a certificate for that address, or add the name to access.coordinator`
     return { code: 'ACCESS_DENIED', message }
   }

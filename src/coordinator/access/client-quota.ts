@@ -1,4 +1,6 @@
 import type { BranchRecord } from '../../protocol/index.ts'
+import { type Rejected, RejectionCode, rejectionOf } from '../../protocol/wire/index.ts'
+import type { Caller } from './authorization.ts'
 
 /** Limits of the open commit requests of one application at one coordinator. */
 export interface ClientLimits {
@@ -41,7 +43,7 @@ export class ClientQuota {
    * @returns the limit that the request would exceed, in words; undefined if accepted. A lone request of any size is
    * accepted.
    */
-  take(request: CountedRequest): string | undefined {
+  acquire(request: CountedRequest): string | undefined {
     const { openMax, branchesMax, bytesMax } = this.#limits
     const branches = request.branches.length
     const bytes = bytesOf(request)
@@ -56,7 +58,7 @@ export class ClientQuota {
   }
 
   /** Returns the share of an answered request. */
-  give(request: CountedRequest): void {
+  release(request: CountedRequest): void {
     this.#open--
     this.#branches -= request.branches.length
     this.#bytes -= bytesOf(request)
@@ -67,4 +69,15 @@ function bytesOf({ branches }: CountedRequest): number {
   let bytes = REQUEST_BYTES + branches.length * BRANCH_BYTES
   for (const { participant, evidence } of branches) bytes += participant.length + (evidence?.length ?? 0)
   return bytes
+}
+
+/** All callers share the port's limit of connections, and one that only reads must not lock the others out. */
+const VIEWER_CONNECTIONS_MAX = 64
+
+/** Refuses a further connection of a caller that can only read. @param connected one entry for each open connection */
+export function refuseViewer({ name, roles }: Caller, connected: () => readonly Caller[]): Rejected | undefined {
+  if (roles.has('application') || roles.has('operator')) return undefined
+  if (connected().filter((each) => each.name === name).length < VIEWER_CONNECTIONS_MAX) return undefined
+  const message = `a viewer may have ${VIEWER_CONNECTIONS_MAX} connections to one coordinator; close some of them`
+  return rejectionOf(RejectionCode.tooManyConnections, message)
 }

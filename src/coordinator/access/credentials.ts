@@ -10,7 +10,7 @@ export interface Credentials {
   readonly tokenSha256?: string | undefined
 }
 
-export function credentialsOf(certificate: X509Certificate | undefined, token: string | undefined): Credentials {
+export function callerCredentials(certificate: X509Certificate | undefined, token: string | undefined): Credentials {
   return {
     certificate: certificate && { names: namesIn(certificate), serial: normalSerial(certificate.serialNumber) },
     tokenSha256: token === undefined ? undefined : createHash('sha256').update(token).digest('hex'),
@@ -18,7 +18,7 @@ export function credentialsOf(certificate: X509Certificate | undefined, token: s
 }
 
 /** Whether a certificate is valid for a host name or address. */
-export function covers(certificate: X509Certificate, host: string): boolean {
+export function isValidForHost(certificate: X509Certificate, host: string): boolean {
   return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined
 }
 
@@ -31,7 +31,7 @@ function namesIn({ subject, subjectAltName = '' }: X509Certificate): readonly st
 }
 
 /** `*` in a configured name stands for any characters. */
-export function matches(patterns: readonly string[] = [], name: string): boolean {
+export function matchesName(patterns: readonly string[] = [], name: string): boolean {
   const asExpression = (pattern: string): string => pattern.replace(/[\\^$.+?()[\]{}|]/g, '\\$&').replaceAll('*', '.*')
   return patterns.some((pattern) => new RegExp(`^${asExpression(pattern)}$`, 's').test(name))
 }

@@ -1,10 +1,9 @@
 import { X509Certificate } from 'node:crypto'
 import { accessSync, constants } from 'node:fs'
-import { type Logger, toError } from '../../base/index.ts'
+import { ConfigError, type Logger, toError } from '../../base/index.ts'
 import { logReloads, TlsMaterial, type TlsOptions } from '../../protocol/wire/index.ts'
 import type { ServerConfig } from '../config/index.ts'
-import { ConfigError } from '../../base/index.ts'
-import { credentialsOf, matches } from './credentials.ts'
+import { callerCredentials, matchesName } from './credentials.ts'
 
 /**
  * A coordinator's TLS options, as server and client. Changed files are reloaded.
@@ -31,8 +30,8 @@ export function hasTokens(access: ServerConfig['access']): boolean {
 /** @throws ConfigError if coordinators with these rules would refuse this one */
 export function checkOwnCertificate(tls: TlsOptions, access: ServerConfig['access']): void {
   const own = new X509Certificate(String(TlsMaterial.of(tls).current.cert))
-  const { names, serial } = credentialsOf(own, undefined).certificate!
-  if (access?.coordinator !== undefined && !names.some((name) => matches(access.coordinator, name))) {
+  const { names, serial } = callerCredentials(own, undefined).certificate!
+  if (access?.coordinator !== undefined && !names.some((name) => matchesName(access.coordinator, name))) {
     throw new ConfigError(
       `access.coordinator does not contain a name of this coordinator's own certificate (${names.join(', ')}), so the other coordinators would refuse it; add one of these names`,
     )

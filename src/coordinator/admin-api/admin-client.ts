@@ -173,6 +173,6 @@ export function answerOf(
     }
     connection.send({ kind: 'admin', requestId: 1, method, json: JSON.stringify(parameters) })
   })
-  const late = () => new CoordinatorUnreachableError(`${remoteAddress} did not answer within ${timeoutMs} ms`)
-  return withinTime(clock, timeoutMs, answer, late)
+  const timedOut = () => new CoordinatorUnreachableError(`${remoteAddress} did not answer within ${timeoutMs} ms`)
+  return withinTime(clock, timeoutMs, answer, timedOut)
 }

@@ -2,7 +2,7 @@ import type { Decision } from '../../protocol/index.ts'
 import type { ForceStanding } from './settle.ts'
 
 /** What an order does, for the second person who approves it. */
-export interface OrderWords {
+export interface OverrideSummary {
   /** Typed by the second person, so that nothing is approved by habit. */
   readonly words: string
   readonly reason: string
@@ -22,7 +22,7 @@ interface Parameters {
   readonly force?: { readonly reason: string }
 }
 
-export function wordsOfOrder(method: string, parameters: unknown): OrderWords {
+export function summarizeOverride(method: string, parameters: unknown): OverrideSummary {
   const { txid, branch, action, mean, node, replaces, reason, force } = parameters as Parameters
   if (method !== 'settle.force') {
     const change = `${method.replace('members.', '')} node ${node}`
@@ -34,14 +34,14 @@ export function wordsOfOrder(method: string, parameters: unknown): OrderWords {
 }
 
 /** The words that an operator types before a branch is ended; they name the action, so that none is confirmed by habit. */
-export function wordsFor(action: Decision, resource: string, standing: ForceStanding): string {
+export function confirmationPhrase(action: Decision, resource: string, standing: ForceStanding): string {
   const how =
     standing === 'against' ? ' against the decision' : standing === 'noDecision' ? ' without the decision' : ''
   return `${action} ${resource}${how}`
 }
 
 /** An order that waits, as other operators see it. */
-export interface ApprovableOrder extends OrderWords {
+export interface PendingApproval extends OverrideSummary {
   readonly code: string
   /** Who gave it. */
   readonly by: string
@@ -51,5 +51,5 @@ export interface ApprovableOrder extends OrderWords {
 
 /** The answer to `approvals`. */
 export interface ApprovalsAnswer {
-  readonly orders: readonly ApprovableOrder[]
+  readonly orders: readonly PendingApproval[]
 }

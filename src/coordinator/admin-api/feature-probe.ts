@@ -5,15 +5,21 @@ import { tryStatus } from './fleet-status.ts'
 export const SETTLEMENTS = 'settlements'
 
 /** Whether a coordinator supports settlements; undefined if it does not answer. */
-export interface Release {
+export interface FeatureSupport {
   readonly address: string
-  readonly knows: boolean | undefined
+  readonly isSupported: boolean | undefined
 }
 
 /**
  * Asks coordinators whether they support settlements. Answers are not cached, because a coordinator may be upgraded.
  */
-export async function askReleases(addresses: readonly string[], options: AskOptions): Promise<readonly Release[]> {
+export async function probeSettlementSupport(
+  addresses: readonly string[],
+  options: AskOptions,
+): Promise<readonly FeatureSupport[]> {
   const answers = await Promise.all(addresses.map((address) => tryStatus(address, options)))
-  return answers.map(({ address, status }) => ({ address, knows: status && !!status.features?.includes(SETTLEMENTS) }))
+  return answers.map(({ address, status }) => ({
+    address,
+    isSupported: status && !!status.features?.includes(SETTLEMENTS),
+  }))
 }

@@ -1,6 +1,5 @@
 /** The client side of the command line. It loads no server code, so that commands start quickly. */
 
-export type { AdminAnswer, BackupBegin, BackupPiece, GuardAnswer, TransferAnswer } from './admin-answer.ts'
 export {
   AdminRefusedError,
   type AskOptions,
@@ -12,13 +11,22 @@ export {
   CoordinatorUnreachableError,
   connect,
 } from './admin-client.ts'
-export type { ApprovableOrder, ApprovalsAnswer, OrderWords } from './confirmation.ts'
-export { wordsFor, wordsOfOrder } from './confirmation.ts'
-export type { Release } from './feature-probe.ts'
-export { askReleases, SETTLEMENTS } from './feature-probe.ts'
+export type { ApprovalsAnswer, OverrideSummary, PendingApproval } from './confirmation.ts'
+export { confirmationPhrase, summarizeOverride } from './confirmation.ts'
+export type { FeatureSupport } from './feature-probe.ts'
+export { probeSettlementSupport, SETTLEMENTS } from './feature-probe.ts'
 export { leaderOf, problemsOf, type StatusAnswer, tryStatus } from './fleet-status.ts'
 export { describeSiblingsOf, type InDoubtAnswer, type InDoubtBranch, type InDoubtResource } from './in-doubt.ts'
-export type { AnswerTo, LeaderQuestionName, LeaderQuestions } from './methods.ts'
+export type {
+  AdminAnswer,
+  AnswerTo,
+  BackupBegin,
+  BackupPiece,
+  GuardAnswer,
+  LeaderQuestionName,
+  LeaderQuestions,
+  TransferAnswer,
+} from './methods.ts'
 export type {
   EndedBranch,
   ForceAnswer,

@@ -1,10 +1,11 @@
 import type * as z from 'zod'
+import type { NodeId } from '../../base/index.ts'
 import type { MembersView } from '../../consensus/decision-log/index.ts'
 import type { Knowledge, TransactionView } from '../../protocol/index.ts'
-import type { GuardAnswer, TransferAnswer } from './admin-answer.ts'
+import type { Guard } from '../ledger/index.ts'
 import type { ApprovalsAnswer } from './confirmation.ts'
 import type { InDoubtAnswer } from './in-doubt.ts'
-import type { AdminMethod, QUESTIONS } from './schemas/request-schemas.ts'
+import type { AdminMethod, REQUEST_SCHEMAS } from './schemas/request-schemas.ts'
 import type { ForceAnswer, SettleAnswer, SettlementsAnswer } from './settle.ts'
 
 /** The answers to the requests that `askLeader` sends. */
@@ -34,7 +35,7 @@ export type LeaderQuestionName = keyof LeaderAnswers
 /** The requests that only the leader answers, each with the type of its answer. */
 export type LeaderQuestions = {
   [M in LeaderQuestionName]: {
-    readonly question: z.input<(typeof QUESTIONS)[M]> & {
+    readonly question: z.input<(typeof REQUEST_SCHEMAS)[M]> & {
       readonly method: M
       /** With the key of a coordinator: no second person is there. */
       readonly alone?: true | undefined
@@ -45,3 +46,38 @@ export type LeaderQuestions = {
 
 /** What a coordinator answers to a request. */
 export type AnswerTo<M extends AdminMethod> = M extends LeaderQuestionName ? LeaderAnswers[M] : object
+
+/** The answer to a request of the command line. */
+export type AdminAnswer =
+  | { readonly kind: 'result'; readonly json: string }
+  | {
+      readonly kind: 'refused'
+      readonly code: string
+      readonly message: string
+      readonly retryable: boolean
+      readonly leader: NodeId | undefined
+    }
+
+/** The guarded span of txids; null without a guard. */
+export interface GuardAnswer {
+  readonly guard: Guard | null
+}
+
+export interface TransferAnswer {
+  readonly leader: number
+  /** The node was already the leader. */
+  readonly already?: true
+}
+
+/** The answer to `backup.begin`. */
+export interface BackupBegin {
+  readonly id: string
+  readonly cluster: string
+  readonly index: number
+  readonly takenAtMs: number
+}
+
+/** The next bytes, in base64; null at the end. */
+export interface BackupPiece {
+  readonly data: string | null
+}

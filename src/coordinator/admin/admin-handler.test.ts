@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { silentLogger, systemClock } from '../../base/index.ts'
-import { type Caller, InboundAccess } from '../access/authorization.ts'
+import { Authorizer, type Caller } from '../access/authorization.ts'
 import { AdminHandler } from './admin-handler.ts'
 import { CallerLog } from './caller-log.ts'
-import { receiveOrder } from './request-author.ts'
+import { authorizeRequest } from './request-author.ts'
 
 function ask(method: string, json: string) {
-  const access = new InboundAccess({})
+  const access = new Authorizer({})
   const handler = new AdminHandler({ access, callerLog: new CallerLog(silentLogger, systemClock) } as never)
   return handler.ask(method, json, access.callerOf({ address: 'here:1' }, undefined))
 }
@@ -27,11 +27,11 @@ test.each([
 test('a command that a gateway passes on is checked by the rules of the node that executes it', () => {
   const sha256 = 'a'.repeat(64)
   const tokens = [{ name: 'dora', role: 'operator' as const, sha256 }]
-  const access = new InboundAccess({ access: { operator: ['anna'], revoked: ['1F'], tokens }, tls: { ca: 'ca.crt' } })
+  const access = new Authorizer({ access: { operator: ['anna'], revoked: ['1F'], tokens }, tls: { ca: 'ca.crt' } })
   const gateway: Caller = { address: 'a:1', name: 'node-1', credentials: {}, roles: new Set(), isCoordinator: true }
   const isAdmitted = (name: string, credentials?: object): boolean => {
     const onBehalfOf = { name, address: 'b:1', credentials }
-    return !('code' in receiveOrder(access, { isNeeded: false }, gateway, 'transfer', { onBehalfOf }))
+    return !('code' in authorizeRequest(access, { isNeeded: false }, gateway, 'transfer', { onBehalfOf }))
   }
   expect(isAdmitted('anna', { certificate: { names: ['anna'], serial: '20' } })).toBe(true)
   expect(isAdmitted('anna', { certificate: { names: ['anna'], serial: '1F' } })).toBe(false)
@@ -48,7 +48,7 @@ test('the key of a coordinator replaces the second person, and gives no other ri
   const roles = new Set(['coordinator'] as const)
   const sender: Caller = { address: 'here:1', name: 'node-1', credentials: {}, roles, isCoordinator: true }
   const receive = (method: string, question: object) =>
-    receiveOrder(new InboundAccess({}), { isNeeded: true }, sender, method, { ...question, alone: true })
+    authorizeRequest(new Authorizer({}), { isNeeded: true }, sender, method, { ...question, alone: true })
   const force = { reason: 'its machine is gone' }
   expect(receive('members.remove', { node: 2, force })).toMatchObject({ isAlone: true })
   expect(receive('settle.force', { mean: 'againstDecision' })).toMatchObject({ isAlone: true })

@@ -3,31 +3,30 @@ import { type NodeId, parseJson, parseTxid, toError, truncate } from '../../base
 import type { FleetLog } from '../../consensus/decision-log/index.ts'
 import type { Reply, TransactionView } from '../../protocol/index.ts'
 import { parseEndpoint } from '../../protocol/wire/index.ts'
-import type { Caller, InboundAccess } from '../access/index.ts'
+import type { Authorizer, Caller } from '../access/index.ts'
 import type { AdminAnswer, AnswerTo, NodeStatus } from '../admin-api/index.ts'
-import { type AdminMethod, type Asked, QUESTIONS } from '../admin-api/schemas/index.ts'
-import type { Approvals, SecondPerson } from './approvals.ts'
+import { type AdminMethod, type AdminParameters, REQUEST_SCHEMAS } from '../admin-api/schemas/index.ts'
+import type { Approvals, RequireApproval } from './approvals.ts'
 import { assertLeading } from './assert-leading.ts'
 import type { BackupHandler } from './backup-handler.ts'
 import type { CallerLog } from './caller-log.ts'
 import { liftGuard, showGuard } from './guard-handler.ts'
-import { heuristicsOf } from './heuristics.ts'
-import { InDoubtSurvey, type InDoubtSurveyParts } from './in-doubt/in-doubt-survey.ts'
+import { heuristicsOf, InDoubtSurvey, type InDoubtSurveyParts } from './in-doubt/in-doubt-survey.ts'
 import { MembersHandler } from './members-handler.ts'
-import { type GivenOrder, type OrderGiver, receiveOrder } from './request-author.ts'
+import { type AuthorizedRequest, authorizeRequest, type RequestAuthor } from './request-author.ts'
 import { BranchForcer } from './settle/branch-forcer.ts'
 import { assertOwnCluster, SettleHandler } from './settle/settle-handler.ts'
 import type { SettleParts } from './settle/settle-log.ts'
-import type { OutsideView } from './status/reachability.ts'
+import type { Reachability } from './status/reachability.ts'
 
 interface AdminHandlerParts extends InDoubtSurveyParts, Omit<SettleParts, 'inDoubt'> {
-  readonly access: InboundAccess
+  readonly access: Authorizer
   readonly approvals: Approvals
   readonly callerLog: CallerLog
   readonly log: FleetLog
   readonly backups: BackupHandler
   readonly status: () => NodeStatus
-  readonly outside: Pick<OutsideView, 'complain'>
+  readonly reachability: Pick<Reachability, 'reportUnreachable'>
 }
 
 /** Requests are parsed in the thread that sends the leader's heartbeats. */
@@ -38,7 +37,10 @@ const ANSWER_CHARACTERS_MAX = 1_000_000
 
 /** For each request, the function that answers it. */
 type Methods = {
-  readonly [M in AdminMethod]: (asked: Asked<M>, giver: OrderGiver) => AnswerTo<M> | Promise<AnswerTo<M>>
+  readonly [M in AdminMethod]: (
+    request: AdminParameters<M>,
+    author: RequestAuthor,
+  ) => AnswerTo<M> | Promise<AnswerTo<M>>
 }
 
 /**
@@ -50,7 +52,7 @@ export class AdminHandler {
   readonly #methods: Methods
 
   constructor(parts: AdminHandlerParts) {
-    const { backups, approvals, outside, status } = parts
+    const { backups, approvals, reachability, status } = parts
     const members = new MembersHandler(parts.node, parts.log)
     const inDoubt = new InDoubtSurvey(parts)
     const settle = new SettleHandler({ ...parts, inDoubt })
@@ -59,28 +61,28 @@ export class AdminHandler {
     this.#methods = {
       status,
       'leader.missed': ({ node }, { caller }) => {
-        outside.complain(caller.address, node)
+        reachability.reportUnreachable(caller.address, node)
         return {}
       },
-      outcome: (asked) => this.#outcome(asked),
-      list: (asked) => this.#list(asked),
-      'in-doubt': (asked) => inDoubt.look(asked),
-      'members.list': (asked) => members.list(asked),
-      'members.add': ({ node, address, force }, giver) =>
-        members.change({ kind: 'add', nodeId: node, ...parseEndpoint(address) }, force, giver),
-      'members.promote': ({ node, replaces, force }, giver) =>
-        members.change({ kind: 'promote', nodeId: node, replaces }, force, giver),
-      'members.demote': ({ node, force }, giver) => members.change({ kind: 'demote', nodeId: node }, force, giver),
-      'members.remove': ({ node, force }, giver) => members.change({ kind: 'remove', nodeId: node }, force, giver),
+      outcome: (request) => this.#outcome(request),
+      list: (request) => this.#list(request),
+      'in-doubt': (request) => inDoubt.survey(request),
+      'members.list': (request) => members.list(request),
+      'members.add': ({ node, address, force }, author) =>
+        members.change({ kind: 'add', nodeId: node, ...parseEndpoint(address) }, force, author),
+      'members.promote': ({ node, replaces, force }, author) =>
+        members.change({ kind: 'promote', nodeId: node, replaces }, force, author),
+      'members.demote': ({ node, force }, author) => members.change({ kind: 'demote', nodeId: node }, force, author),
+      'members.remove': ({ node, force }, author) => members.change({ kind: 'remove', nodeId: node }, force, author),
       transfer: ({ node }) => members.transfer(node),
       guard: () => showGuard(parts),
       'guard.lift': ({ reason }) => liftGuard(parts, reason),
       'backup.begin': () => backups.begin(),
       'backup.next': ({ id }) => backups.next(id),
       'backup.end': ({ id }) => backups.end(id),
-      settle: (asked) => settle.show(asked),
-      'settle.force': (asked, giver) => forcer.force(asked, giver),
-      'settle.acknowledge': (asked, { from }) => settle.acknowledge(asked, from),
+      settle: (request) => settle.show(request),
+      'settle.force': (request, author) => forcer.force(request, author),
+      'settle.acknowledge': (request, { from }) => settle.acknowledge(request, from),
       'settle.list': ({ limit }) => settle.list(limit),
       approvals: () => {
         assertLeading(parts.coordinator)
@@ -100,67 +102,68 @@ export class AdminHandler {
   }
 
   /** Checks the caller's role and parses the request. @returns the refusal, if either fails */
-  #receive(method: string, json: string, sender: Caller): GivenOrder | AdminAnswer {
+  #receive(method: string, json: string, sender: Caller): AuthorizedRequest | AdminAnswer {
     const { access, approvals } = this.#parts
     try {
       // Only a coordinator's request can carry permissions that its sender lacks.
       const early = sender.isCoordinator ? undefined : access.denialOf(sender, method)
-      const given = early ?? receiveOrder(access, approvals, sender, method, parseJson(json, REQUEST_CHARACTERS_MAX))
+      const given =
+        early ?? authorizeRequest(access, approvals, sender, method, parseJson(json, REQUEST_CHARACTERS_MAX))
       return 'code' in given ? refused(given.code, given.message) : given
     } catch (error) {
       return this.#refusalOf(error)
     }
   }
 
-  async #answer(method: string, { parameters, caller, isAlone }: GivenOrder): Promise<AdminAnswer> {
+  async #answer(method: string, { parameters, caller, isAlone }: AuthorizedRequest): Promise<AdminAnswer> {
     const { access, approvals } = this.#parts
-    if (!Object.hasOwn(QUESTIONS, method)) {
+    if (!Object.hasOwn(REQUEST_SCHEMAS, method)) {
       return refused(
         'ADMIN_UNKNOWN_METHOD',
         `this coordinator does not support the request ${JSON.stringify(truncate(method, 40))}. It may be older than the command: upgrade it`,
       )
     }
     const from = describe(caller)
-    const secondPerson: SecondPerson = () => {
+    const requireApproval: RequireApproval = () => {
       if (isAlone) return '; alone'
       if (!approvals.isNeeded) return ''
       const isRevoked = (): boolean => !access.callerWith(caller.address, caller.credentials).roles.has('operator')
-      return approvals.demand({ method, parameters, by: caller.name ?? caller.address, from, isRevoked })
+      return approvals.require({ method, parameters, by: caller.name ?? caller.address, from, isRevoked })
     }
-    const answer = await this.#carryOut(method as AdminMethod, parameters, { caller, from, secondPerson })
+    const answer = await this.#execute(method as AdminMethod, parameters, { caller, from, requireApproval })
     const seesSessions = caller.isCoordinator || caller.roles.has('operator')
     return result(answer, seesSessions ? undefined : hideSessions)
   }
 
   /** @throws z.ZodError for invalid parameters */
-  async #carryOut<M extends AdminMethod>(method: M, parameters: unknown, giver: OrderGiver): Promise<AnswerTo<M>> {
-    return await this.#methods[method](QUESTIONS[method].parse(parameters) as Asked<M>, giver)
+  async #execute<M extends AdminMethod>(method: M, parameters: unknown, author: RequestAuthor): Promise<AnswerTo<M>> {
+    return await this.#methods[method](REQUEST_SCHEMAS[method].parse(parameters) as AdminParameters<M>, author)
   }
 
   /** Carries out an order that waited for a second person. */
   async #approve(code: string, caller: Caller): Promise<AnswerTo<'approve'>> {
     const { approvals, coordinator } = this.#parts
     assertLeading(coordinator)
-    const order = approvals.approvedBy(code, caller.name)
-    const { method, parameters, from } = order
-    const giver = { caller, from, secondPerson: () => `; approved by ${describe(caller)}` }
+    const override = approvals.approvedBy(code, caller.name)
+    const { method, parameters, from } = override
+    const author = { caller, from, requireApproval: () => `; approved by ${describe(caller)}` }
     try {
-      // Only these orders call `secondPerson`, and so only they can wait.
-      const answer = await this.#carryOut(
+      // Only these orders call `requireApproval`, and so only they can wait.
+      const answer = await this.#execute(
         method as 'settle.force' | `members.${'add' | 'promote' | 'demote' | 'remove'}`,
         parameters,
-        giver,
+        author,
       )
-      approvals.done(order)
+      approvals.done(override)
       return answer
     } catch (error) {
       // The same approval may succeed later.
-      if ((error as { readonly retryable?: boolean }).retryable !== true) approvals.done(order)
+      if ((error as { readonly retryable?: boolean }).retryable !== true) approvals.done(override)
       throw error
     }
   }
 
-  async #list({ state, limit }: Asked<'list'>): Promise<readonly TransactionView[]> {
+  async #list({ state, limit }: AdminParameters<'list'>): Promise<readonly TransactionView[]> {
     // After the barrier, this node has applied everything that was committed before the request.
     await this.#parts.log.readBarrier()
     const { coordinator } = this.#parts
@@ -169,7 +172,7 @@ export class AdminHandler {
     return coordinator.list({ limit }).filter((each) => each.state !== 'completed')
   }
 
-  async #outcome({ txid: text, cluster, settle }: Asked<'outcome'>): Promise<AnswerTo<'outcome'>> {
+  async #outcome({ txid: text, cluster, settle }: AdminParameters<'outcome'>): Promise<AnswerTo<'outcome'>> {
     const { clusterId, coordinator } = this.#parts
     assertOwnCluster(cluster, clusterId)
     const inquiry = { clusterId, txid: parseTxid(text), settle, isOrdered: settle }

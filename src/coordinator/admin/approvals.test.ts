@@ -16,7 +16,7 @@ test('an order waits 15 minutes for another operator, under a code of its own', 
   const approvals = new Approvals({ clock, randomFill: randomFillSync, isNeeded: true })
   const codeOf = (order: typeof ORDER): string => {
     try {
-      return approvals.demand(order)
+      return approvals.require(order)
     } catch (error) {
       return /--approve (\w{4})$/.exec((error as Error).message)![1]!
     }

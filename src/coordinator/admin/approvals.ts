@@ -1,11 +1,11 @@
 import { type Clock, ConcordatError, RecentMap } from '../../base/index.ts'
 import type { ApprovalsAnswer } from '../admin-api/index.ts'
-import { wordsOfOrder } from '../admin-api/index.ts'
+import { summarizeOverride } from '../admin-api/index.ts'
 
 /** How long an order waits for a second person. */
 const WAIT_MS = 900_000
 /** Of all operators together; the oldest goes first. */
-const WAITING_MAX = 100
+const PENDING_MAX = 100
 /** Without those that look or sound alike. */
 const LETTERS = '23456789ABCDEFGHJKMNPQRSTVWXYZ'
 const CODE_LETTERS = 4
@@ -21,7 +21,7 @@ export class ApprovalRefusedError extends ConcordatError {
 }
 
 /** An order that waits for a second person. */
-export interface WaitingOrder {
+export interface PendingOverride {
   readonly code: string
   readonly method: string
   readonly parameters: unknown
@@ -39,7 +39,7 @@ export interface WaitingOrder {
  *
  * @returns who that was, for the log; empty where none is needed @throws ApprovalNeededError
  */
-export type SecondPerson = () => string
+export type RequireApproval = () => string
 
 interface ApprovalsParts {
   readonly clock: Clock
@@ -51,7 +51,7 @@ interface ApprovalsParts {
 /** The orders that wait for a second person, in the leader's memory: a new leader knows none of them. */
 export class Approvals {
   readonly #parts: ApprovalsParts
-  readonly #waiting = new RecentMap<string, WaitingOrder>(WAITING_MAX)
+  readonly #pending = new RecentMap<string, PendingOverride>(PENDING_MAX)
 
   constructor(parts: ApprovalsParts) {
     this.#parts = parts
@@ -63,8 +63,8 @@ export class Approvals {
   }
 
   /** Keeps an order until a second person approves it. @throws ApprovalNeededError with its code */
-  demand(order: Omit<WaitingOrder, 'code' | 'dueMs'>): never {
-    const { method, parameters, by } = order
+  require(override: Omit<PendingOverride, 'code' | 'dueMs'>): never {
+    const { method, parameters, by } = override
     const { clock } = this.#parts
     const text = JSON.stringify(parameters)
     // The command repeats an order whose answer was lost.
@@ -72,44 +72,44 @@ export class Approvals {
       (each) => each.method === method && each.by === by && JSON.stringify(each.parameters) === text,
     )
     const code = known?.code ?? this.#newCode()
-    if (known === undefined) this.#waiting.set(code, { ...order, code, dueMs: clock.monotonicMs() + WAIT_MS })
+    if (known === undefined) this.#pending.set(code, { ...override, code, dueMs: clock.monotonicMs() + WAIT_MS })
     throw new ApprovalNeededError(
       `this needs a second person, so nothing was changed yet. Ask another operator to run, within 15 minutes: concordat settle --approve ${code}`,
     )
   }
 
   /** The order that `by` approves. @throws ApprovalRefusedError */
-  approvedBy(code: string, by: string | undefined): WaitingOrder {
-    const order = this.#current().find((each) => each.code === code.toUpperCase())
-    if (order === undefined)
+  approvedBy(code: string, by: string | undefined): PendingOverride {
+    const override = this.#current().find((each) => each.code === code.toUpperCase())
+    if (override === undefined)
       throw new ApprovalRefusedError(
-        `no order waits with the code ${JSON.stringify(code.slice(0, 20))}: it was carried out, is older than 15 minutes, its author is no longer an operator, or another coordinator leads since. To see what waits: concordat settle. Else give the order again`,
+        `no override waits with the code ${JSON.stringify(code.slice(0, 20))}: it was carried out, is older than 15 minutes, its author is no longer an operator, or another coordinator leads since. To see what waits: concordat settle. Else give the override again`,
       )
-    if (by === undefined || by === order.by)
+    if (by === undefined || by === override.by)
       throw new ApprovalRefusedError(
-        `${order.by} gave this order, so another operator must approve it, with a certificate or token of their own`,
+        `${override.by} gave this override, so another operator must approve it, with a certificate or token of their own`,
       )
-    return order
+    return override
   }
 
   /** It was carried out, or can't be. */
-  done({ code }: Pick<WaitingOrder, 'code'>): void {
-    this.#waiting.delete(code)
+  done({ code }: Pick<PendingOverride, 'code'>): void {
+    this.#pending.delete(code)
   }
 
   answer(): ApprovalsAnswer {
     const nowMs = this.#parts.clock.monotonicMs()
     const orders = this.#current().map(({ code, method, parameters, by, dueMs }) => {
-      return { code, by, ...wordsOfOrder(method, parameters), leftMs: dueMs - nowMs }
+      return { code, by, ...summarizeOverride(method, parameters), leftMs: dueMs - nowMs }
     })
     return { orders }
   }
 
-  #current(): readonly WaitingOrder[] {
+  #current(): readonly PendingOverride[] {
     const nowMs = this.#parts.clock.monotonicMs()
-    for (const [code, { dueMs, isRevoked }] of this.#waiting)
-      if (dueMs <= nowMs || isRevoked?.()) this.#waiting.delete(code)
-    return [...this.#waiting.values()]
+    for (const [code, { dueMs, isRevoked }] of this.#pending)
+      if (dueMs <= nowMs || isRevoked?.()) this.#pending.delete(code)
+    return [...this.#pending.values()]
   }
 
   #newCode(): string {
@@ -117,7 +117,7 @@ export class Approvals {
     for (;;) {
       this.#parts.randomFill(bytes)
       const code = Array.from(bytes, (byte) => LETTERS[byte % LETTERS.length]).join('')
-      if (!this.#waiting.has(code)) return code
+      if (!this.#pending.has(code)) return code
     }
   }
 }

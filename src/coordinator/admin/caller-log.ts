@@ -1,6 +1,6 @@
 import { type Clock, type Logger, RecentMap, truncate } from '../../base/index.ts'
-import type { AdminAnswer } from '../admin-api/index.ts'
 import type { Caller } from '../access/index.ts'
+import type { AdminAnswer } from '../admin-api/index.ts'
 
 /** Methods that change the fleet or copy its state. A backup is logged once, at its beginning. */
 const COMMANDS = /^(members\.(?!list)|transfer$|backup\.begin$|guard\.lift$|settle\.(force|acknowledge)$|approve$)/
@@ -29,8 +29,8 @@ export class CallerLog {
     if (!COMMANDS.test(method)) return
     const { name, address } = caller
     const details = { method: truncate(method, 40), by: name, remoteAddress: address }
-    const given = parameters === undefined ? '' : ` ${truncate(JSON.stringify(parameters), PART_CHARACTERS_MAX)}`
-    const command = `${details.method}${given}, requested by ${name ?? 'a caller without a name'} at ${address}`
+    const suffix = parameters === undefined ? '' : ` ${truncate(JSON.stringify(parameters), PART_CHARACTERS_MAX)}`
+    const command = `${details.method}${suffix}, requested by ${name ?? 'a caller without a name'} at ${address}`
     if (answer.kind === 'result') return this.#logger.info(details, `${command}: done`)
     const { code, retryable } = answer
     const message = truncate(answer.message, PART_CHARACTERS_MAX)

@@ -5,7 +5,7 @@ import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { makeTxid, silentLogger, systemClock } from '../../base/index.ts'
 import { freePorts } from '../../demo/local-databases/index.ts'
 import { answerOf, connect } from '../admin-api/admin-client.ts'
-import type { AdminMethod, QUESTIONS } from '../admin-api/schemas/request-schemas.ts'
+import type { AdminMethod, REQUEST_SCHEMAS } from '../admin-api/schemas/request-schemas.ts'
 import { configSchema } from '../config/config.ts'
 import { CoordinatorServer } from '../server/server.ts'
 
@@ -43,9 +43,9 @@ async function roles(): Promise<{ readonly leader: string; readonly follower: st
 const txid = makeTxid(Date.now(), new Uint8Array(10))
 const who = { by: 'anna', reason: 'a test' }
 
-/** A request that is added to QUESTIONS does not compile until it is listed here. */
+/** A request that is added to REQUEST_SCHEMAS does not compile until it is listed here. */
 const REQUESTS: {
-  readonly [M in AdminMethod]: readonly ['redirects' | 'answers', z.input<(typeof QUESTIONS)[M]>]
+  readonly [M in AdminMethod]: readonly ['redirects' | 'answers', z.input<(typeof REQUEST_SCHEMAS)[M]>]
 } = {
   // About the node itself.
   status: ['answers', {}],

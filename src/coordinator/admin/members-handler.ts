@@ -2,8 +2,8 @@ import { ConcordatError, type NodeId } from '../../base/index.ts'
 import type { ChangeOptions, MembersView } from '../../consensus/decision-log/index.ts'
 import { type FleetLog, type MembersRequest, NotLeaderError } from '../../consensus/decision-log/index.ts'
 import type { TransferAnswer } from '../admin-api/index.ts'
-import type { Asked } from '../admin-api/schemas/index.ts'
-import type { OrderGiver } from './request-author.ts'
+import type { AdminParameters } from '../admin-api/schemas/index.ts'
+import type { RequestAuthor } from './request-author.ts'
 
 export type MemberLog = Pick<FleetLog, 'members' | 'changeMembers' | 'transferLeadership'>
 
@@ -28,7 +28,7 @@ export class MembersHandler {
   }
 
   /** Only the leader knows the lag of the others. With `own`, any node returns its own list. */
-  async list({ own }: Asked<'members.list'>): Promise<MembersView> {
+  async list({ own }: AdminParameters<'members.list'>): Promise<MembersView> {
     const view = this.#log.members()
     if (!own && view.leader !== this.#self) throw new NotLeaderError(view.leader)
     return view
@@ -36,15 +36,15 @@ export class MembersHandler {
 
   async change(
     request: MembersRequest,
-    why: ChangeOptions['force'],
-    { from, secondPerson }: OrderGiver,
+    force: ChangeOptions['force'],
+    { from, requireApproval }: RequestAuthor,
   ): Promise<MembersView> {
-    if (why === undefined) return await this.#log.changeMembers(request, {})
+    if (force === undefined) return await this.#log.changeMembers(request, {})
     const { leader } = this.#log.members()
     // Only the leader knows which orders wait for a second person.
     if (leader !== this.#self) throw new NotLeaderError(leader)
-    const note = secondPerson()
-    const reason = note === '' ? why.reason : `${why.reason} (${from}${note})`
+    const note = requireApproval()
+    const reason = note === '' ? force.reason : `${force.reason} (${from}${note})`
     return await this.#log.changeMembers(request, { force: { reason } })
   }
 

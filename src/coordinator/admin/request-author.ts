@@ -1,8 +1,8 @@
 import * as z from 'zod'
 import type { Credentials } from '../access/index.ts'
-import { actionOf, type Caller, type Denial, type InboundAccess } from '../access/index.ts'
+import { type Authorizer, actionOf, type Caller, type Denial } from '../access/index.ts'
 import type { AccessConfig } from '../config/index.ts'
-import type { Approvals, SecondPerson } from './approvals.ts'
+import type { Approvals, RequireApproval } from './approvals.ts'
 
 const credentials = z.object({
   certificate: z.object({ names: z.array(z.string()), serial: z.string() }).optional(),
@@ -20,7 +20,7 @@ const envelope = z.looseObject({
 })
 
 /** A request, and who may be held responsible for it. */
-export interface GivenOrder {
+export interface AuthorizedRequest {
   readonly parameters: unknown
   /** The operator, if a gateway passed the request on; else the caller itself. */
   readonly caller: Caller
@@ -28,24 +28,24 @@ export interface GivenOrder {
 }
 
 /** Who gives an order that is carried out. */
-export interface OrderGiver {
+export interface RequestAuthor {
   readonly caller: Caller
   /** The address and proven name of the first person, for the log. */
   readonly from: string
-  readonly secondPerson: SecondPerson
+  readonly requireApproval: RequireApproval
 }
 
 /**
  * Finds out who gives an order, and whether this caller may. A coordinator is trusted with the names of others, because as a
  * member of the fleet it can write any record into the log anyway.
  */
-export function receiveOrder(
-  access: InboundAccess,
+export function authorizeRequest(
+  access: Authorizer,
   approvals: Pick<Approvals, 'isNeeded'>,
   sender: Caller,
   method: string,
   question: unknown,
-): GivenOrder | Denial {
+): AuthorizedRequest | Denial {
   const { onBehalfOf, alone, ...parameters } = envelope.parse(question)
   if ((onBehalfOf !== undefined || alone) && !sender.isCoordinator) {
     const what = alone ? '--alone' : 'an order on behalf of another caller'

@@ -5,7 +5,7 @@ import { refusal } from '../../protocol/index.ts'
 import { CLAIMS_MINOR } from '../../protocol/wire/index.ts'
 import type { Ledger, LogIdentity } from '../ledger/index.ts'
 import type { CoordinatorOptions } from './options.ts'
-import type { Proposal } from './proposal-queue.ts'
+import type { LedgerProposal } from './proposal-queue.ts'
 
 export interface ClaimRecorderParts {
   readonly log: Pick<DecisionLog, 'memberMinors'>
@@ -16,7 +16,7 @@ export interface ClaimRecorderParts {
   /** Whether this process has seen another leader, or has led before. */
   readonly isWarm: boolean
   readonly randomFill: (bytes: Uint8Array) => void
-  readonly propose: (proposal: Proposal) => void
+  readonly propose: (proposal: LedgerProposal) => void
 }
 
 /** A claim that waits for its answer. */

@@ -46,7 +46,7 @@ import type { OverdueBranch, UndeliveredDecision } from './decision-delivery.ts'
 import { LeadingCoordinator } from './leading-coordinator.ts'
 import { LEADER_POINTS, PARTICIPANT_POINTS } from './message-crash-points.ts'
 import type { CoordinatorObserver } from './observer.ts'
-import { OpenOrders, type OperatorRecord, OperatorRecords } from './operator-records.ts'
+import { OpenOverrides, type OperatorRecord, OperatorRecords } from './operator-records.ts'
 import { COORDINATOR_DEFAULTS, type CoordinatorOptions } from './options.ts'
 import { noParticipants, type ParticipantClient } from './participant-client.ts'
 import type { ReplyTo } from './pending-decision.ts'
@@ -106,7 +106,7 @@ export class Coordinator {
   #closed = false
   readonly #idleWaiters: (() => void)[] = []
   readonly #operatorRecords = new OperatorRecords()
-  readonly #orders = new OpenOrders()
+  readonly #overrides = new OpenOverrides()
   #effects: LedgerEffect[] = []
 
   constructor(parts: CoordinatorParts) {
@@ -175,8 +175,8 @@ export class Coordinator {
   ack(txid: Txid, branches: readonly BranchId[], from?: string): void {
     const leadership = this.#leadership
     if (leadership === undefined) return
-    const ordered = this.#orders.of(this.#ledger.settlements, txid, branches)
-    if (ordered.length > 0) this.#endOrders(leadership, txid, ordered, from)
+    const ordered = this.#overrides.of(this.#ledger.settlements, txid, branches)
+    if (ordered.length > 0) this.#completeOverrides(leadership, txid, ordered, from)
     leadership.ack(txid, branches, from)
     for (const observer of this.#observers) observer.acknowledged?.(txid, branches)
   }
@@ -281,7 +281,7 @@ export class Coordinator {
     if (leadership === undefined) return
     this.#logger.error({ txid, branch, found }, 'a branch did not end as decided')
     // The finding must be in the log before `completed`. So must the end of an operator's order.
-    const [ordered] = this.#orders.of(this.#ledger.settlements, txid, [branch])
+    const [ordered] = this.#overrides.of(this.#ledger.settlements, txid, [branch])
     leadership.propose({ kind: ordered === undefined ? 'heuristic' : 'settled', txid, branch, found })
     leadership.ack(txid, [branch])
     for (const observer of this.#observers) observer.acknowledged?.(txid, [branch])
@@ -415,15 +415,20 @@ export class Coordinator {
    * Closes the operators' orders for branches that have now ended as decided. Such an order was not carried out, or its
    * answer was lost.
    */
-  #endOrders(leadership: LeadingCoordinator, txid: Txid, ordered: readonly BranchId[], from: string | undefined): void {
+  #completeOverrides(
+    leadership: LeadingCoordinator,
+    txid: Txid,
+    ordered: readonly BranchId[],
+    from: string | undefined,
+  ): void {
     const { kind } = this.knowledge(txid)
     const isOpen = kind === 'unknown' || kind === 'preparing'
-    const isMeant = (branch: BranchId): boolean =>
+    const isFromSender = (branch: BranchId): boolean =>
       from === undefined ||
       (isOpen
         ? this.#ledger.ordered(txid, { branch, name: from }) !== undefined
         : this.awaited(txid)?.some((each) => each.branch === branch && each.participant === from) === true)
-    for (const branch of ordered.filter(isMeant)) {
+    for (const branch of ordered.filter(isFromSender)) {
       // Without a decision, only the order itself can have been carried out.
       const done = isOpen ? this.#ledger.ordered(txid, { branch })?.kind : kind
       leadership.propose({ kind: 'settled', txid, branch, found: done === 'committed' ? 'committed' : 'aborted' })
@@ -506,7 +511,7 @@ export class Coordinator {
       participants: withPoints(participants, PARTICIPANT_POINTS),
       schedule,
       answer: (reply, answer) => this.#answer(reply, answer),
-      decided: (txid, outcome, durationMs) => this.#tellDecided(txid, outcome, durationMs),
+      decided: (txid, outcome, durationMs) => this.#notifyDecided(txid, outcome, durationMs),
       ended: this.#parts.observers?.find(({ ended }) => ended)?.ended,
       notLeader: (leader) => this.#follow(leader),
       idle: () => this.#idle(),
@@ -541,7 +546,7 @@ export class Coordinator {
     for (const resolve of this.#idleWaiters.splice(0)) resolve()
   }
 
-  #tellDecided(txid: Txid, outcome: Outcome, durationMs: number | undefined): void {
+  #notifyDecided(txid: Txid, outcome: Outcome, durationMs: number | undefined): void {
     for (const observer of this.#observers) observer.decided?.(txid, outcome, durationMs)
   }
 

@@ -127,9 +127,9 @@ export class DecisionDelivery {
 
   /** The unacknowledged branches of the oldest `limit` decisions that this leader knew at the monotonic time `knownMs`. */
   *overdue(knownMs: number, limit = Number.POSITIVE_INFINITY): Iterable<OverdueBranch> {
-    let looked = 0
+    let scanned = 0
     for (const delivery of this.#undelivered.values()) {
-      if (delivery.sinceMs > knownMs || looked++ >= limit) return
+      if (delivery.sinceMs > knownMs || scanned++ >= limit) return
       for (const record of delivery.branches) yield [delivery, record]
     }
   }
@@ -181,22 +181,22 @@ class Delivery implements UndeliveredDecision {
     const { clock, prng, options } = this.#parts
     this.stop()
     this.#resend = clock.after(resendDelayMs(this.#attempts++, prng, options), () => this.start())
-    for (const record of this.branches) this.#tell(record)
+    for (const record of this.branches) this.#sendTo(record)
   }
 
   send(branch: BranchId): void {
-    for (const record of this.branches) if (record.branch === branch) this.#tell(record)
+    for (const record of this.branches) if (record.branch === branch) this.#sendTo(record)
   }
 
   acknowledge(branches: readonly BranchId[], from: string | undefined): void {
-    const isMeant = ({ branch, participant }: BranchRecord): boolean =>
+    const isAcknowledged = ({ branch, participant }: BranchRecord): boolean =>
       branches.includes(branch) && (from === undefined || participant === from)
     const { ended, clock } = this.#parts
     if (ended !== undefined) {
       const inDoubtMs = clock.monotonicMs() - this.sinceMs + (this.#decidingMs ?? 0)
-      for (const record of this.branches) if (isMeant(record)) ended(record.participant, inDoubtMs)
+      for (const record of this.branches) if (isAcknowledged(record)) ended(record.participant, inDoubtMs)
     }
-    this.branches = this.branches.filter((record) => !isMeant(record))
+    this.branches = this.branches.filter((record) => !isAcknowledged(record))
     if (!this.branches.some(isRemote)) this.stop()
     if (this.#waiters === undefined) return
     for (const { which, wake } of this.#waiters) if (!this.branches.some(which)) wake()
@@ -219,7 +219,7 @@ class Delivery implements UndeliveredDecision {
     if (this.#resend !== undefined) this.#parts.clock.cancel(this.#resend)
   }
 
-  #tell({ kind, participant, branch }: BranchRecord): void {
+  #sendTo({ kind, participant, branch }: BranchRecord): void {
     if (kind === 'local') return
     const { txid, decision } = this
     this.#parts.participants.send(participant, { kind: 'decision', txid, branch, decision })

@@ -5,7 +5,7 @@ import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import { MemoryLog, payload } from '../../../lab/support/coordinator/memory-log.ts'
 import type { LedgerCommand } from '../ledger/index.ts'
 import { Resolver } from '../resolver/resolver.ts'
-import { databaseHolder } from './remote-participant.ts'
+import { remoteDatabase } from './remote-participant.ts'
 
 const GAP_MS = 1_750_000_000_001
 
@@ -21,7 +21,7 @@ async function guarded(...later: readonly LedgerCommand[]) {
   const resolver = new Resolver({
     coordinator: bench.coordinator,
     clusterId: CLUSTER,
-    holders: [databaseHolder({ name: 'flights', inDoubt: flights })],
+    participants: [remoteDatabase({ name: 'flights', inDoubt: flights })],
     clock: bench.clock,
     seed: 1,
   })

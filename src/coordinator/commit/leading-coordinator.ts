@@ -90,7 +90,7 @@ export class LeadingCoordinator {
   readonly #watermark: Timer
   readonly #times: TxidTimes
   #spaceLow = false
-  #over = false
+  #ended = false
   /** Set while the coordinator drains: new transactions are refused. */
   draining = false
   readonly delivery: DecisionDelivery
@@ -140,7 +140,7 @@ export class LeadingCoordinator {
    * Ends the term. Waiting callers get OUTCOME_PENDING if their request may still take effect, and NOT_LEADER if the log never got it.
    */
   end(leader: NodeId | undefined): void {
-    this.#over = true
+    this.#ended = true
     const offered = this.#queue.flushing
     this.#parts.clock.cancel(this.#watermark)
     this.#queue.clear()
@@ -166,13 +166,13 @@ export class LeadingCoordinator {
     if (malformed !== undefined) return malformed
     if (this.#parts.ledger.isGuarded(txid)) return guardedRefusal()
     const open = this.#open.get(txid)
-    if (open !== undefined) return join(open, branches, this.#telling(txid, branches, reply))
+    if (open !== undefined) return join(open, branches, this.#withAbortDelivery(txid, branches, reply))
     if (this.#claims.isForeign(txid)) return this.#refuseForeign(reply)
 
     const known = this.#parts.ledger.answer(txid)
     switch (known.kind) {
       case 'aborted':
-        return this.#tellUnnamed(txid, branches, { kind: 'outcome', outcome: known })
+        return this.#deliverAbort(txid, branches, { kind: 'outcome', outcome: known })
       case 'forgotten':
         return refusal('TXN_TOO_OLD')
       case 'committed':
@@ -200,14 +200,14 @@ export class LeadingCoordinator {
     const participant = causeName(request.participant)
     const open = this.#open.get(txid)
     if (open !== undefined) {
-      open.wait(this.#telling(txid, branches, reply))
+      open.wait(this.#withAbortDelivery(txid, branches, reply))
       open.round?.abort('requested', participant)
       return undefined
     }
     // The caller may not know of an earlier commit request, which the other log or the lost part of this one has granted.
     if (this.#claims.isForeign(txid) || this.#parts.ledger.isLost(txid)) return this.#refuseForeign(reply)
     const known = this.#parts.ledger.answer(txid)
-    if (known.kind !== 'unknown') return this.#tellUnnamed(txid, branches, { kind: 'outcome', outcome: known })
+    if (known.kind !== 'unknown') return this.#deliverAbort(txid, branches, { kind: 'outcome', outcome: known })
     return this.#abortUnknown({ kind: 'aborted', txid, reason: 'requested', participant, branches }, reply)
   }
 
@@ -263,7 +263,7 @@ export class LeadingCoordinator {
 
   /** Writes a record that no caller waits for. */
   propose(command: LedgerCommand): void {
-    if (!this.#over) this.#queue.add({ command, proposer: undefined, reserve: true })
+    if (!this.#ended) this.#queue.add({ command, proposer: undefined, reserve: true })
   }
 
   /** The time, by its txid, of the oldest unfinished transaction; undefined when all are finished. */
@@ -344,11 +344,11 @@ export class LeadingCoordinator {
     return undefined
   }
 
-  #telling(txid: Txid, branches: readonly BranchRecord[], reply: ReplyTo): ReplyTo {
+  #withAbortDelivery(txid: Txid, branches: readonly BranchRecord[], reply: ReplyTo): ReplyTo {
     if (!branches.some(isRemote)) return reply
     return (answer) => {
       // Scheduled after the effects of the record that answers, because they end the deliveries of this transaction.
-      this.#parts.schedule(() => this.#tellUnnamed(txid, branches, answer))
+      this.#parts.schedule(() => this.#deliverAbort(txid, branches, answer))
       reply(answer)
     }
   }
@@ -358,8 +358,8 @@ export class LeadingCoordinator {
    * told no service, so this leader tells them. A service that it can't reach drops the branch when the transaction's
    * time is over.
    */
-  #tellUnnamed(txid: Txid, branches: readonly BranchRecord[], answer: Reply): Reply {
-    if (answer.kind !== 'outcome' || answer.outcome.kind !== 'aborted' || this.#over) return answer
+  #deliverAbort(txid: Txid, branches: readonly BranchRecord[], answer: Reply): Reply {
+    if (answer.kind !== 'outcome' || answer.outcome.kind !== 'aborted' || this.#ended) return answer
     const services = branches.filter(isRemote)
     if (services.length > 0 && this.delivery.get(txid) === undefined)
       this.delivery.start(txid, answer.outcome, services)
@@ -389,8 +389,8 @@ export class LeadingCoordinator {
     // No replica reads a clock, so the log does not contain the remaining time, and the recorded timeout starts again.
     // If a lost part of the log may have committed the transaction, silence is no reason to abort it: only a
     // participant's vote is.
-    const isPatient = this.#parts.ledger.isLost(txid)
-    open.round = new VoteRound(this.#roundParts, txid, timeoutMs, branches, isPatient)
+    const hasNoDeadline = this.#parts.ledger.isLost(txid)
+    open.round = new VoteRound(this.#roundParts, txid, timeoutMs, branches, hasNoDeadline)
     open.accepted()
   }
 
@@ -427,13 +427,13 @@ export class LeadingCoordinator {
   #refuseForeign(reply: ReplyTo): undefined {
     const { log, answer } = this.#parts
     const deposed = (): void => answer(reply, refusal('NOT_LEADER', log.status().raft.leader))
-    log.readBarrier().then(() => (this.#over ? deposed() : answer(reply, refusal('TXN_FOREIGN'))), deposed)
+    log.readBarrier().then(() => (this.#ended ? deposed() : answer(reply, refusal('TXN_FOREIGN'))), deposed)
   }
 
   #readLinearizably(txid: Txid, reply: ReplyTo): void {
     const { log, answer } = this.#parts
     log.readBarrier().then(
-      () => answer(reply, { kind: 'outcome', outcome: this.#present(txid) }),
+      () => answer(reply, { kind: 'outcome', outcome: this.#currentKnowledge(txid) }),
       () => answer(reply, refusal('NOT_LEADER', log.status().raft.leader)),
     )
   }
@@ -442,7 +442,7 @@ export class LeadingCoordinator {
    * What is known now. Votes are collected as soon as `prepared` is proposed, before the ledger has it, and by the
    * application before it asks for the decision.
    */
-  #present(txid: Txid): Knowledge {
+  #currentKnowledge(txid: Txid): Knowledge {
     const known = this.#parts.ledger.answer(txid)
     if (known.kind !== 'unknown') return known
     const isGathering = this.#open.get(txid)?.round?.open === true || this.#parts.running.has(txid)

@@ -17,7 +17,7 @@ export function localClient(
 ): CoordinatorClient {
   let listener: WaitListener | undefined
   const source: WaitSource = {
-    condemn: (verdict) => {
+    abortVictim: (verdict) => {
       queueMicrotask(() => listener?.condemned(verdict))
       return true
     },

@@ -2,7 +2,6 @@ import type { CallPoints, SeamPoints, Txid } from '../../base/index.ts'
 import type { Reply } from '../../protocol/index.ts'
 import type { LeadingCoordinator } from './leading-coordinator.ts'
 import type { ParticipantClient } from './participant-client.ts'
-import type { Holder } from './remote-participant.ts'
 
 /** The crash points of the messages that a leader receives, and of its answers. */
 export const LEADER_POINTS: SeamPoints<LeadingCoordinator> = {
@@ -19,16 +18,6 @@ export const LEADER_POINTS: SeamPoints<LeadingCoordinator> = {
 /** The crash points of PREPARE and of decisions. */
 export const PARTICIPANT_POINTS: SeamPoints<ParticipantClient> = {
   send: (_, { kind, txid }) => ({ txid, before: `coordinator.${kind}.before-send`, after: `coordinator.${kind}.sent` }),
-}
-
-/** The crash points of the resolver's calls. */
-export const RESOLVER_POINTS: SeamPoints<Holder> = {
-  decide: ({ txid }) => ({
-    txid,
-    before: 'coordinator.resolver.before-settle',
-    after: 'coordinator.resolver.settled',
-    isDone: ({ kind }) => kind === 'done',
-  }),
 }
 
 function answerPoints(txid: Txid): (reply: Reply) => CallPoints | undefined {

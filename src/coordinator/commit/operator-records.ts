@@ -22,40 +22,40 @@ export class OperatorRecords {
   /** A record was applied. */
   applied(command: LedgerCommand): void {
     // Nearly always true. This runs for every decision, so it must be cheap.
-    if (this.#waiters.length === 0 || !isOperators(command)) return
+    if (this.#waiters.length === 0 || !isOperatorRecord(command)) return
     const key = keyOf(command)
-    this.#tell(true, (waiter) => waiter.key === key)
+    this.#notify(true, (waiter) => waiter.key === key)
   }
 
   /** The leadership has ended. Proposed records may still be applied. */
   lost(): void {
-    this.#tell(false, () => true)
+    this.#notify(false, () => true)
   }
 
-  #tell(recorded: boolean, which: (waiter: Waiter) => boolean): void {
-    const told = this.#waiters.filter(which)
-    this.#waiters = this.#waiters.filter((waiter) => !told.includes(waiter))
-    for (const { done } of told) done(recorded)
+  #notify(recorded: boolean, which: (waiter: Waiter) => boolean): void {
+    const matching = this.#waiters.filter(which)
+    this.#waiters = this.#waiters.filter((waiter) => !matching.includes(waiter))
+    for (const { done } of matching) done(recorded)
   }
 }
 
 /** Orders of operators that may not have been carried out. Nearly always none, but each ACK must check. */
-export class OpenOrders {
+export class OpenOverrides {
   #settlements: readonly Settlement[] = []
-  #orders: readonly Settlement[] = []
+  #pending: readonly Settlement[] = []
 
   /** The orders for these branches that are still open. @param settlements a new array after each change */
   of(settlements: readonly Settlement[], txid: Txid, branches: readonly BranchId[]): readonly BranchId[] {
-    if (settlements !== this.#settlements) this.#orders = settlements.filter(({ standing }) => standing === 'ordered')
+    if (settlements !== this.#settlements) this.#pending = settlements.filter(({ standing }) => standing === 'ordered')
     this.#settlements = settlements
-    if (this.#orders.length === 0) return NONE
-    return branches.filter((branch) => this.#orders.some((each) => each.txid === txid && each.branch === branch))
+    if (this.#pending.length === 0) return NONE
+    return branches.filter((branch) => this.#pending.some((each) => each.txid === txid && each.branch === branch))
   }
 }
 
 const NONE: readonly BranchId[] = []
 
-function isOperators(command: LedgerCommand): command is OperatorRecord {
+function isOperatorRecord(command: LedgerCommand): command is OperatorRecord {
   return ['settle', 'settled', 'acknowledged', 'guard'].includes(command.kind)
 }
 

@@ -4,15 +4,15 @@ import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import type { BranchId, Txid } from '../../base/index.ts'
 import type { Decision } from '../../protocol/index.ts'
 import { Resolver } from '../resolver/resolver.ts'
-import { databaseHolder } from './remote-participant.ts'
+import { remoteDatabase } from './remote-participant.ts'
 
 /** A leader with a resolver that may not end anything yet. */
 async function world() {
   const bench = await TestCoordinator.leading()
   const { coordinator, clock } = bench
   const flights = new FakeDatabase()
-  const holders = [databaseHolder({ name: 'flights', inDoubt: flights })]
-  const resolver = new Resolver({ coordinator, clusterId: coordinator.clusterId, holders, clock, seed: 1 })
+  const participants = [remoteDatabase({ name: 'flights', inDoubt: flights })]
+  const resolver = new Resolver({ coordinator, clusterId: coordinator.clusterId, participants, clock, seed: 1 })
   resolver.start()
   return { bench, flights }
 }

@@ -1,6 +1,6 @@
 import type { Txid } from '../../base/index.ts'
 import type { BranchRecord, Reply } from '../../protocol/index.ts'
-import type { Proposer } from './proposal-queue.ts'
+import type { LedgerProposer } from './proposal-queue.ts'
 import type { VoteRound } from './vote-round.ts'
 
 /** Takes a caller's answer. The coordinator calls it once and synchronously, so it must be quick. */
@@ -13,7 +13,7 @@ export type OnDropped = (open: PendingDecision, reason: 'backPressure' | 'diskFu
  * A transaction that this leader is about to decide, with all callers that wait for it. There is at most one for each
  * txid.
  */
-export class PendingDecision implements Proposer {
+export class PendingDecision implements LedgerProposer {
   readonly txid: Txid
   /** The branches of its commit request; undefined during an abort, which covers all branches. */
   readonly branches: readonly BranchRecord[] | undefined

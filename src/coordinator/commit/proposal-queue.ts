@@ -5,7 +5,7 @@ import type { CoordinatorOptions } from './options.ts'
 import { hitRecord } from './record-crash-points.ts'
 
 /** The callbacks of a caller that waits for a record. */
-export interface Proposer {
+export interface LedgerProposer {
   /** The log has accepted the record. From now on it may take effect, even after this leadership. */
   accepted(): void
   /** The log has refused the record, so it will never take effect. */
@@ -13,10 +13,10 @@ export interface Proposer {
 }
 
 /** A record that waits for the log. */
-export interface Proposal {
+export interface LedgerProposal {
   readonly command: LedgerCommand
   /** The caller that waits for it. A record without one stays in the queue until the log accepts it. */
-  readonly proposer: Proposer | undefined
+  readonly proposer: LedgerProposer | undefined
   /** Whether it may use the disk's reserved space, because it ends or forbids a transaction that exists. */
   readonly reserve: boolean
 }
@@ -40,7 +40,7 @@ type RefusedProposal = Extract<ProposeResult, { kind: 'refused' }>
  */
 export class ProposalQueue {
   readonly #parts: ProposalQueueParts
-  #proposals: Proposal[] = []
+  #proposals: LedgerProposal[] = []
   #scheduled = false
   #flushing = false
   #stalledSinceMs: number | undefined
@@ -60,7 +60,7 @@ export class ProposalQueue {
     return this.#flushing
   }
 
-  add(proposal: Proposal): void {
+  add(proposal: LedgerProposal): void {
     this.#proposals.push(proposal)
     if (this.#scheduled || this.#stalledSinceMs !== undefined) return
     this.#scheduled = true
@@ -113,7 +113,7 @@ export class ProposalQueue {
     return undefined
   }
 
-  #takeBatch(): Proposal[] {
+  #takeBatch(): LedgerProposal[] {
     const all = this.#proposals
     const count = this.#batchLength()
     this.#proposals = count === all.length ? [] : all.slice(count)
@@ -155,7 +155,7 @@ export class ProposalQueue {
   }
 
   /** Drops records whose callers can repeat them. Decisions about transactions that participants know are kept. */
-  #drop(reason: 'backPressure' | 'diskFull', which: (proposal: Proposal) => boolean): boolean {
+  #drop(reason: 'backPressure' | 'diskFull', which: (proposal: LedgerProposal) => boolean): boolean {
     const dropped = this.#proposals.filter((proposal) => proposal.proposer !== undefined && which(proposal))
     const gone = new Set(dropped)
     this.#proposals = this.#proposals.filter((proposal) => !gone.has(proposal))
@@ -164,7 +164,7 @@ export class ProposalQueue {
   }
 }
 
-function encode(proposals: readonly Proposal[]): Uint8Array {
+function encode(proposals: readonly LedgerProposal[]): Uint8Array {
   const writer = new ByteWriter(64 + proposals.length * 96)
   encodeCommands(
     proposals.map(({ command }) => command),

@@ -9,15 +9,15 @@ import type {
 import type { Decision, Vote } from '../../protocol/index.ts'
 
 /** A holder's answer to a decision. `endedOtherwise`: the branch had already ended against it, or in an unknown way (`none`). */
-export type HolderAnswer = SettleResult | { readonly kind: 'endedOtherwise'; readonly found: Evidence }
+export type DecisionAnswer = SettleResult | { readonly kind: 'endedOtherwise'; readonly found: Evidence }
 
 /**
- * A place that holds branches, and that the coordinators call: a database, or a service with a URL. It mirrors the `Holder` of a
+ * A place that holds branches, and that the coordinators call: a database, or a service with a URL. It mirrors the `RemoteParticipant` of a
  * participant's own process. A holder keeps no books and repeats nothing: the leader does both, in the same way for every kind.
  *
  * A call that throws is neither a vote nor an acknowledgement.
  */
-export interface Holder {
+export interface RemoteParticipant {
   /** Its name for operators. */
   readonly name: string
   /**
@@ -31,7 +31,7 @@ export interface Holder {
     trace?: TraceContext,
   ): Promise<{ readonly vote: Vote; readonly evidence?: string | undefined }>
   /** Phase two. Repeats are harmless. */
-  decide(branch: BranchIdentity, decision: Decision, trace?: TraceContext): Promise<HolderAnswer>
+  decide(branch: BranchIdentity, decision: Decision, trace?: TraceContext): Promise<DecisionAnswer>
   /** The branches of `cluster` that wait for a decision. A database also lists those of other clusters, which may be orphans. */
   inDoubt(cluster: ClusterId): Promise<readonly PreparedBranch[]>
   /** What a database can prove about branches that have ended. A service has no use for it, because it acknowledges its branches. */
@@ -44,13 +44,13 @@ export interface Holder {
  * A database as a holder. Only the session that did the work can prepare a branch, so the vote is a look whether it has:
  * `PREPARE TRANSACTION` in a failed transaction rolls back without an error.
  */
-export function databaseHolder({
+export function remoteDatabase({
   name,
   inDoubt,
 }: {
   readonly name: string
   readonly inDoubt: PreparedBranches
-}): Holder {
+}): RemoteParticipant {
   const find = async (branch: BranchIdentity): Promise<{ readonly evidence?: string | undefined } | undefined> => {
     if (inDoubt.find !== undefined) return inDoubt.find(branch)
     const listed = await inDoubt.list(branch.cluster)

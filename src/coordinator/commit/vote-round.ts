@@ -31,10 +31,10 @@ export class VoteRound {
   readonly #timeoutMs: number
   readonly #branches: Map<BranchId, BranchRecord>
   readonly #missing: Map<BranchId, BranchRecord>
-  readonly #isPatient: boolean
+  readonly #hasNoDeadline: boolean
   #attempts = 0
   #started = false
-  #over = false
+  #ended = false
   readonly #deadline: Timer | undefined
   #resend: Timer | undefined
 
@@ -48,25 +48,25 @@ export class VoteRound {
     txid: Txid,
     timeoutMs: number,
     branches: readonly BranchRecord[],
-    isPatient = false,
+    hasNoDeadline = false,
   ) {
     this.#parts = parts
     this.#txid = txid
     this.#timeoutMs = timeoutMs
     this.#branches = new Map(branches.map((record) => [record.branch, record]))
     this.#missing = new Map(branches.filter(({ vote }) => vote === undefined).map((record) => [record.branch, record]))
-    this.#isPatient = isPatient
-    if (!isPatient) this.#deadline = parts.clock.after(timeoutMs, () => this.#expire())
+    this.#hasNoDeadline = hasNoDeadline
+    if (!hasNoDeadline) this.#deadline = parts.clock.after(timeoutMs, () => this.#expire())
   }
 
   /** Whether the verdict is still open. */
   get open(): boolean {
-    return !this.#over
+    return !this.#ended
   }
 
   /** Sends PREPARE to every branch that has not voted, and repeats it with back-off. */
   start(): void {
-    if (this.#over) return
+    if (this.#ended) return
     this.#started = true
     if (this.#missing.size === 0) this.#end({ kind: 'commit', branches: [...this.#branches.values()] })
     else this.#send()
@@ -77,7 +77,7 @@ export class VoteRound {
     const record = this.#missing.get(branch)
     if (from !== undefined && record?.participant !== from) return
     // Before the start the log may still refuse the transaction, so there must be no verdict. PREPARE will bring this vote again.
-    if (record === undefined || this.#over || !this.#started) return
+    if (record === undefined || this.#ended || !this.#started) return
     hit('coordinator.vote.before-count', this.#txid)
     this.#count(record, vote, evidence)
     hit('coordinator.vote.counted', this.#txid)
@@ -96,7 +96,7 @@ export class VoteRound {
 
   /** Ends the round with `abort` if it lacks a vote of this participant, which is gone for good. */
   gone(participant: string): void {
-    if (this.#isPatient) return
+    if (this.#hasNoDeadline) return
     for (const record of this.#missing.values()) {
       if (record.participant === participant) return this.abort('unreachable', participant)
     }
@@ -104,12 +104,12 @@ export class VoteRound {
 
   /** Ends the round with `abort` for a reason from outside. */
   abort(reason: AbortReason, participant: string | undefined): void {
-    if (!this.#over) this.#end({ kind: 'abort', reason, participant })
+    if (!this.#ended) this.#end({ kind: 'abort', reason, participant })
   }
 
   /** Ends the round without a verdict, because this node no longer leads. */
   stop(): void {
-    this.#over = true
+    this.#ended = true
     for (const timer of [this.#deadline, this.#resend]) if (timer !== undefined) this.#parts.clock.cancel(timer)
   }
 
@@ -128,7 +128,7 @@ export class VoteRound {
     // Set the timer first, because a participant in this process may answer before `send` returns.
     this.#resend = clock.after(resendDelayMs(this.#attempts++, prng, options), () => this.#send())
     for (const { branch, participant } of [...this.#missing.values()]) {
-      if (this.#over) return
+      if (this.#ended) return
       participants.send(participant, {
         kind: 'prepare',
         txid: this.#txid,

@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { type Mistake, oneOrMore } from './schema-helpers.ts'
+import { oneOrMore, type ReportIssue } from './schema-helpers.ts'
 
 /** The roles of callers. */
 export const ROLES = ['coordinator', 'application', 'participant', 'viewer', 'operator'] as const
@@ -63,15 +63,15 @@ export function isReserved(access: AccessConfig | undefined, role: CallerRole): 
   return access?.[role] !== undefined || access?.tokens.some((token) => token.role === role) === true
 }
 
-export function checkAccess({ access, tls }: AccessKeys, mistake: Mistake): void {
+export function checkAccessConfig({ access, tls }: AccessKeys, report: ReportIssue): void {
   for (const role of ROLES)
     if ((access?.[role]?.length ?? 0) > 0 && tls?.ca === undefined)
-      mistake(`access.${role}`, 'lists certificate names, which need mutual TLS; set tls.ca, or use tokens')
+      report(`access.${role}`, 'lists certificate names, which need mutual TLS; set tls.ca, or use tokens')
   if ((access?.revoked?.length ?? 0) > 0 && tls?.ca === undefined)
-    mistake('access.revoked', 'lists certificates, which need mutual TLS; set tls.ca')
+    report('access.revoked', 'lists certificates, which need mutual TLS; set tls.ca')
   // Without names of operators, every certificate could be the second person.
   if (access?.approvals === 'againstDecision' && !isReserved(access, 'operator'))
-    mistake(
+    report(
       'access.approvals',
       'needs operators with names: list their certificates in access.operator, or their tokens',
     )

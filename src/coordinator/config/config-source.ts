@@ -13,7 +13,7 @@ export interface ConfigIssue {
 }
 
 /** A flag's value, which replaces the file's: `['raft', 'heartbeatMs']` → 100. */
-export type Override = { readonly path: readonly string[]; readonly value: unknown; readonly flag: string }
+export type FlagOverride = { readonly path: readonly string[]; readonly value: unknown; readonly flag: string }
 
 /** A parsed YAML document that knows the line of each key. */
 export class ConfigSource {
@@ -32,7 +32,7 @@ export class ConfigSource {
     if (!isRecord(this.#value)) throw new ConfigError(`${name}: expected keys and values, such as "cluster: trips"`)
   }
 
-  override({ path, value, flag }: Override): void {
+  override({ path, value, flag }: FlagOverride): void {
     this.#value = withValue(this.#value, path, value)
     this.#flags.set(path.join('.'), flag)
   }
@@ -42,14 +42,14 @@ export class ConfigSource {
   }
 
   /** A value's source text, because YAML reads `007` as a number. Undefined for flags, lists and maps. */
-  typed(path: Path): string | undefined {
+  sourceText(path: Path): string | undefined {
     const node = this.#document.getIn(path, true)
     return isScalar(node) && !this.#flags.has(path.join('.')) ? node.source : undefined
   }
 
   error(issues: readonly ConfigIssue[]): ConfigError {
     const lines = issues.flatMap((issue) => {
-      if (issue.keys === undefined) return [this.#describe(issue.path, inPlainWords(issue.message))]
+      if (issue.keys === undefined) return [this.#describe(issue.path, rewordZodMessage(issue.message))]
       return issue.keys.map((key) => this.#describe([...issue.path, key], 'is an unknown key; check its spelling'))
     })
     const head = `the configuration has ${lines.length === 1 ? 'a mistake' : `${lines.length} mistakes`}:`
@@ -95,7 +95,7 @@ const ABSENT = /^Invalid input: expected (.+), received undefined$/
 /** zod's message for a key without a value. */
 const EMPTY = /^Invalid input: expected (.+), received null$/
 
-function inPlainWords(message: string): string {
+function rewordZodMessage(message: string): string {
   return message
     .replace(ABSENT, 'is missing; set it in the file or with its flag (expected: $1)')
     .replace(EMPTY, 'has no value; add one, or remove the key (expected: $1)')

@@ -6,37 +6,37 @@ type Environment = Readonly<Record<string, string | undefined>>
 const VARIABLE = /\$\{(\w+)(?::-([^}]*))?\}|\$\{[^}]*\}/g
 
 /** Replaces `${NAME}` in every text. @throws ConfigError with every text where that fails */
-export function fillIn(value: unknown, environment: Environment, source: ConfigSource): unknown {
+export function interpolate(value: unknown, environment: Environment, source: ConfigSource): unknown {
   const issues: ConfigIssue[] = []
-  const filled = mapTexts(value, (text, path) =>
-    fillText(text, environment, (message) => issues.push({ path, message })),
+  const filled = mapStrings(value, (text, path) =>
+    interpolateString(text, environment, (message) => issues.push({ path, message })),
   )
   if (issues.length > 0) throw source.error(issues)
   return filled
 }
 
 /** A copy of `value` in which `change` has replaced every text. */
-export function mapTexts<T>(value: T, change: (text: string, path: Path) => string, path: Path = []): T {
+export function mapStrings<T>(value: T, change: (text: string, path: Path) => string, path: Path = []): T {
   if (typeof value === 'string') return change(value, path) as T
-  if (Array.isArray(value)) return value.map((item, index) => mapTexts(item, change, [...path, index])) as T
+  if (Array.isArray(value)) return value.map((item, index) => mapStrings(item, change, [...path, index])) as T
   if (typeof value !== 'object' || value === null) return value
   return Object.fromEntries(
-    Object.entries(value).map(([key, item]) => [key, mapTexts(item, change, [...path, key])]),
+    Object.entries(value).map(([key, item]) => [key, mapStrings(item, change, [...path, key])]),
   ) as T
 }
 
-function fillText(text: string, environment: Environment, mistake: (message: string) => void): string {
-  if (text.includes('\uFFFD')) mistake('contains a character that is not UTF-8; save the file as UTF-8')
-  return text.replace(VARIABLE, (found, name: string | undefined, standard: string | undefined) => {
+function interpolateString(text: string, environment: Environment, report: (message: string) => void): string {
+  if (text.includes('\uFFFD')) report('contains a character that is not UTF-8; save the file as UTF-8')
+  return text.replace(VARIABLE, (found, name: string | undefined, fallback: string | undefined) => {
     if (name === undefined) {
-      mistake(`${found} is not a valid variable; write \${NAME} or \${NAME:-default}`)
+      report(`${found} is not a valid variable; write \${NAME} or \${NAME:-default}`)
       return found
     }
     // Mounted secrets and env files often add a line break that is not part of the value.
     const given = environment[name]?.replace(/[\r\n]+$/, '')
-    if (standard !== undefined && (given === undefined || given === '')) return standard
+    if (fallback !== undefined && (given === undefined || given === '')) return fallback
     if (given === undefined)
-      mistake(`the environment variable ${name} is not set; set it, or write \${${name}:-default}`)
+      report(`the environment variable ${name} is not set; set it, or write \${${name}:-default}`)
     return given ?? ''
   })
 }
@@ -57,7 +57,9 @@ export function convertTypes(
     const key = path.at(-1)
     const parent = path.slice(0, -1).reduce(childOf, input) as Record<PropertyKey, unknown> | undefined
     if (code !== 'invalid_type' || key === undefined || typeof parent !== 'object' || parent === null) continue
-    const value = convert(parent[key], (issue as { readonly expected?: string }).expected, () => source.typed(path))
+    const value = convert(parent[key], (issue as { readonly expected?: string }).expected, () =>
+      source.sourceText(path),
+    )
     if (value === undefined) continue
     parent[key] = value
     hasChanged = true
@@ -70,18 +72,18 @@ function childOf(value: unknown, key: PropertyKey): unknown {
 }
 
 /** Undefined if the value can't be converted or already has the type. */
-function convert(value: unknown, expected: string | undefined, typed: () => string | undefined): unknown {
-  if (expected === 'string') return typeof value === 'number' || typeof value === 'boolean' ? typed() : undefined
+function convert(value: unknown, expected: string | undefined, sourceText: () => string | undefined): unknown {
+  if (expected === 'string') return typeof value === 'number' || typeof value === 'boolean' ? sourceText() : undefined
   // A single item needs no brackets, also if it looks like a number.
-  if (expected === 'array' && typeof value === 'number') return typed()
+  if (expected === 'array' && typeof value === 'number') return sourceText()
   if (typeof value !== 'string') return undefined
-  if (expected === 'boolean') return switchOf(value)
+  if (expected === 'boolean') return parseBoolean(value)
   if (expected !== 'number' && expected !== 'int') return undefined
   return value.trim() === '' || Number.isNaN(Number(value)) ? undefined : Number(value)
 }
 
 /** Parses `yes`, `off` and the like; undefined for other strings. */
-export function switchOf(text: string): boolean | undefined {
+export function parseBoolean(text: string): boolean | undefined {
   const word = text.trim().toLowerCase()
   if (['true', 'yes', 'on'].includes(word)) return true
   return ['false', 'no', 'off'].includes(word) ? false : undefined

@@ -1,8 +1,7 @@
 import { type Document, isAlias, isScalar, type LineCounter, parseDocument, visit, type YAMLError } from 'yaml'
-import { toError, truncate } from '../../base/index.ts'
-import { ConfigError } from '../../base/index.ts'
+import { ConfigError, toError, truncate } from '../../base/index.ts'
 
-interface YamlMistake {
+interface YamlProblem {
   readonly offset: number
   readonly message: string
 }
@@ -20,20 +19,20 @@ const ADVICE: Partial<Record<YAMLError['code'], string>> = {
  * @throws ConfigError for the first mistake
  */
 export function parseYaml(name: string, text: string, lines: LineCounter): { document: Document; value: unknown } {
-  let mistake: YamlMistake | undefined
+  let problem: YamlProblem | undefined
   try {
     const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, logLevel: 'error' })
-    mistake = syntaxMistake(document) ?? structureMistake(document)
-    if (mistake === undefined) return { document, value: document.toJS() }
+    problem = syntaxProblem(document) ?? structureProblem(document)
+    if (problem === undefined) return { document, value: document.toJS() }
   } catch (cause) {
     // The library's limits, such as that of aliases which expand to other aliases.
     throw new ConfigError(`${name}: can't be read as YAML: ${toError(cause).message}`, { cause })
   }
-  const { line, col } = lines.linePos(mistake.offset)
-  throw new ConfigError(`${name}:${line}:${col}: ${mistake.message}${pastingHint(text, line)}`)
+  const { line, col } = lines.linePos(problem.offset)
+  throw new ConfigError(`${name}:${line}:${col}: ${problem.message}${pastingHint(text, line)}`)
 }
 
-function syntaxMistake({ errors, warnings }: Document): YamlMistake | undefined {
+function syntaxProblem({ errors, warnings }: Document): YamlProblem | undefined {
   // For the library an unknown tag is only a warning, but the value would not be what its author meant.
   const error = errors[0] ?? warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED')
   if (error === undefined) return undefined
@@ -46,10 +45,10 @@ function syntaxMistake({ errors, warnings }: Document): YamlMistake | undefined 
 }
 
 /** Finds what parses, but does not convert to a tree of plain values. */
-function structureMistake(document: Document): YamlMistake | undefined {
-  let mistake: YamlMistake | undefined
+function structureProblem(document: Document): YamlProblem | undefined {
+  let problem: YamlProblem | undefined
   const found = (node: unknown, message: string): symbol => {
-    mistake = { offset: (node as { readonly range?: readonly number[] }).range?.[0] ?? 0, message }
+    problem = { offset: (node as { readonly range?: readonly number[] }).range?.[0] ?? 0, message }
     return visit.BREAK
   }
   visit(document, {
@@ -64,7 +63,7 @@ function structureMistake(document: Document): YamlMistake | undefined {
         ? undefined
         : found(key, `a list or map can't be a key; if the brackets are meant as characters, ${QUOTE}`),
   })
-  return mistake
+  return problem
 }
 
 /** Mistakes that come from copying a web page, and that the library's message does not explain. */

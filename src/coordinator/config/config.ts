@@ -2,13 +2,13 @@ import { hostname } from 'node:os'
 import * as z from 'zod'
 import { isParticipantName, PARTICIPANT_NAME_RULE, parseClusterId, parseNodeId } from '../../base/index.ts'
 import { tracesSchema } from '../../protocol/http/index.ts'
-import { accessSchema, checkAccess } from './access-config.ts'
-import { switchOf } from './config-values.ts'
+import { accessSchema, checkAccessConfig } from './access-config.ts'
+import { parseBoolean } from './config-values.ts'
 import { readDatabaseUrl } from './database-url.ts'
 import { checkGateway, gatewaySchema } from './gateway-config.ts'
 import { checkLog, lacksData, logSchema, NO_DATA } from './log-config.ts'
-import { acrossKeys, address, checkedBy, type Mistake, oneOrMore } from './schema-helpers.ts'
-import { checkHttp, serviceUrl } from './service-config.ts'
+import { acrossKeys, address, checkedBy, oneOrMore, type ReportIssue } from './schema-helpers.ts'
+import { checkServiceConfig, serviceUrl } from './service-config.ts'
 
 /** The default interval of the leader's heartbeats. */
 const HEARTBEAT_MS = 100
@@ -28,8 +28,8 @@ const member = z.strictObject({
 function readMembers(given: readonly z.input<typeof member>[] | string): unknown {
   if (typeof given !== 'string') return given
   return given.split(',').map((each) => {
-    const [id = '', place = ''] = each.trim().split('=')
-    return { id: Number(id), address: place }
+    const [id = '', location = ''] = each.trim().split('=')
+    return { id: Number(id), address: location }
   })
 }
 
@@ -59,7 +59,7 @@ const resource = z.strictObject({
   /** The table for witness rows; `true` for the default table. */
   witness: z
     .preprocess(
-      (given: boolean | string | undefined) => (typeof given === 'string' ? (switchOf(given) ?? given) : given),
+      (given: boolean | string | undefined) => (typeof given === 'string' ? (parseBoolean(given) ?? given) : given),
       z.union([z.boolean(), z.string()]).optional(),
     )
     .optional(),
@@ -91,7 +91,7 @@ const participant = z.preprocess(
       timeoutMs: milliseconds.max(60_000).default(5_000),
       concurrency: count.max(1_000).default(32),
     })
-    .superRefine(acrossKeys(checkHttp)),
+    .superRefine(acrossKeys(checkServiceConfig)),
 )
 
 const tls = z.strictObject({
@@ -179,32 +179,32 @@ export const configSchema = z
     when: ({ value }) => typeof value === 'object',
   })
   .superRefine(
-    acrossKeys((config, mistake) => {
+    acrossKeys((config, report) => {
       const ids = config.members.map(({ id }) => id)
       if (!ids.includes(config.node) && !config.join)
-        mistake('members', `node ${config.node} is missing; add this node to the members, or correct node`)
+        report('members', `node ${config.node} is missing; add this node to the members, or correct node`)
       if (!ids.includes(config.node) && config.join && config.listen === undefined)
-        mistake('listen', 'is missing; a node that joins and is not in members needs the address to listen on')
+        report('listen', 'is missing; a node that joins and is not in members needs the address to listen on')
       if (config.join && ids.every((id) => id === config.node))
-        mistake('members', 'a node that joins needs the address of an existing member')
-      unique(config.members, 'members', 'id', mistake)
-      unique(config.resources, 'resources', 'name', mistake)
-      unique(config.participants, 'participants', 'name', mistake)
+        report('members', 'a node that joins needs the address of an existing member')
+      unique(config.members, 'members', 'id', report)
+      unique(config.resources, 'resources', 'name', report)
+      unique(config.participants, 'participants', 'name', report)
       for (const [index, { name, certificateNames }] of config.participants.entries()) {
         const key = `participants.${index}`
         if (config.resources.some((each) => each.name === name))
-          mistake(`${key}.name`, `${name} is already the name of a database in resources`)
+          report(`${key}.name`, `${name} is already the name of a database in resources`)
         if (certificateNames !== undefined && config.tls?.ca === undefined)
-          mistake(
+          report(
             `${key}.certificateNames`,
             'needs mutual TLS; set tls.ca, so that every client must present a certificate',
           )
       }
-      checkAccess(config, mistake)
-      checkGateway(config, mistake)
-      checkLog(config, mistake)
+      checkAccessConfig(config, report)
+      checkGateway(config, report)
+      checkLog(config, report)
       if (config.raft.heartbeatMs * 3 > config.raft.electionTimeoutMs)
-        mistake(
+        report(
           'raft.electionTimeoutMs',
           'must be at least three times raft.heartbeatMs, or a single lost packet starts an election',
         )
@@ -222,10 +222,10 @@ function ofThisHost(given: number | Readonly<Record<string, number>>, context: z
   return z.NEVER
 }
 
-function unique<Item>(items: readonly Item[], list: string, key: keyof Item & string, mistake: Mistake): void {
+function unique<Item>(items: readonly Item[], list: string, key: keyof Item & string, report: ReportIssue): void {
   const values = items.map((item) => item[key])
   for (const [index, value] of values.entries())
-    if (values.indexOf(value) !== index) mistake(`${list}.${index}.${key}`, `${String(value)} is listed twice`)
+    if (values.indexOf(value) !== index) report(`${list}.${index}.${key}`, `${String(value)} is listed twice`)
 }
 
 /** A valid configuration with its defaults. */

@@ -40,7 +40,7 @@ export function readDatabaseUrl(text: string): string | undefined {
  * A database's location: `host:port/database`, without user, password and options. Equal locations are the same
  * database.
  */
-export function databasePlaceOf(url: string): string {
+export function databaseLocationOf(url: string): string {
   const { protocol, hostname, port, pathname, searchParams } = new URL(url)
   const host = searchParams.get('socketPath') ?? decodeURIComponent(hostname)
   return `${host}:${port === '' ? (DEFAULT_PORTS[protocol] ?? MYSQL_PORT) : port}${pathname}`
@@ -81,4 +81,25 @@ function escaped(text: string): string {
   } catch {
     return encodeURIComponent(text)
   }
+}
+
+/** The table of `witness: true`. */
+const DEFAULT_TABLE = 'concordat_witness'
+
+/**
+ * The witness table that a database's configuration asks for, quoted and with its database, because the sessions of programs
+ * may have another default one. Undefined where none is asked for.
+ */
+export function configuredWitnessTable({
+  url,
+  witness,
+}: {
+  readonly url: string
+  readonly witness?: boolean | string | undefined
+}): string | undefined {
+  if (witness === undefined || witness === false) return undefined
+  const name = witness === true ? DEFAULT_TABLE : witness
+  const database = decodeURIComponent(new URL(url).pathname.slice(1))
+  const parts = name.includes('.') || database === '' ? name.split('.') : [database, name]
+  return parts.map((part) => `\`${part.replaceAll('`', '``')}\``).join('.')
 }

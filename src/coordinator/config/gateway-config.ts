@@ -2,7 +2,7 @@ import * as z from 'zod'
 import { isLoopback } from '../../base/index.ts'
 import { parseEndpoint } from '../../protocol/wire/index.ts'
 import type { AccessKeys } from './access-config.ts'
-import { address, type Mistake, oneOrMore } from './schema-helpers.ts'
+import { address, oneOrMore, type ReportIssue } from './schema-helpers.ts'
 
 const hostName = z.string().regex(/^[\w.-]+$/, 'expected a host name without a port, for example concordat.internal')
 
@@ -18,15 +18,12 @@ interface GatewayKeys extends AccessKeys {
 }
 
 /** Why the gateway may not start. It decides transactions, so unauthenticated callers must not reach it. */
-export function checkGateway({ http, tls, access }: GatewayKeys, mistake: Mistake): void {
+export function checkGateway({ http, tls, access }: GatewayKeys, report: ReportIssue): void {
   if (http === undefined) return
   const key = 'http.listen'
   if (access !== undefined && tls?.ca === undefined)
-    return mistake(key, 'needs tls.ca where access is set: the coordinators recognize each other by their certificates')
+    return report(key, 'needs tls.ca where access is set: the coordinators recognize each other by their certificates')
   if (isLoopback(parseEndpoint(http.listen).host) || (tls !== undefined && access !== undefined)) return
   const missing = [...(tls === undefined ? ['tls'] : []), ...(access === undefined ? ['access'] : [])].join(' and ')
-  mistake(
-    key,
-    `is not on loopback, and everyone who reaches it could decide transactions: set ${missing}, or 127.0.0.1`,
-  )
+  report(key, `is not on loopback, and everyone who reaches it could decide transactions: set ${missing}, or 127.0.0.1`)
 }

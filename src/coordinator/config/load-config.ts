@@ -3,8 +3,8 @@ import { dirname, resolve } from 'node:path'
 import type * as z from 'zod'
 import { ConfigError, decodeText, resolveUserPath, toError } from '../../base/index.ts'
 import { configSchema, type ServerConfig } from './config.ts'
-import { type ConfigIssue, ConfigSource, type Override } from './config-source.ts'
-import { convertTypes, fillIn, mapTexts } from './config-values.ts'
+import { type ConfigIssue, ConfigSource, type FlagOverride } from './config-source.ts'
+import { convertTypes, interpolate, mapStrings } from './config-values.ts'
 import { NO_DATA } from './log-config.ts'
 
 const FILE_BYTES_MAX = 4 * 1024 * 1024
@@ -18,7 +18,7 @@ const FILE_BYTES_MAX = 4 * 1024 * 1024
  */
 export function loadConfig(
   file: string | undefined,
-  overrides: readonly Override[] = [],
+  overrides: readonly FlagOverride[] = [],
   environment: Readonly<Record<string, string | undefined>> = process.env,
 ): ServerConfig {
   return loadConfigAs(configSchema, file, overrides, environment)
@@ -28,12 +28,12 @@ export function loadConfig(
 export function loadConfigAs<Config>(
   schema: z.ZodType<Config>,
   file: string | undefined,
-  overrides: readonly Override[] = [],
+  overrides: readonly FlagOverride[] = [],
   environment: Readonly<Record<string, string | undefined>> = process.env,
 ): Config {
   const source = file === undefined ? new ConfigSource('flags', '') : new ConfigSource(file, readText(file))
   for (const override of overrides) source.override(override)
-  const input = fillIn(source.value(), environment, source)
+  const input = interpolate(source.value(), environment, source)
   let result = schema.safeParse(input)
   while (!result.success && convertTypes(input, result.error.issues, source)) result = schema.safeParse(input)
   if (!result.success) throw source.error(result.error.issues)
@@ -77,7 +77,7 @@ const PATH_KEY = /^(data|(log\.)?tls\.\w+|participants\.\d+\.ca)$/
 /** Refuses `$HOME/…`, which only a shell expands: here it would become a directory named `$HOME`. @throws ConfigError */
 function withAbsolutePaths<Config>(config: Config, base: string, source: ConfigSource): Config {
   const issues: ConfigIssue[] = []
-  const absolute = mapTexts(config, (text, path) => {
+  const absolute = mapStrings(config, (text, path) => {
     const key = path.join('.')
     if (!PATH_KEY.test(key) || (key === 'data' && text === NO_DATA)) return text
     const name = /^\$(\w+)/.exec(text)?.[1]

@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import type { Mistake } from './schema-helpers.ts'
+import type { ReportIssue } from './schema-helpers.ts'
 
 /** What a configuration without a data directory has in its place. */
 export const NO_DATA = ''
@@ -40,20 +40,20 @@ interface Configured {
 }
 
 /** Checks the keys that depend on the kind of the log. */
-export function checkLog({ log, join }: Configured, mistake: Mistake): void {
+export function checkLog({ log, join }: Configured, report: ReportIssue): void {
   const { level, kind, ...etcd } = log
   if (kind !== 'etcd') {
     for (const [key, value] of Object.entries(etcd))
-      if (value !== undefined) mistake(`log.${key}`, 'belongs to a log in etcd; set log.kind to etcd, or remove it')
+      if (value !== undefined) report(`log.${key}`, 'belongs to a log in etcd; set log.kind to etcd, or remove it')
     return
   }
-  if (log.endpoints === undefined) mistake('log.endpoints', `is missing; ${URL_RULE}`)
+  if (log.endpoints === undefined) report('log.endpoints', `is missing; ${URL_RULE}`)
   const isPlain = log.endpoints?.some((url) => url.startsWith('http:')) === true
-  if (log.tls !== undefined && isPlain) mistake('log.tls', 'needs https:// in all of log.endpoints')
+  if (log.tls !== undefined && isPlain) report('log.tls', 'needs https:// in all of log.endpoints')
   if ((log.tls?.cert === undefined) !== (log.tls?.key === undefined)) {
-    mistake('log.tls', 'has only one of cert and key; they belong together')
+    report('log.tls', 'has only one of cert and key; they belong together')
   }
-  if (join) mistake('join', 'has no meaning with a log in etcd: a new coordinator just starts; remove it')
+  if (join) report('join', 'has no meaning with a log in etcd: a new coordinator just starts; remove it')
 }
 
 /** Only Concordat's own log needs a directory. `config` may be incomplete. */

@@ -16,10 +16,10 @@ export function oneOrMore<List extends z.ZodType>(list: List) {
 }
 
 /** Reports a mistake at a key, such as `participants.0.name`, below the value that is being checked. */
-export type Mistake = (key: string, message: string) => void
+export type ReportIssue = (key: string, message: string) => void
 
 /** Makes a check of several keys against each other fit `superRefine`. */
-export function acrossKeys<T>(check: (value: T, mistake: Mistake) => void) {
+export function acrossKeys<T>(check: (value: T, report: ReportIssue) => void) {
   return (value: T, context: z.RefinementCtx): void =>
     check(value, (key, message) => {
       const path = key.split('.').map((part) => (/^\d+$/.test(part) ? Number(part) : part))

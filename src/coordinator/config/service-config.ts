@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import { isLoopback } from '../../base/index.ts'
-import type { Mistake } from './schema-helpers.ts'
+import type { ReportIssue } from './schema-helpers.ts'
 
 /** A service's URL: scheme, host, port and path only. */
 export const serviceUrl = z.string().transform((text, context): string => {
@@ -26,17 +26,17 @@ interface HttpKeys {
 }
 
 /** Checks the keys of one service against each other. */
-export function checkHttp({ url, secret, token, ca, plainHttp }: HttpKeys, mistake: Mistake): void {
-  if (secret !== undefined && token !== undefined) mistake('token', 'set either secret or token, not both')
+export function checkServiceConfig({ url, secret, token, ca, plainHttp }: HttpKeys, report: ReportIssue): void {
+  if (secret !== undefined && token !== undefined) report('token', 'set either secret or token, not both')
   for (const [key, value] of Object.entries({ secret, token, ca })) {
     if (value !== undefined && url.length === 0)
-      mistake(key, 'is only for services with a url; add url, or remove this key')
+      report(key, 'is only for services with a url; add url, or remove this key')
   }
-  if (new Set(url).size < url.length) mistake('url', 'lists the same URL twice')
+  if (new Set(url).size < url.length) report('url', 'lists the same URL twice')
   for (const each of url.map((text) => new URL(text))) {
-    if (each.protocol === 'http:' && ca !== undefined) mistake('ca', 'is only for https URLs')
+    if (each.protocol === 'http:' && ca !== undefined) report('ca', 'is only for https URLs')
     if (each.protocol !== 'http:' || plainHttp || isLoopback(each.hostname.replace(/^\[|\]$/g, ''))) continue
-    mistake(
+    report(
       'url',
       `without TLS a service must be on loopback, but its host is ${each.host}; use https, or set plainHttp if you trust the network`,
     )

@@ -45,22 +45,22 @@ export function edgesOf(
   transactions: Iterable<WaitingTransaction>,
   { databases, stores }: WaitSnapshot,
 ): ReadonlyMap<string, WaitEdge> {
-  const places = new Map<string, readonly Wait[]>()
+  const byParticipant = new Map<string, readonly Wait[]>()
   for (const [name, waits] of stores) {
-    places.set(
+    byParticipant.set(
       name,
       waits.map(({ txid, wait, blockers }) => ({ node: txid, wait: String(wait), blockers })),
     )
   }
   for (const [name, waits] of databases) {
-    places.set(
+    byParticipant.set(
       name,
       waits.map(({ session, wait, blockers }) => ({ node: session, wait, blockers })),
     )
   }
   const all = [...transactions]
   const edges = new Map<string, WaitEdge>()
-  for (const [participant, waits] of places) {
+  for (const [participant, waits] of byParticipant) {
     for (const edge of edgesAt(participant, all, waits, stores.has(participant))) edges.set(edge.key, edge)
   }
   return edges
@@ -129,7 +129,7 @@ function reachable(
 export function cyclesOf(edges: Iterable<WaitEdge>): readonly Cycle[] {
   const graph = new WaitForGraph()
   const between = new Map<string, WaitEdge>()
-  for (const edge of onlyCircular([...edges])) {
+  for (const edge of pruneAcyclic([...edges])) {
     graph.add(edge.key, edge.waiter, [edge.blocker])
     between.set(`${edge.waiter} ${edge.blocker}`, edge)
   }
@@ -156,7 +156,7 @@ export function cyclesOf(edges: Iterable<WaitEdge>): readonly Cycle[] {
  * takes linear time, and usually removes everything: even among a thousand waiting transactions there is hardly ever a
  * cycle.
  */
-function onlyCircular(edges: readonly WaitEdge[]): readonly WaitEdge[] {
+function pruneAcyclic(edges: readonly WaitEdge[]): readonly WaitEdge[] {
   const waitsLeft = new Map<Txid, number>()
   const towards = new Map<Txid, WaitEdge[]>()
   for (const edge of edges) {

@@ -42,7 +42,7 @@ let north: Database
 let south: Database
 let detector: DeadlockDetector
 let verdicts: DeadlockVictim[]
-const application = { condemn: (verdict: DeadlockVictim) => verdicts.push(verdict) > 0 }
+const application = { abortVictim: (verdict: DeadlockVictim) => verdicts.push(verdict) > 0 }
 
 beforeEach(() => {
   clock = new VirtualClock()
@@ -146,7 +146,7 @@ describe('the detector', () => {
 
   test('condemns no transaction when one of them was not reported again', async () => {
     close()
-    const other = { condemn: (verdict: DeadlockVictim) => verdicts.push(verdict) > 0 }
+    const other = { abortVictim: (verdict: DeadlockVictim) => verdicts.push(verdict) > 0 }
     // Both applications reported it once, but only one repeats its report.
     detector.waiting(other, [BOTH[1]])
     await pass(8, [BOTH[0]])
@@ -224,14 +224,14 @@ describe('a transaction that services have joined', () => {
     [part(OLD, 'south', '2', 2), part(YOUNG, 'south', '4', 0)],
   ] as const
   let asked: (readonly BlockingSession[])[]
-  let areSpread: boolean
+  let hasJoinedServices: boolean
 
   beforeEach(() => {
     asked = []
-    areSpread = true
+    hasJoinedServices = true
     const owners = {
-      get areSpread() {
-        return areSpread
+      get hasJoinedServices() {
+        return hasJoinedServices
       },
       ask: (sessions: readonly BlockingSession[]) => void asked.push(sessions),
     }
@@ -250,7 +250,7 @@ describe('a transaction that services have joined', () => {
       await clock.advance(100)
     }
   }
-  const services = [0, 1].map(() => ({ condemn: (verdict: DeadlockVictim) => verdicts.push(verdict) > 0 }))
+  const services = [0, 1].map(() => ({ abortVictim: (verdict: DeadlockVictim) => verdicts.push(verdict) > 0 }))
 
   test('finds a cycle by asking the processes that have the sessions which others wait for', async () => {
     const waits = parts.map((each) => each.filter(({ branches }) => branches[0]!.statement > 0))
@@ -283,10 +283,10 @@ describe('a transaction that services have joined', () => {
       { session: '2', wait: 'b', blockers: ['4'] },
     ]
     const inNorth = [parts[0], [part(OLD, 'north', '2', 2), part(YOUNG, 'north', '4', 0)]]
-    areSpread = false
+    hasJoinedServices = false
     await say(8, inNorth)
     expect([verdicts, asked]).toEqual([[], []])
-    areSpread = true
+    hasJoinedServices = true
     await say(8, inNorth)
     expect(detector.status.found).toBe(1)
   })

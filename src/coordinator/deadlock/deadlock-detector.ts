@@ -19,7 +19,7 @@ export interface DeadlockStatus {
  */
 export interface SessionOwners {
   /** Whether any service joins transactions. */
-  readonly areSpread: boolean
+  readonly hasJoinedServices: boolean
   /** Asks these processes whose sessions these are. They answer with their next reports. */
   ask(sessions: readonly BlockingSession[]): void
 }
@@ -33,19 +33,19 @@ export interface DeadlockDetectorParts extends LockWaitClientParts {
  * The minimal pause between two snapshots, in ms. MariaDB shows new waits only after a tenth of a second without
  * queries of this kind.
  */
-const LOOK_EVERY_MS = 150
+const SNAPSHOT_EVERY_MS = 150
 /**
  * The pause after a snapshot without a cycle, while no transaction is being aborted. Most waiting transactions are not
  * in a deadlock, and each snapshot costs time.
  */
-const CALM_LOOK_EVERY_MS = 300
+const IDLE_SNAPSHOT_EVERY_MS = 300
 /**
  * The pause after a snapshot is this many times as long as the snapshot took, so that slow databases are not slowed
  * down further.
  */
 const PAUSE_FACTOR = 4
 /** If a transaction that was told to abort still waits after this time, in ms, it is considered again. */
-const DYING_MS = 2_000
+const ABORTING_MS = 2_000
 
 const NOTHING: WaitSnapshot = { databases: new Map(), stores: new Map() }
 
@@ -65,7 +65,7 @@ export class DeadlockDetector {
   readonly #lockWaits: LockWaitClient
   readonly #registry = new WaitRegistry()
   /** The transactions that were told to abort, and when. */
-  readonly #condemned = new Map<Txid, number>()
+  readonly #victims = new Map<Txid, number>()
   /** The last snapshot. */
   #seen = NOTHING
   /** The keys of its edges. */
@@ -73,9 +73,9 @@ export class DeadlockDetector {
   /** Cycles in the last two snapshots, and the number of the last report at that time. */
   #suspects: { readonly cycles: readonly Cycle[]; readonly report: number } = { cycles: [], report: 0 }
   #timer: Timer | undefined
-  #isLooking = false
-  #lastLookMs = Number.NEGATIVE_INFINITY
-  #pauseMs = LOOK_EVERY_MS
+  #isTakingSnapshot = false
+  #lastSnapshotMs = Number.NEGATIVE_INFINITY
+  #pauseMs = SNAPSHOT_EVERY_MS
   #found = 0
   #isClosed = false
 
@@ -93,9 +93,9 @@ export class DeadlockDetector {
     if (this.#isClosed) return
     this.#registry.waiting(source, transactions, this.#nowMs())
     const reported = this.#reported()
-    this.#judge(reported)
-    this.#endDying()
-    if (reported.size > 0) this.#lookSoon()
+    this.#abortConfirmed(reported)
+    this.#cancelAborting()
+    if (reported.size > 0) this.#scheduleSnapshot()
   }
 
   /** A key-value store reports which transaction waits for which in it. */
@@ -114,88 +114,90 @@ export class DeadlockDetector {
   }
 
   /** Every report asks for a snapshot. Without reports no transaction waits. */
-  #lookSoon(): void {
-    if (this.#timer !== undefined || this.#isLooking) return
-    const waitMs = Math.max(0, this.#lastLookMs + this.#pauseMs - this.#nowMs())
+  #scheduleSnapshot(): void {
+    if (this.#timer !== undefined || this.#isTakingSnapshot) return
+    const waitMs = Math.max(0, this.#lastSnapshotMs + this.#pauseMs - this.#nowMs())
     this.#timer = this.#parts.clock.after(waitMs, () => {
       this.#timer = undefined
-      void this.#look()
+      void this.#takeSnapshot()
     })
   }
 
-  async #look(): Promise<void> {
+  async #takeSnapshot(): Promise<void> {
     const begunMs = this.#nowMs()
-    const places = placesToAsk(this.#reported().values(), this.#parts.owners?.areSpread === true)
+    const byParticipant = sessionsToQuery(this.#reported().values(), this.#parts.owners?.hasJoinedServices === true)
     const after = this.#suspects.report
-    this.#isLooking = true
-    const databases = places === undefined ? undefined : await this.#lockWaits.ask(places)
-    this.#isLooking = false
+    this.#isTakingSnapshot = true
+    const databases = byParticipant === undefined ? undefined : await this.#lockWaits.ask(byParticipant)
+    this.#isTakingSnapshot = false
     if (this.#isClosed) return
     const nowMs = this.#nowMs()
     const seen = databases === undefined ? NOTHING : { databases, stores: this.#registry.storeWaits(after, nowMs) }
-    const isCalm = this.#compare(seen)
-    this.#endDying()
+    const isIdle = this.#compare(seen)
+    this.#cancelAborting()
     // If no database was asked, none needs a pause.
     if (databases === undefined) return
     this.#askOwners(databases)
-    this.#lastLookMs = nowMs
-    this.#pauseMs = Math.max(isCalm ? CALM_LOOK_EVERY_MS : LOOK_EVERY_MS, PAUSE_FACTOR * (nowMs - begunMs))
+    this.#lastSnapshotMs = nowMs
+    this.#pauseMs = Math.max(isIdle ? IDLE_SNAPSHOT_EVERY_MS : SNAPSHOT_EVERY_MS, PAUSE_FACTOR * (nowMs - begunMs))
   }
 
   #askOwners(databases: WaitSnapshot['databases']): void {
     const { owners } = this.#parts
-    if (owners?.areSpread !== true) return
+    if (owners?.hasJoinedServices !== true) return
     const transactions = [...this.#reported().values()].map(({ transaction }) => transaction)
     const unknown = unownedBlockers(transactions, databases)
     if (unknown.length > 0) owners.ask(unknown.slice(0, WAITS_MAX))
   }
 
   /** A process reports its own dying transactions, and closes their sessions afterwards. */
-  #endDying(): void {
-    this.#lockWaits.endDying(this.#registry.parts(this.#nowMs()), this.#seen.databases)
+  #cancelAborting(): void {
+    this.#lockWaits.cancelAborting(this.#registry.parts(this.#nowMs()), this.#seen.databases)
   }
 
   /** @returns whether the snapshot contains nothing like a deadlock */
   #compare(seen: WaitSnapshot): boolean {
     const nowMs = this.#nowMs()
-    for (const [txid, atMs] of this.#condemned) if (nowMs - atMs > DYING_MS) this.#condemned.delete(txid)
+    for (const [txid, atMs] of this.#victims) if (nowMs - atMs > ABORTING_MS) this.#victims.delete(txid)
     const reported = [...this.#reported().values()].map(({ transaction }) => transaction)
     const edges = edgesOf(reported, seen)
     // A dying transaction no longer waits, but other transactions may wait through it, so its edges are computed, too.
-    const dying = new Set(reported.flatMap(({ txid, isDying }) => (isDying || this.#condemned.has(txid) ? [txid] : [])))
-    const living = [...edges.values()].filter(({ waiter }) => !dying.has(waiter))
-    const twice = living.filter(({ key }) => this.#edges.has(key))
+    const aborting = new Set(
+      reported.flatMap(({ txid, isDying }) => (isDying || this.#victims.has(txid) ? [txid] : [])),
+    )
+    const active = [...edges.values()].filter(({ waiter }) => !aborting.has(waiter))
+    const twice = active.filter(({ key }) => this.#edges.has(key))
     this.#suspects = { cycles: cyclesOf(twice), report: this.#registry.reports }
     this.#edges = new Set(edges.keys())
     this.#seen = seen
-    return dying.size === 0 && cyclesOf(living).length === 0
+    return aborting.size === 0 && cyclesOf(active).length === 0
   }
 
   /** Tells the victims of confirmed cycles to abort: every transaction in such a cycle was reported again since. */
-  #judge(reported: ReadonlyMap<Txid, ReportedTransaction>): void {
+  #abortConfirmed(reported: ReadonlyMap<Txid, ReportedTransaction>): void {
     const { cycles, report } = this.#suspects
     if (cycles.length === 0) return
     const isConfirmed = (cycle: Cycle): boolean =>
       cycle.edges.every(({ waiter, branch, statement }) => {
-        const said = reported.get(waiter)
-        if (said === undefined || said.report <= report || said.transaction.isDying) return false
-        return said.transaction.branches.some((each) => each.branch === branch && each.statement === statement)
+        const latest = reported.get(waiter)
+        if (latest === undefined || latest.report <= report || latest.transaction.isDying) return false
+        return latest.transaction.branches.some((each) => each.branch === branch && each.statement === statement)
       })
     const confirmed = cycles.filter(isConfirmed)
-    for (const cycle of confirmed) this.#condemn(cycle, reported)
+    for (const cycle of confirmed) this.#abortVictim(cycle, reported)
     this.#suspects = { cycles: cycles.filter((cycle) => !confirmed.includes(cycle)), report }
   }
 
-  #condemn(cycle: Cycle, reported: ReadonlyMap<Txid, ReportedTransaction>): void {
+  #abortVictim(cycle: Cycle, reported: ReadonlyMap<Txid, ReportedTransaction>): void {
     const { victim, edges } = cycle
     const { branch, statement } = edges.find(({ waiter }) => waiter === victim)!
-    const words = describeCycle(cycle)
-    const verdict = { txid: victim, branch, statement, cycle: words }
-    const told = reported.get(victim)!.sources.filter((source) => source.condemn(verdict))
-    if (told.length === 0) return
+    const description = describeCycle(cycle)
+    const verdict = { txid: victim, branch, statement, cycle: description }
+    const notified = reported.get(victim)!.sources.filter((source) => source.abortVictim(verdict))
+    if (notified.length === 0) return
     this.#found += 1
-    this.#condemned.set(victim, this.#nowMs())
-    this.#parts.logger.info({ txid: victim, cycle: words }, 'a distributed deadlock was found')
+    this.#victims.set(victim, this.#nowMs())
+    this.#parts.logger.info({ txid: victim, cycle: description }, 'a distributed deadlock was found')
   }
 
   #reported(): ReadonlyMap<Txid, ReportedTransaction> {
@@ -214,24 +216,24 @@ function isWaiting({ transaction }: ReportedTransaction): boolean {
 /**
  * Each participant with the sessions to ask for; undefined when there can't be a deadlock that no database finds by
  * itself.
- * @param areSpread whether a transaction may have several sessions in one database, through services that joined
+ * @param hasJoinedServices whether a transaction may have several sessions in one database, through services that joined
  */
-function placesToAsk(
+function sessionsToQuery(
   reported: Iterable<ReportedTransaction>,
-  areSpread: boolean,
+  hasJoinedServices: boolean,
 ): ReadonlyMap<string, readonly string[]> | undefined {
-  const places = new Map<string, string[]>()
-  let isAnyDying = false
+  const byParticipant = new Map<string, string[]>()
+  let isAnyAborting = false
   let waits = 0
   for (const { transaction } of reported) {
-    isAnyDying ||= transaction.isDying
+    isAnyAborting ||= transaction.isDying
     for (const { participant, session, statement } of transaction.branches) {
       if (statement === 0) continue
       waits += 1
-      const sessions = places.get(participant)
-      if (sessions === undefined) places.set(participant, [session])
+      const sessions = byParticipant.get(participant)
+      if (sessions === undefined) byParticipant.set(participant, [session])
       else sessions.push(session)
     }
   }
-  return places.size > 1 || isAnyDying || (areSpread && waits > 1) ? places : undefined
+  return byParticipant.size > 1 || isAnyAborting || (hasJoinedServices && waits > 1) ? byParticipant : undefined
 }

@@ -10,7 +10,7 @@ export interface LockWaitClientParts {
 }
 
 /** The pause after a database could not be asked, in ms. */
-const BLIND_MS = 5_000
+const RETRY_MS = 5_000
 /** The limit of the database names that are remembered, so that each is logged once. */
 const NAMED_MAX = 100
 
@@ -20,23 +20,23 @@ const NAMED_MAX = 100
  */
 export class LockWaitClient {
   readonly #parts: LockWaitClientParts
-  readonly #ports: ReadonlyMap<string, LockWaitSource>
-  readonly #blindUntilMs = new Map<string, number>()
+  readonly #sources: ReadonlyMap<string, LockWaitSource>
+  readonly #retryAtMs = new Map<string, number>()
   readonly #unknown = new Set<string>()
   /** Waits whose end was requested. */
   readonly #cancelled = new Set<string>()
 
   constructor(parts: LockWaitClientParts) {
     this.#parts = parts
-    this.#ports = new Map(
+    this.#sources = new Map(
       parts.resources.flatMap(({ name, lockWaits }) => (lockWaits === undefined ? [] : [[name, lockWaits] as const])),
     )
   }
 
   /** The waits in each database that can be asked. @param places the sessions to ask for, by the database's name */
-  async ask(places: ReadonlyMap<string, readonly string[]>): Promise<ReadonlyMap<string, readonly LockWait[]>> {
+  async ask(byDatabase: ReadonlyMap<string, readonly string[]>): Promise<ReadonlyMap<string, readonly LockWait[]>> {
     const found = await Promise.all(
-      [...places].map(async ([name, sessions]) => [name, await this.#askOne(name, sessions)] as const),
+      [...byDatabase].map(async ([name, sessions]) => [name, await this.#askOne(name, sessions)] as const),
     )
     return new Map(found.flatMap(([name, waits]) => (waits === undefined ? [] : [[name, waits] as const])))
   }
@@ -45,29 +45,29 @@ export class LockWaitClient {
    * Ends the statements in which dying transactions wait, because a database does not notice that its client has given
    * up.
    */
-  endDying(reported: Iterable<ReportedTransaction>, seen: ReadonlyMap<string, readonly LockWait[]>): void {
-    let isAnyDying = false
+  cancelAborting(reported: Iterable<ReportedTransaction>, seen: ReadonlyMap<string, readonly LockWait[]>): void {
+    let isAnyAborting = false
     for (const { transaction } of reported) {
       if (!transaction.isDying) continue
-      isAnyDying = true
+      isAnyAborting = true
       for (const { participant, session, statement } of transaction.branches) {
         const wait = seen.get(participant)?.find((each) => each.session === session)
-        if (statement > 0 && wait !== undefined) this.#endOnce(transaction.txid, participant, wait)
+        if (statement > 0 && wait !== undefined) this.#cancelOnce(transaction.txid, participant, wait)
       }
     }
-    if (!isAnyDying) this.#cancelled.clear()
+    if (!isAnyAborting) this.#cancelled.clear()
   }
 
   async #askOne(name: string, sessions: readonly string[]): Promise<readonly LockWait[] | undefined> {
-    const lockWaits = this.#ports.get(name)
+    const lockWaits = this.#sources.get(name)
     const known = sessions.filter((session) => session !== '')
-    if (lockWaits === undefined && known.length > 0) this.#sayUnknown(name)
+    if (lockWaits === undefined && known.length > 0) this.#warnUnknown(name)
     const nowMs = this.#parts.clock.monotonicMs()
-    if (lockWaits === undefined || known.length === 0 || (this.#blindUntilMs.get(name) ?? 0) > nowMs) return undefined
+    if (lockWaits === undefined || known.length === 0 || (this.#retryAtMs.get(name) ?? 0) > nowMs) return undefined
     try {
       return await lockWaits.list(known)
     } catch (thrown) {
-      this.#blindUntilMs.set(name, this.#parts.clock.monotonicMs() + BLIND_MS)
+      this.#retryAtMs.set(name, this.#parts.clock.monotonicMs() + RETRY_MS)
       this.#parts.logger.warn(
         { resource: name, err: toError(thrown) },
         'the database does not say which session waits for which, so deadlocks over it are not found now; see docs/transactions.md',
@@ -76,8 +76,8 @@ export class LockWaitClient {
     }
   }
 
-  #endOnce(txid: Txid, name: string, wait: LockWait): void {
-    const lockWaits = this.#ports.get(name)
+  #cancelOnce(txid: Txid, name: string, wait: LockWait): void {
+    const lockWaits = this.#sources.get(name)
     const key = `${txid} ${name} ${wait.wait}`
     if (lockWaits === undefined || this.#cancelled.has(key)) return
     this.#cancelled.add(key)
@@ -89,7 +89,7 @@ export class LockWaitClient {
     })
   }
 
-  #sayUnknown(name: string): void {
+  #warnUnknown(name: string): void {
     if (this.#unknown.has(name) || this.#unknown.size >= NAMED_MAX) return
     this.#unknown.add(name)
     this.#parts.logger.warn(

@@ -5,7 +5,7 @@ import { WAITS_MAX } from '../../protocol/wire/index.ts'
 /** One connection of an application that reports waits. */
 export interface WaitSource {
   /** Tells the application to abort a transaction. @returns false when the message was not sent */
-  condemn(verdict: DeadlockVictim): boolean
+  abortVictim(verdict: DeadlockVictim): boolean
 }
 
 /** A waiting transaction, or a part of it, and the processes that reported it. */
@@ -18,7 +18,7 @@ export interface ReportedTransaction {
 }
 
 interface Report<T> {
-  readonly told: readonly T[]
+  readonly items: readonly T[]
   readonly report: number
   readonly atMs: number
 }
@@ -43,15 +43,15 @@ export class WaitRegistry {
   }
 
   /** Replaces an application's waiting transactions. */
-  waiting(source: WaitSource, told: readonly WaitingTransaction[], atMs: number): void {
+  waiting(source: WaitSource, items: readonly WaitingTransaction[], atMs: number): void {
     this.#waiting.delete(source)
-    if (told.length > 0) this.#waiting.set(source, { told, report: ++this.#reports, atMs })
+    if (items.length > 0) this.#waiting.set(source, { items, report: ++this.#reports, atMs })
   }
 
   /** Replaces the waits in a key-value store. */
-  store(source: object, name: string, told: readonly TransactionWait[], atMs: number): void {
+  store(source: object, name: string, items: readonly TransactionWait[], atMs: number): void {
     this.#stores.delete(source)
-    if (told.length > 0) this.#stores.set(source, { name, told, report: ++this.#reports, atMs })
+    if (items.length > 0) this.#stores.set(source, { name, items, report: ++this.#reports, atMs })
   }
 
   /** The connection has ended. */
@@ -63,8 +63,8 @@ export class WaitRegistry {
   /** Every transaction, or part of one, as one process has reported it. */
   parts(nowMs: number): readonly ReportedTransaction[] {
     forgetStale(this.#waiting, nowMs)
-    const all = [...this.#waiting].flatMap(([source, { told, report }]) =>
-      told.map((transaction) => ({ transaction, sources: [source], report })),
+    const all = [...this.#waiting].flatMap(([source, { items, report }]) =>
+      items.map((transaction) => ({ transaction, sources: [source], report })),
     )
     return all.slice(0, TRANSACTIONS_MAX)
   }
@@ -75,7 +75,7 @@ export class WaitRegistry {
     for (const part of this.parts(nowMs)) {
       const { txid } = part.transaction
       const others = all.get(txid)
-      all.set(txid, others === undefined ? part : together(others, part))
+      all.set(txid, others === undefined ? part : merge(others, part))
     }
     return all
   }
@@ -84,11 +84,11 @@ export class WaitRegistry {
   storeWaits(after: number, nowMs: number): ReadonlyMap<string, readonly TransactionWait[]> {
     forgetStale(this.#stores, nowMs)
     const fresh = [...this.#stores.values()].filter(({ report }) => report > after)
-    return new Map(fresh.map(({ name, told }) => [name, told.slice(0, WAITS_MAX)]))
+    return new Map(fresh.map(({ name, items }) => [name, items.slice(0, WAITS_MAX)]))
   }
 }
 
-function together(one: ReportedTransaction, other: ReportedTransaction): ReportedTransaction {
+function merge(one: ReportedTransaction, other: ReportedTransaction): ReportedTransaction {
   const { txid, isDying, branches } = one.transaction
   return {
     transaction: {

@@ -7,7 +7,7 @@ import { addFinding, withFinding } from './heuristics.ts'
 import { isBehindWatermark, isGuarded, pastDecision } from './knowledge.ts'
 import { COMMITTED } from './outcome-word.ts'
 import { applyClaim, applyIdentity } from './ownership.ts'
-import { acknowledge, compareSettlements, endSettlement, orderSettlement } from './settlements.ts'
+import { acknowledge, beginSettlement, compareSettlements, endSettlement } from './settlements.ts'
 import type { LedgerState, OpenTransaction } from './state.ts'
 import { witnessList } from './witnessed.ts'
 
@@ -58,7 +58,7 @@ export function applyCommand(state: LedgerState, command: LedgerCommand, effects
       applyGuard(state, command.beforeMs, effects)
       break
     case 'settle':
-      orderSettlement(state, command)
+      beginSettlement(state, command)
       break
     case 'settled':
       endSettlement(state, command)
@@ -162,9 +162,9 @@ function decide(
   const findings = compareSettlements(state, txid, outcome).reduce(withFinding, transaction.findings)
   if (transaction.findings.length === 0 && findings.length > 0) state.heuristicCount++
   const decided: OpenTransaction = { txid, timeoutMs, branches, outcome, findings }
-  const toTell = phaseTwoBranches(branches)
-  effects.push({ kind: 'decided', txid, outcome, branches: toTell })
-  if (toTell.length > 0) {
+  const phaseTwo = phaseTwoBranches(branches)
+  effects.push({ kind: 'decided', txid, outcome, branches: phaseTwo })
+  if (phaseTwo.length > 0) {
     // An existing key keeps its position in the map, so `pending` keeps the order of the log.
     state.open.set(txid, decided)
     return

@@ -1,5 +1,5 @@
 import { ByteReader, CodecError } from '../../base/index.ts'
-import { BLOCK_HEAD_BYTES, PAYLOAD_BYTES_MAX } from './snapshot-format.ts'
+import { BLOCK_HEAD_BYTES, BLOCK_PAYLOAD_BYTES_MAX } from './snapshot-format.ts'
 
 const BUFFER_BYTES_MIN = 1024
 
@@ -59,7 +59,7 @@ export class BlockReader {
 }
 
 function checkHead(type: number, length: number): void {
-  const bytesMax = PAYLOAD_BYTES_MAX[type]
+  const bytesMax = BLOCK_PAYLOAD_BYTES_MAX[type]
   if (type === 0 || bytesMax === undefined) throw new CodecError(`a block of unknown type ${type}`)
   if (length > bytesMax) throw new CodecError(`a block of ${length} bytes; one of type ${type} has at most ${bytesMax}`)
 }

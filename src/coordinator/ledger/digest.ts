@@ -26,7 +26,7 @@ export interface DigestedParts {
  * Transactions are summed, not chained, because a replica restored from a snapshot has them in another map order. The
  * table of finished transactions keeps its own sum, so the cost depends only on the open ones and the claims.
  */
-export function digestOf(state: LedgerState): string {
+export function ledgerDigest(state: LedgerState): string {
   const sums = new TransactionSums()
   for (const open of state.open.values()) sums.addOpen(open)
   for (const noted of state.noted.values()) sums.addNoted(noted)

@@ -1,6 +1,6 @@
 import type { LedgerEffect } from './commands.ts'
 import { isGuarded } from './knowledge.ts'
-import { disown } from './ownership.ts'
+import { resetOwnership } from './ownership.ts'
 import type { LedgerState } from './state.ts'
 
 // Presumed abort relies on a log that contains every decision to commit. After a restore from a backup, or a recovery
@@ -19,7 +19,7 @@ import type { LedgerState } from './state.ts'
 export function applyGuard(state: LedgerState, beforeMs: number, effects: LedgerEffect[]): void {
   const { guard } = state
   if (beforeMs > 0) {
-    disown(state, beforeMs)
+    resetOwnership(state, beforeMs)
     const fromMs = guard?.fromMs ?? state.watermarkMs
     const widest = Math.max(guard?.beforeMs ?? 0, beforeMs)
     // Older transactions than the watermark are not affected by the loss.

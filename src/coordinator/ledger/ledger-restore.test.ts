@@ -18,7 +18,13 @@ import { drain, restored } from '../../../lab/support/ledger/snapshots.ts'
 import { ByteWriter, CodecError, Prng } from '../../base/index.ts'
 import { Ledger } from './ledger.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
-import { BLOCK_HEAD_BYTES, BlockType, notedTransaction, openTransaction, PAYLOAD_BYTES_MAX } from './snapshot-format.ts'
+import {
+  BLOCK_HEAD_BYTES,
+  BLOCK_PAYLOAD_BYTES_MAX,
+  BlockType,
+  notedTransaction,
+  openTransaction,
+} from './snapshot-format.ts'
 import type { NotedTransaction, OpenTransaction } from './state.ts'
 
 const guard = new FuzzGuard()
@@ -107,7 +113,7 @@ describe('nothing is believed before it has come', () => {
       const behind = joined(blocks(whole).filter((block) => block.type < type))
       const head = Buffer.alloc(BLOCK_HEAD_BYTES)
       head[0] = type
-      for (const length of [PAYLOAD_BYTES_MAX[type]! + 1, 0xffffffff]) {
+      for (const length of [BLOCK_PAYLOAD_BYTES_MAX[type]! + 1, 0xffffffff]) {
         head.writeUInt32BE(length, 1)
         const restore = new Ledger().restore()
         restore.add(behind)
@@ -119,11 +125,11 @@ describe('nothing is believed before it has come', () => {
   test('the announcement of the largest block takes no memory', () => {
     const head = Buffer.alloc(BLOCK_HEAD_BYTES)
     head[0] = BlockType.open
-    head.writeUInt32BE(PAYLOAD_BYTES_MAX[BlockType.open]!, 1)
+    head.writeUInt32BE(BLOCK_PAYLOAD_BYTES_MAX[BlockType.open]!, 1)
     const before = process.memoryUsage().arrayBuffers
     const restores = Array.from({ length: 100 }, () => new Ledger().restore())
     for (const restore of restores) restore.add(head)
-    expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(PAYLOAD_BYTES_MAX[BlockType.open]!)
+    expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(BLOCK_PAYLOAD_BYTES_MAX[BlockType.open]!)
   })
 
   test('the largest block may come byte by byte', () => {

@@ -119,7 +119,7 @@ export class LedgerRestore {
     const again = type === last && type >= BlockType.finished && !once.includes(type)
     const first = type === BlockType.head && last === 0
     const second = type === BlockType.names && last === BlockType.head
-    const later = placeOf(type) > placeOf(last) && last >= BlockType.names
+    const later = positionOf(type) > positionOf(last) && last >= BlockType.names
     if (!(again || first || second || later)) throw new CodecError(`a block of type ${type} after one of type ${last}`)
   }
 
@@ -216,10 +216,10 @@ export class LedgerRestore {
   #takeSettlement(settlement: Settlement): void {
     const state = this.#state
     const { txid, branch, standing } = settlement
-    const isOrder = standing === 'ordered' && needsOperator(settlement)
+    const isPending = standing === 'ordered' && needsOperator(settlement)
     const repeats = (each: Settlement): boolean =>
       each.txid === txid && each.branch === branch && each.standing === standing
-    if (isOrder && state.settlements.some((each) => needsOperator(each) && repeats(each)))
+    if (isPending && state.settlements.some((each) => needsOperator(each) && repeats(each)))
       throw new CodecError(`branch ${branch} of ${txid} has two pending orders`)
     state.settlements = [...state.settlements, settlement]
     state.undecidedSettlements = countUndecided(state.settlements)
@@ -238,7 +238,7 @@ export class LedgerRestore {
 }
 
 /** The position of this block type among the others. */
-function placeOf(type: number): number {
+function positionOf(type: number): number {
   return type === BlockType.end ? Number.POSITIVE_INFINITY : type
 }
 

@@ -3,7 +3,7 @@ import type { Knowledge, Outcome, OverrideTarget, Settlement, TransactionView } 
 import { applyCommand } from './apply.ts'
 import { phaseTwoBranches } from './branches.ts'
 import type { Guard, LedgerCommand, LedgerEffect, LogIdentity } from './commands.ts'
-import { digestOf } from './digest.ts'
+import { ledgerDigest } from './digest.ts'
 import { isForeign, isGuarded, isLost, knowledgeOf } from './knowledge.ts'
 import { LedgerRestore } from './ledger-restore.ts'
 import { LedgerSnapshot } from './ledger-snapshot.ts'
@@ -11,7 +11,7 @@ import { BUCKET_SPAN_MS } from './outcome-table.ts'
 import { needsOperator, orderedOutcome } from './settlements.ts'
 import { emptyLedgerState, type LedgerState } from './state.ts'
 import { validateState } from './validate.ts'
-import { type ListFilter, listViews, viewOf } from './views.ts'
+import { type ListFilter, listViews, transactionViewOf } from './views.ts'
 import { suggestWatermark, type WatermarkPolicy } from './watermark.ts'
 import { type WitnessedBranch, witnessedIn } from './witnessed.ts'
 
@@ -109,7 +109,7 @@ export class Ledger {
 
   /** The transaction with all that remains of it; undefined when unknown or forgotten. */
   transaction(txid: Txid): TransactionView | undefined {
-    return viewOf(this.#state, txid)
+    return transactionViewOf(this.#state, txid)
   }
 
   /** Open transactions first, then those that wait for an operator, then finished ones. */
@@ -159,7 +159,7 @@ export class Ledger {
 
   /** Sixteen hex digits, equal on all replicas at the same applied index. */
   digest(): string {
-    return digestOf(this.#state)
+    return ledgerDigest(this.#state)
   }
 
   /** @throws InvariantError with the number of the broken invariant (state.ts) */

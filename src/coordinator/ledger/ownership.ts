@@ -44,7 +44,7 @@ export function applyClaim({ claims }: LedgerState, { issuer, fromMs, beforeMs }
  * A guard says that this log was restored or recovered, and lacks a part of its history. So it becomes another log: it gets a new id, and
  * keeps only the claims behind the watermark, whose transactions had ended. Unlike the guard, this trusts no client's clock.
  */
-export function disown(state: LedgerState, guardMs: number): void {
+export function resetOwnership(state: LedgerState, guardMs: number): void {
   const { identity, claims, watermarkMs } = state
   if (identity === undefined) return
   const hasher = new Hasher()

@@ -21,22 +21,22 @@ export function orderedOutcome(
   { branch, name }: OverrideTarget,
 ): Outcome | undefined {
   // The order contains what was known then, as JSON that may be cut off.
-  const place = name === undefined ? '' : `"resource":${JSON.stringify(name)},"ageMs"`
-  const order = settlements.findLast(
-    (each) => isOrder(each, txid, branch ?? each.branch) && each.evidence.includes(place),
+  const marker = name === undefined ? '' : `"resource":${JSON.stringify(name)},"ageMs"`
+  const override = settlements.findLast(
+    (each) => isPendingOverride(each, txid, branch ?? each.branch) && each.evidence.includes(marker),
   )
-  if (order === undefined) return undefined
-  return order.action === 'commit' ? COMMITTED : { kind: 'aborted', reason: 'requested', participant: undefined }
+  if (override === undefined) return undefined
+  return override.action === 'commit' ? COMMITTED : { kind: 'aborted', reason: 'requested', participant: undefined }
 }
 
 /** Records the order. A repeated order replaces the one that was not carried out. */
-export function orderSettlement(state: LedgerState, command: CommandOf<'settle'>): void {
+export function beginSettlement(state: LedgerState, command: CommandOf<'settle'>): void {
   const { txid, branch, action, by, reason, evidence, atMs } = command
   const details = { action, by, reason, evidence, atMs }
-  const order = { txid, branch, ...details, found: undefined, standing: 'ordered', acknowledged: false } as const
-  const at = state.settlements.findIndex((each) => isOrder(each, txid, branch))
-  if (at >= 0) state.settlements = state.settlements.with(at, order)
-  else append(state, [order])
+  const override = { txid, branch, ...details, found: undefined, standing: 'ordered', acknowledged: false } as const
+  const at = state.settlements.findIndex((each) => isPendingOverride(each, txid, branch))
+  if (at >= 0) state.settlements = state.settlements.with(at, override)
+  else append(state, [override])
 }
 
 /**
@@ -109,7 +109,7 @@ export function countUndecided(settlements: readonly Settlement[]): number {
   return settlements.filter(({ standing }) => standing === 'undecided').length
 }
 
-function isOrder(settlement: Settlement, txid: Txid, branch: BranchId): boolean {
+function isPendingOverride(settlement: Settlement, txid: Txid, branch: BranchId): boolean {
   const { standing, acknowledged } = settlement
   return standing === 'ordered' && !acknowledged && settlement.txid === txid && settlement.branch === branch
 }

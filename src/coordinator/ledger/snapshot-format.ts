@@ -89,7 +89,7 @@ const SETTLEMENT_BYTES_MAX = 16 + 5 + 3 * TEXT_BYTES_MAX + 8
 const NAME_BYTES_MAX = 2 + 3 * NAME_UNITS_MAX
 
 /** The largest payload of each type, by its number. A longer one is refused before memory is allocated for it. */
-export const PAYLOAD_BYTES_MAX: readonly number[] = [
+export const BLOCK_PAYLOAD_BYTES_MAX: readonly number[] = [
   0,
   1 + 5 * 8,
   2 + NAMES_MAX * NAME_BYTES_MAX,

@@ -72,9 +72,9 @@ function validateCounts(state: LedgerState): void {
 }
 
 function validateSettlements({ settlements, undecidedSettlements }: LedgerState): void {
-  const orders = settlements.filter(({ standing, acknowledged }) => standing === 'ordered' && !acknowledged)
-  const branches = new Set(orders.map(({ txid, branch }) => `${txid}/${branch}`))
-  assert(branches.size === orders.length, '11: no branch has two pending orders')
+  const pending = settlements.filter(({ standing, acknowledged }) => standing === 'ordered' && !acknowledged)
+  const branches = new Set(pending.map(({ txid, branch }) => `${txid}/${branch}`))
+  assert(branches.size === pending.length, '11: no branch has two pending orders')
   assert(undecidedSettlements === countUndecided(settlements), '11: settlements without a decision are counted')
 }
 

@@ -12,7 +12,7 @@ export interface ListFilter {
 }
 
 /** The transaction as operators see it; undefined when it is unknown or forgotten. */
-export function viewOf(state: LedgerState, txid: Txid): TransactionView | undefined {
+export function transactionViewOf(state: LedgerState, txid: Txid): TransactionView | undefined {
   const open = state.open.get(txid)
   if (open !== undefined) return viewOfOpen(open)
   const noted = state.noted.get(txid)

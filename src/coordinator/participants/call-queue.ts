@@ -1,5 +1,5 @@
 /** A queue of calls to one instance: limits concurrent calls, keeps their order, and ignores duplicate keys. */
-export class CallLane {
+export class CallQueue {
   readonly #atOnce: number
   readonly #waitingMax: number
   readonly #waiting = new Map<string, () => Promise<void>>()

@@ -1,12 +1,12 @@
 import { type ClusterId, type Gid, type Logger, type Txid, toError } from '../../base/index.ts'
 import { type BranchIdentity, ResourceUnavailableError } from '../../databases/sql/index.ts'
 import type { Decision } from '../../protocol/index.ts'
-import type { Coordinator, Holder, ParticipantMessage } from '../commit/index.ts'
-import { CallLane } from './call-queue.ts'
+import type { Coordinator, ParticipantMessage, RemoteParticipant } from '../commit/index.ts'
+import { CallQueue } from './call-queue.ts'
 import type { Instance, ParticipantRegistry } from './participant-registry.ts'
 
-export interface HolderInstanceParts {
-  readonly holder: Holder
+export interface ConfiguredInstanceParts {
+  readonly remote: RemoteParticipant
   /** The name under which it votes. */
   readonly participant: string
   /** A service's URL, for the log. */
@@ -28,30 +28,30 @@ const WAITING_MAX = 10_000
  * Makes a holder an instance of a participant. Each message becomes one call, and its answer goes back to the coordinator, which also does
  * the retries (vote round and decision delivery).
  */
-export class HolderInstance implements Instance {
-  readonly #parts: HolderInstanceParts
+export class ConfiguredInstance implements Instance {
+  readonly #parts: ConfiguredInstanceParts
   /** Two queues, so that slow votes don't delay decisions. */
-  readonly #prepares: CallLane
-  readonly #decisions: CallLane
+  readonly #prepares: CallQueue
+  readonly #decisions: CallQueue
   #failure: string | undefined
   /** The last decision that the holder did not acknowledge. */
-  #refused: { readonly txid: Txid; readonly decision: Decision; readonly words: string } | undefined
+  #refused: { readonly txid: Txid; readonly decision: Decision; readonly reason: string } | undefined
   #isClosed = false
 
-  constructor(parts: HolderInstanceParts) {
+  constructor(parts: ConfiguredInstanceParts) {
     this.#parts = parts
-    this.#prepares = new CallLane(parts.concurrency, WAITING_MAX)
-    this.#decisions = new CallLane(parts.concurrency, WAITING_MAX)
+    this.#prepares = new CallQueue(parts.concurrency, WAITING_MAX)
+    this.#decisions = new CallQueue(parts.concurrency, WAITING_MAX)
   }
 
   /** The last decision without acknowledgement and the reason, as text; undefined if none is known. */
   get obstacle(): string | undefined {
     if (this.#refused === undefined) return undefined
-    const { txid, decision, words } = this.#refused
+    const { txid, decision, reason } = this.#refused
     // Another instance may have acknowledged it in the meantime.
     const state = this.#parts.coordinator.transaction(txid)?.state
     if (state !== 'committed' && state !== 'aborted') this.#refused = undefined
-    return this.#refused && `it does not acknowledge the ${decision} of ${txid}: ${words}`
+    return this.#refused && `it does not acknowledge the ${decision} of ${txid}: ${reason}`
   }
 
   send(message: ParticipantMessage): boolean {
@@ -63,7 +63,7 @@ export class HolderInstance implements Instance {
   }
 
   isVote(gid: Gid, proof: string): boolean {
-    return this.#parts.holder.isVote?.(gid, proof) === true
+    return this.#parts.remote.isVote?.(gid, proof) === true
   }
 
   /** Makes no more calls. */
@@ -74,10 +74,10 @@ export class HolderInstance implements Instance {
   }
 
   #prepare(message: MessageOf<'prepare'>): Promise<void> {
-    const { holder, participant, coordinator, registry } = this.#parts
+    const { remote, participant, coordinator, registry } = this.#parts
     const { txid, branch, timeoutMs, trace } = message
     return this.#call(
-      () => holder.vote(this.#identity(message), timeoutMs, trace),
+      () => remote.vote(this.#identity(message), timeoutMs, trace),
       ({ vote, evidence }) => {
         registry.voted(txid, branch, this)
         coordinator.vote(txid, branch, vote, evidence, participant)
@@ -86,10 +86,10 @@ export class HolderInstance implements Instance {
   }
 
   #decide(message: MessageOf<'decision'>): Promise<void> {
-    const { holder, participant, coordinator, registry } = this.#parts
+    const { remote, participant, coordinator, registry } = this.#parts
     const { txid, branch, decision, trace } = message
     return this.#call(
-      () => holder.decide(this.#identity(message), decision, trace),
+      () => remote.decide(this.#identity(message), decision, trace),
       (answer) => {
         // A commit of an unknown gid proves nothing: the resolver looks for evidence.
         if (answer.kind === 'busy' || (answer.kind === 'unknownGid' && decision === 'commit')) return
@@ -98,8 +98,8 @@ export class HolderInstance implements Instance {
         if (answer.kind === 'endedOtherwise') coordinator.heuristic(txid, branch, answer.found)
         else coordinator.ack(txid, [branch], participant)
       },
-      (words) => {
-        this.#refused = { txid, decision, words }
+      (reason) => {
+        this.#refused = { txid, decision, reason }
       },
     )
   }
@@ -109,7 +109,7 @@ export class HolderInstance implements Instance {
   }
 
   /** @param take may throw for a broken invariant, which must end the process and not count as the holder's failure */
-  async #call<T>(ask: () => Promise<T>, take: (answer: T) => void, refused?: (words: string) => void): Promise<void> {
+  async #call<T>(ask: () => Promise<T>, take: (answer: T) => void, refused?: (reason: string) => void): Promise<void> {
     // The new leader sends its own requests.
     if (this.#isClosed || !this.#parts.coordinator.isLeading) return
     let answer: T
@@ -128,17 +128,17 @@ export class HolderInstance implements Instance {
   #answered(): void {
     if (this.#failure === undefined) return
     this.#failure = undefined
-    const { holder, participant, url, logger } = this.#parts
-    logger.info({ participant, url }, `${holder.name} answers again`)
+    const { remote, participant, url, logger } = this.#parts
+    logger.info({ participant, url }, `${remote.name} answers again`)
   }
 
   /** Logs each kind of failure only once, because calls are repeated many times a second. */
-  #failed(words: string): void {
-    const { holder, participant, url, logger } = this.#parts
-    if (this.#isClosed || this.#failure === words) return
-    this.#failure = words
-    const where = url === undefined ? holder.name : `${participant} at ${url}`
-    const message = `${where}: ${words}; this is neither a vote nor an acknowledgement, so the coordinator retries`
+  #failed(reason: string): void {
+    const { remote, participant, url, logger } = this.#parts
+    if (this.#isClosed || this.#failure === reason) return
+    this.#failure = reason
+    const where = url === undefined ? remote.name : `${participant} at ${url}`
+    const message = `${where}: ${reason}; this is neither a vote nor an acknowledgement, so the coordinator retries`
     logger.warn({ participant, url }, message)
   }
 }

@@ -3,11 +3,11 @@ import { branch, CLUSTER, newTxid, settle, TestCoordinator } from '../../../lab/
 import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import { silentLogger } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
-import { ConfiguredHolders } from './configured-participants.ts'
-import { databaseParticipant } from './database-participants.ts'
+import { ConfiguredParticipants } from './configured-participants.ts'
+import { databaseParticipantName } from './database-participants.ts'
 import { ParticipantRegistry } from './participant-registry.ts'
 
-const BRANCHES = ['flights', 'hotels'].map((name, at) => branch(at, databaseParticipant(name), 'service'))
+const BRANCHES = ['flights', 'hotels'].map((name, at) => branch(at, databaseParticipantName(name), 'service'))
 
 /** A leader that asks two databases for their votes, as it does for callers over HTTP. */
 async function world() {
@@ -16,7 +16,7 @@ async function world() {
   const databases = { flights: new FakeDatabase(), hotels: new FakeDatabase() }
   const resources = Object.entries(databases).map(([name, inDoubt]) => ({ name, kind: 'postgres', inDoubt }))
   const parts = { clusterId: CLUSTER, coordinator: bench.coordinator, registry, logger: silentLogger }
-  new ConfiguredHolders(resources as unknown as Resource<unknown>[], [], parts)
+  new ConfiguredParticipants(resources as unknown as Resource<unknown>[], [], parts)
   const txid = newTxid()
   const awaited = () => bench.coordinator.awaited(txid)?.map((record) => record.branch)
   return { bench, registry, txid, awaited, ...databases }
@@ -59,7 +59,7 @@ test('a busy branch gets its commit again, and one that has vanished is never ta
 
 test('the names that stand for databases are not listed among the participants', async () => {
   const { registry } = await world()
-  expect(registry.knows(databaseParticipant('flights'))).toBe(true)
-  expect(registry.knows(databaseParticipant('cars'))).toBe(false)
+  expect(registry.knows(databaseParticipantName('flights'))).toBe(true)
+  expect(registry.knows(databaseParticipantName('cars'))).toBe(false)
   expect(registry.list()).toEqual([])
 })

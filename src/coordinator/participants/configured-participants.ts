@@ -1,47 +1,49 @@
+import { toError } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
-import { databaseHolder, type Holder } from '../commit/index.ts'
-import { HolderInstance, type HolderInstanceParts } from './configured-instance.ts'
-import { databaseParticipant } from './database-participants.ts'
+import { ResourceUnavailableError } from '../../databases/sql/index.ts'
+import { type RemoteParticipant, remoteDatabase } from '../commit/index.ts'
+import { ConfiguredInstance, type ConfiguredInstanceParts } from './configured-instance.ts'
+import { databaseParticipantName } from './database-participants.ts'
+import type { HttpService } from './http/http-service.ts'
 import type { OpenedService } from './http/open-http-services.ts'
-import { serviceHolder } from './http/service-holder.ts'
-import { type Inspected, inspectedPlace } from './in-doubt-source.ts'
+import { type InDoubtSource, inDoubtSourceOf } from './in-doubt-source.ts'
 import type { ParticipantRegistry } from './participant-registry.ts'
 
 /** Calls to one database at the same time. The resolver needs sessions of the same pool. */
 const DATABASE_CALLS_MAX = 4
 
-type SharedParts = Pick<HolderInstanceParts, 'clusterId' | 'coordinator' | 'logger'> & {
+type SharedParts = Pick<ConfiguredInstanceParts, 'clusterId' | 'coordinator' | 'logger'> & {
   readonly registry: ParticipantRegistry
 }
 
 /** The databases and the services with URLs of the configuration. Each is in the registry, next to the connected participants. */
-export class ConfiguredHolders {
+export class ConfiguredParticipants {
   /** For the resolver, which settles branches left behind. */
-  readonly holders: Holder[] = []
+  readonly participants: RemoteParticipant[] = []
   /** For the in-doubt survey. */
-  readonly places: Inspected[] = []
-  readonly #instances: HolderInstance[] = []
+  readonly sources: InDoubtSource[] = []
+  readonly #instances: ConfiguredInstance[] = []
   readonly #parts: SharedParts
 
   constructor(databases: readonly Resource<unknown>[], services: readonly OpenedService[], parts: SharedParts) {
     this.#parts = parts
     for (const database of databases) {
       const { name, kind, inspection } = database
-      const holder = databaseHolder(database)
-      this.#add({ holder, participant: databaseParticipant(name), concurrency: DATABASE_CALLS_MAX })
-      this.places.push(inspectedPlace(holder, { kind }, inspection))
+      const remote = remoteDatabase(database)
+      this.#add({ remote, participant: databaseParticipantName(name), concurrency: DATABASE_CALLS_MAX })
+      this.sources.push(inDoubtSourceOf(remote, { kind }, inspection))
     }
     for (const { service, label, concurrency } of services) {
       const { name: participant, url } = service
-      const holder = serviceHolder(label, service)
-      const instance = this.#add({ holder, participant, url, concurrency })
-      this.places.push(inspectedPlace(holder, { kind: 'service', participant, obstacle: () => instance.obstacle }))
+      const remote = remoteService(label, service)
+      const instance = this.#add({ remote, participant, url, concurrency })
+      this.sources.push(inDoubtSourceOf(remote, { kind: 'service', participant, obstacle: () => instance.obstacle }))
     }
   }
 
   /** Why a service does not acknowledge a decision; undefined if it does, and for a database. */
   obstacleOf(name: string): string | undefined {
-    return this.places.find((place) => place.name === name)?.obstacle?.()
+    return this.sources.find((source) => source.name === name)?.obstacle?.()
   }
 
   /** Makes no more calls. */
@@ -49,11 +51,30 @@ export class ConfiguredHolders {
     for (const instance of this.#instances) instance.close()
   }
 
-  #add(own: Omit<HolderInstanceParts, keyof SharedParts>): HolderInstance {
-    const instance = new HolderInstance({ ...this.#parts, ...own })
+  #add(own: Omit<ConfiguredInstanceParts, keyof SharedParts>): ConfiguredInstance {
+    const instance = new ConfiguredInstance({ ...this.#parts, ...own })
     this.#parts.registry.enter(own.participant, instance)
     this.#instances.push(instance)
-    this.holders.push(own.holder)
+    this.participants.push(own.remote)
     return instance
+  }
+}
+
+/**
+ * A service with a URL as a holder. It lists only branches whose transaction can't be running any more.
+ *
+ * @param service the caller closes it
+ */
+function remoteService(name: string, service: HttpService): RemoteParticipant {
+  const unavailable = (cause: unknown): never => {
+    throw new ResourceUnavailableError(service.name, toError(cause).message, { cause, kind: 'service' })
+  }
+  return {
+    name,
+    vote: ({ txid, branch }, limitMs, trace) =>
+      service.prepare(txid, branch, limitMs, trace).then((vote) => ({ vote }), unavailable),
+    decide: ({ txid, branch }, decision, trace) => service.decide(txid, branch, decision, trace).catch(unavailable),
+    inDoubt: () => service.inDoubt().catch(unavailable),
+    isVote: (gid, proof) => service.isVote(gid, proof),
   }
 }

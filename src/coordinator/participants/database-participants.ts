@@ -13,13 +13,13 @@ const OWN_RUN = '000000000000'
  * without this project's client. The form is that of joined participants: the resolver, `in-doubt` and `settle` see the
  * database behind it.
  */
-export function databaseParticipant(database: string): string {
+export function databaseParticipantName(database: string): string {
   return joinedName(OWN_RUN, database)
 }
 
 /** Whether the coordinators vote under this name, so that no one else may. */
 export function isDatabaseParticipant(participant: string): boolean {
-  return participant.startsWith(databaseParticipant(''))
+  return participant.startsWith(databaseParticipantName(''))
 }
 
 /**

@@ -6,16 +6,16 @@ import {
   NOTHING_BLOCKED,
   type ResourceKind,
 } from '../../databases/sql/index.ts'
-import type { Holder } from '../commit/index.ts'
+import type { RemoteParticipant } from '../commit/index.ts'
 
 /** A place that may hold branches in doubt: a database, a service with a URL, or a connected participant. */
-export interface Inspected {
+export interface InDoubtSource {
   readonly name: string
   readonly kind: ResourceKind | 'service' | 'participant'
   /** The participant's name, if `name` also contains one of its URLs. */
   readonly participant?: string | undefined
   /** @throws Error if it can't be read */
-  look(cluster: ClusterId): Promise<InDoubtReport>
+  read(cluster: ClusterId): Promise<InDoubtReport>
   /** Why a service does not acknowledge a decision, although it can be read. */
   readonly obstacle?: (() => string | undefined) | undefined
 }
@@ -28,16 +28,16 @@ export interface InspectedDatabase {
 }
 
 /** Makes a holder readable for the in-doubt survey. With an inspection the report is detailed; without one it has what the resolver sees. */
-export function inspectedPlace(
-  holder: Holder,
-  place: Pick<Inspected, 'kind' | 'participant' | 'obstacle'>,
+export function inDoubtSourceOf(
+  remote: RemoteParticipant,
+  source: Pick<InDoubtSource, 'kind' | 'participant' | 'obstacle'>,
   inspection?: Pick<DatabaseInspector, 'inDoubt'>,
-): Inspected {
-  return { ...place, name: holder.name, look: (cluster) => inspection?.inDoubt(cluster) ?? list(holder, cluster) }
+): InDoubtSource {
+  return { ...source, name: remote.name, read: (cluster) => inspection?.inDoubt(cluster) ?? list(remote, cluster) }
 }
 
-async function list(holder: Holder, cluster: ClusterId): Promise<InDoubtReport> {
-  const listed = await holder.inDoubt(cluster)
+async function list(remote: RemoteParticipant, cluster: ClusterId): Promise<InDoubtReport> {
+  const listed = await remote.inDoubt(cluster)
   const all = listed.map((each) => ({ ...each, ...NOTHING_BLOCKED, owner: undefined, vacuum: undefined }))
   const otherClusters = all.filter((each) => each.cluster !== cluster)
   return { ...reportOf(all.filter((each) => each.cluster === cluster)), otherClusters }

@@ -5,7 +5,7 @@ import type { ParticipantStatus } from '../admin-api/index.ts'
 import type { ParticipantClient, ParticipantMessage } from '../commit/index.ts'
 import { isDatabaseParticipant } from './database-participants.ts'
 
-/** One process of a participant: a connection (`ParticipantSession`), or a holder that the coordinators call (`HolderInstance`). */
+/** One process of a participant: a connection (`ParticipantSession`), or a holder that the coordinators call (`ConfiguredInstance`). */
 export interface Instance {
   /** @returns false if the message was not sent */
   send(message: ParticipantMessage): boolean
@@ -29,7 +29,7 @@ export interface HeldBranches {
 type WithTrace = (message: ParticipantMessage) => ParticipantMessage
 
 /** The instance that gets a branch's decision, and how often it was sent. */
-interface Addressee {
+interface Recipient {
   readonly instance: Instance
   sends: number
 }
@@ -37,7 +37,7 @@ interface Addressee {
 /** Limit of registered names; when it is reached, the oldest one without a connection is forgotten. */
 const NAMES_MAX = 10_000
 /** Limit of remembered addressees; the decision for any other branch goes to the next instance. */
-const ADDRESSEES_MAX = 200_000
+const RECIPIENTS_MAX = 200_000
 /** Sends a decision this many times (about 0.5 s) to one instance before it tries the next. */
 const SENDS_MAX = 4
 
@@ -54,7 +54,7 @@ export class ParticipantRegistry implements ParticipantClient {
   readonly #configured: ReadonlySet<string>
   /** By name, in the order of registration. An empty list: the name is known, but no instance is connected. */
   readonly #instances = new Map<string, Instance[]>()
-  readonly #addressees = new RecentMap<string, Addressee>(ADDRESSEES_MAX)
+  readonly #recipients = new RecentMap<string, Recipient>(RECIPIENTS_MAX)
   readonly #withTrace: WithTrace | undefined
 
   /** @param configured names that are known before an instance connects */
@@ -101,8 +101,8 @@ export class ParticipantRegistry implements ParticipantClient {
   /** Removes an instance. Its name stays known, so that the coordinator waits for another instance or its return. */
   leave(name: string, instance: Instance): void {
     const instances = this.#instances.get(name) ?? []
-    const place = instances.indexOf(instance)
-    if (place >= 0) instances.splice(place, 1)
+    const index = instances.indexOf(instance)
+    if (index >= 0) instances.splice(index, 1)
     // A joined participant's name belongs to a single run of one process and never returns, so no transaction may wait
     // for its vote.
     if (instances.length === 0 && resourceOfJoined(name) !== undefined) this.#instances.delete(name)
@@ -117,16 +117,16 @@ export class ParticipantRegistry implements ParticipantClient {
 
   /** Records that `instance` answered PREPARE, and therefore has the branch. */
   voted(txid: Txid, branch: BranchId, instance: Instance): void {
-    this.#address(keyOf(txid, branch), { instance, sends: 0 })
+    this.#setRecipient(keyOf(txid, branch), { instance, sends: 0 })
   }
 
   acknowledged(txid: Txid, branches: readonly BranchId[]): void {
-    for (const branch of branches) this.#addressees.delete(keyOf(txid, branch))
+    for (const branch of branches) this.#recipients.delete(keyOf(txid, branch))
   }
 
   #decide(instances: Instance[], message: Extract<ParticipantMessage, { kind: 'decision' }>): void {
     const key = keyOf(message.txid, message.branch)
-    const known = this.#addressees.get(key)
+    const known = this.#recipients.get(key)
     if (known !== undefined && known.sends < SENDS_MAX && instances.includes(known.instance)) {
       known.sends += 1
       if (known.instance.send(message)) return
@@ -137,14 +137,14 @@ export class ParticipantRegistry implements ParticipantClient {
       instances.push(instance)
       if (tries > 1 && instance === known?.instance) continue
       if (!instance.send(message)) continue
-      this.#address(key, { instance, sends: 1 })
+      this.#setRecipient(key, { instance, sends: 1 })
       return
     }
   }
 
-  #address(key: string, addressee: Addressee): void {
-    this.#addressees.delete(key)
-    this.#addressees.set(key, addressee)
+  #setRecipient(key: string, recipient: Recipient): void {
+    this.#recipients.delete(key)
+    this.#recipients.set(key, recipient)
   }
 
   #forgetName(): void {

@@ -1,7 +1,7 @@
 import { assert, type Clock, type ClusterId, type Logger, type Txid, unreachable } from '../../base/index.ts'
 import type { Evidence, PreparedBranch } from '../../databases/sql/index.ts'
 import type { BranchRecord, Decision, Knowledge } from '../../protocol/index.ts'
-import type { Coordinator, Holder, UndeliveredDecision } from '../commit/index.ts'
+import type { Coordinator, RemoteParticipant, UndeliveredDecision } from '../commit/index.ts'
 import type { ResolverOptions } from './resolver-options.ts'
 
 /** The parts of a coordinator that the resolver uses. */
@@ -28,7 +28,7 @@ export type ResolverCoordinator = Pick<
 export interface BranchSettlerParts {
   readonly coordinator: ResolverCoordinator
   readonly clusterId: ClusterId
-  readonly holder: Holder
+  readonly remote: RemoteParticipant
   readonly logger: Logger
   readonly clock: Clock
   readonly options: Pick<ResolverOptions, 'evidenceTries' | 'graceMs'>
@@ -72,9 +72,9 @@ export class BranchSettler {
     if (known === undefined) return false
     const isCovered = known === 'abort' || this.#isCovered(branch)
     const decision = isCovered ? known : 'abort'
-    const { holder, bounded, logger } = this.#parts
-    const { name: resource } = holder
-    const result = await bounded(holder.decide(branch, decision))
+    const { remote, bounded, logger } = this.#parts
+    const { name: resource } = remote
+    const result = await bounded(remote.decide(branch, decision))
     logger.debug({ resource, gid: branch.gid, decision, result: result.kind }, 'a prepared branch was settled')
     // `busy`: the session that prepared it lives, so try again later. `unknownGid`: another process ended it, and the next scan finds out how.
     // `endedOtherwise`: the decision's delivery gets the same answer, and records it.
@@ -89,11 +89,11 @@ export class BranchSettler {
    *
    * @throws the errors of the database
    */
-  async settleEnded({ txid, decision }: UndeliveredDecision, record: BranchRecord): Promise<void> {
-    const { holder, clusterId, bounded, coordinator } = this.#parts
+  async verifyEnded({ txid, decision }: UndeliveredDecision, record: BranchRecord): Promise<void> {
+    const { remote, clusterId, bounded, coordinator } = this.#parts
     const { branch } = record
-    assert(holder.ended !== undefined, 'only a database ends branches without an ACK')
-    const evidence = await bounded(holder.ended.evidence({ cluster: clusterId, txid, branch }, record.evidence))
+    assert(remote.ended !== undefined, 'only a database ends branches without an ACK')
+    const evidence = await bounded(remote.ended.evidence({ cluster: clusterId, txid, branch }, record.evidence))
     const key = keyOf(txid, record)
     if (this.#isConclusive(evidence, decision, key)) {
       this.#misses.delete(key)
@@ -117,7 +117,7 @@ export class BranchSettler {
     const {
       coordinator,
       clusterId,
-      holder: { name, ended },
+      remote: { name, ended },
     } = this.#parts
     // An order for a database is carried out by the operator's command, and never repeated. One for a service is carried out here.
     const holder = ended === undefined ? { name, branch } : undefined
@@ -140,9 +140,9 @@ export class BranchSettler {
     if (!isPromised) return coordinator.awaited(txid)?.some((record) => record.branch === branch) ?? true
     const named = coordinator.transaction(txid)?.branches ?? []
     if (named.length === 0 || named.some((record) => record.branch === branch)) return true
-    const { logger, holder } = this.#parts
+    const { logger, remote } = this.#parts
     logger.error(
-      { resource: holder.name, gid },
+      { resource: remote.name, gid },
       'a prepared branch is not among those that its transaction committed; it is rolled back',
     )
     return false

@@ -13,17 +13,15 @@ import {
 } from '../../base/index.ts'
 import { type PreparedBranch, ResourceUnavailableError } from '../../databases/sql/index.ts'
 import { databaseOf } from '../../protocol/index.ts'
-import type { Holder, OverdueBranch } from '../commit/index.ts'
-import { forEachLimited } from './bounded-work.ts'
+import type { OverdueBranch, RemoteParticipant } from '../commit/index.ts'
 import { BranchSettler, type ResolverCoordinator } from './branch-settler.ts'
 import { LostBranches } from './lost-branches.ts'
 import type { Orphans } from './orphans.ts'
-import { RecentDoubts } from './recent-doubts.ts'
 import type { ResolverOptions } from './resolver-options.ts'
 import type { ResolverResourceStatus } from './resolver-status.ts'
 
 export interface InDoubtScannerParts {
-  readonly holder: Holder
+  readonly remote: RemoteParticipant
   readonly coordinator: ResolverCoordinator
   readonly orphans: Pick<Orphans, 'scanned' | 'evidenceBoundMs'>
   readonly clusterId: ClusterId
@@ -44,7 +42,7 @@ export class InDoubtScanner {
   readonly #parts: InDoubtScannerParts
   readonly #settler: BranchSettler
   readonly #lost: LostBranches | undefined
-  readonly #doubts = new RecentDoubts()
+  readonly #durations = new InDoubtDurations()
   /** When each branch was first seen, for databases that do not record times (XA). */
   #firstSeenMs = new Map<Gid, number>()
   /** Undefined before the first successful scan, and after a failed one. */
@@ -67,13 +65,13 @@ export class InDoubtScanner {
   constructor(parts: InDoubtScannerParts) {
     this.#parts = parts
     const bounded = <T>(call: Promise<T>): Promise<T> => this.#bounded(call)
-    const rows = parts.holder.ended?.witnesses
+    const rows = parts.remote.ended?.witnesses
     this.#settler = new BranchSettler({ ...parts, bounded })
     this.#lost = rows && new LostBranches({ ...parts, resource: this.name, rows, bounded })
   }
 
   get name(): string {
-    return this.#parts.holder.name
+    return this.#parts.remote.name
   }
 
   /** Scans now, again after the grace time of the branches found, and then periodically. */
@@ -115,8 +113,8 @@ export class InDoubtScanner {
       error: this.#error?.message,
       errorAgeMs: since(this.#error?.sinceMs),
       scanAgeMs: since(this.#lastScanMs),
-      settledCount: this.#doubts.count,
-      recentDoubtMs: this.#doubts.recent(),
+      settledCount: this.#durations.count,
+      recentDoubtMs: this.#durations.recent(),
     }
   }
 
@@ -171,27 +169,27 @@ export class InDoubtScanner {
 
   /** Returns true when another scan is needed soon. */
   async #scan(startedMs: number): Promise<boolean> {
-    const { holder, clusterId, options } = this.#parts
-    const all = await this.#bounded(holder.inDoubt(clusterId)).catch((thrown: unknown) => {
+    const { remote, clusterId, options } = this.#parts
+    const all = await this.#bounded(remote.inDoubt(clusterId)).catch((thrown: unknown) => {
       this.#inDoubtCount = undefined
       throw thrown
     })
     const listed = all.filter(({ cluster }) => cluster === clusterId)
     const ages = this.#agesOf(all)
-    this.#note(listed, ages)
+    this.#updateStatus(listed, ages)
     this.#noteOrphans(all, ages)
     const due = listed.filter(({ gid }) => ages.get(gid)! >= options.graceMs)
     const gids = new Set(listed.map(({ gid }) => `${gid}`))
     const ended = this.#endedBranches(gids, startedMs)
     // Not awaited: prepared branches must not wait for it.
-    void this.#lost?.look(gids)
+    void this.#lost?.check(gids)
     const errors: Error[] = []
     const work = [
       ...due.map((branch) => () => this.#settlePrepared(branch, ages.get(branch.gid)!)),
       ...ended.map(
         ([transaction, record]) =>
           () =>
-            this.#settler.settleEnded(transaction, record),
+            this.#settler.verifyEnded(transaction, record),
       ),
     ]
     await forEachLimited(work, options.concurrency, (task) => this.#attempt(task, errors))
@@ -219,7 +217,7 @@ export class InDoubtScanner {
     const mayPresume = foundMs - this.#startedMs >= this.#parts.options.graceMs
     if (!(await this.#settler.settlePrepared(branch, mayPresume))) return
     if (this.#inDoubtCount !== undefined) this.#inDoubtCount--
-    this.#doubts.add(ageMs + this.#parts.clock.monotonicMs() - foundMs)
+    this.#durations.add(ageMs + this.#parts.clock.monotonicMs() - foundMs)
   }
 
   /** How long each branch has been prepared. */
@@ -238,7 +236,7 @@ export class InDoubtScanner {
   }
 
   /** Updates the status. */
-  #note(listed: readonly PreparedBranch[], ages: ReadonlyMap<Gid, number>): void {
+  #updateStatus(listed: readonly PreparedBranch[], ages: ReadonlyMap<Gid, number>): void {
     this.#inDoubtCount = listed.length
     const ageMs = listed.reduce((oldestMs, { gid }) => Math.max(oldestMs, ages.get(gid)!), 0)
     this.#oldest = { ageMs, atMs: this.#parts.clock.monotonicMs() }
@@ -261,26 +259,26 @@ export class InDoubtScanner {
    * ended.
    */
   #endedBranches(listed: ReadonlySet<string>, listedMs: number): OverdueBranch[] {
-    const { coordinator, clusterId, holder, options } = this.#parts
-    if (holder.ended === undefined) return []
+    const { coordinator, clusterId, remote, options } = this.#parts
+    if (remote.ended === undefined) return []
     const found: OverdueBranch[] = []
     for (const [transaction, record] of coordinator.overdue(listedMs - options.graceMs)) {
       if (found.length >= options.endedBranchesMax) break
-      if (databaseOf(record) !== holder.name) continue
+      if (databaseOf(record) !== remote.name) continue
       if (!listed.has(makeGid(clusterId, transaction.txid, record.branch))) found.push([transaction, record])
     }
     return found
   }
 
   async #forgetEvidence(): Promise<void> {
-    const { clock, options, coordinator, holder, clusterId } = this.#parts
+    const { clock, options, coordinator, remote, clusterId } = this.#parts
     const nowMs = clock.monotonicMs()
     if (nowMs - this.#lastForgottenMs < options.forgetEvidenceMs || !coordinator.isLeading) return
     const orphansMs = this.#parts.orphans.evidenceBoundMs()
     if (orphansMs === 0) return
     this.#lastForgottenMs = nowMs
     const boundMs = Math.min(coordinator.evidenceBoundMs(), orphansMs)
-    if (boundMs > 0 && holder.ended !== undefined) await this.#bounded(holder.ended.forgetEvidence(clusterId, boundMs))
+    if (boundMs > 0 && remote.ended !== undefined) await this.#bounded(remote.ended.forgetEvidence(clusterId, boundMs))
   }
 
   #bounded<T>(call: Promise<T>): Promise<T> {
@@ -303,5 +301,47 @@ export class InDoubtScanner {
     if (this.#error?.message !== error.message)
       logger.warn({ resource: this.name, code, err: error }, 'the resolver cannot settle branches here')
     this.#error = { message: error.message, sinceMs: this.#error?.sinceMs ?? clock.monotonicMs() }
+  }
+}
+
+/**
+ * Runs `work` for all items, at most `limit` at a time. Stops early when one call returns false.
+ * Rejects with the first rejection.
+ */
+async function forEachLimited<T>(
+  items: readonly T[],
+  limit: number,
+  work: (item: T) => Promise<boolean>,
+): Promise<void> {
+  let next = 0
+  const worker = async (): Promise<void> => {
+    while (next < items.length) {
+      const item = items[next++]!
+      if (!(await work(item))) next = items.length
+    }
+  }
+  await Promise.all(Array.from({ length: Math.min(limit, items.length) }, worker))
+}
+
+const DURATIONS_KEPT = 256
+
+/** How long settled branches had been in doubt: their number, and the latest few durations in ms. */
+class InDoubtDurations {
+  #count = 0
+  readonly #ms: number[] = []
+
+  /** Branches settled since the start. */
+  get count(): number {
+    return this.#count
+  }
+
+  add(ms: number): void {
+    this.#ms[this.#count % DURATIONS_KEPT] = Math.round(ms)
+    this.#count++
+  }
+
+  /** In no particular order. */
+  recent(): readonly number[] {
+    return [...this.#ms]
   }
 }

@@ -15,7 +15,7 @@ import type { BranchSession, Resource } from '../../databases/sql/index.ts'
 import { findMariadb, findMysql, type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { Coordinator } from '../commit/coordinator.ts'
 import { localClient } from '../commit/local-client.ts'
-import { databaseHolder } from '../commit/remote-participant.ts'
+import { remoteDatabase } from '../commit/remote-participant.ts'
 import { Resolver } from './resolver.ts'
 
 const POLL = { timeout: 240_000 }
@@ -89,8 +89,8 @@ async function startCoordinator(kind: Kind, url: string): Promise<Coordinator> {
   const shared = { clusterId: CLUSTER, clock: systemClock, seed: 1 }
   const coordinator = new Coordinator({ ...shared, log })
   const { inDoubt: branches } = await kind.open(url)
-  const holders = [databaseHolder({ name: 'flights', inDoubt: branches })]
-  const resolver = new Resolver({ ...shared, coordinator, holders, options: { scanMs: 100, retryMaxMs: 200 } })
+  const participants = [remoteDatabase({ name: 'flights', inDoubt: branches })]
+  const resolver = new Resolver({ ...shared, coordinator, participants, options: { scanMs: 100, retryMaxMs: 200 } })
   onTestFinished(async () => {
     await resolver.close()
     await coordinator.close()

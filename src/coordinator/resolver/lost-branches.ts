@@ -30,8 +30,8 @@ const REPORTED_MAX = 1_000
  */
 export class LostBranches {
   readonly #parts: LostBranchesParts
-  #lookedIn: string | undefined
-  #isLooking = false
+  #checkedRun: string | undefined
+  #isChecking = false
   #lastError: string | undefined
 
   constructor(parts: LostBranchesParts) {
@@ -40,7 +40,7 @@ export class LostBranches {
 
   /** Resets the state for a new leadership. */
   reset(): void {
-    this.#lookedIn = undefined
+    this.#checkedRun = undefined
   }
 
   /**
@@ -48,11 +48,11 @@ export class LostBranches {
    *
    * @param prepared what the database listed before this call: such a branch has no visible row, and is committed again
    */
-  async look(prepared: ReadonlySet<string>): Promise<void> {
-    if (this.#isLooking) return
-    this.#isLooking = true
+  async check(prepared: ReadonlySet<string>): Promise<void> {
+    if (this.#isChecking) return
+    this.#isChecking = true
     try {
-      await this.#lookOnce(prepared)
+      await this.#checkOnce(prepared)
       this.#lastError = undefined
     } catch (thrown) {
       const { message } = toError(thrown)
@@ -60,13 +60,13 @@ export class LostBranches {
       if (message !== this.#lastError) logger.warn({ resource, err: thrown }, 'the witness rows could not be compared')
       this.#lastError = message
     }
-    this.#isLooking = false
+    this.#isChecking = false
   }
 
-  async #lookOnce(prepared: ReadonlySet<string>): Promise<void> {
+  async #checkOnce(prepared: ReadonlySet<string>): Promise<void> {
     const { rows, bounded, coordinator } = this.#parts
     const run = await bounded(rows.serverRun())
-    if (run === this.#lookedIn) return
+    if (run === this.#checkedRun) return
     const missing: WitnessedBranch[] = []
     for (const page of coordinator.finishedPages) {
       if (!coordinator.isLeading) return
@@ -74,7 +74,7 @@ export class LostBranches {
     }
     // In another run of the server other branches are prepared.
     if ((await bounded(rows.serverRun())) !== run) return
-    this.#lookedIn = run
+    this.#checkedRun = run
     this.#report(missing)
   }
 

@@ -37,14 +37,14 @@ function lostBoth(
 
 test('a missing row is reported once in each run of the server', async () => {
   const { lost, reported } = lostBoth()
-  await lost.look(new Set())
-  await lost.look(new Set())
+  await lost.check(new Set())
+  await lost.check(new Set())
   expect(reported).toEqual([old, young])
 })
 
 test('a branch that is prepared again has no visible row, and is not lost', async () => {
   const { lost, reported } = lostBoth()
-  await lost.look(new Set([gidOf(old)]))
+  await lost.check(new Set([gidOf(old)]))
   expect(reported).toEqual([young])
 })
 
@@ -52,7 +52,7 @@ test.each(['guard', 'lost'] as const)(
   'a restored log (%s) does not know which rows the fleet before it has removed, so older ones are not missed',
   async (span) => {
     const { lost, reported } = lostBoth({ [span]: { fromMs: 0, beforeMs: 5_000 } })
-    await lost.look(new Set())
+    await lost.check(new Set())
     expect(reported).toEqual([young])
   },
 )
@@ -60,8 +60,8 @@ test.each(['guard', 'lost'] as const)(
 test('when the server starts again amid the comparison, that is repeated: other branches may be prepared now', async () => {
   const runs = ['first', 'second', 'second', 'second']
   const { lost, reported } = lostBoth({}, async () => runs.shift()!)
-  await lost.look(new Set())
+  await lost.check(new Set())
   expect(reported).toEqual([])
-  await lost.look(new Set([gidOf(old)]))
+  await lost.check(new Set([gidOf(old)]))
   expect(reported).toEqual([young])
 })

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { CLUSTER, newTxid, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
 import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import { type BranchId, type IssuerId, issueTxid, makeGid, parseClusterId, silentLogger } from '../../base/index.ts'
-import { databaseHolder } from '../commit/remote-participant.ts'
+import { remoteDatabase } from '../commit/remote-participant.ts'
 import { Resolver } from './resolver.ts'
 
 const OTHER = parseClusterId('other')
@@ -16,7 +16,7 @@ async function watching() {
   const resolver = new Resolver({
     coordinator,
     clusterId: CLUSTER,
-    holders: Object.entries({ flights, hotels }).map(([name, inDoubt]) => databaseHolder({ name, inDoubt })),
+    participants: Object.entries({ flights, hotels }).map(([name, inDoubt]) => remoteDatabase({ name, inDoubt })),
     clock,
     seed: 1,
     logger: { ...silentLogger, warn: (_, message) => warnings.push(message) },

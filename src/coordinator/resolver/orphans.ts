@@ -11,10 +11,10 @@ import {
 } from '../../base/index.ts'
 import { committedSiblings } from '../../databases/sql/index.ts'
 import { describeSiblings, untilOrphanMs } from '../../protocol/index.ts'
-import type { Holder } from '../commit/index.ts'
+import type { RemoteParticipant } from '../commit/index.ts'
 
 export interface OrphansParts {
-  readonly holders: readonly Holder[]
+  readonly participants: readonly RemoteParticipant[]
   readonly clusterId: ClusterId
   readonly clock: Clock
   readonly logger: Logger
@@ -34,7 +34,7 @@ export interface Undecidable {
 }
 
 interface Orphan extends Undecidable {
-  readonly place: string
+  readonly resource: string
   /** False: it may still belong to a running transaction. */
   readonly isOld: boolean
 }
@@ -82,12 +82,12 @@ export class Orphans {
   }
 
   /** Takes the result of a scan. Returns how long it takes until the next of these branches is an orphan. */
-  scanned(place: string, branches: readonly Undecidable[]): number {
+  scanned(resource: string, branches: readonly Undecidable[]): number {
     // The grace time keeps out the short-lived branches of an application whose clock is behind.
     const waits = branches.map((each) => Math.max(this.#untilOrphanMs(each), this.#parts.graceMs - each.preparedMs))
     this.#scanned.set(
-      place,
-      branches.map((each, at) => ({ ...each, place, isOld: waits[at] === 0 })),
+      resource,
+      branches.map((each, at) => ({ ...each, resource, isOld: waits[at] === 0 })),
     )
     this.#warnSoon()
     return waits.reduce(
@@ -108,7 +108,7 @@ export class Orphans {
 
   counts(): readonly OrphanCount[] {
     const counts = new Map<string, number>()
-    for (const { place } of this.#all()) counts.set(place, (counts.get(place) ?? 0) + 1)
+    for (const { resource } of this.#all()) counts.set(resource, (counts.get(resource) ?? 0) + 1)
     return [...counts].map(([name, count]) => ({ name, count }))
   }
 
@@ -117,8 +117,8 @@ export class Orphans {
    * holder, and connected participants had time to ask.
    */
   evidenceBoundMs(): number {
-    const { holders, clusterId, clock } = this.#parts
-    if (holders.some(({ name }) => !this.#scanned.has(name)) || clock.monotonicMs() - this.#sinceMs < SILENCE_MS)
+    const { participants, clusterId, clock } = this.#parts
+    if (participants.some(({ name }) => !this.#scanned.has(name)) || clock.monotonicMs() - this.#sinceMs < SILENCE_MS)
       return 0
     const own = this.#undecidable().filter(({ cluster }) => cluster === clusterId)
     return own.reduce((oldestMs, { txid }) => Math.min(oldestMs, txidTimeMs(txid)), Number.POSITIVE_INFINITY)
@@ -144,9 +144,9 @@ export class Orphans {
   #undecidable(): readonly Orphan[] {
     const { clock, clusterId: cluster } = this.#parts
     const all = [...this.#scanned.values()].flat()
-    for (const [place, txids] of this.#asked) {
+    for (const [resource, txids] of this.#asked) {
       for (const [txid, { firstMs, lastMs }] of txids) {
-        const branch = { cluster, txid, branch: undefined, preparedMs: lastMs - firstMs, place }
+        const branch = { cluster, txid, branch: undefined, preparedMs: lastMs - firstMs, resource }
         if (clock.monotonicMs() - lastMs > SILENCE_MS) txids.delete(txid)
         else all.push({ ...branch, isOld: this.#untilOrphanMs(branch) === 0 })
       }
@@ -166,7 +166,7 @@ export class Orphans {
     const { clock, logger } = this.#parts
     const nowMs = clock.monotonicMs()
     const all = this.#all()
-    const keyOf = ({ txid, place, branch }: Orphan): string => `${txid}/${place}/${branch}`
+    const keyOf = ({ txid, resource, branch }: Orphan): string => `${txid}/${resource}/${branch}`
     const isDue = (each: Orphan): boolean => nowMs - (this.#warnedMs.get(keyOf(each)) ?? -REMINDER_MS) >= REMINDER_MS
     const due = new Set(all.filter(isDue).map(({ txid }) => txid))
     this.#warnedMs = new Map(
@@ -182,17 +182,17 @@ export class Orphans {
 
   /** @param branches the orphans of one transaction; at least one */
   async #describe(branches: readonly Orphan[]): Promise<string> {
-    const { holders, clock } = this.#parts
-    const [{ cluster, txid, branch, place }, ...others] = branches as [Orphan, ...Orphan[]]
-    const databases = holders.flatMap(({ name, ended }) => (ended === undefined ? [] : [{ name, inDoubt: ended }]))
+    const { participants, clock } = this.#parts
+    const [{ cluster, txid, branch, resource }, ...others] = branches as [Orphan, ...Orphan[]]
+    const databases = participants.flatMap(({ name, ended }) => (ended === undefined ? [] : [{ name, inDoubt: ended }]))
     const witnesses = await committedSiblings(databases, { cluster, txid }, clock, EVIDENCE_MS)
-    const open = others.flatMap(({ branch, place, isPromised }) =>
-      branch === undefined ? [] : [{ branch, resource: place, isPromised }],
+    const open = others.flatMap(({ branch, resource, isPromised }) =>
+      branch === undefined ? [] : [{ branch, resource, isPromised }],
     )
     const asking = others
       .filter((each) => each.branch === undefined)
-      .map((each) => ` ${each.place} has a branch of it too.`)
+      .map((each) => ` ${each.resource} has a branch of it too.`)
     const name = branch === undefined ? `A branch of ${txid}` : makeGid(cluster, txid, branch)
-    return `${name} in ${place}: ${describeSiblings(open, witnesses)}${asking.join('')}`
+    return `${name} in ${resource}: ${describeSiblings(open, witnesses)}${asking.join('')}`
   }
 }

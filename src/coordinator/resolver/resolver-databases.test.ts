@@ -14,7 +14,7 @@ import type { BranchRecord } from '../../protocol/index.ts'
 import type { CoordinatorClient } from '../../protocol/requests.ts'
 import { Coordinator } from '../commit/coordinator.ts'
 import { localClient } from '../commit/local-client.ts'
-import { databaseHolder } from '../commit/remote-participant.ts'
+import { remoteDatabase } from '../commit/remote-participant.ts'
 import { Resolver } from './resolver.ts'
 
 // These tests use a coordinator with its own log (a group of one), the resolver, and a real database.
@@ -152,7 +152,7 @@ function resolverSuite(startDatabase: (servers: LocalServers) => Promise<Databas
     resolver = new Resolver({
       coordinator,
       clusterId: CLUSTER,
-      holders: [databaseHolder({ name: 'flights', inDoubt })],
+      participants: [remoteDatabase({ name: 'flights', inDoubt })],
       clock: systemClock,
       seed: 1,
       options: { scanMs: 100, graceMs: 150, retryMaxMs: 200 },

@@ -10,7 +10,7 @@ import {
 } from '../../../lab/support/coordinator/coordinator.ts'
 import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import { type BranchId, makeGid } from '../../base/index.ts'
-import { databaseHolder } from '../commit/remote-participant.ts'
+import { remoteDatabase } from '../commit/remote-participant.ts'
 import { Resolver } from './resolver.ts'
 import type { ResolverOptions } from './resolver-options.ts'
 
@@ -25,9 +25,9 @@ function resolverOf(bench: TestCoordinator, options: Partial<ResolverOptions> = 
   const resolver = new Resolver({
     coordinator: bench.coordinator,
     clusterId: bench.coordinator.clusterId,
-    holders: [
-      databaseHolder({ name: 'flights', inDoubt: flights }),
-      databaseHolder({ name: 'hotels', inDoubt: hotels }),
+    participants: [
+      remoteDatabase({ name: 'flights', inDoubt: flights }),
+      remoteDatabase({ name: 'hotels', inDoubt: hotels }),
     ],
     clock: bench.clock,
     seed: 1,

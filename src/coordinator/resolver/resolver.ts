@@ -1,7 +1,7 @@
+import type { SeamPoints } from '../../base/index.ts'
 import { type Clock, type ClusterId, type Logger, Prng, silentLogger, type Txid, withPoints } from '../../base/index.ts'
 import { databaseOf } from '../../protocol/index.ts'
-import type { Holder } from '../commit/index.ts'
-import { RESOLVER_POINTS } from '../commit/index.ts'
+import type { RemoteParticipant } from '../commit/index.ts'
 import type { ResolverCoordinator } from './branch-settler.ts'
 import { InDoubtScanner } from './in-doubt-scanner.ts'
 import { Orphans } from './orphans.ts'
@@ -12,7 +12,7 @@ export interface ResolverParts {
   readonly coordinator: ResolverCoordinator
   readonly clusterId: ClusterId
   /** The databases, under the names that applications use, and the services with URLs. The caller closes them. */
-  readonly holders: readonly Holder[]
+  readonly participants: readonly RemoteParticipant[]
   readonly clock: Clock
   /** Seeds the jitter of retries. */
   readonly seed: number
@@ -21,7 +21,7 @@ export interface ResolverParts {
 }
 
 /** Maximum number of undecided transactions to search for participants that no resource belongs to. */
-const LOOKED_AT_MAX = 10_000
+const SCANNED_MAX = 10_000
 
 /**
  * Finds prepared branches that their application does not end, and ends them as their transaction was decided (P7). The application may be
@@ -41,8 +41,8 @@ export class Resolver {
     const prng = new Prng(parts.seed)
     this.#orphans = new Orphans({ ...parts, logger, graceMs: this.#options.graceMs })
     const shared = { orphans: this.#orphans, coordinator, clusterId, clock, prng, options: this.#options, logger }
-    this.#scanners = parts.holders.map(
-      (holder) => new InDoubtScanner({ ...shared, holder: withPoints(holder, RESOLVER_POINTS) }),
+    this.#scanners = parts.participants.map(
+      (remote) => new InDoubtScanner({ ...shared, remote: withPoints(remote, RESOLVER_POINTS) }),
     )
   }
 
@@ -103,10 +103,20 @@ export class Resolver {
     const configured = new Set(this.#scanners.map(({ name }) => name))
     const oldMs = this.#parts.clock.monotonicMs() - this.#options.graceMs
     const counts = new Map<string, number>()
-    for (const [, record] of this.#parts.coordinator.overdue(oldMs, LOOKED_AT_MAX)) {
+    for (const [, record] of this.#parts.coordinator.overdue(oldMs, SCANNED_MAX)) {
       const database = databaseOf(record)
       if (database !== undefined && !configured.has(database)) counts.set(database, (counts.get(database) ?? 0) + 1)
     }
     return [...counts].map(([participant, branchCount]) => ({ participant, branchCount }))
   }
+}
+
+/** The crash points of the resolver's calls. */
+const RESOLVER_POINTS: SeamPoints<RemoteParticipant> = {
+  decide: ({ txid }) => ({
+    txid,
+    before: 'coordinator.resolver.before-settle',
+    after: 'coordinator.resolver.settled',
+    isDone: ({ kind }) => kind === 'done',
+  }),
 }

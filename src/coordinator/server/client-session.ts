@@ -1,39 +1,39 @@
 import { makeGid } from '../../base/index.ts'
 import { type BranchRecord, type ClaimReply, type DeadlockVictim, databaseOf, refusal } from '../../protocol/index.ts'
 import { type Connection, type Message, UNCONFIGURED_MAX } from '../../protocol/wire/index.ts'
-import type { Caller, Denial, InboundAccess } from '../access/index.ts'
+import type { Authorizer, Caller, Denial } from '../access/index.ts'
 import { type ClientLimits, ClientQuota } from '../access/index.ts'
 import type { AdminHandler } from '../admin/index.ts'
 import type { Coordinator, ParticipantClient } from '../commit/index.ts'
 import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
 import { whenDatabasesEnded } from '../participants/index.ts'
-import { type HintOf, Session } from './server-session.ts'
+import { type LeaderHintOf, ServerSession } from './server-session.ts'
 
 /** Commands send one request at a time. Thousands in one packet would keep this thread from sending heartbeats. */
-const QUESTIONS_OPEN_MAX = 32
+const ADMIN_REQUESTS_MAX = 32
 /** For the same reason, a connection ends after this many messages for which its caller lacks the role. */
 const DENIALS_MAX = 1_000
 
 export interface SessionServices {
   readonly coordinator: Coordinator
   readonly handler: AdminHandler
-  readonly access: InboundAccess
+  readonly access: Authorizer
   readonly deadlocks: Pick<DeadlockDetector, 'waiting' | 'leave'>
   /** Verifies the proof of a service's vote that an application sends. */
   readonly participants: Pick<ParticipantClient, 'hasVoted'>
   readonly limits: ClientLimits | undefined
   /** The names of the configured databases. */
   readonly databases: readonly string[]
-  readonly hint: HintOf
+  readonly hint: LeaderHintOf
   readonly onEnd: (session: ClientSession, reason: Error) => void
 }
 
 /**
  * One connection of an application or the command line: passes its messages to the coordinator and returns the answers.
  */
-export class ClientSession extends Session implements WaitSource {
+export class ClientSession extends ServerSession implements WaitSource {
   #caller: Caller
-  #questionsOpen = 0
+  #adminRequestsOpen = 0
   #denials = 0
   readonly #services: SessionServices
   readonly #quota: ClientQuota
@@ -63,7 +63,7 @@ export class ClientSession extends Session implements WaitSource {
   }
 
   /** Tells the application to abort one of its transactions. @returns false if the message was not sent */
-  condemn(verdict: DeadlockVictim): boolean {
+  abortVictim(verdict: DeadlockVictim): boolean {
     return this.connection.send({ kind: 'deadlock', ...verdict })
   }
 
@@ -98,10 +98,10 @@ export class ClientSession extends Session implements WaitSource {
     }
   }
 
-  #deny(message: Message, { code, message: words }: Denial): void {
+  #deny(message: Message, { code, message: reason }: Denial): void {
     if (message.kind === 'commit' || message.kind === 'abort' || message.kind === 'inquire')
-      this.reply(message, refusal(code, undefined, words))
-    else if (message.kind === 'claim') this.#claimed(message, refusal(code, undefined, words))
+      this.reply(message, refusal(code, undefined, reason))
+    else if (message.kind === 'claim') this.#claimed(message, refusal(code, undefined, reason))
     if (++this.#denials >= DENIALS_MAX) this.close('too many of its messages were denied')
   }
 
@@ -123,20 +123,20 @@ export class ClientSession extends Session implements WaitSource {
   }
 
   #commit(given: Extract<Message, { kind: 'commit' }>): void {
-    const message = { ...given, branches: given.branches.map((record) => this.#proven(given, record)) }
-    const limit = this.#quota.take(message)
+    const message = { ...given, branches: given.branches.map((record) => this.#withVerifiedVote(given, record)) }
+    const limit = this.#quota.acquire(message)
     if (limit !== undefined) {
-      const words = `this application has reached its limit of ${limit} at this coordinator, so the request was refused and nothing was changed; repeat it in a moment`
-      return this.reply(message, refusal('CLIENT_OVER_QUOTA', undefined, words))
+      const reason = `this application has reached its limit of ${limit} at this coordinator, so the request was refused and nothing was changed; repeat it in a moment`
+      return this.reply(message, refusal('CLIENT_OVER_QUOTA', undefined, reason))
     }
-    this.#sayUnconfigured(message.branches)
+    this.#warnUnconfigured(message.branches)
     this.#services.coordinator.commit(message, (reply) => {
-      this.#quota.give(message)
+      this.#quota.release(message)
       whenDatabasesEnded(this.#services.coordinator, message, reply, () => this.reply(message, reply))
     })
   }
 
-  #sayUnconfigured(branches: readonly BranchRecord[]): void {
+  #warnUnconfigured(branches: readonly BranchRecord[]): void {
     const { databases } = this.#services
     const before = this.#unconfigured.size
     for (const record of branches) {
@@ -154,7 +154,7 @@ export class ClientSession extends Session implements WaitSource {
    * P4: an application votes only for its own branches. For a service's branch it can send the service's proof of its
    * vote; without a valid proof the coordinator asks the service.
    */
-  #proven({ clusterId, txid }: Extract<Message, { kind: 'commit' }>, record: BranchRecord): BranchRecord {
+  #withVerifiedVote({ clusterId, txid }: Extract<Message, { kind: 'commit' }>, record: BranchRecord): BranchRecord {
     const { branch, kind, participant, vote, evidence } = record
     if (kind === 'local') return record
     const isVote =
@@ -165,10 +165,10 @@ export class ClientSession extends Session implements WaitSource {
   }
 
   async #ask({ method, json, requestId }: Extract<Message, { kind: 'admin' }>): Promise<void> {
-    if (this.#questionsOpen === QUESTIONS_OPEN_MAX) return this.close('too many requests wait for their answers')
-    this.#questionsOpen += 1
+    if (this.#adminRequestsOpen === ADMIN_REQUESTS_MAX) return this.close('too many requests wait for their answers')
+    this.#adminRequestsOpen += 1
     const answer = await this.#services.handler.ask(method, json, this.#caller)
-    this.#questionsOpen -= 1
+    this.#adminRequestsOpen -= 1
     if (answer.kind === 'result') this.answer({ kind: 'adminResult', requestId, json: answer.json })
     else this.answer({ ...answer, requestId, leader: this.#services.hint(answer.leader) })
   }

@@ -1,3 +1,3 @@
-export { etcdPlaceOf, etcdPrefixOf, guard } from './open-log.ts'
+export { etcdConnectionOf, etcdPrefixOf, guardPayload } from './open-log.ts'
 export type { ServerSeams } from './seams.ts'
 export { CoordinatorServer } from './server.ts'

@@ -23,13 +23,13 @@ export async function openLog(config: ServerConfig, seams: ChosenSeams, given: G
     const { EtcdLog } = await import('../../consensus/etcd/index.ts')
     return new EtcdLog({
       ...shared,
-      ...etcdPlaceOf(config.log),
+      ...etcdConnectionOf(config.log),
       ...etcdOptions(config),
       network: seams.network,
       fleetTls: given.tls,
       randomFill: seams.randomFill,
       logger: given.logger,
-      guardPayload: guard,
+      guardPayload,
       onFatal: given.onFatal,
       onWritten: seams.logWritten,
     })
@@ -50,7 +50,7 @@ export async function openLog(config: ServerConfig, seams: ChosenSeams, given: G
 }
 
 /** A guard record: earlier transactions that are missing in this log must not be presumed aborted. */
-export function guard(reason: string): Uint8Array {
+export function guardPayload(reason: string): Uint8Array {
   const writer = new ByteWriter()
   encodeCommands([{ kind: 'guard', beforeMs: Date.now(), reason }], writer)
   return writer.finish()
@@ -62,7 +62,10 @@ type Configured = Pick<
 >
 
 /** The members of etcd, and how to connect to them. */
-export function etcdPlaceOf({ endpoints = [], tls }: ServerConfig['log']): Pick<EtcdLogOptions, 'endpoints' | 'tls'> {
+export function etcdConnectionOf({
+  endpoints = [],
+  tls,
+}: ServerConfig['log']): Pick<EtcdLogOptions, 'endpoints' | 'tls'> {
   return { endpoints, tls }
 }
 

@@ -237,7 +237,7 @@ test('a slow instance gets no more messages beyond a limit', () => {
     resolver: { asked() {} },
     registry,
     deadlocks,
-    applications: { condemn: () => false },
+    applications: { abortVictim: () => false },
     hint: () => undefined,
     onEnd() {},
   })

@@ -6,7 +6,7 @@ import type { Coordinator, ParticipantMessage } from '../commit/index.ts'
 import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
 import type { HeldBranches, ParticipantRegistry } from '../participants/index.ts'
 import type { Resolver } from '../resolver/index.ts'
-import { type HintOf, Session } from './server-session.ts'
+import { type LeaderHintOf, ServerSession } from './server-session.ts'
 
 /** With more bytes queued for one instance, messages go to another one or wait until the coordinator resends them. */
 const QUEUE_BYTES_MAX = 1024 * 1024
@@ -17,19 +17,19 @@ export interface ParticipantServices {
   readonly registry: Pick<ParticipantRegistry, 'voted' | 'acknowledged'>
   readonly deadlocks: Pick<DeadlockDetector, 'waiting' | 'lockWaits' | 'leave'>
   /** The applications that began the transactions that a service joined. */
-  readonly applications: Pick<WaitSource, 'condemn'>
-  readonly hint: HintOf
+  readonly applications: Pick<WaitSource, 'abortVictim'>
+  readonly hint: LeaderHintOf
   readonly onEnd: (session: ParticipantSession, reason: Error) => void
 }
 
 /** One connection of a participant's instance: sends PREPARE and decisions, receives votes, ACKs and INQUIREs. */
-export class ParticipantSession extends Session implements WaitSource {
+export class ParticipantSession extends ServerSession implements WaitSource {
   /** The participant's name, which all its instances share. */
   readonly name: string
   readonly #services: ParticipantServices
   /** The answer to the pending `askInDoubt` request, whose id is `#questions`. */
-  #question: Deferred<HeldBranches> | undefined
-  #questions = 0
+  #inDoubtReply: Deferred<HeldBranches> | undefined
+  #lastRequestId = 0
 
   constructor(connection: Connection, services: ParticipantServices) {
     super(connection, services.hint)
@@ -37,7 +37,7 @@ export class ParticipantSession extends Session implements WaitSource {
     this.#services = services
     connection.onMessage = (message) => this.#receive(message)
     connection.onClose = (reason) => {
-      this.#question?.reject(reason)
+      this.#inDoubtReply?.reject(reason)
       services.deadlocks.leave(this)
       services.onEnd(this, reason)
     }
@@ -53,15 +53,15 @@ export class ParticipantSession extends Session implements WaitSource {
    * can't be asked or disconnects
    */
   async inDoubt(): Promise<HeldBranches> {
-    if (this.#question !== undefined) return this.#question.promise
-    if (!this.connection.send({ kind: 'askInDoubt', requestId: ++this.#questions })) throw new Error(UNASKED)
-    this.#question = deferred()
-    return this.#question.promise
+    if (this.#inDoubtReply !== undefined) return this.#inDoubtReply.promise
+    if (!this.connection.send({ kind: 'askInDoubt', requestId: ++this.#lastRequestId })) throw new Error(CANNOT_ASK)
+    this.#inDoubtReply = deferred()
+    return this.#inDoubtReply.promise
   }
 
   /** Tells the application that began the transaction, because a joined service can't end its caller's transaction. */
-  condemn(verdict: DeadlockVictim): boolean {
-    return this.#services.applications.condemn(verdict)
+  abortVictim(verdict: DeadlockVictim): boolean {
+    return this.#services.applications.abortVictim(verdict)
   }
 
   #receive(message: Message): void {
@@ -77,7 +77,7 @@ export class ParticipantSession extends Session implements WaitSource {
         // The branches of a joined participant are in databases, which the resolver scans.
         if (resourceOfJoined(this.name) === undefined) this.#services.resolver.asked(this.name, message.txid)
         return coordinator.inquire({ ...message, holder: { name: this.name } }, (reply) =>
-          this.reply(message, message.settle ? reply : this.#toUnpromised(message.txid, reply)),
+          this.reply(message, message.settle ? reply : this.#replyToUnvoted(message.txid, reply)),
         )
       case 'heuristic':
         if (!this.#isAwaited(message.txid, message.branch)) return
@@ -95,9 +95,9 @@ export class ParticipantSession extends Session implements WaitSource {
   }
 
   #answered({ requestId, count, branches, unvoted }: Extract<Message, { kind: 'inDoubt' }>): void {
-    if (requestId !== this.#questions) return
-    this.#question?.resolve({ count, branches, ...(unvoted && { unvoted }) })
-    this.#question = undefined
+    if (requestId !== this.#lastRequestId) return
+    this.#inDoubtReply?.resolve({ count, branches, ...(unvoted && { unvoted }) })
+    this.#inDoubtReply = undefined
   }
 
   /**
@@ -106,7 +106,7 @@ export class ParticipantSession extends Session implements WaitSource {
    * or another instance has committed it. In both cases the instance must discard its work, and `forgotten` makes it do
    * so.
    */
-  #toUnpromised(txid: Txid, reply: Reply): Reply {
+  #replyToUnvoted(txid: Txid, reply: Reply): Reply {
     if (reply.kind !== 'outcome' || reply.outcome.kind !== 'committed') return reply
     return this.#isAwaited(txid) === false ? { kind: 'outcome', outcome: { kind: 'forgotten' } } : reply
   }
@@ -121,4 +121,4 @@ export class ParticipantSession extends Session implements WaitSource {
   }
 }
 
-const UNASKED = 'it can’t be asked, because it does not read its messages or runs a release before 0.2.0'
+const CANNOT_ASK = 'it can’t be asked, because it does not read its messages or runs a release before 0.2.0'

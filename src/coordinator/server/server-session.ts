@@ -3,14 +3,14 @@ import type { BlockingSession, Reply } from '../../protocol/index.ts'
 import type { Connection, LeaderHint, Message, RequestId } from '../../protocol/wire/index.ts'
 
 /** The address at which a leader accepts connections. */
-export type HintOf = (leader: NodeId | undefined) => LeaderHint | undefined
+export type LeaderHintOf = (leader: NodeId | undefined) => LeaderHint | undefined
 
 /** One connection of an application or a participant to this coordinator. */
-export abstract class Session {
+export abstract class ServerSession {
   protected readonly connection: Connection
-  readonly #hint: HintOf
+  readonly #hint: LeaderHintOf
 
-  constructor(connection: Connection, hint: HintOf) {
+  constructor(connection: Connection, hint: LeaderHintOf) {
     this.connection = connection
     this.#hint = hint
   }

@@ -1,5 +1,6 @@
 import { ConfigError, deferred, isLoopback, type Logger, type NodeId, sleep, truncate } from '../../base/index.ts'
 import type { FleetLog, StopReason } from '../../consensus/decision-log/index.ts'
+import { resourceFromUrl } from '../../databases/from-url.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
 import {
@@ -19,11 +20,11 @@ import {
   welcomeOf,
 } from '../../protocol/wire/index.ts'
 import {
+  Authorizer,
   accessDigest,
   checkOwnCertificate,
   type Denial,
   hasTokens,
-  InboundAccess,
   refuseViewer,
   tlsOptionsOf,
 } from '../access/index.ts'
@@ -34,20 +35,20 @@ import {
   CallerLog,
   lateDecisions,
   makeStatus,
-  OutsideView,
+  Reachability,
   RecentDecisions,
   ResourceChecks,
   TransactionTimes,
 } from '../admin/index.ts'
 import type { NodeStatus } from '../admin-api/index.ts'
-import { askReleases } from '../admin-api/index.ts'
+import { probeSettlementSupport } from '../admin-api/index.ts'
 import { Coordinator } from '../commit/index.ts'
 import type { ServerConfig } from '../config/index.ts'
 import { NO_DATA } from '../config/index.ts'
 import { DeadlockDetector } from '../deadlock/index.ts'
 import type { InspectedDatabase } from '../participants/index.ts'
 import {
-  ConfiguredHolders,
+  ConfiguredParticipants,
   connectedParticipants,
   type OpenedService,
   openHttpServices,
@@ -57,7 +58,6 @@ import {
 import { Resolver } from '../resolver/index.ts'
 import { ClientSession } from './client-session.ts'
 import { openLog } from './open-log.ts'
-import { openResources } from './open-resources.ts'
 import { ParticipantSession } from './participant-session.ts'
 import { type ChosenSeams, chooseSeams, drawSeed, type ServerSeams } from './seams.ts'
 import { ConnectedOwners } from './session-owners.ts'
@@ -66,7 +66,7 @@ import { ConnectedOwners } from './session-owners.ts'
 const DRAIN_MS = 5_000
 
 /** How long to wait for another coordinator's release. */
-const RELEASE_MS = 1_000
+const PROBE_TIMEOUT_MS = 1_000
 
 /**
  * How long to wait until another node leads. It normally takes one round trip; the replica gives up on a candidate
@@ -88,7 +88,7 @@ export class CoordinatorServer {
   readonly #config: ServerConfig
   readonly #logger: Logger
   readonly #seams: ChosenSeams
-  readonly #access: InboundAccess
+  readonly #access: Authorizer
   readonly #callerLog: CallerLog
   readonly #replica: FleetLog
   readonly #resources: readonly Resource<unknown>[]
@@ -96,12 +96,12 @@ export class CoordinatorServer {
   readonly #resolver: Resolver
   readonly #deadlocks: DeadlockDetector
   readonly #checks: ResourceChecks
-  readonly #outside: OutsideView
+  readonly #reachability: Reachability
   readonly #backups: BackupHandler
   readonly #handler: AdminHandler
   readonly #participants: ParticipantRegistry
   readonly #services: readonly OpenedService[]
-  readonly #configured: ConfiguredHolders
+  readonly #configured: ConfiguredParticipants
   readonly #sessions = new Set<ClientSession | ParticipantSession>()
   readonly #owners = new ConnectedOwners(this.#sessions)
   readonly #recent: RecentDecisions | undefined
@@ -123,7 +123,7 @@ export class CoordinatorServer {
     this.#config = config
     this.#logger = logger
     this.#seams = seams
-    const access = new InboundAccess(config, () => this.#hosts())
+    const access = new Authorizer(config, () => this.#hosts())
     this.#access = access
     this.#accessDigest = accessDigest(config.access)
     this.#callerLog = new CallerLog(logger, clock)
@@ -154,7 +154,7 @@ export class CoordinatorServer {
         ...[...(seams.observers ?? []), times, this.#recent].filter((each) => each !== undefined),
       ],
     })
-    this.#configured = new ConfiguredHolders(resources, services, {
+    this.#configured = new ConfiguredParticipants(resources, services, {
       clusterId: config.cluster,
       coordinator: this.#coordinator,
       registry: this.#participants,
@@ -163,7 +163,7 @@ export class CoordinatorServer {
     this.#resolver = new Resolver({
       coordinator: this.#coordinator,
       clusterId: config.cluster,
-      holders: this.#configured.holders,
+      participants: this.#configured.participants,
       clock,
       seed: drawSeed(seams),
       options: { scanMs: config.resolver.scanMs, graceMs: config.resolver.graceMs },
@@ -171,7 +171,7 @@ export class CoordinatorServer {
     })
     this.#deadlocks = new DeadlockDetector({ resources, clock, logger, owners: this.#owners })
     this.#checks = new ResourceChecks({ resources, clock, logger })
-    this.#outside = new OutsideView({
+    this.#reachability = new Reachability({
       clock,
       checks: this.#checks,
       participants: this.#participants,
@@ -195,12 +195,12 @@ export class CoordinatorServer {
       clock,
       resources,
       resolver: this.#resolver,
-      places: () => [...this.#configured.places, ...connectedParticipants(this.#participants)],
+      sources: () => [...this.#configured.sources, ...connectedParticipants(this.#participants)],
       backups: this.#backups,
-      releases: () => this.#releases(),
+      probeSupport: () => this.#probeSupport(),
       times,
       status: () => this.status(),
-      outside: this.#outside,
+      reachability: this.#reachability,
     })
   }
 
@@ -223,7 +223,7 @@ export class CoordinatorServer {
     const resources = seams.resources ?? (await openResources(config.resources))
     const replica = await openLog(config, seams, {
       tls,
-      outside: () => server.#outside.now(),
+      outside: () => server.#reachability.now(),
       isBusy: () => server.#coordinator.isBusy,
       logger,
       onFatal: fail,
@@ -261,9 +261,9 @@ export class CoordinatorServer {
   /** The configured databases, for a look at what prepared branches hold up there. */
   get databases(): readonly InspectedDatabase[] {
     const { cluster } = this.#config
-    return this.#configured.places
+    return this.#configured.sources
       .filter(({ kind }) => kind !== 'service')
-      .map(({ name, look }) => ({ name, look: () => look(cluster) }))
+      .map(({ name, read }) => ({ name, look: () => read(cluster) }))
   }
 
   /** This node's own view of itself and the fleet. */
@@ -340,7 +340,7 @@ export class CoordinatorServer {
       isCertificateOptional: () => hasTokens(this.#access.rules),
       clusterId: this.#config.cluster,
       accept: (hello, remote) => this.#greet(hello, remote),
-      onConnection: (connection) => this.#take(connection),
+      onConnection: (connection) => this.#accept(connection),
       clock: this.#seams.clock,
       logger: this.#logger,
     })
@@ -360,17 +360,17 @@ export class CoordinatorServer {
     const denial = this.#denialOf(hello, remote)
     if (denial !== undefined) return { kind: 'rejected', ...denial }
     if (hello.role === 'peer') {
-      const objection = this.#replica.acceptPeer(hello, remote.address)
-      if (objection !== undefined) return objection
+      const rejection = this.#replica.acceptPeer(hello, remote.address)
+      if (rejection !== undefined) return rejection
     }
     if (hello.role === 'participant') {
-      const objection = refuseParticipant(hello.name, remote, this.#config)
-      if (objection !== undefined) return objection
+      const rejection = refuseParticipant(hello.name, remote, this.#config)
+      if (rejection !== undefined) return rejection
     }
     if (hello.role === 'client') {
       const connected = () => this.#clients().map(({ caller }) => caller)
-      const objection = refuseViewer(this.#access.callerOf(remote, hello.token), connected)
-      if (objection !== undefined) return objection
+      const rejection = refuseViewer(this.#access.callerOf(remote, hello.token), connected)
+      if (rejection !== undefined) return rejection
     }
     return welcomeOf({
       clusterId: this.#config.cluster,
@@ -388,17 +388,17 @@ export class CoordinatorServer {
     return [...this.#sessions].filter((session) => session instanceof ClientSession)
   }
 
-  #take(connection: Connection): void {
+  #accept(connection: Connection): void {
     const { role } = connection.remote as Hello
     if (role === 'peer') {
       this.#replica.addPeerConnection(connection)
       return
     }
-    const session = role === 'participant' ? this.#takeParticipant(connection) : this.#takeClient(connection)
+    const session = role === 'participant' ? this.#acceptParticipant(connection) : this.#acceptClient(connection)
     this.#sessions.add(session)
   }
 
-  #takeClient(connection: Connection): ClientSession {
+  #acceptClient(connection: Connection): ClientSession {
     return new ClientSession(connection, {
       coordinator: this.#coordinator,
       handler: this.#handler,
@@ -416,7 +416,7 @@ export class CoordinatorServer {
     })
   }
 
-  #takeParticipant(connection: Connection): ParticipantSession {
+  #acceptParticipant(connection: Connection): ParticipantSession {
     const session = new ParticipantSession(connection, {
       coordinator: this.#coordinator,
       resolver: this.#resolver,
@@ -427,8 +427,8 @@ export class CoordinatorServer {
       onEnd: (ended, reason) => {
         this.#sessions.delete(ended)
         this.#participants.leave(ended.name, ended)
-        const isForGood = resourceOfJoined(ended.name) !== undefined && !this.#participants.knows(ended.name)
-        if (isForGood) this.#coordinator.participantGone(ended.name)
+        const isPermanent = resourceOfJoined(ended.name) !== undefined && !this.#participants.knows(ended.name)
+        if (isPermanent) this.#coordinator.participantGone(ended.name)
         this.#logEnd(connection, reason)
       },
     })
@@ -447,12 +447,12 @@ export class CoordinatorServer {
   }
 
   /** Asks the other members whether they support settlements, over separate connections. */
-  #releases(): ReturnType<typeof askReleases> {
+  #probeSupport(): ReturnType<typeof probeSettlementSupport> {
     const { members } = this.#replica.members()
     const addresses = members.flatMap(({ nodeId, address }) =>
       nodeId === this.#config.node || address === undefined ? [] : [address],
     )
-    return askReleases(addresses, { timeoutMs: RELEASE_MS, clock: this.#seams.clock, tls: this.#tls })
+    return probeSettlementSupport(addresses, { timeoutMs: PROBE_TIMEOUT_MS, clock: this.#seams.clock, tls: this.#tls })
   }
 
   #hint(leader: NodeId | undefined): LeaderHint | undefined {
@@ -491,4 +491,22 @@ function listenEndpoint(config: ServerConfig, isExposed: boolean): Endpoint {
 function noStore(name: string): Rejected {
   const message = `this is the address of a coordinator, not of the key-value store ${JSON.stringify(name.slice(0, 80))}; use the participant's own address`
   return { kind: 'rejected', code: RejectionCode.wrongService, message }
+}
+
+/**
+ * Creates the configured databases for the resolver, without connecting to them.
+ *
+ * @throws ConfigError when a URL's scheme does not fit its kind, DriverMissingError when a driver is not installed
+ */
+async function openResources(resources: ServerConfig['resources']): Promise<readonly Resource<unknown>[]> {
+  return await Promise.all(
+    resources.map(async ({ name, kind, url, witness }) => {
+      const resource = await resourceFromUrl(url, witness === undefined ? { name } : { name, witness })
+      if (resource.kind === kind) return resource
+      await resource.inDoubt.close()
+      throw new ConfigError(
+        `resource ${name}: its kind is ${kind}, but its URL is for ${resource.kind}; correct one of them`,
+      )
+    }),
+  )
 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { TXIDS } from '../../../lab/support/base/txids.ts'
 import { parseBranchId } from '../../base/index.ts'
 import type { Connection, Message } from '../../protocol/wire/index.ts'
-import { InboundAccess } from '../access/authorization.ts'
+import { Authorizer } from '../access/authorization.ts'
 import { ClientSession, type SessionServices } from './client-session.ts'
 import { type ParticipantServices, ParticipantSession } from './participant-session.ts'
 import { ConnectedOwners } from './session-owners.ts'
@@ -34,7 +34,7 @@ function connect() {
     new Remote('joined.0123456789ab.stock'),
   ]
   const applications = [shop, old].map(
-    ({ connection }) => new ClientSession(connection, { access: new InboundAccess({}) } as SessionServices),
+    ({ connection }) => new ClientSession(connection, { access: new Authorizer({}) } as SessionServices),
   )
   const participants = [service, joined].map(
     ({ connection }) => new ParticipantSession(connection, {} as ParticipantServices),
@@ -56,10 +56,10 @@ test('an application of an older release is not asked, and keeps its connection'
 
 test('transactions are spread when a service joins, and their applications alone end them', () => {
   const { shop, joined, applications, participants } = connect()
-  expect(new ConnectedOwners([...applications, participants[0]!]).areSpread).toBe(false)
+  expect(new ConnectedOwners([...applications, participants[0]!]).hasJoinedServices).toBe(false)
   const owners = new ConnectedOwners([...applications, ...participants])
-  expect(owners.areSpread).toBe(true)
-  expect(owners.condemn(VERDICT)).toBe(true)
+  expect(owners.hasJoinedServices).toBe(true)
+  expect(owners.abortVictim(VERDICT)).toBe(true)
   expect([shop.got, joined.got]).toEqual([['deadlock'], []])
-  expect(new ConnectedOwners(participants).condemn(VERDICT)).toBe(false)
+  expect(new ConnectedOwners(participants).abortVictim(VERDICT)).toBe(false)
 })

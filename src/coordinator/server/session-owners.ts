@@ -13,7 +13,7 @@ export class ConnectedOwners implements SessionOwners {
     this.#sessions = sessions
   }
 
-  get areSpread(): boolean {
+  get hasJoinedServices(): boolean {
     return [...this.#sessions].some((session) => !(session instanceof ClientSession) && isJoined(session))
   }
 
@@ -24,9 +24,9 @@ export class ConnectedOwners implements SessionOwners {
   }
 
   /** Tells every application; only the one that began the transaction reacts. @returns whether any message was sent */
-  condemn(verdict: DeadlockVictim): boolean {
+  abortVictim(verdict: DeadlockVictim): boolean {
     const applications = [...this.#sessions].filter((session) => session instanceof ClientSession)
-    return applications.filter((session) => session.condemn(verdict)).length > 0
+    return applications.filter((session) => session.abortVictim(verdict)).length > 0
   }
 }
 

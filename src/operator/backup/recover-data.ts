@@ -7,7 +7,7 @@ import {
   forceNewCluster,
   inspectDirectory,
 } from '../../consensus/replica/index.ts'
-import { guard } from '../../coordinator/server/index.ts'
+import { guardPayload } from '../../coordinator/server/index.ts'
 import { parseEndpoint } from '../../protocol/wire/index.ts'
 import { nodeDisk } from '../../wal/index.ts'
 import { atPath } from './path-error.ts'
@@ -36,14 +36,14 @@ export interface RecoverOptions {
 
 /**
  * Makes a node the only member of its fleet. It guards transactions whose decisions only the lost members may have had;
- * see `guard`.
+ * see `guardPayload`.
  */
 export function recoverData({ directory, address, reason }: RecoverOptions): Promise<Forced> {
   return forceNewCluster({
     disk: nodeDisk,
     directory: logDirectory(directory),
     endpoint: address === undefined ? undefined : parseEndpoint(address),
-    payloads: [guard(reason)],
+    payloads: [guardPayload(reason)],
     reason,
   })
 }

@@ -4,7 +4,7 @@ import { resolve } from 'node:path'
 import { ConcordatError, ConfigError, parseNodeId, systemClock } from '../../base/index.ts'
 import { type Restored, restoreBackup } from '../../consensus/replica/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import { etcdPlaceOf, etcdPrefixOf, guard } from '../../coordinator/server/index.ts'
+import { etcdConnectionOf, etcdPrefixOf, guardPayload } from '../../coordinator/server/index.ts'
 import { parseEndpoint } from '../../protocol/wire/index.ts'
 import { nodeDisk, WalNotEmptyError } from '../../wal/index.ts'
 import { atPath } from './path-error.ts'
@@ -21,7 +21,7 @@ export interface RestoreDataOptions {
 
 /**
  * Makes the first node of a new fleet from a backup. It guards transactions that may have been decided since; see
- * `guard`.
+ * `guardPayload`.
  */
 export async function restoreData(options: RestoreDataOptions): Promise<Restored> {
   const { file, directory, node, address, isOldFleetDestroyed, reason } = options
@@ -35,7 +35,7 @@ export async function restoreData(options: RestoreDataOptions): Promise<Restored
       nodeId: parseNodeId(node),
       endpoint: parseEndpoint(address),
       isOldFleetDestroyed,
-      payloads: [guard(reason)],
+      payloads: [guardPayload(reason)],
       reason,
     }),
   )
@@ -66,7 +66,7 @@ export interface RestoreIntoEtcdOptions {
 }
 
 /**
- * Makes a new log in etcd from a backup. It guards transactions that may have been decided since; see `guard`.
+ * Makes a new log in etcd from a backup. It guards transactions that may have been decided since; see `guardPayload`.
  *
  * @throws ConfigError, EtcdLogForeignError, BackupDamagedError
  */
@@ -83,7 +83,7 @@ export async function restoreDataIntoEtcd({ file, config, reason }: RestoreIntoE
   try {
     const { index, term, takenAtMs } = backup
     await restoreIntoEtcd({
-      ...etcdPlaceOf(log),
+      ...etcdConnectionOf(log),
       prefix: etcdPrefixOf(config),
       clock: systemClock,
       randomFill: randomFillSync,
@@ -92,7 +92,7 @@ export async function restoreDataIntoEtcd({ file, config, reason }: RestoreIntoE
       index,
       term,
       takenAtMs,
-      payloads: [guard(reason)],
+      payloads: [guardPayload(reason)],
     })
     return backup
   } finally {

@@ -1,9 +1,8 @@
-import { parseGid, systemClock, type Txid, toError, txidTimeMs } from '../../base/index.ts'
+import { ConfigError, parseGid, systemClock, type Txid, toError, txidTimeMs } from '../../base/index.ts'
 import { withCommittedSiblings, withTimeout } from '../../coordinator/admin/index.ts'
 import type { InDoubtBranch, InDoubtResource } from '../../coordinator/admin-api/index.ts'
 import { SettleBusyError, SettleNotPreparedError, SettleUnfinishedError } from '../../coordinator/admin-api/index.ts'
-import { ConfigError } from '../../base/index.ts'
-import { databasePlaceOf, readDatabaseUrl } from '../../coordinator/config/index.ts'
+import { databaseLocationOf, readDatabaseUrl } from '../../coordinator/config/index.ts'
 import { reportOf } from '../../coordinator/participants/index.ts'
 import { resourceFromUrl } from '../../databases/from-url.ts'
 import type { BranchInDoubt, InDoubtReport, Resource } from '../../databases/sql/index.ts'
@@ -47,7 +46,7 @@ export class DirectDatabases {
         throw new ConfigError(`--database number ${at + 1} is not a URL; use postgres://… or mysql://…`)
       return url
     })
-    const places = new Map(urls.map((url) => [databasePlaceOf(url), url]))
+    const places = new Map(urls.map((url) => [databaseLocationOf(url), url]))
     const opened = [...places].map(async ([place, url], at): Promise<Database> => {
       const { kind, inDoubt, inspection } = await resourceFromUrl(url, { name: `database-${at + 1}`, witness: true })
       return { name: place, kind, inDoubt, ...(inspection !== undefined && { inspection }) }

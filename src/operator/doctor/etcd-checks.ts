@@ -1,7 +1,7 @@
 import { systemClock, toError } from '../../base/index.ts'
 import type { EtcdMember } from '../../consensus/etcd/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import { etcdPlaceOf, etcdPrefixOf } from '../../coordinator/server/index.ts'
+import { etcdConnectionOf, etcdPrefixOf } from '../../coordinator/server/index.ts'
 import { type Finding, Findings } from './finding.ts'
 
 /** The first release whose messages Concordat uses. */
@@ -117,7 +117,7 @@ export async function askEtcd(
   const { kind, compact = true } = config.log
   if (kind !== 'etcd') return []
   const { inspectMember } = await import('../../consensus/etcd/index.ts')
-  const { endpoints, tls } = etcdPlaceOf(config.log)
+  const { endpoints, tls } = etcdConnectionOf(config.log)
   const inspection = { tls, prefix: etcdPrefixOf(config), compacts: compact, clock: systemClock, timeoutMs }
   return await Promise.all(
     endpoints.map((endpoint) =>

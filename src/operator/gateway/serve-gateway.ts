@@ -1,6 +1,6 @@
 import { type Logger, systemClock } from '../../base/index.ts'
 import { RemoteCoordinators, RunningReporter, TxidSource } from '../../client/index.ts'
-import { type InboundAccess, tlsOptionsOf } from '../../coordinator/access/index.ts'
+import { type Authorizer, tlsOptionsOf } from '../../coordinator/access/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { parseEndpoint, tcpNetwork } from '../../protocol/wire/index.ts'
 import { consoleRoutes } from './console/console-routes.ts'
@@ -23,7 +23,7 @@ import { TransactionRoutes } from './transactions/transaction-routes.ts'
  */
 export async function serveGateway(
   config: ServerConfig,
-  access: InboundAccess,
+  access: Authorizer,
   logger: Logger,
   answered: HttpServerParts['answered'],
 ): Promise<() => Promise<void>> {

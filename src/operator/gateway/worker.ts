@@ -2,7 +2,7 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { pino } from 'pino'
 import { LOG_HOOKS } from '../../base/index.ts'
-import { InboundAccess } from '../../coordinator/access/index.ts'
+import { Authorizer } from '../../coordinator/access/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { Durations } from '../http-thread/index.ts'
 import { serveGateway } from './serve-gateway.ts'
@@ -25,7 +25,7 @@ function answered(route: string, status: number, durationMs: number): void {
 const config = workerData as ServerConfig
 const { cluster, node, log, http, metrics } = config
 const logger = pino({ level: log.level, hooks: LOG_HOOKS, base: { cluster, node } })
-const access = new InboundAccess(config)
+const access = new Authorizer(config)
 const close = await serveGateway(config, access, logger, metrics && answered)
 parentPort?.on('message', (message: 'close' | { readonly workerData: ServerConfig }) => {
   if (message === 'close') void close().then(() => process.exit())

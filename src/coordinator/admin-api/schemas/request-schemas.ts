@@ -13,23 +13,23 @@ const waitMs = z.int().min(1).max(60_000).default(2_000)
 /** Any coordinator answers, with its own view. */
 const own = z.boolean().default(false)
 /** Without control characters, because the text is printed on other operators' terminals. */
-const words = (max: number) =>
+const printableString = (max: number) =>
   z
     .string()
     .trim()
     .min(1, 'expected some text')
     .max(max)
     .regex(/^\P{Cc}*$/u, 'control characters are not allowed')
-const reason = words(500)
+const reason = printableString(500)
 /** Skips the safeguards; the reason is stored in the replicated log. */
 const force = z.strictObject({ reason }).optional()
-const who = { by: words(200), reason }
+const who = { by: printableString(200), reason }
 const state = z.string().pipe(z.enum(['open', 'preparing', 'committed', 'aborted', 'heuristic']))
 const backup = z.strictObject({ id: z.string() })
 const nothing = z.unknown()
 
 /** Every request that a coordinator answers, with its parameters. inbound-access.ts says which roles may send it. */
-export const QUESTIONS = {
+export const REQUEST_SCHEMAS = {
   status: nothing,
   /** From an application, not an operator: it can't connect to the leader that this coordinator named. */
   'leader.missed': z.object({ node }),
@@ -63,7 +63,7 @@ export const QUESTIONS = {
   approve: z.strictObject({ code: z.string() }),
 }
 
-export type AdminMethod = keyof typeof QUESTIONS
+export type AdminMethod = keyof typeof REQUEST_SCHEMAS
 
 /** A request's checked parameters, with their defaults. */
-export type Asked<M extends AdminMethod> = z.output<(typeof QUESTIONS)[M]>
+export type AdminParameters<M extends AdminMethod> = z.output<(typeof REQUEST_SCHEMAS)[M]>

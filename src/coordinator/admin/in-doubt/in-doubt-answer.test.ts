@@ -5,9 +5,9 @@ import { NotLeaderError } from '../../../consensus/decision-log/index.ts'
 import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, type Resource } from '../../../databases/sql/index.ts'
 import type { Knowledge } from '../../../protocol/transaction.ts'
 import type { InDoubtAnswer } from '../../admin-api/in-doubt.ts'
-import { QUESTIONS } from '../../admin-api/schemas/request-schemas.ts'
-import { databaseHolder } from '../../commit/index.ts'
-import { inspectedPlace } from '../../participants/in-doubt-source.ts'
+import { REQUEST_SCHEMAS } from '../../admin-api/schemas/request-schemas.ts'
+import { remoteDatabase } from '../../commit/index.ts'
+import { inDoubtSourceOf } from '../../participants/in-doubt-source.ts'
 import { InDoubtSurvey } from './in-doubt-survey.ts'
 
 const CLUSTER = 'trips' as ClusterId
@@ -47,7 +47,7 @@ interface Given {
 }
 
 function ask(given: Given, question: object = {}): Promise<InDoubtAnswer> {
-  return handlerOf(given).look(QUESTIONS['in-doubt'].parse({ waitMs: 50, ...question }))
+  return handlerOf(given).survey(REQUEST_SCHEMAS['in-doubt'].parse({ waitMs: 50, ...question }))
 }
 
 function handlerOf(given: Given): InDoubtSurvey {
@@ -68,7 +68,7 @@ function handlerOf(given: Given): InDoubtSurvey {
       startedMs: 0,
       status: () => ({ resources: resources.map(({ name }) => ({ name, error: resolverError })) }) as never,
     },
-    places: () => resources.map((each) => inspectedPlace(databaseHolder(each), { kind: each.kind }, each.inspection)),
+    sources: () => resources.map((each) => inDoubtSourceOf(remoteDatabase(each), { kind: each.kind }, each.inspection)),
     resources: [],
     clusterId: CLUSTER,
     node: 2,
@@ -194,13 +194,13 @@ test('however many ask at once, a database is looked into once at a time, and ag
   const handler = handlerOf({ resources: [database('flights', list)] })
   const question = { waitMs: 5_000 }
   const both = [
-    handler.look(QUESTIONS['in-doubt'].parse(question)),
-    handler.look(QUESTIONS['in-doubt'].parse(question)),
+    handler.survey(REQUEST_SCHEMAS['in-doubt'].parse(question)),
+    handler.survey(REQUEST_SCHEMAS['in-doubt'].parse(question)),
   ]
   finish()
   await Promise.all(both)
   expect(looks).toBe(1)
-  const later = handler.look(QUESTIONS['in-doubt'].parse(question))
+  const later = handler.survey(REQUEST_SCHEMAS['in-doubt'].parse(question))
   finish()
   await later
   expect(looks).toBe(2)

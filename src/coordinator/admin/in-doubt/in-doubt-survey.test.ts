@@ -3,9 +3,9 @@ import { branch, CLUSTER, newTxid, settle, TestCoordinator } from '../../../../l
 import { FakeDatabase } from '../../../../lab/support/coordinator/fake-database.ts'
 import type { BranchId } from '../../../base/index.ts'
 import type { HeldBranch } from '../../../protocol/wire/index.ts'
-import { databaseHolder } from '../../commit/index.ts'
+import { remoteDatabase } from '../../commit/index.ts'
 import { connectedParticipants } from '../../participants/connected-participants.ts'
-import { bareBranch, inspectedPlace, reportOf } from '../../participants/in-doubt-source.ts'
+import { bareBranch, inDoubtSourceOf, reportOf } from '../../participants/in-doubt-source.ts'
 import { type Instance, ParticipantRegistry } from '../../participants/participant-registry.ts'
 import { InDoubtSurvey } from './in-doubt-survey.ts'
 
@@ -39,7 +39,7 @@ function connect(name: string, held: () => Promise<readonly HeldBranch[]>): Inst
  * be seen.
  */
 async function look(own = false, { coordinator, log, clock } = bench) {
-  const database = inspectedPlace(databaseHolder({ name: 'flights', inDoubt: flights }), { kind: 'postgres' })
+  const database = inDoubtSourceOf(remoteDatabase({ name: 'flights', inDoubt: flights }), { kind: 'postgres' })
   const named = unconfigured.map((participant) => ({ participant, branchCount: 1 }))
   const survey = new InDoubtSurvey({
     coordinator,
@@ -49,12 +49,12 @@ async function look(own = false, { coordinator, log, clock } = bench) {
       status: () => ({ running: coordinator.isLeading, resources: [], unconfigured: named, orphans: [] }),
     },
     resources: [],
-    places: () => [database, ...connectedParticipants(registry)],
+    sources: () => [database, ...connectedParticipants(registry)],
     clusterId: CLUSTER,
     node: 1,
     clock,
   })
-  const { branches, resources } = await survey.look({ own, limit: 50, waitMs: 1_000 })
+  const { branches, resources } = await survey.survey({ own, limit: 50, waitMs: 1_000 })
   return {
     branches: branches
       .map((each) => `${each.resource} ${each.branch} ${each.decision.kind}${each.isListed ? '' : ' ?'}`)
@@ -70,9 +70,9 @@ test('a participant reports its branches, their locks, and the transactions that
   const held = { txid, branch: 1 as BranchId, ageMs: 5_000, holds: { locks: 3, waiting: 2 } }
   connect('stock', async () => [held])
   expect(await look()).toEqual({ branches: ['stock 1 unknown'], unseen: [] })
-  const [place] = connectedParticipants(registry)
-  expect(place).toMatchObject({ name: 'stock', kind: 'participant' })
-  expect((await place?.look(CLUSTER))?.branches).toMatchObject([{ cluster: CLUSTER, ...held }])
+  const [source] = connectedParticipants(registry)
+  expect(source).toMatchObject({ name: 'stock', kind: 'participant' })
+  expect((await source?.read(CLUSTER))?.branches).toMatchObject([{ cluster: CLUSTER, ...held }])
 })
 
 test('of a participant that is away the decisions that it has not acknowledged are named', async () => {
@@ -143,15 +143,15 @@ test('a process that joined, and a service that is called at its URL, are looked
 })
 
 test('a service with several URLs that lists a branch is not called away', async () => {
-  const look = async () => reportOf([bareBranch(CLUSTER, newTxid(), 0 as BranchId)])
+  const read = async () => reportOf([bareBranch(CLUSTER, newTxid(), 0 as BranchId)])
   const { coordinator, log, clock } = bench
   const survey = new InDoubtSurvey({
     ...{ coordinator, log, clock, clusterId: CLUSTER, node: 1 },
     resolver: { startedMs: 0, status: () => ({ running: true, resources: [], unconfigured: [], orphans: [] }) },
     resources: [],
-    places: () => [{ name: 'mail at its second URL', participant: 'mail', kind: 'service', look }],
+    sources: () => [{ name: 'mail at its second URL', participant: 'mail', kind: 'service', read }],
   })
-  expect((await survey.look({ own: false, limit: 50, waitMs: 1_000 })).resources).toMatchObject([
+  expect((await survey.survey({ own: false, limit: 50, waitMs: 1_000 })).resources).toMatchObject([
     { inDoubt: 1, error: undefined },
   ])
 })

@@ -1,14 +1,14 @@
 import { type Clock, type ClusterId, type Txid, toError, txidTimeMs } from '../../../base/index.ts'
 import type { DecisionLog } from '../../../consensus/decision-log/index.ts'
 import type { BranchInDoubt, InDoubtReport, Resource } from '../../../databases/sql/index.ts'
+import type { TransactionView } from '../../../protocol/index.ts'
 import { databaseOf, untilOrphanMs } from '../../../protocol/index.ts'
 import type { InDoubtAnswer, InDoubtBranch, InDoubtResource, SettleAnswer } from '../../admin-api/index.ts'
-import type { Asked } from '../../admin-api/schemas/index.ts'
+import type { AdminParameters } from '../../admin-api/schemas/index.ts'
 import type { Coordinator } from '../../commit/index.ts'
-import { AWAY, bareBranch, type Inspected, reportOf } from '../../participants/index.ts'
+import { bareBranch, type InDoubtSource, NOT_CONNECTED, reportOf } from '../../participants/index.ts'
 import type { Resolver } from '../../resolver/index.ts'
 import { assertLeading } from '../assert-leading.ts'
-import { heuristicsOf } from '../heuristics.ts'
 import { withTimeout } from '../with-timeout.ts'
 import { withCommittedSiblings } from './sibling-evidence.ts'
 import { unlistedBranches } from './unlisted-branches.ts'
@@ -19,15 +19,15 @@ export interface InDoubtSurveyParts {
   readonly resolver: Pick<Resolver, 'status' | 'startedMs'>
   readonly resources: readonly Resource<unknown>[]
   /** Returns the places that may hold branches; they change as participants connect and disconnect. */
-  readonly places: () => readonly Inspected[]
+  readonly sources: () => readonly InDoubtSource[]
   readonly clusterId: ClusterId
   readonly node: number
   readonly clock: Clock
 }
 
 /** One place's report, or the error. */
-interface PlaceReport {
-  readonly place: Pick<Inspected, 'name' | 'participant' | 'obstacle'> & { readonly kind: InDoubtResource['kind'] }
+interface SourceReport {
+  readonly source: Pick<InDoubtSource, 'name' | 'participant' | 'obstacle'> & { readonly kind: InDoubtResource['kind'] }
   readonly report: InDoubtReport | undefined
   readonly error: string | undefined
 }
@@ -41,7 +41,7 @@ export class InDoubtSurvey {
    * At most one query per place, because a database's sessions are few and the resolver needs them. Concurrent callers
    * share its result.
    */
-  readonly #looking = new Map<string, Promise<InDoubtReport>>()
+  readonly #reading = new Map<string, Promise<InDoubtReport>>()
 
   constructor(parts: InDoubtSurveyParts) {
     this.#parts = parts
@@ -53,10 +53,10 @@ export class InDoubtSurvey {
    *
    * @throws NotLeaderError; Error if no majority answers within `waitMs`
    */
-  async look({ own, limit, waitMs }: Asked<'in-doubt'>): Promise<InDoubtAnswer> {
+  async survey({ own, limit, waitMs }: AdminParameters<'in-doubt'>): Promise<InDoubtAnswer> {
     const { coordinator, clusterId, node } = this.#parts
     if (!own) assertLeading(coordinator)
-    const { branches, resources, current } = await this.#survey(own, waitMs, undefined)
+    const { branches, resources, current } = await this.#collect(own, waitMs, undefined)
     return {
       cluster: clusterId,
       node,
@@ -83,7 +83,7 @@ export class InDoubtSurvey {
     txid: Txid,
     waitMs: number,
   ): Promise<Pick<InDoubtAnswer, 'branches'> & Pick<SettleAnswer, 'unseen'>> {
-    const { branches, resources } = await this.#survey(false, waitMs, txid)
+    const { branches, resources } = await this.#collect(false, waitMs, txid)
     const own = branches.filter((each) => each.txid === txid)
     return {
       branches: await withCommittedSiblings(own, this.#parts, waitMs),
@@ -92,38 +92,38 @@ export class InDoubtSurvey {
   }
 
   /** @param asked a transaction that the operator has named */
-  async #survey(
+  async #collect(
     own: boolean,
     waitMs: number,
     asked: Txid | undefined,
   ): Promise<Pick<InDoubtAnswer, 'branches' | 'resources' | 'current'>> {
-    const looked = await Promise.all(this.#parts.places().map((place) => this.#lookInto(place, waitMs)))
-    // After reading the places: every listed branch was prepared before the barrier, so no decision on it can be
+    const reports = await Promise.all(this.#parts.sources().map((source) => this.#read(source, waitMs)))
+    // After reading the sources: every listed branch was prepared before the barrier, so no decision on it can be
     // missed.
     const current = await this.#isCurrent(own, waitMs)
-    const branches = this.#branchesOf(looked, asked)
-    return { branches, resources: this.#resourcesOf(looked, branches), current }
+    const branches = this.#branchesOf(reports, asked)
+    return { branches, resources: this.#resourcesOf(reports, branches), current }
   }
 
-  async #lookInto(place: Inspected, waitMs: number): Promise<PlaceReport> {
+  async #read(source: InDoubtSource, waitMs: number): Promise<SourceReport> {
     try {
       return {
-        place,
-        report: await withTimeout(this.#parts.clock, waitMs, 'it', this.#shared(place)),
+        source,
+        report: await withTimeout(this.#parts.clock, waitMs, 'it', this.#shared(source)),
         error: undefined,
       }
     } catch (thrown) {
-      return { place, report: undefined, error: toError(thrown).message }
+      return { source, report: undefined, error: toError(thrown).message }
     }
   }
 
-  #shared(place: Inspected): Promise<InDoubtReport> {
+  #shared(source: InDoubtSource): Promise<InDoubtReport> {
     // The kind is part of the key because a participant may have the same name as a database.
-    const key = `${place.kind} ${place.name}`
-    const running = this.#looking.get(key)
+    const key = `${source.kind} ${source.name}`
+    const running = this.#reading.get(key)
     if (running !== undefined) return running
-    const report = place.look(this.#parts.clusterId).finally(() => this.#looking.delete(key))
-    this.#looking.set(key, report)
+    const report = source.read(this.#parts.clusterId).finally(() => this.#reading.delete(key))
+    this.#reading.set(key, report)
     return report
   }
 
@@ -140,21 +140,21 @@ export class InDoubtSurvey {
     }
   }
 
-  #branchesOf(looked: readonly PlaceReport[], asked: Txid | undefined): readonly InDoubtBranch[] {
+  #branchesOf(reports: readonly SourceReport[], asked: Txid | undefined): readonly InDoubtBranch[] {
     const { clusterId } = this.#parts
     const found = new Map<string, InDoubtBranch>()
-    for (const { place, report } of looked) {
-      const isDatabase = place.kind === 'postgres' || place.kind === 'mysql'
+    for (const { source, report } of reports) {
+      const isDatabase = source.kind === 'postgres' || source.kind === 'mysql'
       const endedBy = isDatabase ? 'coordinators' : 'participant'
-      const where = { resource: place.name, endedBy, isListed: true } as const
+      const where = { resource: source.name, endedBy, isListed: true } as const
       for (const branch of [...(report?.branches ?? []), ...(report?.otherClusters ?? [])]) {
         if (this.#mayRunElsewhere(branch, asked)) continue
         // A server configured under two names lists each branch twice; keep the name that the application used.
-        const isNamed = this.#databaseOf(branch) === place.name
+        const isNamed = this.#databaseOf(branch) === source.name
         if (isNamed || !found.has(branch.gid)) found.set(branch.gid, this.#toView(where, branch))
       }
     }
-    for (const { txid, branch: number, place: resource, endedBy } of this.#unlisted(looked)) {
+    for (const { txid, branch: number, source: resource, endedBy } of this.#unlisted(reports)) {
       const branch = bareBranch(clusterId, txid, number)
       if (!found.has(branch.gid)) found.set(branch.gid, this.#toView({ resource, endedBy, isListed: false }, branch))
     }
@@ -172,13 +172,13 @@ export class InDoubtSurvey {
     return untilOrphanMs({ txid, preparedMs: ageMs ?? nowMs - txidTimeMs(txid), nowMs, startedMs }) > 0
   }
 
-  #unlisted(looked: readonly PlaceReport[]): ReturnType<typeof unlistedBranches> {
+  #unlisted(reports: readonly SourceReport[]): ReturnType<typeof unlistedBranches> {
     const { coordinator, resolver } = this.#parts
     const { running, unconfigured } = resolver.status()
     return unlistedBranches({
       coordinator,
       wasSeen: (name) => {
-        const there = looked.filter(({ place }) => participantOf(place) === name)
+        const there = reports.filter(({ source }) => participantOf(source) === name)
         return there.length === 0 ? undefined : there.every(({ error }) => error === undefined)
       },
       unconfigured: running ? new Set(unconfigured.map(({ participant }) => participant)) : undefined,
@@ -205,14 +205,14 @@ export class InDoubtSurvey {
     }
   }
 
-  #resourcesOf(looked: readonly PlaceReport[], branches: readonly InDoubtBranch[]): readonly InDoubtResource[] {
-    const known = new Set(looked.flatMap(({ place }) => [place.name, participantOf(place)]))
+  #resourcesOf(reports: readonly SourceReport[], branches: readonly InDoubtBranch[]): readonly InDoubtResource[] {
+    const known = new Set(reports.flatMap(({ source }) => [source.name, participantOf(source)]))
     const unknown = new Map(branches.filter((each) => !known.has(each.resource)).map((each) => [each.resource, each]))
-    return [...looked, ...[...unknown.values()].map(unlooked)].map((each) => this.#describe(each, branches))
+    return [...reports, ...[...unknown.values()].map(unreadSource)].map((each) => this.#describe(each, branches))
   }
 
   #describe(
-    { place: { name, kind, obstacle }, report = reportOf([]), error }: PlaceReport,
+    { source: { name, kind, obstacle }, report = reportOf([]), error }: SourceReport,
     branches: readonly InDoubtBranch[],
   ): InDoubtResource {
     const { slots, foreign, unattributed, notes } = report
@@ -223,16 +223,31 @@ export class InDoubtSurvey {
   }
 }
 
-function participantOf({ name, participant = name }: PlaceReport['place']): string {
+function participantOf({ name, participant = name }: SourceReport['source']): string {
   return participant
 }
 
 /** The place of a branch that is known only from the log. */
-function unlooked({ resource: name, endedBy }: InDoubtBranch): PlaceReport {
+function unreadSource({ resource: name, endedBy }: InDoubtBranch): SourceReport {
   const [kind, error] =
-    endedBy === 'participant' ? (['participant', AWAY] as const) : (['unconfigured', UNCONFIGURED] as const)
-  return { place: { name, kind }, report: undefined, error }
+    endedBy === 'participant' ? (['participant', NOT_CONNECTED] as const) : (['unconfigured', UNCONFIGURED] as const)
+  return { source: { name, kind }, report: undefined, error }
 }
 
 const UNCONFIGURED =
   'it is missing in `resources`, so the coordinators neither find nor settle its branches; add it on every coordinator'
+
+/** Limit of the open transactions that are searched. */
+const SCANNED_MAX = 10_000
+
+/**
+ * Transactions with a heuristic branch. The coordinator lists finished ones with such a branch before all other
+ * finished ones.
+ */
+export function heuristicsOf(coordinator: Pick<Coordinator, 'status' | 'list'>): readonly TransactionView[] {
+  const { heuristicCount } = coordinator.status()
+  if (heuristicCount === 0) return []
+  const finished = coordinator.list({ state: 'completed', limit: heuristicCount })
+  const open = coordinator.list({ limit: SCANNED_MAX }).filter((each) => each.state !== 'completed')
+  return [...finished, ...open].filter((each) => each.heuristics.length > 0)
+}

@@ -7,14 +7,14 @@ export interface UnlistedBranch {
   readonly txid: Txid
   readonly branch: BranchId
   /** The database, or the participant. */
-  readonly place: string
+  readonly source: string
   readonly endedBy: 'coordinators' | 'participant'
 }
 
 interface UnlistedBranchesParts {
   readonly coordinator: Pick<Coordinator, 'list' | 'awaited'>
   /** Whether a place could be read; undefined if it is neither configured nor connected. */
-  readonly wasSeen: (place: string) => boolean | undefined
+  readonly wasSeen: (source: string) => boolean | undefined
   /**
    * Unconfigured databases with old branches. Undefined if this coordinator does not know their age.
    */
@@ -22,7 +22,7 @@ interface UnlistedBranchesParts {
 }
 
 /** Limit of the open transactions that are searched. */
-const LOOKED_AT_MAX = 10_000
+const SCANNED_MAX = 10_000
 
 /**
  * Finds open branches in the log whose place could not be read: a disconnected participant, or a database that is down
@@ -31,13 +31,13 @@ const LOOKED_AT_MAX = 10_000
  */
 export function unlistedBranches(seen: UnlistedBranchesParts): readonly UnlistedBranch[] {
   const { coordinator } = seen
-  const open = coordinator.list({ limit: LOOKED_AT_MAX }).filter(({ state }) => state !== 'completed')
+  const open = coordinator.list({ limit: SCANNED_MAX }).filter(({ state }) => state !== 'completed')
   return open.flatMap(({ txid, state, branches }) => {
     // Only the leader knows which branches have acknowledged.
     const awaited = state === 'preparing' ? undefined : coordinator.awaited(txid)
     return (awaited ?? branches)
       .filter((record) => isInDoubt(record, awaited !== undefined, seen))
-      .map((record) => ({ txid, branch: record.branch, place: placeOf(record), endedBy: enderOf(record) }))
+      .map((record) => ({ txid, branch: record.branch, source: sourceOf(record), endedBy: endedByOf(record) }))
   })
 }
 
@@ -47,17 +47,17 @@ function isInDoubt(
   { wasSeen, unconfigured }: UnlistedBranchesParts,
 ): boolean {
   if (record.vote === 'readOnly') return false
-  const place = placeOf(record)
-  const seen = wasSeen(place)
-  if (enderOf(record) === 'participant') return seen !== true || isAwaited
+  const source = sourceOf(record)
+  const seen = wasSeen(source)
+  if (endedByOf(record) === 'participant') return seen !== true || isAwaited
   // Young branches don't count: a running application acknowledges a moment after it has ended its branch.
-  return seen === undefined ? (unconfigured?.has(place) ?? true) : !seen
+  return seen === undefined ? (unconfigured?.has(source) ?? true) : !seen
 }
 
-function placeOf(record: BranchRecord): string {
+function sourceOf(record: BranchRecord): string {
   return databaseOf(record) ?? record.participant
 }
 
-function enderOf(record: BranchRecord): UnlistedBranch['endedBy'] {
+function endedByOf(record: BranchRecord): UnlistedBranch['endedBy'] {
   return databaseOf(record) === undefined ? 'participant' : 'coordinators'
 }

@@ -12,16 +12,16 @@ import {
   SettleUnseenError,
   standingOf,
 } from '../../admin-api/index.ts'
-import type { Asked } from '../../admin-api/schemas/index.ts'
-import type { SecondPerson } from '../approvals.ts'
+import type { AdminParameters } from '../../admin-api/schemas/index.ts'
+import type { RequireApproval } from '../approvals.ts'
 import { assertLeading } from '../assert-leading.ts'
-import type { OrderGiver } from '../request-author.ts'
+import type { RequestAuthor } from '../request-author.ts'
 import { withTimeout } from '../with-timeout.ts'
-import { evidenceText, nameIn } from './settle-evidence.ts'
-import { lost, SettleLog, type SettleParts } from './settle-log.ts'
+import { evidenceJson, nameIn } from './settle-evidence.ts'
+import { notRecordedError, SettleLog, type SettleParts } from './settle-log.ts'
 
 /** An operator's order for one branch. */
-type Force = Asked<'settle.force'>
+type Force = AdminParameters<'settle.force'>
 
 /**
  * Ends branches on an operator's order.
@@ -35,7 +35,7 @@ type Force = Asked<'settle.force'>
 export class BranchForcer {
   readonly #parts: SettleParts
   readonly #settleLog: SettleLog
-  readonly #underWay = new Set<string>()
+  readonly #inProgress = new Set<string>()
 
   constructor(parts: SettleParts) {
     this.#parts = parts
@@ -43,57 +43,57 @@ export class BranchForcer {
   }
 
   /**
-   * Ends one branch. Calls `secondPerson` before an order against, or without, a decision.
+   * Ends one branch. Calls `requireApproval` before an order against, or without, a decision.
    *
    * @throws the errors of settle-errors.ts, NotLeaderError
    */
-  async force(force: Force, { from, secondPerson }: Omit<OrderGiver, 'caller'>): Promise<ForceAnswer> {
+  async force(force: Force, { from, requireApproval }: Omit<RequestAuthor, 'caller'>): Promise<ForceAnswer> {
     const key = `${force.txid}/${force.branch}`
-    if (this.#underWay.has(key))
+    if (this.#inProgress.has(key))
       throw new SettleUnfinishedError(
         'another order for this branch is under way. Wait for its result, then repeat this one if it is still needed',
       )
-    this.#underWay.add(key)
+    this.#inProgress.add(key)
     try {
-      return await this.#force(force, from, secondPerson)
+      return await this.#force(force, from, requireApproval)
     } finally {
-      this.#underWay.delete(key)
+      this.#inProgress.delete(key)
     }
   }
 
-  async #force(force: Force, from: string, secondPerson: SecondPerson): Promise<ForceAnswer> {
+  async #force(force: Force, from: string, requireApproval: RequireApproval): Promise<ForceAnswer> {
     const { txid, branch, action, mean, waitMs } = force
     const { coordinator, inDoubt, clusterId, node } = this.#parts
     const settleLog = this.#settleLog
     assertLeading(coordinator)
-    const [looked, unasked] = await Promise.all([inDoubt.branchesOf(txid, waitMs), settleLog.assertReleases()])
+    const [surveyed, unasked] = await Promise.all([inDoubt.branchesOf(txid, waitMs), settleLog.assertSupported()])
     // Only the participant itself can end its branches (P4), so those can't be forced.
-    const branches = looked.branches.filter(({ endedBy, isListed }) => endedBy === 'coordinators' && isListed)
-    const unseen = looked.unseen.filter(({ resource }) => this.#isDatabase(resource))
+    const branches = surveyed.branches.filter(({ endedBy, isListed }) => endedBy === 'coordinators' && isListed)
+    const unseen = surveyed.unseen.filter(({ resource }) => this.#isDatabase(resource))
     const found = branches.find((each) => each.branch === branch)
-    const known = (): KnownDecision => settleLog.known(txid, looked.branches)
+    const known = (): KnownDecision => settleLog.known(txid, surveyed.branches)
     assertMeant(known(), action, mean)
     const isExceptional = standingOf(known(), action) !== 'asDecided'
-    const approved = (): string => `${from}${isExceptional ? secondPerson() : ''}`
+    const approved = (): string => `${from}${isExceptional ? requireApproval() : ''}`
     if (found === undefined) {
-      const held = looked.branches.find((each) => each.branch === branch && each.endedBy === 'participant')
-      if (held !== undefined && !known().guarded) throw ownError(txid, branch, held.resource)
+      const held = surveyed.branches.find((each) => each.branch === branch && each.endedBy === 'participant')
+      if (held !== undefined && !known().guarded) throw participantOwnedError(txid, branch, held.resource)
       if (held?.isPromised === false && action === 'commit') throw unvotedError(txid, branch, held.resource)
       if (held === undefined && unseen.length > 0) throw unseenError(branch, unseen)
-      if (held === undefined) await this.#closeOrder(force)
+      if (held === undefined) await this.#completeEarlierOverride(force)
       // The participant keeps asking for the decision. If that is lost, it gets this order as the answer.
-      else await this.#order(force, held, looked.branches, approved())
+      else await this.#recordOverride(force, held, surveyed.branches, approved())
     } else {
       const by = approved()
       // P5: from here on the transaction can't commit, even if ending the branch fails.
-      if (isPresumed(known())) await this.#decideAbort(txid)
+      if (isPresumed(known())) await this.#presumeAbort(txid)
       // A decision may have been made in the meantime.
       assertMeant(known(), action, mean)
-      await this.#order(force, found, branches, by)
-      await this.#carryOut(force, found)
+      await this.#recordOverride(force, found, branches, by)
+      await this.#execute(force, found)
     }
     const settlement = settleLog.lastOf(txid, branch)
-    if (settlement === undefined) throw lost()
+    if (settlement === undefined) throw notRecordedError()
     return { cluster: clusterId, node, settlement, decision: known().decision, unasked }
   }
 
@@ -101,7 +101,7 @@ export class BranchForcer {
     return this.#parts.resources.some((each) => each.name === name)
   }
 
-  #decideAbort(txid: Txid): Promise<void> {
+  #presumeAbort(txid: Txid): Promise<void> {
     const { coordinator, clusterId } = this.#parts
     return new Promise((resolve, reject) => {
       coordinator.inquire({ clusterId, txid, settle: true, isOrdered: true }, (reply) => {
@@ -116,7 +116,12 @@ export class BranchForcer {
     })
   }
 
-  async #order(force: Force, found: InDoubtBranch, prepared: readonly InDoubtBranch[], from: string): Promise<void> {
+  async #recordOverride(
+    force: Force,
+    found: InDoubtBranch,
+    prepared: readonly InDoubtBranch[],
+    from: string,
+  ): Promise<void> {
     const { coordinator, node, clock } = this.#parts
     const settleLog = this.#settleLog
     const { txid, branch, action, mean, by, reason } = force
@@ -124,24 +129,24 @@ export class BranchForcer {
     const cluster = settleLog.clusterOf(txid, prepared)
     const otherCluster = cluster === this.#parts.clusterId ? undefined : cluster
     const view = coordinator.transaction(txid)
-    const evidence = evidenceText({ node, mean, decision, guarded, otherCluster, view, found, prepared })
-    const order = { kind: 'settle', txid, branch, action, evidence } as const
-    await settleLog.record({ ...order, by: `${by} (${from})`, reason, atMs: clock.wallMs() })
+    const evidence = evidenceJson({ node, mean, decision, guarded, otherCluster, view, found, prepared })
+    const override = { kind: 'settle', txid, branch, action, evidence } as const
+    await settleLog.record({ ...override, by: `${by} (${from})`, reason, atMs: clock.wallMs() })
   }
 
-  async #carryOut({ txid, branch, action, waitMs }: Force, found: InDoubtBranch): Promise<void> {
+  async #execute({ txid, branch, action, waitMs }: Force, found: InDoubtBranch): Promise<void> {
     const resource = this.#parts.resources.find(({ name }) => name === found.resource)!
     const result = await this.#callDatabase(resource, parseGid(found.gid)!, action, waitMs)
     if (result.kind === 'busy')
       throw new SettleBusyError(
-        `the session that prepared branch ${branch} is still connected to ${resource.name}, and while it is, only that session can end the branch. Stop its application or KILL CONNECTION (concordat in-doubt shows which one), then repeat this command. The order is in the log; the branch was not changed.`,
+        `the session that prepared branch ${branch} is still connected to ${resource.name}, and while it is, only that session can end the branch. Stop its application or KILL CONNECTION (concordat in-doubt shows which one), then repeat this command. The override is in the log; the branch was not changed.`,
       )
     if (result.kind === 'done') {
       this.#parts.coordinator.recovered(txid, branch, resource.name, action, 'operator')
-      return await this.#close(txid, branch, action === 'commit' ? 'committed' : 'aborted')
+      return await this.#recordResult(txid, branch, action === 'commit' ? 'committed' : 'aborted')
     }
     // The branch ended a moment ago, by its application or the resolver.
-    await this.#closeBy(action, txid, branch, await this.#endOf(resource, txid, branch, waitMs))
+    await this.#completeByEvidence(action, txid, branch, await this.#evidenceOf(resource, txid, branch, waitMs))
   }
 
   async #callDatabase(
@@ -163,7 +168,7 @@ export class BranchForcer {
     }
   }
 
-  async #endOf(resource: Resource<unknown>, txid: Txid, branch: BranchId, ms: number): Promise<Evidence> {
+  async #evidenceOf(resource: Resource<unknown>, txid: Txid, branch: BranchId, ms: number): Promise<Evidence> {
     try {
       return await this.#settleLog.evidenceOf(resource, txid, branch, ms)
     } catch (thrown) {
@@ -174,20 +179,20 @@ export class BranchForcer {
   /**
    * The branch is gone. If an earlier order for it exists, this call is a repeat and finds out how the branch ended.
    */
-  async #closeOrder({ txid, branch, action, waitMs }: Force): Promise<void> {
+  async #completeEarlierOverride({ txid, branch, action, waitMs }: Force): Promise<void> {
     const { coordinator, resources } = this.#parts
     const settleLog = this.#settleLog
     const known = coordinator.transaction(txid)?.branches.find((each) => each.branch === branch)
     const last = settleLog.lastOf(txid, branch)
-    const waits = last !== undefined && last.standing === 'ordered' && !last.acknowledged
-    if (!waits) {
+    const isPending = last !== undefined && last.standing === 'ordered' && !last.acknowledged
+    if (!isPending) {
       if (last?.action === action) return
       throw notPrepared(txid, branch, known)
     }
     const database = known === undefined ? nameIn(last.evidence, 'resource') : databaseOf(known)
     const resource = resources.find(({ name }) => name === database)
-    const found = resource === undefined ? 'none' : await this.#endOf(resource, txid, branch, waitMs)
-    await this.#closeBy(last.action, txid, branch, found)
+    const found = resource === undefined ? 'none' : await this.#evidenceOf(resource, txid, branch, waitMs)
+    await this.#completeByEvidence(last.action, txid, branch, found)
   }
 
   /**
@@ -195,15 +200,20 @@ export class BranchForcer {
    * order to commit: that order may have succeeded and its answer got lost. Then it stays open until an operator
    * acknowledges it (P1).
    */
-  async #closeBy(ordered: Settlement['action'], txid: Txid, branch: BranchId, found: Evidence): Promise<void> {
+  async #completeByEvidence(
+    ordered: Settlement['action'],
+    txid: Txid,
+    branch: BranchId,
+    found: Evidence,
+  ): Promise<void> {
     const { kind } = this.#parts.coordinator.knowledge(txid)
     const isAborted = kind === 'aborted' || kind === 'forgotten'
     if (found === 'none' && ordered === 'commit' && isAborted) return
-    await this.#close(txid, branch, found)
+    await this.#recordResult(txid, branch, found)
   }
 
   /** In this order, because the log must say how the branch ended before it says `completed`. */
-  async #close(txid: Txid, branch: BranchId, found: 'committed' | 'aborted' | 'none'): Promise<void> {
+  async #recordResult(txid: Txid, branch: BranchId, found: 'committed' | 'aborted' | 'none'): Promise<void> {
     await this.#settleLog.record({ kind: 'settled', txid, branch, found })
     this.#parts.coordinator.ack(txid, [branch])
   }
@@ -216,7 +226,7 @@ function isPresumed({ decision, guarded }: KnownDecision): boolean {
 
 function unfinished(resource: string, thrown: unknown): SettleUnfinishedError {
   return new SettleUnfinishedError(
-    `${resource} did not confirm that the branch ended (${toError(thrown).message}). The order is in the log. Repeat the command: it ends the branch, or reports how it ended.`,
+    `${resource} did not confirm that the branch ended (${toError(thrown).message}). The override is in the log. Repeat the command: it ends the branch, or reports how it ended.`,
     { cause: thrown },
   )
 }
@@ -229,7 +239,8 @@ function unseenError(branch: BranchId, unseen: SettleAnswer['unseen']): SettleUn
 }
 
 function notPrepared(txid: Txid, branch: BranchId, known: BranchRecord | undefined): SettleNotPreparedError {
-  if (known !== undefined && databaseOf(known) === undefined) return ownError(txid, branch, known.participant)
+  if (known !== undefined && databaseOf(known) === undefined)
+    return participantOwnedError(txid, branch, known.participant)
   return new SettleNotPreparedError(
     `branch ${branch} of ${txid} is not prepared in any configured database: it has ended, or its database is missing in resources. Nothing was changed.`,
   )
@@ -241,7 +252,7 @@ function unvotedError(txid: Txid, branch: BranchId, participant: string): Settle
   )
 }
 
-function ownError(txid: Txid, branch: BranchId, participant: string): SettleNotPreparedError {
+function participantOwnedError(txid: Txid, branch: BranchId, participant: string): SettleNotPreparedError {
   return new SettleNotPreparedError(
     `branch ${branch} of ${txid} belongs to ${participant}, and only ${participant} can end it. It does so as soon as it receives the decision: check that it runs and reaches the coordinators. Nothing was changed.`,
   )

@@ -21,7 +21,7 @@ interface Known {
 }
 
 /** The evidence at the time of the order, as one line of JSON. It contains no application data, statements or users. */
-export function evidenceText({ node, mean, decision, guarded, otherCluster, view, found, prepared }: Known): string {
+export function evidenceJson({ node, mean, decision, guarded, otherCluster, view, found, prepared }: Known): string {
   const branches = view?.branches.map(({ branch, kind, participant, vote }) => ({ branch, kind, participant, vote }))
   const known = {
     node,

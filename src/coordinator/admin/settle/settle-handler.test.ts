@@ -11,16 +11,16 @@ import {
 import { FakeDatabase } from '../../../../lab/support/coordinator/fake-database.ts'
 import { type BranchId, type IssuerId, issueTxid, makeGid, type Txid } from '../../../base/index.ts'
 import type { Resource } from '../../../databases/sql/index.ts'
-import type { Release } from '../../admin-api/feature-probe.ts'
-import { QUESTIONS } from '../../admin-api/schemas/request-schemas.ts'
-import { databaseHolder } from '../../commit/index.ts'
-import { inspectedPlace } from '../../participants/in-doubt-source.ts'
+import type { FeatureSupport } from '../../admin-api/feature-probe.ts'
+import { REQUEST_SCHEMAS } from '../../admin-api/schemas/request-schemas.ts'
+import { remoteDatabase } from '../../commit/index.ts'
+import { inDoubtSourceOf } from '../../participants/in-doubt-source.ts'
 import { InDoubtSurvey } from '../in-doubt/in-doubt-survey.ts'
 import { BranchForcer } from './branch-forcer.ts'
 import { SettleHandler } from './settle-handler.ts'
 
 /** A leader with two databases, and its handler. */
-async function handler(releases: readonly Release[] = []) {
+async function handler(support: readonly FeatureSupport[] = []) {
   const bench = await TestCoordinator.leading()
   await settle()
   const [flights, hotels, mail] = [new FakeDatabase(), new FakeDatabase(), new FakeDatabase()]
@@ -30,18 +30,25 @@ async function handler(releases: readonly Release[] = []) {
   const service = { name: 'mail', kind: 'service', inDoubt: mail } as const
   const inDoubt = new InDoubtSurvey({
     ...shared,
-    places: () => [...resources, service].map((each) => inspectedPlace(databaseHolder(each), { kind: each.kind })),
+    sources: () => [...resources, service].map((each) => inDoubtSourceOf(remoteDatabase(each), { kind: each.kind })),
     resolver: { startedMs: 0, status: () => ({ resources: [] }) as never },
   })
-  const parts = { ...shared, inDoubt, releases: async () => releases }
+  const parts = { ...shared, inDoubt, probeSupport: async () => support }
   const settleHandler = new SettleHandler(parts)
   const forcer = new BranchForcer(parts)
-  const show = (question: object) => settleHandler.show(QUESTIONS.settle.parse(question))
+  const show = (question: object) => settleHandler.show(REQUEST_SCHEMAS.settle.parse(question))
   const acknowledge = (question: object) =>
-    settleHandler.acknowledge(QUESTIONS['settle.acknowledge'].parse(question), 'here:1')
+    settleHandler.acknowledge(REQUEST_SCHEMAS['settle.acknowledge'].parse(question), 'here:1')
   const force = (txid: Txid, action: 'commit' | 'abort', more: object = {}) => {
-    const order = QUESTIONS['settle.force'].parse({ txid, branch: 0, action, by: 'ann', reason: 'because', ...more })
-    return forcer.force(order, { from: 'here:1', secondPerson: () => '' })
+    const order = REQUEST_SCHEMAS['settle.force'].parse({
+      txid,
+      branch: 0,
+      action,
+      by: 'ann',
+      reason: 'because',
+      ...more,
+    })
+    return forcer.force(order, { from: 'here:1', requireApproval: () => '' })
   }
   return { bench, flights, hotels, mail, show, acknowledge, force }
 }
@@ -199,12 +206,12 @@ test('a branch that is prepared nowhere, or not in a database, is not ended', as
 })
 
 test('a coordinator of an older release forbids it; one that does not answer is named', async () => {
-  const old = await handler([{ address: '10.0.0.2:7400', knows: false }])
+  const old = await handler([{ address: '10.0.0.2:7400', isSupported: false }])
   const txid = await committed(old.bench)
   old.flights.prepare(txid, 0)
   await expect(old.force(txid, 'commit')).rejects.toMatchObject({ code: 'SETTLE_MIXED_VERSIONS' })
   expect(old.bench.kinds()).toEqual(['commit'])
-  const silent = await handler([{ address: '10.0.0.3:7400', knows: undefined }])
+  const silent = await handler([{ address: '10.0.0.3:7400', isSupported: undefined }])
   const other = await committed(silent.bench)
   silent.flights.prepare(other, 0)
   expect(await silent.force(other, 'commit')).toMatchObject({ unasked: ['10.0.0.3:7400'] })

@@ -2,7 +2,7 @@ import { type ClusterId, ConcordatError, type Txid } from '../../../base/index.t
 import { databaseOf } from '../../../protocol/index.ts'
 import type { EndedBranch, InDoubtBranch, SettleAnswer, SettlementsAnswer } from '../../admin-api/index.ts'
 import { NothingToAcknowledgeError, standingOf } from '../../admin-api/index.ts'
-import type { Asked } from '../../admin-api/schemas/index.ts'
+import type { AdminParameters } from '../../admin-api/schemas/index.ts'
 import { assertLeading } from '../assert-leading.ts'
 import { SettleLog, type SettleParts } from './settle-log.ts'
 
@@ -22,7 +22,7 @@ export class SettleHandler {
     return { settlements: coordinator.settlements.slice(-limit) }
   }
 
-  async show({ txid, cluster, waitMs }: Asked<'settle'>): Promise<SettleAnswer> {
+  async show({ txid, cluster, waitMs }: AdminParameters<'settle'>): Promise<SettleAnswer> {
     const { coordinator, clusterId, node, inDoubt, settleLog, times } = this.#parts
     assertLeading(coordinator)
     const { branches, unseen } = await inDoubt.branchesOf(txid, waitMs)
@@ -46,7 +46,10 @@ export class SettleHandler {
     }
   }
 
-  async acknowledge({ txid, by, reason }: Asked<'settle.acknowledge'>, from: string): Promise<SettlementsAnswer> {
+  async acknowledge(
+    { txid, by, reason }: AdminParameters<'settle.acknowledge'>,
+    from: string,
+  ): Promise<SettlementsAnswer> {
     const { coordinator, log, clock, settleLog } = this.#parts
     assertLeading(coordinator)
     await log.readBarrier()
@@ -55,7 +58,7 @@ export class SettleHandler {
       throw new NothingToAcknowledgeError(
         `${txid} has nothing to acknowledge, so nothing was changed. To see which transactions have: concordat in-doubt`,
       )
-    await settleLog.assertReleases()
+    await settleLog.assertSupported()
     await settleLog.record({ kind: 'acknowledged', txid, by: `${by} (${from})`, reason, atMs: clock.wallMs() })
     return { settlements: coordinator.settlements.filter((each) => each.txid === txid) }
   }

@@ -2,7 +2,7 @@ import { type BranchId, type Clock, type ClusterId, parseGid, type Txid } from '
 import type { DecisionLog } from '../../../consensus/decision-log/index.ts'
 import type { Evidence, Resource } from '../../../databases/sql/index.ts'
 import type { Decision, Settlement } from '../../../protocol/index.ts'
-import type { InDoubtBranch, KnownDecision, Release } from '../../admin-api/index.ts'
+import type { FeatureSupport, InDoubtBranch, KnownDecision } from '../../admin-api/index.ts'
 import { SettleMixedVersionsError, SettleNotRecordedError } from '../../admin-api/index.ts'
 import type { Coordinator, OperatorRecord } from '../../commit/index.ts'
 import type { InDoubtSurvey } from '../in-doubt/in-doubt-survey.ts'
@@ -22,7 +22,7 @@ export interface SettleParts {
   readonly times?: Pick<TransactionTimes, 'of' | 'sinceMs'> | undefined
   readonly clock: Clock
   /** Asks whether each other coordinator supports these records. */
-  readonly releases: () => Promise<readonly Release[]>
+  readonly probeSupport: () => Promise<readonly FeatureSupport[]>
 }
 
 /** Reads and writes settlements in the replicated log. */
@@ -54,8 +54,8 @@ export class SettleLog {
   clusterOf(txid: Txid, prepared: readonly InDoubtBranch[]): ClusterId {
     const { coordinator, clusterId } = this.#parts
     if (prepared[0] !== undefined) return parseGid(prepared[0].gid)!.cluster
-    const order = coordinator.settlements.findLast((each) => each.txid === txid && each.action !== 'acknowledge')
-    return (order && (nameIn(order.evidence, 'otherCluster') as ClusterId | undefined)) ?? clusterId
+    const override = coordinator.settlements.findLast((each) => each.txid === txid && each.action !== 'acknowledge')
+    return (override && (nameIn(override.evidence, 'otherCluster') as ClusterId | undefined)) ?? clusterId
   }
 
   /** The last order for a branch. */
@@ -68,7 +68,7 @@ export class SettleLog {
   /** @throws SettleNotRecordedError */
   async record(record: OperatorRecord): Promise<void> {
     const recorded = await new Promise<boolean>((resolve) => this.#parts.coordinator.record(record, resolve))
-    if (!recorded) throw lost()
+    if (!recorded) throw notRecordedError()
   }
 
   /** A database's evidence about a branch. @throws the database's error; Error if it does not answer within `ms` */
@@ -84,19 +84,19 @@ export class SettleLog {
    * @returns the addresses that do not answer
    * @throws SettleMixedVersionsError
    */
-  async assertReleases(): Promise<readonly string[]> {
-    const releases = await this.#parts.releases()
-    const old = releases.filter(({ knows }) => knows === false).map(({ address }) => address)
+  async assertSupported(): Promise<readonly string[]> {
+    const answers = await this.#parts.probeSupport()
+    const old = answers.filter(({ isSupported }) => isSupported === false).map(({ address }) => address)
     if (old.length > 0)
       throw new SettleMixedVersionsError(
         `the coordinators at ${old.join(', ')} run a release before 0.2.0 and would stop when they read this record. Nothing was changed. Upgrade them first`,
       )
-    return releases.filter(({ knows }) => knows === undefined).map(({ address }) => address)
+    return answers.filter(({ isSupported }) => isSupported === undefined).map(({ address }) => address)
   }
 }
 
 /** The leadership was lost, so a repeated command must find out what is in the log. */
-export function lost(): SettleNotRecordedError {
+export function notRecordedError(): SettleNotRecordedError {
   return new SettleNotRecordedError(
     'this coordinator lost the leadership, so the order may or may not be in the log. Check with concordat settle TXID, then repeat the command',
   )

@@ -10,7 +10,7 @@ import type {
 import { SETTLEMENTS } from '../../admin-api/index.ts'
 import type { CoordinatorStatus } from '../../commit/index.ts'
 import type { ServerConfig } from '../../config/index.ts'
-import { databasePlaceOf } from '../../config/index.ts'
+import { databaseLocationOf } from '../../config/index.ts'
 import type { DeadlockStatus } from '../../deadlock/index.ts'
 import type { ResolverStatus } from '../../resolver/index.ts'
 
@@ -46,16 +46,16 @@ export function makeStatus({
   participants,
   rates,
   late,
-  ...figures
+  ...usage
 }: StatusSources): NodeStatus {
   const { raft, bytesOnDisk, spaceLow, snapshot } = coordinator.log
   return {
     cluster: config.cluster,
     node: config.node,
     version,
-    uptimeMs: Math.round(figures.uptimeMs),
-    residentBytes: figures.residentBytes,
-    wallMs: figures.wallMs,
+    uptimeMs: Math.round(usage.uptimeMs),
+    residentBytes: usage.residentBytes,
+    wallMs: usage.wallMs,
     role: raft.role,
     serving: coordinator.leading,
     leader: raft.leader,
@@ -66,7 +66,7 @@ export function makeStatus({
     log: {
       bytesOnDisk,
       spaceLow,
-      ...(snapshot && { snapshotAtMs: figures.wallMs - snapshot.ageMs }),
+      ...(snapshot && { snapshotAtMs: usage.wallMs - snapshot.ageMs }),
       ...(config.log.kind === 'etcd' && { kind: 'etcd' }),
     },
     // The other members may report the removal before this node's log contains it.
@@ -92,7 +92,7 @@ export function makeStatus({
       oldestMs,
       error: error ?? fatalOf(name),
     })),
-    configured: config.resources.map(({ name, kind, url }) => ({ name, kind, place: databasePlaceOf(url) })),
+    configured: config.resources.map(({ name, kind, url }) => ({ name, kind, place: databaseLocationOf(url) })),
     unconfigured: resolver.unconfigured.map(({ participant, branchCount }) => ({
       name: participant,
       branches: branchCount,

@@ -1,20 +1,20 @@
 import { expect, test } from 'vitest'
 import { type Clock, parseNodeId } from '../../../base/index.ts'
-import { OutsideView } from './reachability.ts'
+import { Reachability } from './reachability.ts'
 
 test('services age from when they were connected last, and complaints of applications are forgotten after a minute', () => {
   let nowMs = 0
   const instances = { stock: 1, 'joined.0123456789ab.flights': 1 }
-  const view = new OutsideView({
+  const view = new Reachability({
     clock: { monotonicMs: () => nowMs } as Clock,
     checks: { answers: () => new Map([['flights', 40]]) },
     clients: () => 3,
     participants: { list: () => Object.entries(instances).map(([name, count]) => ({ name, instances: count })) },
   })
   const two = parseNodeId(2)
-  view.complain('10.0.0.7:50123', two)
-  view.complain('10.0.0.7:50123', two)
-  view.complain('10.0.0.8:50123', two)
+  view.reportUnreachable('10.0.0.7:50123', two)
+  view.reportUnreachable('10.0.0.7:50123', two)
+  view.reportUnreachable('10.0.0.8:50123', two)
   expect(view.now()).toEqual({
     answers: new Map([
       ['flights', 40],

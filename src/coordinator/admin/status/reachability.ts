@@ -5,10 +5,10 @@ import type { ParticipantRegistry } from '../../participants/index.ts'
 import type { ResourceChecks } from './resource-checks.ts'
 
 /** How long a report counts that an application can't reach a member. Until then, that member is a worse leader. */
-const COMPLAINT_MS = 60_000
-const COMPLAINTS_MAX = 10_000
+const REPORT_MS = 60_000
+const REPORTS_MAX = 10_000
 
-interface OutsideParts {
+interface ReachabilityParts {
   readonly clock: Clock
   readonly checks: Pick<ResourceChecks, 'answers'>
   readonly participants: Pick<ParticipantRegistry, 'list'>
@@ -20,22 +20,21 @@ interface OutsideParts {
  * What this coordinator can reach: databases, services and applications. The members compare these views
  * (replica/health).
  */
-export class OutsideView {
-  readonly #parts: OutsideParts
+export class Reachability {
+  readonly #parts: ReachabilityParts
   /** When each service was last seen connected. */
   readonly #connectedMs = new Map<string, number>()
   /** Keyed by the application's connection. */
-  readonly #complaints = new Map<string, { readonly about: NodeId; readonly atMs: number }>()
+  readonly #reports = new Map<string, { readonly about: NodeId; readonly atMs: number }>()
 
-  constructor(parts: OutsideParts) {
+  constructor(parts: ReachabilityParts) {
     this.#parts = parts
   }
 
   /** An application reports that it can't connect to the leader that this coordinator named. */
-  complain(from: string, about: NodeId): void {
-    this.#complaints.delete(from)
-    if (this.#complaints.size < COMPLAINTS_MAX)
-      this.#complaints.set(from, { about, atMs: this.#parts.clock.monotonicMs() })
+  reportUnreachable(from: string, about: NodeId): void {
+    this.#reports.delete(from)
+    if (this.#reports.size < REPORTS_MAX) this.#reports.set(from, { about, atMs: this.#parts.clock.monotonicMs() })
   }
 
   now(): Outside {
@@ -46,8 +45,8 @@ export class OutsideView {
       if (instances > 0 && resourceOfJoined(name) === undefined) this.#connectedMs.set(name, nowMs)
     const services = [...this.#connectedMs].map(([name, atMs]) => [name, nowMs - atMs] as const)
     const clientsMiss = new Map<NodeId, number>()
-    for (const [from, { about, atMs }] of this.#complaints)
-      if (nowMs - atMs > COMPLAINT_MS) this.#complaints.delete(from)
+    for (const [from, { about, atMs }] of this.#reports)
+      if (nowMs - atMs > REPORT_MS) this.#reports.delete(from)
       else clientsMiss.set(about, (clientsMiss.get(about) ?? 0) + 1)
     return { answers: new Map([...checks.answers(), ...services]), clients: clients(), clientsMiss }
   }

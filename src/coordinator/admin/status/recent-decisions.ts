@@ -44,7 +44,7 @@ export class RecentDecisions implements CoordinatorObserver {
     const oldest = Math.floor(nowMs / SLOT_MS) - SLOTS + 1
     const slots = this.#slots.filter(({ number }) => number >= oldest)
     const seconds = Math.max(1, (nowMs - Math.max(this.#sinceMs, oldest * SLOT_MS)) / 1_000)
-    const sum = (figure: (slot: Slot) => number): number => slots.reduce((total, slot) => total + figure(slot), 0)
+    const sum = (select: (slot: Slot) => number): number => slots.reduce((total, slot) => total + select(slot), 0)
     const aborted = sum((slot) => slot.aborted)
     const all = aborted + sum((slot) => slot.committed)
     const counts = Array.from({ length: BUCKETS }, (_, at) => sum((slot) => slot.durations[at] ?? 0))

@@ -21,7 +21,7 @@ export interface ResourceChecksParts {
 export class ResourceChecks {
   readonly #parts: ResourceChecksParts
   /** The last message about each database, so that only changes are logged. */
-  readonly #said = new Map<string, string>()
+  readonly #lastMessages = new Map<string, string>()
   readonly #fatal = new Map<string, string>()
   readonly #busy = new Set<string>()
   /** When each database last answered; without databases that failed their last check. */
@@ -81,7 +81,7 @@ export class ResourceChecks {
       this.#fatal.set(name, fatal.message)
       this.#answeredMs.delete(name)
     }
-    if (!this.#isNews(name, findings.map(({ message }) => message).join('\n'))) return
+    if (!this.#hasChanged(name, findings.map(({ message }) => message).join('\n'))) return
     for (const { severity, what, message } of findings) {
       this.#parts.logger[severity === 'fatal' ? 'error' : 'warn']({ resource: name, what }, `${name}: ${message}`)
     }
@@ -90,13 +90,13 @@ export class ResourceChecks {
   #failed(name: string, error: Error): void {
     const { message } = error
     this.#answeredMs.delete(name)
-    if (this.#isNews(name, message))
+    if (this.#hasChanged(name, message))
       this.#parts.logger.warn({ resource: name, err: error }, `can't check database ${name}: ${message}`)
   }
 
-  #isNews(name: string, words: string): boolean {
-    if (this.#closed || (this.#said.get(name) ?? '') === words) return false
-    this.#said.set(name, words)
+  #hasChanged(name: string, message: string): boolean {
+    if (this.#closed || (this.#lastMessages.get(name) ?? '') === message) return false
+    this.#lastMessages.set(name, message)
     return true
   }
 }

@@ -18,7 +18,7 @@ export interface HttpCallerOptions extends HttpPlace {
   readonly exchange?: ((place: HttpPlace) => HttpExchange) | undefined
 }
 
-export interface HttpQuestion {
+export interface HttpCall {
   readonly method: 'GET' | 'POST'
   /** The path from `/v1` on, with the query. */
   readonly target: string
@@ -38,8 +38,8 @@ export interface HttpAnswer {
 export class HttpStatusError extends Error {
   readonly status: number
 
-  constructor(status: number, words: string) {
-    super(`it answered ${status}${words}`)
+  constructor(status: number, detail: string) {
+    super(`it answered ${status}${detail}`)
     this.status = status
   }
 }
@@ -56,14 +56,14 @@ export class HttpCaller {
   }
 
   /** @throws Error with a readable reason if there is no valid answer */
-  async ask(question: HttpQuestion): Promise<HttpAnswer> {
+  async ask(call: HttpCall): Promise<HttpAnswer> {
     const { clock, timeoutMs } = this.#options
-    const late = new AbortController()
-    const timer = clock.after(timeoutMs, () => late.abort())
+    const timeout = new AbortController()
+    const timer = clock.after(timeoutMs, () => timeout.abort())
     try {
-      return read(await this.#exchange.send({ ...question, headers: this.#headersOf(question), signal: late.signal }))
+      return read(await this.#exchange.send({ ...call, headers: this.#headersOf(call), signal: timeout.signal }))
     } catch (thrown) {
-      throw late.signal.aborted
+      throw timeout.signal.aborted
         ? new Error(`it did not answer in full within ${timeoutMs} ms`, { cause: thrown })
         : thrown
     } finally {
@@ -76,7 +76,7 @@ export class HttpCaller {
     this.#exchange.close()
   }
 
-  #headersOf({ method, target, body, trace }: HttpQuestion): HttpRequest['headers'] {
+  #headersOf({ method, target, body, trace }: HttpCall): HttpRequest['headers'] {
     const { credentials, clock } = this.#options
     const seconds = Math.floor(clock.wallMs() / 1_000)
     return {

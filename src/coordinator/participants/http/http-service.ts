@@ -64,22 +64,22 @@ export class HttpService {
 
   /** Sends PREPARE. @throws Error if the answer is not a vote */
   async prepare(txid: Txid, branch: BranchId, timeoutMs: number, trace?: TraceContext): Promise<Vote> {
-    const question = { ...this.#question(txid, branch), timeoutMs: Math.ceil(timeoutMs) } satisfies PrepareRequest
-    const answer = await this.#post(SERVICE_PATHS.prepare, question, trace)
+    const request = { ...this.#request(txid, branch), timeoutMs: Math.ceil(timeoutMs) } satisfies PrepareRequest
+    const answer = await this.#post(SERVICE_PATHS.prepare, request, trace)
     const parsed = voteAnswer.safeParse(answer.body)
     if (answer.status !== 200 || !parsed.success) throw new Error(`it answered ${answer.status} without a vote`)
-    expectSame(question, parsed.data)
+    expectSame(request, parsed.data)
     return parsed.data.vote
   }
 
   /** Sends the decision. @throws Error if the service does not acknowledge it */
   async decide(txid: Txid, branch: BranchId, decision: Decision, trace?: TraceContext): Promise<DecisionResult> {
-    const question = this.#question(txid, branch)
-    const answer = await this.#post(SERVICE_PATHS[decision], question, trace)
-    if (answer.status === 409) return contradiction(question, answer, decision)
+    const request = this.#request(txid, branch)
+    const answer = await this.#post(SERVICE_PATHS[decision], request, trace)
+    if (answer.status === 409) return contradiction(request, answer, decision)
     const parsed = (decision === 'commit' ? committedAnswer : abortedAnswer).safeParse(answer.body)
     if (!parsed.success) throw new Error(`it answered 200 without saying that the branch is ${ENDS[decision]}`)
-    expectSame(question, parsed.data)
+    expectSame(request, parsed.data)
     return { kind: 'done' }
   }
 
@@ -103,13 +103,13 @@ export class HttpService {
     this.#caller.close()
   }
 
-  #question(txid: Txid, branch: BranchId): DecisionRequest {
+  #request(txid: Txid, branch: BranchId): DecisionRequest {
     const cluster = this.#clusterId
     return { cluster, participant: this.name, txid, branch, gid: makeGid(cluster, txid, branch) }
   }
 
-  #post(target: string, question: object, trace: TraceContext | undefined): Promise<HttpAnswer> {
-    const body = JSON.stringify(question)
+  #post(target: string, request: object, trace: TraceContext | undefined): Promise<HttpAnswer> {
+    const body = JSON.stringify(request)
     return this.#caller.ask({ method: 'POST', target, body, bytesMax: BODY_BYTES_MAX, trace })
   }
 
@@ -132,7 +132,7 @@ type BranchNames = { readonly txid: string; readonly branch: number; readonly gi
 
 const ENDS = { commit: 'committed', abort: 'aborted' } as const
 
-function contradiction(question: DecisionRequest, { body }: HttpAnswer, decision: Decision): DecisionResult {
+function contradiction(request: DecisionRequest, { body }: HttpAnswer, decision: Decision): DecisionResult {
   const parsed = contradictionAnswer.safeParse(body)
   const outcome = parsed.data?.outcome
   // An unknown branch contradicts a commit only: after an abort, nothing should be left anyway.
@@ -140,7 +140,7 @@ function contradiction(question: DecisionRequest, { body }: HttpAnswer, decision
   if (!parsed.success || outcome === undefined || !isContradiction) {
     throw new Error(`it answered 409${problemOf(body)}`)
   }
-  expectSame(question, parsed.data)
+  expectSame(request, parsed.data)
   return { kind: 'endedOtherwise', found: outcome === 'unknown' ? 'none' : outcome }
 }
 

@@ -1,5 +1,5 @@
 import { type Command, Option, type OptionValues } from 'commander'
-import type { Override } from '../../../coordinator/config/index.ts'
+import type { FlagOverride } from '../../../coordinator/config/index.ts'
 
 /** The flags of `serve`, each with the key of the configuration that it sets, and its help. */
 const CONFIG_FLAGS: readonly (readonly [flag: string, key: string, help: string])[] = [
@@ -60,7 +60,7 @@ export function addConfigFlags(command: Command): Command {
 }
 
 /** The keys that the given flags set. */
-export function overridesOf(given: OptionValues): readonly Override[] {
+export function overridesOf(given: OptionValues): readonly FlagOverride[] {
   return CONFIG_FLAGS.flatMap(([flag, key]) => {
     const option = new Option(flag)
     const value: unknown = given[option.attributeName()]

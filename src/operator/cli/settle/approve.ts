@@ -1,5 +1,5 @@
 import { printLine, red } from '../../../base/terminal.ts'
-import type { ApprovableOrder, ForceAnswer } from '../../../coordinator/admin-api/index.ts'
+import type { ForceAnswer, PendingApproval } from '../../../coordinator/admin-api/index.ts'
 import { confirmWords } from '../confirmation.ts'
 import type { CoordinatorFlags } from '../connection-options.ts'
 import { insist, ORDER_STEPS } from '../leader-requests.ts'
@@ -34,7 +34,7 @@ export async function approve(code: string, flags: ApproveFlags, show: (txid: st
 }
 
 /** Prints the orders that wait for a second person. */
-export function printWaiting(orders: readonly ApprovableOrder[]): void {
+export function printWaiting(orders: readonly PendingApproval[]): void {
   for (const order of orders) {
     printLine(red(describeOrder(order)))
     printLine(
@@ -44,6 +44,6 @@ export function printWaiting(orders: readonly ApprovableOrder[]): void {
   if (orders.length > 0) printLine('')
 }
 
-function describeOrder({ by, words, txid, reason }: ApprovableOrder): string {
+function describeOrder({ by, words, txid, reason }: PendingApproval): string {
   return `${by} wants to ${words}${txid === undefined ? '' : ` (${txid})`}: ${reason}`
 }

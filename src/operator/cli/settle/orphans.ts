@@ -3,13 +3,13 @@ import { BRANCHES_MAX, type BranchId, parseGid } from '../../../base/index.ts'
 import { printLine, printLines, red } from '../../../base/terminal.ts'
 import {
   assertMeant,
+  confirmationPhrase,
   type Meant,
   type SettleAnswer,
   SettleNotPreparedError,
   SettleTooEarlyError,
   SettleUnseenError,
   standingOf,
-  wordsFor,
 } from '../../../coordinator/admin-api/index.ts'
 import type { Decision } from '../../../protocol/index.ts'
 import type { DirectAnswer, DirectDatabases } from '../../direct-databases/index.ts'
@@ -116,7 +116,7 @@ async function carryOut(
     )
   assertMeant({ ...known, txid }, action, mean)
   const reason = await reasonOf(flags, `${action} branch ${branch}`, 'only in the output of this command')
-  await confirmWords(wordsFor(action, found.resource, known.forcing[action]), flags.yes === true)
+  await confirmWords(confirmationPhrase(action, found.resource, known.forcing[action]), flags.yes === true)
   await databases.end(found, action)
   const result = action === 'commit' ? 'committed' : 'aborted'
   const settlement = { txid, branch, gid: found.gid, action, found: result, by: whoIs(flags), reason, atMs: Date.now() }

@@ -4,10 +4,10 @@ import { type BranchId, ConcordatError, parseBranchId } from '../../../base/inde
 import { printLine } from '../../../base/terminal.ts'
 import {
   assertMeant,
+  confirmationPhrase,
   type ForceAnswer,
   type Meant,
   type SettleAnswer,
-  wordsFor,
 } from '../../../coordinator/admin-api/index.ts'
 import type { Decision } from '../../../protocol/index.ts'
 import { confirmWords } from '../confirmation.ts'
@@ -139,7 +139,7 @@ async function force(target: Target, action: Decision, flags: SettleFlags): Prom
   assertMeant({ ...known, txid }, action, mean)
   const reason = await reasonOf(flags, `${action} branch ${branch}`, PLACE)
   const place = known.prepared.find((each) => each.branch === branch)?.resource ?? `branch ${branch}`
-  await confirmWords(wordsFor(action, place, known.forcing[action]), flags.yes === true)
+  await confirmWords(confirmationPhrase(action, place, known.forcing[action]), flags.yes === true)
   const order = { txid, branch, action, mean, by: whoIs(flags), reason, waitMs: waitMsOf(flags), ...aloneOf(flags) }
   const ordered = await insist(flags, { method: 'settle.force', ...order }, { steps: ORDER_STEPS })
   const isParticipants = known.prepared.some((each) => each.branch === branch && each.endedBy === 'participant')

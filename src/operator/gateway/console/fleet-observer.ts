@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/index.ts'
-import type { InboundAccess } from '../../../coordinator/access/index.ts'
-import type { ApprovableOrder } from '../../../coordinator/admin-api/index.ts'
+import type { Authorizer } from '../../../coordinator/access/index.ts'
+import type { PendingApproval } from '../../../coordinator/admin-api/index.ts'
 import {
   type AskOptions,
   askLeader,
@@ -29,7 +29,7 @@ export interface Observation {
   /** The leader's survey; without a leader, that of any coordinator that answers. */
   readonly inDoubt: InDoubtAnswer | undefined
   /** Orders that wait for a second person. */
-  readonly approvals: readonly ApprovableOrder[]
+  readonly approvals: readonly PendingApproval[]
 }
 
 /** All viewers share one look at the fleet: it costs queries in every database. */
@@ -41,7 +41,7 @@ const LISTED_MAX = 200
 
 export interface FleetObserverParts {
   readonly config: Pick<ServerConfig, 'cluster' | 'node' | 'members'>
-  readonly access: Pick<InboundAccess, 'rules'>
+  readonly access: Pick<Authorizer, 'rules'>
   readonly ask: Omit<AskOptions, 'timeoutMs'>
   readonly clock: Clock
 }
@@ -91,7 +91,7 @@ export class FleetObserver {
     for (const { node, address } of members) this.#addresses.set(node, address)
   }
 
-  async #approvals({ node }: NodeStatus): Promise<readonly ApprovableOrder[]> {
+  async #approvals({ node }: NodeStatus): Promise<readonly PendingApproval[]> {
     const options = { ...this.#parts.ask, timeoutMs: STATUS_MS_MAX }
     const address = this.#addresses.get(node) ?? ''
     return await askLeader([address], { method: 'approvals' }, options).then(

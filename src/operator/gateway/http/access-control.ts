@@ -1,18 +1,18 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { isIP } from 'node:net'
-import type { Caller, InboundAccess } from '../../../coordinator/access/index.ts'
+import type { Authorizer, Caller } from '../../../coordinator/access/index.ts'
 import type { RemoteParty } from '../../../protocol/wire/index.ts'
 import { type Answer, problem } from './response.ts'
 import type { SignIns } from './sign-in-store.ts'
 
 /** Decides who a caller is and what it may do, by the same rules as connections over the wire. */
 export class Admission {
-  readonly #access: InboundAccess
+  readonly #access: Authorizer
   readonly #signIns: SignIns
   readonly #names: ReadonlySet<string>
 
   /** @param names the host names of this gateway, besides `localhost` */
-  constructor(access: InboundAccess, signIns: SignIns, names: Iterable<string>) {
+  constructor(access: Authorizer, signIns: SignIns, names: Iterable<string>) {
     this.#access = access
     this.#signIns = signIns
     this.#names = new Set(['localhost', ...[...names].map((name) => name.toLowerCase())])

@@ -10,8 +10,8 @@ import {
 } from '../../../base/index.ts'
 import type { TxidSource } from '../../../client/index.ts'
 import type { ServerConfig } from '../../../coordinator/config/index.ts'
-import { witnessTableOf } from '../../../coordinator/config/index.ts'
-import { databaseParticipant } from '../../../coordinator/participants/index.ts'
+import { configuredWitnessTable } from '../../../coordinator/config/index.ts'
+import { databaseParticipantName } from '../../../coordinator/participants/index.ts'
 import type { BranchRecord } from '../../../protocol/index.ts'
 import { type CoordinatorClient, formatBranchTicket, type Reply, refusal } from '../../../protocol/index.ts'
 import { type Answer, InvalidRequestError, json, problem, read } from '../http/response.ts'
@@ -140,7 +140,7 @@ export class TransactionRoutes {
     return read(branchesRequest, body).branches.map(({ branch, participant }) => {
       this.#checkName(participant)
       const isDatabase = this.#parts.config.resources.some(({ name }) => name === participant)
-      const name = isDatabase ? databaseParticipant(participant) : participant
+      const name = isDatabase ? databaseParticipantName(participant) : participant
       return { branch: branch as BranchId, kind: 'service', participant: name, vote: undefined, evidence: undefined }
     })
   }
@@ -166,7 +166,7 @@ export function statementsFor(
   const gid = makeGid(cluster, txid, branch)
   if (database.kind === 'postgres') return { begin: ['BEGIN'], prepare: [`PREPARE TRANSACTION '${gid}'`] }
   const xid = `'cdt_${cluster}_${txid}','${branch}',1`
-  const table = witnessTableOf(database)
+  const table = configuredWitnessTable(database)
   // The row proves later that the branch was committed. Only where it is asked for: a caller may lack the right to write it.
   const witness =
     table === undefined ? [] : [`INSERT INTO ${table} (gid, made_ms) VALUES ('${gid}', ${txidTimeMs(txid)})`]

@@ -1,9 +1,9 @@
 import {
+  confirmationPhrase,
   describeSiblingsOf,
   type ForceStanding,
   type InDoubtBranch,
   type InDoubtResource,
-  wordsFor,
 } from '../../../../coordinator/admin-api/index.ts'
 import type { Decision, Knowledge } from '../../../../protocol/index.ts'
 import { type Obstacle, obstacleOf } from './obstacle.ts'
@@ -120,7 +120,7 @@ function ordersFor(
     if (standing === 'tooEarly' || (action === 'commit' && isPromised === false)) return []
     const { mean, flag, consequence } = STANDINGS[standing]
     const command = `concordat settle ${txid} --branch ${branch} --${action}${flag}`
-    return [{ action, mean, words: wordsFor(action, resource, standing), consequence, command }]
+    return [{ action, mean, words: confirmationPhrase(action, resource, standing), consequence, command }]
   })
   return orders.sort((a, b) => Number(b.mean === 'asDecided') - Number(a.mean === 'asDecided'))
 }
