@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import type { SqlJournalOptions } from '../../src/participant/sql-journal/opening.ts'
+import type { SqlJournalOptions } from '../../src/participant/sql-journal/open-journal.ts'
 import type { ServiceJournal } from '../../src/participant/sql-journal/service-journal.ts'
 import { type Send, SqlWorld } from '../support/participant/sql-world.ts'
 import type { CuttingProxy } from './cutting-proxy.contract.ts'

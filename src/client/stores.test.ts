@@ -7,7 +7,7 @@ import { type BranchId, systemClock, type Txid } from '../base/index.ts'
 import { KeyValueStore, KV_LISTENER_LIMITS, KvBranchRegistry, KvSession, LocalChannel } from '../databases/kv/index.ts'
 import { outside } from '../databases/sql/index.ts'
 import { branchKey } from '../participant/endpoint/branch-key.ts'
-import { KvHolder } from '../participant/kv/kv-holder.ts'
+import { KvHolder } from '../participant/kv/kv-branch-manager.ts'
 import { Concordat } from './concordat.ts'
 import type { TransactionAbortedError } from './errors.ts'
 

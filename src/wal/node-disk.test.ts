@@ -9,7 +9,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import { IDENTITY, strings, TextLog } from '../../lab/support/wal/fixture.ts'
 import { systemClock } from '../base/index.ts'
 import { WalLockedError, WalNotEmptyError } from './errors.ts'
-import { lockDirectory } from './lock/lock-file.ts'
+import { lockDirectory } from './lock/directory-lock.ts'
 import { nodeDisk } from './node-disk.ts'
 import { setAsideDamagedLog } from './set-aside.ts'
 

@@ -4,7 +4,7 @@ import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import type { Disk, DiskFile, Lease, OpenOptions } from './disk.ts'
 import { writeAll } from './disk.ts'
-import { lockDirectory } from './lock/lock-file.ts'
+import { lockDirectory } from './lock/directory-lock.ts'
 
 const openAsync = promisify<PathLike, number, number, number>(open)
 const readAsync = promisify(read)

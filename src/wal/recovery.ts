@@ -2,7 +2,6 @@ import { assert } from '../base/index.ts'
 import { isOutOfSpace, withFile, writeAll } from './disk.ts'
 import { WalDamagedError } from './errors.ts'
 import { DATA_OFFSET, EMPTY_BATCH_BYTES, encodeFrameOfBatch, type SegmentHeader } from './format.ts'
-import { LogReader, type Scan, type StoredRecord } from './log-reader.ts'
 import {
   type LogDirectory,
   makeSegment,
@@ -12,6 +11,7 @@ import {
   segmentName,
   segmentPath,
 } from './segment.ts'
+import { LogReader, type Scan, type StoredRecord } from './segment-scanner.ts'
 
 /** The log after recovery has repaired a torn end. */
 export interface Recovered {

@@ -12,8 +12,8 @@ import {
   type SegmentHeader,
   storeSalt,
 } from './format.ts'
-import type { StoredRecord } from './log-reader.ts'
 import { readAnyHeader } from './segment.ts'
+import type { StoredRecord } from './segment-scanner.ts'
 import { segmentPlaces } from './set-aside.ts'
 
 /**

@@ -1,9 +1,9 @@
 import type { Disk } from './disk.ts'
 import { diskWith } from './disk.ts'
 import { WalDamagedError } from './errors.ts'
-import type { StoredRecord } from './log-reader.ts'
 import { readLog } from './recovery.ts'
 import { isAside, logDirectory, readAnyHeader, segmentNumber, segmentPath, type WalIdentity } from './segment.ts'
+import type { StoredRecord } from './segment-scanner.ts'
 import { segmentPlaces } from './set-aside.ts'
 
 /** The description of a log, read without changing it. */

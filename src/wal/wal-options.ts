@@ -3,8 +3,8 @@ import { assert, type Clock } from '../base/index.ts'
 import type { Disk } from './disk.ts'
 import type { WalFailedError } from './errors.ts'
 import { SEGMENT_BYTES_MAX } from './format.ts'
-import type { StoredRecord } from './log-reader.ts'
 import type { WalIdentity } from './segment.ts'
+import type { StoredRecord } from './segment-scanner.ts'
 
 /** A record to be appended. */
 export interface WalRecord {

@@ -1,5 +1,6 @@
 import { assert, type Clock, ConcordatError, systemClock, type Timer, toError, withPoints } from '../base/index.ts'
 import type { Batch } from './batch.ts'
+import { Layout } from './batch-queue.ts'
 import type { DirectoryLock } from './disk.ts'
 import { WalClosedError, WalFailedError, WalRecordTooLargeError } from './errors.ts'
 import { fencedDisk } from './fenced-disk.ts'
@@ -12,14 +13,13 @@ import {
   type Position,
   RECORD_HEAD_BYTES,
 } from './format.ts'
-import { Layout } from './layout.ts'
-import type { StoredRecord } from './log-reader.ts'
-import { type OpenedStore, openStore } from './open-store.ts'
-import { Reader } from './reader.ts'
-import { Removal } from './removal.ts'
+import { type OpenedStore, openStore } from './open-log.ts'
+import { Reader } from './range-reader.ts'
 import { BATCH_POINTS } from './seam-points.ts'
 import { type LogDirectory, type Segment, segmentOf, segmentPath } from './segment.ts'
-import { Spares } from './spares.ts'
+import { Removal } from './segment-removal.ts'
+import type { StoredRecord } from './segment-scanner.ts'
+import { Spares } from './spare-segments.ts'
 import { newStoreId, segmentBytesOf, type WalOptions, type WalRecord } from './wal-options.ts'
 
 /**

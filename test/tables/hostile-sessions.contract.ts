@@ -3,7 +3,7 @@ import { ContractInstance, gidOf, newTxid } from '../../lab/contracts/journal.co
 import { isLongRun } from '../../lab/support/base/extent.ts'
 import { type Gid, parseClusterId } from '../../src/base/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
-import { mysqlJournal, postgresJournal } from '../../src/participant/sql-journal/opening.ts'
+import { mysqlJournal, postgresJournal } from '../../src/participant/sql-journal/open-journal.ts'
 import type { ServiceJournal } from '../../src/participant/sql-journal/service-journal.ts'
 import { inbox, outbox, type WaitingMessage } from '../../src/workflows/messages/index.ts'
 import { Refused, sagas } from '../../src/workflows/saga/index.ts'

@@ -17,14 +17,14 @@ export const PARTICIPANT_MUTANTS: readonly Mutant[] = [
   mutant(
     'kv-locks-not-taken-back',
     'after a restart branches in doubt do not have their locks again when the port opens',
-    'src/databases/kv/engine/kv-participant.ts',
+    'src/databases/kv/engine/kv-engine.ts',
     '      kv.#branches.takeBack(opened.state.inDoubt.values())\n',
     '',
   ),
   mutant(
     'kv-loses-prepared-branches',
     'a key-value store forgets its branches in doubt when it restarts (P4)',
-    'src/databases/kv/engine/kv-participant.ts',
+    'src/databases/kv/engine/kv-engine.ts',
     '      kv.#branches.takeBack(opened.state.inDoubt.values())\n',
     '      opened.state.inDoubt.clear()\n',
   ),

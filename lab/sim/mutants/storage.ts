@@ -5,7 +5,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'write-not-synced',
     mistake: 'the log is written without O_DSYNC: what is acknowledged is in the page cache alone',
-    edits: ['src/wal/open-store.ts', 'src/wal/spares.ts'].map((file) => ({
+    edits: ['src/wal/open-log.ts', 'src/wal/spare-segments.ts'].map((file) => ({
       file,
       find: '{ durable: true })',
       replace: '{ durable: false })',
@@ -32,7 +32,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     edits: [
       { find: 'if (after >= 0) {', replace: 'if (after >= 0 && segment === undefined) {' },
       { find: 'if (blank) return undefined', replace: 'if (blank || segment !== undefined) return undefined' },
-    ].map((edit) => ({ file: 'src/wal/log-reader.ts', ...edit })),
+    ].map((edit) => ({ file: 'src/wal/segment-scanner.ts', ...edit })),
   },
   mutant(
     'checksum-not-checked',

@@ -1,5 +1,5 @@
 import { parseClusterId, parseNodeId } from '../../../src/base/index.ts'
-import { KvParticipant } from '../../../src/databases/kv/engine/kv-participant.ts'
+import { KvParticipant } from '../../../src/databases/kv/engine/kv-engine.ts'
 import type { KvOptions } from '../../../src/databases/kv/engine/options.ts'
 import { DiskStore } from '../../fakes/disk-store.ts'
 import { MemoryDisk } from '../../fakes/memory-disk.ts'

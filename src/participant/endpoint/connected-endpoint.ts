@@ -2,11 +2,11 @@ import { type ClusterId, type Logger, parseClusterId, type TraceContext, withPoi
 import { type ConcordatOptions, connectParticipant, type ParticipantOrder } from '../../client/index.ts'
 import type { Decision } from '../../protocol/index.ts'
 import type { Connection } from '../../protocol/wire/index.ts'
-import { INQUIRY_POINTS } from '../seam-points.ts'
+import { INQUIRY_POINTS } from '../crash-points.ts'
 import { drawFraction, type ParticipantSeams } from '../seams.ts'
 import { type BranchKey, branchKey } from './branch-key.ts'
-import type { CastVote, Holder } from './holder.ts'
 import { Inquirer } from './inquirer.ts'
+import type { CastVote, Holder } from './local-participant.ts'
 import { ENDPOINT_DEFAULTS, type EndpointOptions } from './options.ts'
 import { type DecisionAnswer, ParticipantEndpoint } from './participant-endpoint.ts'
 

@@ -1,4 +1,4 @@
-import type { BranchEnd } from './holder.ts'
+import type { BranchEnd } from './local-participant.ts'
 
 /** Why a branch did not end as decided. `lost`: its vote to commit is missing. */
 export type Contradiction = Exclude<BranchEnd, 'readOnly'> | 'lost'

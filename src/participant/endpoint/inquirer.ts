@@ -1,7 +1,7 @@
 import { type Clock, type ClusterId, type Logger, type Timer, toError } from '../../base/index.ts'
 import type { CoordinatorClient, Decision, Reply } from '../../protocol/index.ts'
 import type { BranchKey } from './branch-key.ts'
-import type { Holder, OpenBranchState } from './holder.ts'
+import type { Holder, OpenBranchState } from './local-participant.ts'
 import type { EndpointOptions } from './options.ts'
 
 export interface InquirerParts {

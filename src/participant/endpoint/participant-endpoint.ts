@@ -3,7 +3,7 @@ import { type TracedStep, traceStep } from '../../client/index.ts'
 import type { Decision } from '../../protocol/index.ts'
 import type { BranchKey } from './branch-key.ts'
 import { CONTRADICTIONS } from './contradictions.ts'
-import { type BranchEnd, type CastVote, type Holder, VOTE_OF } from './holder.ts'
+import { type BranchEnd, type CastVote, type Holder, VOTE_OF } from './local-participant.ts'
 import type { EndpointOptions } from './options.ts'
 import { type OnResult, SingleFlight } from './single-flight.ts'
 

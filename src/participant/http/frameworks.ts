@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { readAtMost } from '../../base/index.ts'
 import { BODY_BYTES_MAX } from '../../protocol/http/index.ts'
-import { headerOf, signedTargetOf } from './service-request.ts'
+import { headerOf, signedTargetOf } from './service-messages.ts'
 import type { ServiceRequestHandler } from './service-request-handler.ts'
 import { ANSWER_HEADERS, problem, type ServiceResponse } from './service-response.ts'
 

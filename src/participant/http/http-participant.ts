@@ -15,7 +15,7 @@ import {
   type NodeHandler,
   nodeHandler,
 } from './frameworks.ts'
-import type { ServiceRequest } from './service-request.ts'
+import type { ServiceRequest } from './service-messages.ts'
 import { ServiceRequestHandler } from './service-request-handler.ts'
 import type { ServiceResponse } from './service-response.ts'
 

@@ -24,13 +24,13 @@ import {
 import type { Decision, Vote } from '../../protocol/index.ts'
 import { type BranchTicket, formatVote, VOTE_HEADER } from '../../protocol/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import type { CastVote } from '../endpoint/holder.ts'
+import type { CastVote } from '../endpoint/local-participant.ts'
 import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'
 import { type DecisionAnswer, ParticipantEndpoint } from '../endpoint/participant-endpoint.ts'
 import type { OnResult } from '../endpoint/single-flight.ts'
 import type { BranchManager } from '../service/branch-manager.ts'
 import type { OpenBranch } from '../service/branch-table.ts'
-import { operationOf, type ServiceRequest, signedTargetOf } from './service-request.ts'
+import { operationOf, type ServiceRequest, signedTargetOf } from './service-messages.ts'
 import { done, problem, type ServiceResponse } from './service-response.ts'
 
 export interface ServiceRequestHandlerParts {

@@ -1,10 +1,13 @@
 import { awake, type Clock, parseClusterId, silentLogger, sleep, withPoints } from '../../base/index.ts'
 import { type JoinedResource, JoinedWork, LockWaitReporter, type Transaction } from '../../client/index.ts'
 import { joinedName } from '../../protocol/index.ts'
+import { JOINED_ACK_POINTS } from '../crash-points.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
 import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'
-import { JOINED_ACK_POINTS } from '../seam-points.ts'
 import { drawFraction, drawId, type ParticipantSeams, participantSeams } from '../seams.ts'
+import { Gate } from './call-admission.ts'
+import { JoinedHolder } from './joined-branch-manager.ts'
+import { JoinedCalls } from './joined-calls.ts'
 import {
   type ExpressMiddleware,
   type FastifyJoining,
@@ -15,12 +18,9 @@ import {
   honoMiddleware,
   joinNode,
   type NodeHandler,
-} from './frameworks.ts'
-import { Gate } from './gate.ts'
-import { JoinedCalls } from './joined-calls.ts'
-import { JoinedHolder } from './joined-holder.ts'
+} from './middleware.ts'
 import { checkJoiningOptions, type JoiningOptions } from './options.ts'
-import { SelfWaits } from './self-waits.ts'
+import { SelfWaits } from './self-deadlock-detector.ts'
 
 /** Random bytes in the process's participant names. */
 const INSTANCE_BYTES = 6

@@ -22,7 +22,7 @@ import {
 import type { Listener } from '../../protocol/wire/index.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
 import { drawId, drawNumber, participantSeams } from '../seams.ts'
-import { KvHolder } from './kv-holder.ts'
+import { KvHolder } from './kv-branch-manager.ts'
 import { claimDirectory } from './name-file.ts'
 import { type CheckedKeyValueOptions, checkKeyValueOptions, type KeyValueParticipantOptions } from './options.ts'
 import type { KeyValueSeams } from './seams.ts'

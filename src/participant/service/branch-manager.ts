@@ -2,14 +2,14 @@ import { type Clock, type ClusterId, hit, type Logger, RecentMap } from '../../b
 import type { BranchTicket, Decision, Vote } from '../../protocol/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../protocol/wire/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import { type BranchEnd, type CastVote, type Holder, type SendPoints, VOTE_OF } from '../endpoint/holder.ts'
+import { type BranchEnd, type CastVote, type Holder, type SendPoints, VOTE_OF } from '../endpoint/local-participant.ts'
+import { SharedBranches } from './branch-recovery.ts'
 import { BranchTable, OpenBranch } from './branch-table.ts'
 import { HandlerCalls } from './handler-calls.ts'
 import type { ServiceHandlers } from './handlers.ts'
 import type { BranchTimeouts, Journal } from './journal.ts'
 import type { BranchManagerOptions } from './options.ts'
 import { busy, over, wrongTicket } from './refusals.ts'
-import { SharedBranches } from './shared-branches.ts'
 
 export interface BranchManagerParts {
   readonly name: string

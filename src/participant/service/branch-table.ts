@@ -1,7 +1,7 @@
 import { assert, RecentMap } from '../../base/index.ts'
 import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
-import type { BranchEnd, OpenBranchState } from '../endpoint/holder.ts'
+import type { BranchEnd, OpenBranchState } from '../endpoint/local-participant.ts'
 
 /**
  * An open branch: `joined` → `preparing` → `voted` → `ending`. A decision moves it to `ending` from any state; a branch

@@ -1,7 +1,7 @@
 import { type Clock, type Logger, Prng, resendDelayMs, sleep, toError } from '../../base/index.ts'
 import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
-import type { BranchEnd } from '../endpoint/holder.ts'
+import type { BranchEnd } from '../endpoint/local-participant.ts'
 import type { ServiceHandlers } from './handlers.ts'
 import { type Journal, JournalOverError, type RecordedVote } from './journal.ts'
 import type { BranchManagerOptions } from './options.ts'

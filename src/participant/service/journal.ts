@@ -1,6 +1,6 @@
 import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
-import type { BranchEnd } from '../endpoint/holder.ts'
+import type { BranchEnd } from '../endpoint/local-participant.ts'
 
 /**
  * The durable state of a branch.

@@ -1,7 +1,7 @@
 import { toError } from '../../base/index.ts'
 import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
-import type { BranchEnd } from '../endpoint/holder.ts'
+import type { BranchEnd } from '../endpoint/local-participant.ts'
 import {
   type BranchState,
   type BranchTimeouts,

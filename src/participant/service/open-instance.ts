@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import { deferred, parseClusterId, withPoints } from '../../base/index.ts'
-import { JOURNAL_POINTS } from '../seam-points.ts'
+import { JOURNAL_POINTS } from '../crash-points.ts'
 import { drawId, drawNumber } from '../seams.ts'
 import { BranchManager } from './branch-manager.ts'
 import type { ServiceHandlers } from './handlers.ts'

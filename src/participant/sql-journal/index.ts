@@ -1,3 +1,3 @@
 export { JournalUnusableError } from './errors.ts'
-export { mysqlJournal, postgresJournal, type SqlJournalOptions } from './opening.ts'
+export { mysqlJournal, postgresJournal, type SqlJournalOptions } from './open-journal.ts'
 export type { ServiceJournal } from './service-journal.ts'

@@ -6,7 +6,7 @@ import { type SharedWorld, sharedJournalContract } from '../../../lab/contracts/
 import { eachProduct } from '../../../lab/support/databases/products.ts'
 import { type Send, SqlWorld, WORK_TABLE } from '../../../lab/support/participant/sql-world.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
-import { mysqlJournal } from './opening.ts'
+import { mysqlJournal } from './open-journal.ts'
 
 eachProduct(
   (product) => {

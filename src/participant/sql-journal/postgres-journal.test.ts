@@ -8,7 +8,7 @@ import { type SharedWorld, sharedJournalContract } from '../../../lab/contracts/
 import { isLongRun } from '../../../lab/support/base/extent.ts'
 import { type Send, SqlWorld, WORK_TABLE } from '../../../lab/support/participant/sql-world.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
-import { postgresJournal } from './opening.ts'
+import { postgresJournal } from './open-journal.ts'
 
 const servers = new LocalServers()
 let server: LocalServer

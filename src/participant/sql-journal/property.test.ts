@@ -6,7 +6,7 @@ import { type Send, SqlWorld, WORK_TABLE } from '../../../lab/support/participan
 import type { Txid } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import type { Vote } from '../../protocol/index.ts'
-import { postgresJournal } from './opening.ts'
+import { postgresJournal } from './open-journal.ts'
 
 const servers = new LocalServers()
 let server: LocalServer

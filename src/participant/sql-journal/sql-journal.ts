@@ -2,7 +2,7 @@ import { type Gid, makeGid, parseGid, type Timer, toError, txidTimeMs } from '..
 import type { LocalDatabase, LocalEnd, LocalTransaction } from '../../databases/local/index.ts'
 import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
-import { type BranchEnd, VOTE_OF } from '../endpoint/holder.ts'
+import { type BranchEnd, VOTE_OF } from '../endpoint/local-participant.ts'
 import { BranchOverError } from '../service/errors.ts'
 import {
   type BranchState,
@@ -14,7 +14,7 @@ import {
 } from '../service/journal.ts'
 import { over } from '../service/refusals.ts'
 import type { Dialect } from './dialect.ts'
-import { Forgetting } from './forgetting.ts'
+import { Forgetting } from './journal-pruner.ts'
 import { JournalTable } from './journal-table.ts'
 import type { JournalOwner } from './service-journal.ts'
 

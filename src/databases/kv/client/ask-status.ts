@@ -9,7 +9,7 @@ import {
 } from '../../../protocol/wire/index.ts'
 import type { KvInDoubtBranch } from '../engine/in-doubt.ts'
 import { type KvError, unavailable } from './errors.ts'
-import { RemoteLine } from './remote-line.ts'
+import { RemoteLine } from './remote-connection.ts'
 
 /** The status of a key-value store. */
 export interface KvStatus {

@@ -2,8 +2,8 @@ import { type Txid, toError } from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { ScanOptions, ScanResult } from '../engine/branch.ts'
 import type { KvAnswer, KvStatement } from '../wire/index.ts'
+import { type KvLine, LineLostError } from './channel.ts'
 import { branchEnded, branchLost, KvError } from './errors.ts'
-import { type KvLine, LineLostError } from './line.ts'
 import { checked, resultOf, scanStatement } from './statements.ts'
 
 /**

@@ -4,10 +4,10 @@ import { ambientTransaction, inBranch } from '../../sql/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { ScanOptions, ScanResult } from '../engine/branch.ts'
 import type { KvOutcome } from '../wire/index.ts'
+import { type KeyValueStoreParts, SingleCalls } from './autocommit.ts'
+import { LineLostError } from './channel.ts'
 import { branchLost, KvError, outcomeUnknown } from './errors.ts'
 import { KeyValueBranch } from './key-value-branch.ts'
-import { LineLostError } from './line.ts'
-import { type KeyValueStoreParts, SingleCalls } from './single-calls.ts'
 import { checked, resultOf, scanStatement } from './statements.ts'
 
 /** The branch of a call outside of transactions, which is a transaction with a single branch. */

@@ -1,8 +1,8 @@
 import type { ClusterId } from '../../../base/index.ts'
 import type { KvSession } from '../server/index.ts'
 import type { KvAnswer, KvRequest } from '../wire/index.ts'
+import { type KvChannel, type KvLine, LineLostError } from './channel.ts'
 import { closed } from './errors.ts'
-import { type KvChannel, type KvLine, LineLostError } from './line.ts'
 
 /** A channel to a participant in the same process, without encoding. */
 export class LocalChannel implements KvChannel {

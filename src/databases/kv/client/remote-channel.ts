@@ -7,9 +7,9 @@ import {
   type TlsOptions,
   tcpNetwork,
 } from '../../../protocol/wire/index.ts'
+import type { KvChannel, KvLine } from './channel.ts'
 import { closed, type KvError, unavailable } from './errors.ts'
-import type { KvChannel, KvLine } from './line.ts'
-import { RemoteLine } from './remote-line.ts'
+import { RemoteLine } from './remote-connection.ts'
 
 /** Reconnect interval while a caller waits. */
 const HURRY_MS = 200

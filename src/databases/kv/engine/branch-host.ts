@@ -1,6 +1,6 @@
 import type { Rule } from '../constraints/index.ts'
 import type { LockMode, LockSize, Span } from '../locks/index.ts'
-import type { Data } from './data.ts'
+import type { Data } from './committed-data.ts'
 
 /** The participant's side of a branch. */
 export interface BranchHost {

@@ -7,7 +7,7 @@ import { makeTxid, parseBranchId, parseClusterId, parseNodeId, parseTxid, txidTi
 import { type Position, Wal } from '../../../wal/index.ts'
 import { keySpan } from '../locks/index.ts'
 import { KvLogMalformedError, KvRulesChangedError, KvStoreFailedError, KvStoreMismatchError } from './errors.ts'
-import type { KvParticipant } from './kv-participant.ts'
+import type { KvParticipant } from './kv-engine.ts'
 import { encodeKvRecord, type KvRecord } from './records.ts'
 import { Replay } from './replay.ts'
 import type { KvState } from './state.ts'

@@ -4,7 +4,7 @@ import { CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
 import { TXIDS } from '../../../../lab/support/base/txids.ts'
 import { openOn, settle, type TestParticipant } from '../../../../lab/support/kv/participant.ts'
 import { Prng, type Txid } from '../../../base/index.ts'
-import type { KvParticipant } from './kv-participant.ts'
+import type { KvParticipant } from './kv-engine.ts'
 
 type Effects = Readonly<Record<string, string | undefined>>
 

@@ -1,7 +1,7 @@
 import { assert, deferred } from '../../../base/index.ts'
 import { type Position, Wal, WalClosedError, WalFailedError, type WalOptions } from '../../../wal/index.ts'
 import { rangeSpan } from '../locks/index.ts'
-import { Data } from './data.ts'
+import { Data } from './committed-data.ts'
 import { KvStoreMismatchError } from './errors.ts'
 import { decodeStoreMark, encodeStoreMark } from './mark.ts'
 import { encodeKvRecord, type KvRecord } from './records.ts'

@@ -4,7 +4,7 @@ import { fresh } from '../../../../lab/support/kv/participant.ts'
 import { Prng } from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { KvBranch } from './branch.ts'
-import type { KvParticipant } from './kv-participant.ts'
+import type { KvParticipant } from './kv-engine.ts'
 
 const KEYS = [...'abcdef']
 const CLIENTS = 6

@@ -2,7 +2,7 @@ import { packed } from '../../../base/index.ts'
 import type { Rule, Violation } from '../constraints/index.ts'
 import { findViolation, uniqueChanges } from '../constraints/index.ts'
 import type { KvBranch } from './branch.ts'
-import type { Data } from './data.ts'
+import type { Data } from './committed-data.ts'
 import { uniqueKey } from './keys.ts'
 import type { KeyChange, KvRefusalReason } from './records.ts'
 

@@ -1,7 +1,7 @@
 import { assert, type Clock, parseBranchId, type Txid } from '../../../base/index.ts'
 import type { Rule } from '../constraints/index.ts'
 import { KvBranch } from './branch.ts'
-import type { Data } from './data.ts'
+import type { Data } from './committed-data.ts'
 import { KvBranchEndedError, KvBusyError, KvLogMalformedError } from './errors.ts'
 import { LockTable } from './lock-table.ts'
 import type { PreparedRow } from './records.ts'

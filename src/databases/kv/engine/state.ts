@@ -1,5 +1,5 @@
 import { assert, type Txid, txidTimeMs, unreachable } from '../../../base/index.ts'
-import type { Data } from './data.ts'
+import type { Data } from './committed-data.ts'
 import { KvLogMalformedError } from './errors.ts'
 import { outcomeKey, WATERMARK_KEY } from './keys.ts'
 import { type KvRecord, type KvRefusalReason, type PreparedRow, RefusalNumber, refusalReasonOf } from './records.ts'

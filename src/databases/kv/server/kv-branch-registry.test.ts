@@ -7,10 +7,10 @@ import { parseBranchId, parseClusterId, type Txid } from '../../../base/index.ts
 import { formatBranchTicket } from '../../../protocol/index.ts'
 import { KvStoreFailedError } from '../engine/errors.ts'
 import type { KvAnswer, KvRequest, KvStatement } from '../wire/index.ts'
-import { AnswerRoom } from './answer-room.ts'
 import { KvBranchRegistry } from './kv-branch-registry.ts'
 import { AnswerLostError, KvSession } from './kv-session.ts'
 import { KV_LISTENER_LIMITS, type KvListenerLimits } from './options.ts'
+import { AnswerRoom } from './read-throttle.ts'
 
 const [A, B, C] = TXIDS as [Txid, Txid, Txid]
 const clusterId = parseClusterId('trips')

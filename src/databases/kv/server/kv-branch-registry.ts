@@ -9,10 +9,10 @@ import {
 } from '../../../base/index.ts'
 import { parseBranchTicket } from '../../../protocol/index.ts'
 import type { KvBranch } from '../engine/branch.ts'
-import type { KvParticipant } from '../engine/kv-participant.ts'
+import type { KvParticipant } from '../engine/kv-engine.ts'
 import type { KvRefusal } from '../wire/index.ts'
 import type { KvListenerLimits } from './options.ts'
-import { busy } from './refusal.ts'
+import { busy } from './refusals.ts'
 
 /** How often to look for expired branches. */
 const SCAN_MS = 500

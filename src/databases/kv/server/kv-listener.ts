@@ -13,10 +13,10 @@ import {
   welcomeOf,
 } from '../../../protocol/wire/index.ts'
 import { decodeRequest, encodeAnswer, type KvAnswer } from '../wire/index.ts'
-import { AnswerRoom } from './answer-room.ts'
 import type { KvBranchRegistry } from './kv-branch-registry.ts'
 import { KvSession } from './kv-session.ts'
-import { refusalOf } from './refusal.ts'
+import { AnswerRoom } from './read-throttle.ts'
+import { refusalOf } from './refusals.ts'
 
 /** After three missed heartbeats, the connection ends and its branches are rolled back. */
 export const KV_CONNECTION_LIMITS: Partial<ConnectionLimits> = { heartbeatMs: 2_000 }

@@ -2,9 +2,9 @@ import type { ClusterId, Txid } from '../../../base/index.ts'
 import type { KvBranch, ScanOptions } from '../engine/branch.ts'
 import { KvTransactionEndedError } from '../engine/errors.ts'
 import { isWork, type KvAnswer, type KvRequest, type KvStatement, PAGE_BYTES } from '../wire/index.ts'
-import type { Room } from './answer-room.ts'
 import type { KvBranchRegistry } from './kv-branch-registry.ts'
-import { busy, notHere, refusalOf, refusalOfVote } from './refusal.ts'
+import type { Room } from './read-throttle.ts'
+import { busy, notHere, refusalOf, refusalOfVote } from './refusals.ts'
 
 /** The outcome of a request is unknown. The connection must end, so that the client asks again. */
 export class AnswerLostError extends Error {}

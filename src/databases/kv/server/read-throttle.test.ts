@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest'
 import { VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
 import { isPending } from '../../../../lab/support/kv/participant.ts'
-import { AnswerRoom } from './answer-room.ts'
+import { AnswerRoom } from './read-throttle.ts'
 
 const MIB = 1024 * 1024
 

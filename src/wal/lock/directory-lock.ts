@@ -11,10 +11,10 @@ import {
   type LockSettings,
   type OwnHolderFile,
   probeHolder,
-} from './lock-holder.ts'
-import { isOnLocalFileSystem } from './lock-kernel.ts'
-import { RenewedLease, waitForGracePeriod, watchLease } from './lock-lease.ts'
-import { findProcess, ownProcessName, parseProcessName, pidScope } from './lock-process.ts'
+} from './holder-file.ts'
+import { isOnLocalFileSystem } from './kernel-locks.ts'
+import { RenewedLease, waitForGracePeriod, watchLease } from './lease.ts'
+import { findProcess, ownProcessName, parseProcessName, pidScope } from './process-identity.ts'
 
 /**
  * The lock on a data directory. docs/internals/disk.md lists what it guarantees.

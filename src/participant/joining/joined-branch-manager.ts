@@ -1,7 +1,7 @@
 import type { JoinedTransaction } from '../../client/index.ts'
 import type { Decision } from '../../protocol/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import type { BranchEnd, CastVote, Holder, OpenBranchState, SendPoints } from '../endpoint/holder.ts'
+import type { BranchEnd, CastVote, Holder, OpenBranchState, SendPoints } from '../endpoint/local-participant.ts'
 import type { JoinedCalls } from './joined-calls.ts'
 
 type WorkingBranch = JoinedTransaction['branches'][number]

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { systemClock } from '../../base/index.ts'
-import { Forgetting, type ForgettingParts } from './forgetting.ts'
+import { Forgetting, type ForgettingParts } from './journal-pruner.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -7,9 +7,9 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
-import { lockDirectory } from './lock-file.ts'
-import type { LockSettings } from './lock-holder.ts'
-import { isOnLocalFileSystem } from './lock-kernel.ts'
+import { lockDirectory } from './directory-lock.ts'
+import type { LockSettings } from './holder-file.ts'
+import { isOnLocalFileSystem } from './kernel-locks.ts'
 
 const CONTAINER = ['--pid', '--net', '--mount-proc', '--fork', '--kill-child']
 const canUnshare = spawnSync('unshare', [...CONTAINER, 'true']).status === 0 && (await isOnLocalFileSystem(tmpdir()))
@@ -25,7 +25,7 @@ const LEASE_ONLY = { ...NO_FLOCK, isLocal: false }
 const PROGRAM = `
   import { createInterface } from 'node:readline'
   import { diskWith } from '../disk.ts'
-  import { lockDirectory } from './lock-file.ts'
+  import { lockDirectory } from './directory-lock.ts'
   import { nodeDisk } from '../node-disk.ts'
   import { Wal } from '../wal.ts'
   const [directory, settings] = JSON.parse(process.argv[2])

@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { JoinedTransaction } from '../../client/index.ts'
 import { BRANCH_HEADER, REPORT_HEADER } from '../../protocol/index.ts'
-import { headerOf } from '../http/service-request.ts'
-import type { Admitted, Gate } from './gate.ts'
+import { headerOf } from '../http/service-messages.ts'
+import type { Admitted, Gate } from './call-admission.ts'
 
 /** A handler for `http.createServer`. */
 export type NodeHandler = (request: IncomingMessage, response: ServerResponse) => unknown

@@ -3,7 +3,7 @@ import { type KvBranchRegistry, type KvParticipant, type KvStatus, refusalOfVote
 import type { Decision } from '../../protocol/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../protocol/wire/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import type { BranchEnd, CastVote, Holder, OpenBranchState, SendPoints } from '../endpoint/holder.ts'
+import type { BranchEnd, CastVote, Holder, OpenBranchState, SendPoints } from '../endpoint/local-participant.ts'
 
 export interface KvHolderParts {
   readonly kv: KvParticipant

@@ -1,8 +1,8 @@
 import { randomFillSync } from 'node:crypto'
 import { type Clock, makeTxid, sleep, systemClock, type Txid, waitAtMost } from '../../../base/index.ts'
 import type { KvAnswer, KvOutcome, KvStatement } from '../wire/index.ts'
+import { type KvChannel, LineLostError } from './channel.ts'
 import { branchLost, KvError, outcomeUnknown, unavailable } from './errors.ts'
-import { type KvChannel, LineLostError } from './line.ts'
 import { checked } from './statements.ts'
 
 const SETTLE_MS = 5_000

@@ -10,7 +10,7 @@ import { branchKey } from '../endpoint/branch-key.ts'
 import { Inquirer } from '../endpoint/inquirer.ts'
 import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'
 import { ParticipantEndpoint } from '../endpoint/participant-endpoint.ts'
-import { KvHolder } from './kv-holder.ts'
+import { KvHolder } from './kv-branch-manager.ts'
 
 const [A, B] = TXIDS as [Txid, Txid]
 const clusterId = parseClusterId('trips')

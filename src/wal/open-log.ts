@@ -1,8 +1,7 @@
 import type { Disk } from './disk.ts'
 import { RecoveryUnfinishedError, WalDamagedError, WalNotEmptyError } from './errors.ts'
 import { DATA_OFFSET } from './format.ts'
-import { isLockFile } from './lock/lock-file.ts'
-import type { StoredRecord } from './log-reader.ts'
+import { isLockFile } from './lock/directory-lock.ts'
 import { recover } from './recovery.ts'
 import {
   isAside,
@@ -17,6 +16,7 @@ import {
   segmentPath,
   type WalIdentity,
 } from './segment.ts'
+import type { StoredRecord } from './segment-scanner.ts'
 
 /**
  * While a directory contains a file of this name, its log does not open. A tool that replaces the log in several steps

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deferred, toError } from '../../base/index.ts'
 import type { Lease } from '../disk.ts'
-import { type HolderFile, lastHeartbeat } from './lock-holder.ts'
+import { type HolderFile, lastHeartbeat } from './holder-file.ts'
 
 // Periods, in heartbeat intervals. Each side measures them on its own clock, so clocks need not agree.
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { TXIDS } from '../../../../lab/support/base/txids.ts'
 import { fresh, isPending, restarted, settle } from '../../../../lab/support/kv/participant.ts'
 import { KvBranchEndedError, KvDeadlockError, KvLockTimeoutError, KvTransactionEndedError } from './errors.ts'
-import type { KvParticipant } from './kv-participant.ts'
+import type { KvParticipant } from './kv-engine.ts'
 
 const [T0, T1, T2, T3] = TXIDS as unknown as [string, string, string, string]
 const DONE = { kind: 'done' }

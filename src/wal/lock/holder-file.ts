@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { lstat, open, rename, rm, utimes } from 'node:fs/promises'
-import { holdSocket, type KernelState, probeFlock, probeSocket, tryFlock } from './lock-kernel.ts'
+import { holdSocket, type KernelState, probeFlock, probeSocket, tryFlock } from './kernel-locks.ts'
 
 const HOLDER_NAME = /^lock\.(\d{1,15})\.([0-9a-f]{12})-[0-9a-f]{12}\.(flock|socket|lease|sock)$/
 

@@ -1,5 +1,5 @@
 import { hit } from '../base/index.ts'
-import type { Reader } from './reader.ts'
+import type { Reader } from './range-reader.ts'
 import { type LogDirectory, type Segment, segmentPath } from './segment.ts'
 
 export interface RemovalOptions {

@@ -3,8 +3,8 @@ import type { DiskFile } from './disk.ts'
 import { withFile } from './disk.ts'
 import { WalDamagedError, WalRemovedError } from './errors.ts'
 import { DATA_OFFSET, MARK_TYPE, type Position, RECORD_HEAD_BYTES, recordSize } from './format.ts'
-import type { StoredRecord } from './log-reader.ts'
 import { type LogDirectory, type Segment, segmentPath } from './segment.ts'
+import type { StoredRecord } from './segment-scanner.ts'
 
 const READ_BYTES = 256 * 1024
 

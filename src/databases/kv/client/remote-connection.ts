@@ -1,8 +1,8 @@
 import type { ClusterId } from '../../../base/index.ts'
 import { type Connection, FrameTooLargeError, type Message, type Welcome } from '../../../protocol/wire/index.ts'
 import { decodeAnswer, encodeRequest, isWork, type KvAnswer, type KvRequest } from '../wire/index.ts'
+import { type KvLine, LineLostError } from './channel.ts'
 import { KvError } from './errors.ts'
-import { type KvLine, LineLostError } from './line.ts'
 
 /** Limit of unanswered work, the same as the participant's. */
 const CALLS_MAX = 1_000
