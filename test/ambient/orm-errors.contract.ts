@@ -3,7 +3,7 @@ import pg from 'pg'
 import { describe, expect, test } from 'vitest'
 import type { Bookings } from '../../examples/orm/bookings.ts'
 import type { Concordat } from '../../src/client/index.ts'
-import { refusalReasonOf } from '../../src/workflows/saga/refusal.ts'
+import { refusalReasonOf } from '../../src/workflows/saga/execution/refusal.ts'
 import type { AmbientWorld } from './ambient.support.ts'
 
 /** The guests whose booking fails, with PostgreSQL's SQLSTATE, and MySQL's SQLSTATE and number. */

@@ -11,7 +11,9 @@ test.each([
   const rows = [...page.matchAll(/^\| (S\d+) \|/gm)].map(([, row]) => row)
   expect(rows).toHaveLength(23)
   const code = folders
-    .flatMap((folder) => readdirSync(join(root, folder)).map((file) => join(root, folder, file)))
+    .flatMap((folder) =>
+      readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((file) => join(root, folder, file)),
+    )
     .filter((file) => file.endsWith('.test.ts') && !file.endsWith('failure-table.test.ts'))
     .map((file) => readFileSync(file, 'utf8'))
     .join('\n')

@@ -7,7 +7,7 @@ import { root } from './program.support.ts'
 const FIRST = [
   ...(isLongRun
     ? [
-        'src/workflows/saga/every-crash.test.ts',
+        'src/workflows/saga/crash-testing/every-crash.test.ts',
         'src/consensus/raft/random-schedule.test.ts',
         'lab/sim/saga/scenes.test.ts',
       ]

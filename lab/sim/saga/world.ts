@@ -1,7 +1,7 @@
 import { sleep } from '../../../src/base/index.ts'
 import type { Transaction } from '../../../src/client/index.ts'
 import { type SagaDefinition, Sagas } from '../../../src/workflows/saga/index.ts'
-import type { SagaPoint } from '../../../src/workflows/saga/saga-run-parts.ts'
+import type { SagaPoint } from '../../../src/workflows/saga/runner/runner-parts.ts'
 import { quiet } from '../../support/saga/application.ts'
 import { type Effect, type Plan, problemsOf } from '../../support/saga/generated-plan.ts'
 import { type Effects, GeneratedSagas } from '../../support/saga/generated-sagas.ts'

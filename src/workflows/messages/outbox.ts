@@ -7,10 +7,10 @@ import { MessageValueError } from './errors.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
 import { MissingPublisher } from './missing-publisher.ts'
 import { checkOutboxOptions, DEFAULT_OUTBOX_TABLE, type OutboxOptions } from './outbox-options.ts'
+import { OutboxWriter } from './outbox-writer.ts'
 import { Ownership } from './ownership.ts'
 import { otherBranches } from './publishing/other-branches.ts'
 import { Publisher } from './publishing/publisher.ts'
-import { OutboxWriter } from './sender.ts'
 import { OutboxTable } from './storage/outbox-table.ts'
 
 export interface ListMessagesOptions {

@@ -1,7 +1,8 @@
 /** Sagas: durable workflows whose steps are journaled in the application's database and compensated on failure. */
 
-export type { SagaCheck, StoppingSaga } from './check.ts'
-export { enterCheckMode } from './checking.ts'
+export { enterCheckMode } from './code-changes/check-mode.ts'
+export type { SagaCheck, StoppingSaga } from './code-changes/saga-check.ts'
+export { type CrashCheck, type CrashedSaga, type EveryCrashOptions, everyCrash } from './crash-testing/every-crash.ts'
 export {
   Refused,
   SagaCheckError,
@@ -15,11 +16,11 @@ export {
   SagaTablesError,
   SagaValueError,
 } from './errors.ts'
-export { type CrashCheck, type CrashedSaga, type EveryCrashOptions, everyCrash } from './every-crash.ts'
 export type { SagaCount } from './journal/operations.ts'
 export type { SagaState } from './journal/saga-rows.ts'
 export type { Stored } from './json-values.ts'
-export type { OverrideAuthor, StepOverride } from './override-plan.ts'
+export type { OverrideAuthor, StepOverride } from './operator-tools/step-override.ts'
+export { type StoredSaga, StoredSagas } from './operator-tools/stored-sagas.ts'
 export type {
   CallContext,
   CallOptions,
@@ -36,4 +37,3 @@ export type {
 export { SagaDefinition } from './saga-definition.ts'
 export type { SagaView } from './saga-view.ts'
 export { Sagas, type SagasOptions, sagas } from './sagas.ts'
-export { type StoredSaga, StoredSagas } from './stored-sagas.ts'

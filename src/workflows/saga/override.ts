@@ -2,7 +2,12 @@ import { InvalidOptionsError } from '../../base/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
 import { SagaOverrideError } from './errors.ts'
 import type { SagaJournal } from './journal/saga-journal.ts'
-import { type OverrideAuthor, type PlannedOverride, planOverride, type StepOverride } from './override-plan.ts'
+import {
+  type OverrideAuthor,
+  type PlannedOverride,
+  planOverride,
+  type StepOverride,
+} from './operator-tools/step-override.ts'
 
 /** Reads a saga and plans an override. @throws SagaOverrideError */
 export async function previewOverride(

@@ -3,8 +3,7 @@ import { awake, type Clock, ConcordatError, InvalidOptionsError, sleep, waitAtMo
 import type { Transaction } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
 import type { JoinOptions } from '../sql-tables/index.ts'
-import { isHeaderValue, plainKey } from './call-keys.ts'
-import { assertNotInCheckMode } from './checking.ts'
+import { assertNotInCheckMode } from './code-changes/check-mode.ts'
 import {
   Refused,
   SagaCompensatedError,
@@ -13,16 +12,17 @@ import {
   SagaStuckError,
   SagaTablesError,
 } from './errors.ts'
+import { isHeaderValue, plainKey } from './execution/idempotency-keys.ts'
 import { MISSING } from './journal/missing-table.ts'
 import { FUNCTION, KEYS_NOTE, type Note, rowOf, stepNoteIn, VERSION_NOTE } from './journal/notes.ts'
 import { assertSameId, type SagaJournal } from './journal/saga-journal.ts'
 import type { SagaEnd, SagaHistory } from './journal/saga-rows.ts'
 import { checkId, checkName, fromStoredJson, type Stored, toStoredJson, wellFormed } from './json-values.ts'
+import type { OverrideAuthor, StepOverride } from './operator-tools/step-override.ts'
 import { override } from './override.ts'
-import type { OverrideAuthor, StepOverride } from './override-plan.ts'
+import { restoreRefusal } from './replay/stored-error.ts'
+import type { SagaRunner } from './runner/saga-runner.ts'
 import type { SagaOptions } from './saga.ts'
-import type { SagaRunner } from './saga-runner.ts'
-import { restoreRefusal } from './stored-error.ts'
 
 const WAIT_MS = 30_000
 const POLL_MS_MIN = 10

@@ -3,9 +3,9 @@ import { type Concordat, commitLast, type Transaction } from '../../client/index
 import type { IsolationLevel, Resource, Send } from '../../databases/sql/index.ts'
 import { findSession, outside } from '../../databases/sql/index.ts'
 import type { JoinedCall } from './join.ts'
-import { Joiner } from './joiner.ts'
 import { TableSessions } from './table-sessions.ts'
 import { TableSetup, type TablesPlan } from './table-setup.ts'
+import { Joiner } from './transaction-joiner.ts'
 
 /** How often a process writes a heartbeat, which includes its session number. */
 export const BEAT_MS = 250

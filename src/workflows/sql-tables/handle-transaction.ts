@@ -1,7 +1,7 @@
 import { withCauses } from '../../base/index.ts'
 import type { Resource, Send } from '../../databases/sql/index.ts'
 import { askThrough } from '../../databases/sql/index.ts'
-import { connectionOf, ENDED, type HandleConnection, OTHER_DATABASE, refusedHandle } from './handles.ts'
+import { connectionOf, ENDED, type HandleConnection, OTHER_DATABASE, refusedHandle } from './orm-handles.ts'
 import type { TableSessions } from './table-sessions.ts'
 
 /**

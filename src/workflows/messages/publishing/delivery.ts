@@ -4,7 +4,7 @@ import type { WaitingMessage } from '../message.ts'
 import type { RowHead, WaitingRow } from '../storage/rows.ts'
 import type { Backlog } from './backlog.ts'
 import { BatchSize } from './batch-size.ts'
-import type { PublisherLease } from './lease.ts'
+import type { PublisherLease } from './publisher-lease.ts'
 import type { Retries } from './retries.ts'
 
 /** Delivers messages to a broker in the given order. Resolves when the broker has confirmed all of them. */

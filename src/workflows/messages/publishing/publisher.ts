@@ -7,8 +7,8 @@ import type { WaitingRow } from '../storage/rows.ts'
 import { Backlog } from './backlog.ts'
 import { CommitGate } from './commit-gate.ts'
 import { Delivery, type Publish } from './delivery.ts'
-import { PublisherLease } from './lease.ts'
 import type { OtherBranches } from './other-branches.ts'
+import { PublisherLease } from './publisher-lease.ts'
 import { Retries } from './retries.ts'
 
 export interface PublisherParts {

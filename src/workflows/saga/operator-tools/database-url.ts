@@ -1,0 +1,72 @@
+import { DriverMissingError, ResourceMisconfiguredError } from '../../../databases/sql/index.ts'
+
+/** A single connection from the driver's pool. */
+interface Session {
+  /** The driver's connection object. */
+  readonly client: unknown
+  run(text: string): Promise<unknown>
+  release(): void
+}
+
+/** A database that an operator specified by its URL. */
+export interface UrlDatabase {
+  readonly kind: 'postgres' | 'mysql'
+  /** The driver's pool, limited to one connection. */
+  readonly pool: unknown
+  session(): Promise<Session>
+  close(): Promise<unknown>
+}
+
+const KINDS = [
+  ['postgres', /^postgres(?:ql)?:\/\//],
+  ['mysql', /^(?:mysql|mariadb):\/\//],
+] as const
+
+/** A server that does not respond within this time counts as unreachable. */
+const CONNECT_MS_MAX = 5_000
+
+/** Connects lazily, at the first statement. @throws DriverMissingError, ResourceMisconfiguredError */
+export async function openDatabaseUrl(url: string): Promise<UrlDatabase> {
+  const kind = KINDS.find(([, form]) => form.test(url))?.[0]
+  // The URL may contain a password, so the message does not repeat it.
+  if (kind === undefined) throw new ResourceMisconfiguredError('sagas', 'write its URL as postgres://… or mysql://…')
+  return kind === 'postgres' ? openPostgres(url) : openMysql(url)
+}
+
+async function openPostgres(url: string): Promise<UrlDatabase> {
+  const pg = await import('pg').catch(() => undefined)
+  if (pg === undefined) return openPostgresJs(url)
+  const pool = new pg.default.Pool({ connectionString: url, max: 1, connectionTimeoutMillis: CONNECT_MS_MAX })
+  pool.on('error', () => {})
+  const session = async (): Promise<Session> => {
+    const client = await pool.connect()
+    return { client, run: (text) => client.query(text), release: () => client.release() }
+  }
+  return { kind: 'postgres', pool, session, close: () => pool.end() }
+}
+
+async function openPostgresJs(url: string): Promise<UrlDatabase> {
+  const js = await import('postgres').catch(() => undefined)
+  if (js === undefined) {
+    throw new DriverMissingError('no PostgreSQL driver is installed; run "npm install pg" (or "npm install postgres")')
+  }
+  const sql = js.default(url, { max: 1, connect_timeout: CONNECT_MS_MAX / 1000, onnotice: () => {} })
+  const session = async (): Promise<Session> => {
+    const client = await sql.reserve()
+    return { client, run: (text) => client.unsafe(text), release: () => client.release() }
+  }
+  return { kind: 'postgres', pool: sql, session, close: () => sql.end({ timeout: 1 }) }
+}
+
+async function openMysql(url: string): Promise<UrlDatabase> {
+  const mysql = await import('mysql2/promise').catch((cause: unknown) => {
+    throw new DriverMissingError('no MySQL driver is installed; run "npm install mysql2"', { cause })
+  })
+  const uri = url.replace(/^mariadb:/, 'mysql:')
+  const pool = mysql.default.createPool({ uri, connectionLimit: 1, connectTimeout: CONNECT_MS_MAX })
+  const session = async (): Promise<Session> => {
+    const client = await pool.getConnection()
+    return { client, run: (text) => client.query(text), release: () => client.release() }
+  }
+  return { kind: 'mysql', pool, session, close: () => pool.end() }
+}

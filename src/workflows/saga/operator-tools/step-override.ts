@@ -1,0 +1,62 @@
+import { SagaOverrideError } from '../errors.ts'
+import type { SagaRow, StepRow } from '../journal/saga-rows.ts'
+import { confirmationOf, isDueAfterReturn, mustBeUndone } from '../replay/receipts.ts'
+
+/** An operator's override of one step of a stuck saga. */
+export type StepOverride =
+  /** Neither compensate nor confirm the step: the operator has handled it manually. */
+  | { readonly action: 'skip'; readonly step: string }
+  /** Set the step's result, as JSON. Its compensation or confirmation receives that result. */
+  | { readonly action: 'answer'; readonly step: string; readonly result: string }
+
+/** Who made an override, and why. */
+export interface OverrideAuthor {
+  readonly by: string
+  readonly reason: string
+}
+
+export interface PlannedOverride {
+  /** The step's receipt after the override. */
+  readonly after: StepRow
+  /** A human-readable description of the effect. */
+  readonly effect: string
+}
+
+/**
+ * Computes the effect of an override. Pure.
+ *
+ * @throws SagaOverrideError if the saga is not stuck, or the step has no pending compensation or confirmation
+ */
+export function planOverride(
+  saga: Pick<SagaRow, 'name' | 'id' | 'state' | 'hasReturned'> & { readonly hasDiverged?: boolean },
+  steps: readonly StepRow[],
+  override: StepOverride,
+): PlannedOverride {
+  const what = `${saga.name} ${saga.id}`
+  if (saga.state !== 'stuck') {
+    throw new SagaOverrideError(`${what} is ${saga.state}, and only the steps of a stuck saga can be overridden`)
+  }
+  if (saga.hasDiverged === true) {
+    throw new SagaOverrideError(
+      `${what} is stuck because its code does not match its steps; deploy code that does, or cancel it`,
+    )
+  }
+  const { hasReturned } = saga
+  const open = steps.filter(hasReturned ? isDueAfterReturn : mustBeUndone)
+  const answerable = hasReturned
+    ? steps.filter(({ step }) => open.some((due) => due.step === confirmationOf(step)))
+    : open
+  const choice = override.action === 'skip' ? open : answerable
+  const row = choice.find(({ step }) => step === override.step)
+  if (row === undefined) {
+    const names = choice.map(({ step }) => step).join(', ') || 'none'
+    const verb = hasReturned ? 'confirmed' : 'compensated'
+    throw new SagaOverrideError(`${what} has no step ${override.step} that must still be ${verb}. There is: ${names}`)
+  }
+  if (override.action === 'answer') {
+    const effect = `the ${hasReturned ? 'confirmation' : 'compensation'} of ${row.step} gets the result ${override.result || 'undefined'}`
+    return { after: { ...row, state: 'done', result: override.result }, effect }
+  }
+  if (row.state === 'due') return { after: { ...row, state: 'done' }, effect: `${row.step} does not run` }
+  return { after: { ...row, hasUndo: false }, effect: `${row.step} is not compensated, and its effects remain` }
+}

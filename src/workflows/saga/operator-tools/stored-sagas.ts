@@ -1,0 +1,184 @@
+import type { Transaction } from '../../../client/index.ts'
+import type { Send } from '../../../databases/sql/index.ts'
+import { SagaOverrideError, SagaTablesError } from '../errors.ts'
+import { unlessMissing } from '../journal/missing-table.ts'
+import { SagaJournal } from '../journal/saga-journal.ts'
+import type { EventRow, EventState, SagaState, StepRow, StepState } from '../journal/saga-rows.ts'
+import { DEFAULT_SAGA_TABLE } from '../journal/tables.ts'
+import { checkName, fromStoredJson, isValue, toStoredJson } from '../json-values.ts'
+import { override, previewOverride } from '../override.ts'
+import { type SagaView, sagaViewOf } from '../saga-view.ts'
+import { openDatabaseUrl, type UrlDatabase } from './database-url.ts'
+import type { OverrideAuthor, StepOverride } from './step-override.ts'
+
+export interface StoredStep {
+  readonly step: string
+  readonly state: StepState
+  readonly result: unknown
+}
+
+export interface StoredEvent {
+  readonly event: string
+  readonly state: EventState
+  /** The event's data, or the timeout message. */
+  readonly data: unknown
+  /** When it times out. */
+  readonly due: Date | undefined
+}
+
+/** The audit record of an operator's intervention. */
+export interface StoredOverride extends OverrideAuthor {
+  readonly step: string
+  readonly action: StepOverride['action'] | 'retry' | 'cancel'
+  readonly at: Date
+}
+
+export interface StoredSaga extends SagaView {
+  readonly steps: readonly StoredStep[]
+  readonly events: readonly StoredEvent[]
+  readonly overrides: readonly StoredOverride[]
+}
+
+/**
+ * Direct access to the sagas in a database, without the application, for `concordat saga`. Runners notice a change
+ * within a second.
+ */
+export class StoredSagas {
+  readonly #journal: SagaJournal
+  readonly #database: UrlDatabase
+
+  private constructor(journal: SagaJournal, database: UrlDatabase) {
+    this.#journal = journal
+    this.#database = database
+  }
+
+  /** Connects at the first call. @throws DriverMissingError, ResourceMisconfiguredError */
+  static async at(url: string, table = DEFAULT_SAGA_TABLE): Promise<StoredSagas> {
+    const database = await openDatabaseUrl(url)
+    const { kind, pool } = database
+    const transaction = (_options: unknown, work: (tx: Transaction) => Promise<unknown>): Promise<unknown> =>
+      inTransaction(database, work)
+    return new StoredSagas(new SagaJournal({ transaction } as never, { kind, pool } as never, table), database)
+  }
+
+  async list(state: SagaState | undefined, limit: number): Promise<readonly SagaView[]> {
+    const rows = await this.#withTableErrors((send) => this.#journal.operations.list(send, state, limit))
+    return rows.map(sagaViewOf)
+  }
+
+  /** Returns undefined if no saga has this id. */
+  async find(name: string, id: string): Promise<StoredSaga | undefined> {
+    const { events, overrides } = this.#journal
+    const row = await this.#withTableErrors((send) => this.#journal.find(send, name, id))
+    if (row === undefined) return undefined
+    const { plainly } = this.#journal
+    const [steps, eventRows, overrideRows] = [
+      await this.#journal.steps(plainly, row),
+      await unlessMissing(events.of(plainly, name, id)),
+      await unlessMissing(overrides.of(plainly, name, id)),
+    ]
+    return {
+      ...sagaViewOf(row),
+      steps: steps.map(({ step, state, result }) => ({ step, state, result: readable(result) })),
+      events: eventRows.map(eventOf),
+      overrides: overrideRows.map(({ atMs, ...rest }) => ({ ...rest, at: new Date(atMs) })),
+    }
+  }
+
+  /** @returns false if the saga is not stuck */
+  retry(name: string, id: string, author: OverrideAuthor): Promise<boolean> {
+    return this.#audited(name, id, 'retry', author, (send) => this.#journal.operations.retry(send, name, id))
+  }
+
+  /** @returns false if the saga is not running, or is already compensating */
+  cancel(name: string, id: string, author: OverrideAuthor): Promise<boolean> {
+    return this.#audited(name, id, 'cancel', author, (send) =>
+      this.#journal.operations.cancel(send, name, id, author.reason),
+    )
+  }
+
+  /**
+   * Sends an event, like `SagaDefinition.tell`.
+   *
+   * @param data JSON; an empty string means `undefined`
+   * @returns false if the saga has ended, or the event has different data or has timed out
+   * @throws SagaValueError
+   */
+  async tell(name: string, id: string, event: string, data: string): Promise<boolean> {
+    checkName('event', event)
+    const text = toStoredJson(fromStoredJson(data), `the data of ${event}`)
+    return this.#withTableErrors(() =>
+      this.#journal.run(
+        async (send) =>
+          // An operator who names an unknown saga has probably mistyped its id.
+          (await this.#journal.find(send, name, id)) !== undefined && this.#journal.tell(send, name, id, event, text),
+      ),
+    )
+  }
+
+  /** Describes what an override would do, without applying it. @throws SagaOverrideError */
+  async preview(name: string, id: string, decision: StepOverride): Promise<string> {
+    return (await this.#withTableErrors((send) => previewOverride(this.#journal, send, name, id, decision))).effect
+  }
+
+  /** Overrides a step of a stuck saga, and resumes the saga. @throws SagaOverrideError */
+  async override(name: string, id: string, decision: StepOverride, author: OverrideAuthor): Promise<void> {
+    await this.#withTableErrors(() => override(this.#journal, name, id, decision, author))
+  }
+
+  async close(): Promise<void> {
+    await this.#database.close()
+  }
+
+  /** Changes a saga, and records who did it and why in the same transaction. */
+  #audited(
+    name: string,
+    id: string,
+    action: 'retry' | 'cancel',
+    author: OverrideAuthor,
+    change: (send: Send) => Promise<boolean>,
+  ): Promise<boolean> {
+    const { overrides } = this.#journal
+    return this.#withTableErrors(async (plainly) => {
+      const [hasTable] = await unlessMissing(overrides.of(plainly, name, id).then(() => [true]))
+      return this.#journal.runOnce(async (send) => {
+        const isChanged = await change(send)
+        if (isChanged && hasTable) await overrides.add(send, name, id, { step: '', action, ...author })
+        return isChanged
+      })
+    })
+  }
+
+  /** @throws SagaTablesError that quotes the database's error */
+  async #withTableErrors<T>(work: (send: Send) => Promise<T>): Promise<T> {
+    return work(this.#journal.plainly).catch((cause: Error) => {
+      if (cause instanceof SagaOverrideError) throw cause
+      throw new SagaTablesError(`the tables of the sagas can't be read: ${cause.message || String(cause)}`, { cause })
+    })
+  }
+}
+
+async function inTransaction(database: UrlDatabase, work: (tx: Transaction) => Promise<unknown>): Promise<unknown> {
+  const session = await database.session()
+  try {
+    await session.run('BEGIN')
+    const result = await work({ enlist: async () => session.client } as never)
+    await session.run('COMMIT')
+    return result
+  } catch (error) {
+    await session.run('ROLLBACK').catch(() => {})
+    throw error
+  } finally {
+    session.release()
+  }
+}
+
+function eventOf({ event, state, data, dueMs }: EventRow): StoredEvent {
+  const due = state === 'awaited' && dueMs !== undefined ? new Date(dueMs) : undefined
+  return { event, state, data: readable(data), due }
+}
+
+/** A refused step stores its reason instead of a JSON result. */
+function readable(text: StepRow['result']): unknown {
+  return isValue(text) ? fromStoredJson(text) : text
+}

@@ -1,0 +1,219 @@
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { quiet, useApplication } from '../../../../lab/support/saga/application.ts'
+import { drivers } from '../../../../lab/support/saga/ledgers.ts'
+import { sleep, systemClock } from '../../../base/index.ts'
+import { sendIn } from '../../sql-tables/send.ts'
+import { Refused, type Saga, type SagaOptions, Sagas } from '../index.ts'
+
+class Declined extends Refused {
+  readonly bank = { reason: 'expired' }
+}
+class NoAnswer extends Error {
+  readonly config = { token: 'secret' }
+}
+
+describe.each(drivers)('sagas in ordinary application code over $driver', ({ open }) => {
+  const application = useApplication(open)
+  const send: ReturnType<typeof sendIn> = (...statement) => {
+    const { resource } = application.ledger
+    return sendIn(resource.kind, (resource as unknown as { readonly pool: unknown }).pool)(...statement)
+  }
+  const stateOf = async (name: string): Promise<unknown> =>
+    (await send('SELECT state FROM concordat_saga WHERE name = ?', name)).rows[0]?.[0]
+
+  /** Starts a process with this code. */
+  async function deploy(name: string, code: (saga: Saga) => unknown, options?: SagaOptions) {
+    const trips = application.start()
+    const definition = trips.define(name, (saga, _: object) => code(saga), options)
+    await trips.start()
+    return Object.assign(definition, { trips })
+  }
+
+  /** Runs a saga until it waits, and stops the process. */
+  async function leaveWaiting(name: string, code: (saga: Saga) => unknown, options?: SagaOptions): Promise<void> {
+    const old = await deploy(name, (saga) => Promise.resolve(code(saga)).then(() => saga.event('go')), options)
+    await old.begin('1', {})
+    await expect.poll(() => stateOf(name)).toBe('waiting')
+    await old.trips.close()
+    await old.tell('1', 'go')
+  }
+
+  test('a refusal has the same classes, fields and causes in every run', async () => {
+    const runs: Error[][] = []
+    const fail = (error: Error) => () => Promise.reject(error)
+    const saga = await deploy(
+      'refusals',
+      async (each) => {
+        await each.step('first', () => application.ledger.add('taken').then(() => {}))
+        const errors = [
+          await each.step('seat', () => application.ledger.add('taken')).catch((error) => error),
+          await each.call('pay', fail(new Declined('402', { cause: new TypeError('card') }))).catch((error) => error),
+          await each.call('mail', fail(new NoAnswer('503')), { attempts: 1, compensate() {} }).catch((error) => error),
+        ]
+        runs.push(errors)
+        await each.event('go')
+      },
+      { errors: [NoAnswer] },
+    )
+    await saga.begin('1', {})
+    await expect.poll(() => stateOf('refusals')).toBe('waiting')
+    await saga.tell('1', 'go')
+    await saga.run('1', {})
+    expect(runs.length).toBeGreaterThan(1)
+    for (const [seat, pay, mail] of runs as Error[][]) {
+      expect(seat!.cause).toMatchObject({ code: expect.stringMatching(/^(23505|ER_DUP_ENTRY)$/) })
+      expect([seat, pay, pay!.cause].map((error) => error instanceof Declined)).toEqual([false, true, true])
+      expect(pay).toMatchObject({ code: 'SAGA_REFUSED', message: '402', bank: { reason: 'expired' } })
+      expect((pay!.cause as Error).cause).toBeInstanceOf(TypeError)
+      expect(mail!.cause).toBeInstanceOf(NoAnswer)
+      expect(mail!.cause).not.toHaveProperty('config')
+    }
+  })
+
+  test('the caller gets the class of the refusal, and a huge message is truncated', async () => {
+    const saga = await deploy('declined', (each) =>
+      each.call('pay', () => Promise.reject(new Declined('x'.repeat(100_000)))),
+    )
+    const { cause } = await saga.run('1', {}).then(
+      () => ({ cause: undefined }),
+      (error) => error,
+    )
+    expect(cause).toBeInstanceOf(Declined)
+    expect(cause.message).toHaveLength(4_097)
+  })
+
+  test('S13: a renamed call stops the saga until the change is declared, and then keeps its key', async () => {
+    const log: string[] = []
+    const pay = (name: string) => (saga: Saga) =>
+      saga.call(name, ({ key }) => log.push(`charge ${key}`), { compensate: (_, { key }) => log.push(`refund ${key}`) })
+    await leaveWaiting('renamed', (saga) =>
+      pay('pay')(saga).then(() => saga.call('mail', () => {}, { compensate: () => log.push('unmail') })),
+    )
+    const undeclared = await deploy('renamed', pay('payment'))
+    await expect(undeclared.run('1', {})).rejects.toThrow(
+      'asks for the new step payment, but no longer reaches pay, mail',
+    )
+    expect(await undeclared.trips.counts()).toMatchObject([{ name: 'renamed', state: 'stuck' }])
+    expect((await undeclared.trips.check()).stopping).toHaveLength(1)
+    expect(await undeclared.tell('1', 'more')).toBe(true)
+    await undeclared.trips.close()
+
+    const refuse = (): Promise<never> => Promise.reject(new Refused('sold out'))
+    const declared = await deploy('renamed', (saga) => pay('payment')(saga).then(refuse), {
+      renamed: { pay: 'payment' },
+      removed: ['mail'],
+    })
+    expect((await declared.trips.check()).stopping).toEqual([])
+    await declared.retry('1')
+    await expect(declared.run('1', {})).rejects.toMatchObject({ code: 'SAGA_COMPENSATED' })
+    expect(log).toEqual(['charge renamed/1/pay', 'refund renamed/1/pay'])
+  })
+
+  test('S23: a process leaves the sagas of a newer version alone', async () => {
+    await leaveWaiting('versions', () => {}, { version: 2 })
+    const [unversioned, older] = [await deploy('versions', () => 0), await deploy('versions', () => 1, { version: 1 })]
+    // Both have looked for sagas when this later one has ended.
+    for (const each of [unversioned, older]) await each.begin(`later ${each === older}`, {})
+    await expect
+      .poll(async () => (await older.trips.list({ state: 'done' })).filter(({ name }) => name === 'versions'))
+      .toHaveLength(2)
+    expect((await older.trips.check()).stopping).toMatchObject([
+      { id: '1', problem: 'it needs version 2, and this code has 1' },
+    ])
+    expect(await (await deploy('versions', () => 3, { version: 3 })).run('1', {})).toBe(3)
+  })
+
+  test('keys are valid in headers for any id and name, and a compensation has its own', async () => {
+    const keys: string[] = []
+    const code = async (saga: Saga): Promise<void> => {
+      for (const name of ['pay', 'zahlen €']) {
+        await saga.call(name, ({ key }) => keys.push(key), {
+          compensate: (_, { compensationKey }) => keys.push(compensationKey),
+        })
+      }
+      throw new Refused('no')
+    }
+    const saga = await deploy('keys', code)
+    for (const id of ['plain', '注文 1', '注残 1']) await saga.run(id, {}).catch(() => {})
+    expect([keys[0], new Set(keys).size]).toEqual(['keys/plain/pay', 12])
+    for (const key of keys) expect(new Headers({ key }).get('key')).toBe(key)
+
+    // A saga that an earlier release began has no notes.
+    await send("INSERT INTO concordat_saga VALUES ('keys', ?, 'running', '{}', NULL, NULL, 1, NULL, 0, 0)", 'Zoë')
+    await saga.run('Zoë', {}).catch(() => {})
+    expect(keys[12]).toBe('keys/Zoë/pay')
+
+    // A runner of an earlier release could retry the call, and would use the plain key.
+    await saga.trips.close()
+    await send("INSERT INTO concordat_saga_runner VALUES ('older', 9000000000000), ('older#session', 0)")
+    onTestFinished(async () => void (await send("DELETE FROM concordat_saga_runner WHERE id LIKE 'older%'")))
+    const beside = application.start()
+    const mixed = beside.define('keys', (each) => each.call('pay', ({ key }) => key))
+    await beside.start()
+    expect(await mixed.run('Zoë 2', {})).toBe('keys/Zoë 2/pay')
+  })
+
+  test('steps whose names the database would confuse run once each', async () => {
+    const runs: string[] = []
+    const names = ['hat', 'hat ', 'hat \uD83C']
+    const saga = await deploy('names', async (each) => {
+      for (const name of names) await each.step(name, () => runs.push(name))
+      await each.sleep(200)
+      return each.id
+    })
+    expect(await saga.run('half \uD83C', {})).toBe('half \uFFFD')
+    expect(runs).toEqual(names)
+  })
+
+  test('an event is kept until its saga begins, and refused after a cancellation', async () => {
+    const trips = application.start()
+    const order = trips.define('early', (saga, _: object) => saga.event('paid'))
+    await trips.open()
+    expect([await order.tell('1', 'paid', 10), await order.tell('1', 'paid', 11)]).toEqual([true, false])
+    await order.begin('2', {})
+    await order.cancel('2', 'too late')
+    expect(await order.tell('2', 'paid', 10)).toBe(false)
+    await trips.start()
+    expect(await order.run('1', {})).toBe(10)
+  })
+
+  test('a callback that outlives its transaction neither begins nor tells a saga', async () => {
+    const saga = await deploy('late', () => {})
+    let late: Promise<PromiseSettledResult<boolean>[]> | undefined
+    const aborted = application.concordat.transaction(() => {
+      const ended = sleep(systemClock, 1).then(() => aborted.catch(() => {}))
+      late = ended.then(() => Promise.allSettled([saga.begin('1', {}), saga.tell('1', 'paid')]))
+      throw new Error('sold out')
+    })
+    await expect(aborted).rejects.toThrow('sold out')
+    expect(await late).toMatchObject([1, 2].map(() => ({ reason: { code: 'TXN_ENDED' } })))
+  })
+
+  test('retentionMs deletes ended sagas and events without a saga, and keeps open ones', async () => {
+    const options = { journal: application.ledger.resource, create: true, logger: quiet, table: 'kept', retentionMs: 1 }
+    const trips = new Sagas(application.concordat, options)
+    onTestFinished(() => trips.close())
+    const saga = trips.define('kept', (each, waits: boolean) =>
+      each.step('a', () => {}).then(() => waits && each.event('go')),
+    )
+    await trips.start()
+    await saga.begin('open', true)
+    await saga.tell('open', 'other')
+    await saga.tell('never begun', 'go')
+    await saga.begin('ended', false)
+    const ids = async (table: string): Promise<unknown[]> =>
+      (await send(`SELECT DISTINCT id FROM ${table}`)).rows.flat()
+    await expect
+      .poll(() => Promise.all(['kept', 'kept_step', 'kept_event'].map(ids)))
+      .toEqual([['open'], ['open'], ['open']])
+  })
+
+  test('a second definition is refused with the remedy, unless it replaces the first', async () => {
+    const saga = await deploy('twice', () => 1)
+    expect(() => saga.trips.define('twice', () => 2)).toThrow(
+      'is already defined. Give each saga its own name, or pass { replace: true }',
+    )
+    saga.trips.define('twice', () => 2, { replace: true })
+    expect(await saga.run('1', {})).toBe(2)
+  })
+})

@@ -1,0 +1,132 @@
+import { isJoined, type Transaction, TransactionEndedError } from '../../client/index.ts'
+import type { Send } from '../../databases/sql/index.ts'
+import {
+  type AmbientTransaction,
+  ambience,
+  ambientTransaction,
+  type NestedTransaction,
+  openNested,
+  type Resource,
+} from '../../databases/sql/index.ts'
+import { HandleTransaction } from './handle-transaction.ts'
+import { handleOf, type JoinedCall } from './join.ts'
+import { ENDED, refusedHandle } from './orm-handles.ts'
+import { inheritedHandle, inSavepoint } from './savepoint-scope.ts'
+import type { TableSessions } from './table-sessions.ts'
+
+export interface JoinerParts {
+  readonly resource: Resource<unknown>
+  readonly sessions: TableSessions
+  /** The quoted name of one of the tables. */
+  readonly table: string
+  /** Checks the tables. @param caller sends in the caller's transaction, if there is one */
+  readonly open: (caller?: Send) => Promise<void>
+  readonly sendIn: (tx: Transaction) => Promise<Send>
+}
+
+/** Implements `ApplicationTables.join`. */
+export class Joiner {
+  readonly #parts: JoinerParts
+  readonly #warned = new Set<string>()
+
+  constructor(parts: JoinerParts) {
+    this.#parts = parts
+  }
+
+  async join<T>(call: JoinedCall<T>): Promise<T> {
+    const { resource } = this.#parts
+    const handle = handleOf(call.options) ?? inheritedHandle(resource)
+    const ambient = ambientTransaction()
+    const done = ambient?.started(resource.name)
+    const tx = ambient?.transaction as Transaction | undefined
+    // A service that joined the transaction may respond from within the application's code. The call would then count
+    // as not awaited.
+    if (call.runsApplicationCode && tx !== undefined && isJoined(tx)) done?.()
+    // A nested transaction that is not open yet can't be the caller's.
+    const nested = ambient && openNested(ambient, resource.name)
+    try {
+      if (handle !== undefined && handle !== tx) return await this.#inHandle(call, handle, tx, nested)
+      if (ambient !== undefined && tx !== undefined) return await this.#inBranch(call, ambient, tx, nested)
+      if (ambience() !== 'outside') this.#warnOfOpenTransaction(call.name)
+      await this.#parts.open()
+      return await call.alone()
+    } finally {
+      done?.()
+    }
+  }
+
+  async #inBranch<T>(
+    call: JoinedCall<T>,
+    { txid }: AmbientTransaction,
+    tx: Transaction,
+    nested: NestedTransaction | undefined,
+  ): Promise<T> {
+    const { sessions, open, sendIn } = this.#parts
+    if (!sessions.hasPool) {
+      await open()
+      return abortOnFailure(call, tx, await sendIn(tx))
+    }
+    const inside = nested && sessions.over(nested.session)
+    const send: Send = (text, ...values) => {
+      if (nested?.state === 'rolledBack') return Promise.reject(new TransactionEndedError(txid))
+      return (inside !== undefined && nested?.state === 'open' ? inside : sessions.overPool)(text, ...values)
+    }
+    await open(send)
+    return abortOnFailure(call, tx, sessions.qualified(send, isNotFresh))
+  }
+
+  async #inHandle<T>(
+    call: JoinedCall<T>,
+    handle: unknown,
+    tx: Transaction | undefined,
+    nested: NestedTransaction | undefined,
+  ): Promise<T> {
+    const { resource, sessions, open, table } = this.#parts
+    const own = await HandleTransaction.of(handle, resource, sessions)
+    const { identity, tracker, branchOf } = own.connection
+    // A connection that the pool's watch tracks was taken outside of any branch.
+    const around = tracker?.pool === undefined ? nested : undefined
+    const unqualified: Send = (text, ...values) =>
+      around === undefined || around.state === 'open' ? own.send(text, ...values) : Promise.reject(refusedHandle(ENDED))
+    await open(unqualified)
+    const send = sessions.qualified(unqualified, isNotFresh)
+    if (branchOf === undefined) await own.assertOpen(send, table)
+    const inBranchOf = branchOf !== undefined || around !== undefined ? tx : undefined
+    if (!call.runsApplicationCode) return call.joined(send, inBranchOf)
+    return inSavepoint(send, { handle, resource, connection: identity }, () => call.joined(send, inBranchOf))
+  }
+
+  /** The open transaction may belong to the caller or to another request, so this is only a warning. */
+  #warnOfOpenTransaction(name: string): void {
+    const { resource, sessions } = this.#parts
+    if (!sessions.watch?.open.size || this.#warned.has(name)) return
+    this.#warned.add(name)
+    process.emitWarning(
+      `${name}() commits on its own, but an ORM or a driver has a transaction open in database "${resource.name}". ` +
+        `To make the call a part of that transaction, pass its handle in the last argument: { transaction: trx }. ` +
+        `If the call is meant to commit on its own, wrap it in outside().`,
+      { type: 'ConcordatWarning' },
+    )
+  }
+}
+
+function isNotFresh(): boolean {
+  return false
+}
+
+/**
+ * Aborts `tx` if application code fails. Otherwise the caller could catch the error and commit, and partial work would
+ * be recorded as done.
+ */
+async function abortOnFailure<T>(call: JoinedCall<T>, tx: Transaction, send: Send): Promise<T> {
+  try {
+    return await call.joined(send, tx)
+  } catch (error) {
+    try {
+      if (call.runsApplicationCode) tx.abort(error)
+    } catch {
+      // Rethrow the original error instead.
+    }
+    throw error
+  }
+}
