@@ -201,7 +201,7 @@ export class Checks {
   #isOnQuorum(configuration: Configuration, entry: Entry, nodes: readonly NodeView[]): boolean {
     return hasQuorum(configuration, (voter) => {
       const node = nodes.find(({ id }) => id === voter)
-      return node !== undefined && (node.disk.isDoubtful || holds(node, entry))
+      return node !== undefined && (node.disk.hasLostLog || holds(node, entry))
     })
   }
 
@@ -209,7 +209,7 @@ export class Checks {
   #assertSafe(entry: Entry, nodes: readonly NodeView[]): void {
     const isWithout = (voter: NodeId) => {
       const node = nodes.find(({ id }) => id === voter)
-      return node === undefined || !(node.disk.isDoubtful || holds(node, entry))
+      return node === undefined || !(node.disk.hasLostLog || holds(node, entry))
     }
     assert(!hasQuorum(this.configuration, isWithout), 'a quorum lacks a committed entry')
   }

@@ -28,9 +28,9 @@ test('a schedule damages the removed one of two voters only after its removal is
 
   runUntil(model, () => removed.configuration.voters.length === 1)
   churn.damage(removed)
-  expect(removed.disk.isDoubtful, 'node 2 does not know that the change is committed').toBe(false)
+  expect(removed.disk.hasLostLog, 'node 2 does not know that the change is committed').toBe(false)
 
   runUntil(model, () => removed.isConfirmed)
   churn.damage(removed)
-  expect(removed.disk.isDoubtful).toBe(true)
+  expect(removed.disk.hasLostLog).toBe(true)
 })

@@ -63,7 +63,7 @@ export class Churn {
     )
     if (others.length < 2) return
     // A node that was rebuilt before has the end of that doubt in its log, and may lose it now.
-    const rebuilt = others.findIndex(({ id, disk }) => this.#damaged.has(id) && !disk.isDoubtful)
+    const rebuilt = others.findIndex(({ id, disk }) => this.#damaged.has(id) && !disk.hasLostLog)
     const at = rebuilt >= 0 && this.#random.chance(0.7) ? rebuilt : this.#random.below(others.length)
     const voter = others[at]!
     const usurper = others[(at + 1) % others.length]!
@@ -110,7 +110,7 @@ export class Churn {
   }
 
   #isInDoubt(voter: NodeId): boolean {
-    return this.#model.nodes.find(({ id }) => id === voter)?.disk.isDoubtful ?? true
+    return this.#model.nodes.find(({ id }) => id === voter)?.disk.hasLostLog ?? true
   }
 
   /**

@@ -35,7 +35,7 @@ export class ModelDisk {
   snapshot: ModelSnapshot | undefined
   incoming: PartialSnapshot | undefined
   /** A part of it was lost, and the node has not made that good yet. */
-  isDoubtful = false
+  hasLostLog = false
 
   /** Writes as a WAL would: hard state first, then each entry, which replaces its index and all behind it. */
   apply(write: Pick<WriteEffect, 'hardState' | 'entries'>): void {
@@ -68,7 +68,7 @@ export class ModelDisk {
     const known = [this.entries.at(-1)?.term, this.snapshot?.position.term]
     const currentTerm = Math.max(0, ...known.map((term) => term ?? 0)) as Term
     this.hardState = { currentTerm, votedFor: undefined, commitIndex: NO_INDEX }
-    this.isDoubtful = true
+    this.hasLostLog = true
   }
 
   /** The readable entries `from` … `to`, as far as they are there. */
@@ -101,7 +101,7 @@ export class ModelDisk {
       termRuns,
       lastIndex: this.entries.length as LogIndex,
       lastApplied: snapshot?.position.index ?? NO_INDEX,
-      doubtful: this.isDoubtful,
+      doubtful: this.hasLostLog,
     }
   }
 

@@ -49,7 +49,7 @@ export class ModelNode {
   readonly #bootstrap: Configuration
   /** The doubt is over when this write is durable. */
   /** The write that removes the mark of the doubt from the disk. */
-  #forgetsDoubt = false
+  #clearsLostLog = false
   #forgettingBehind: WriteEffect | undefined
 
   constructor(model: ModelGroup, id: NodeId, bootstrap: Configuration) {
@@ -84,7 +84,7 @@ export class ModelNode {
     this.pendingWrites = []
     this.completedWrites = []
     this.loads = []
-    this.#forgetsDoubt = false
+    this.#clearsLostLog = false
     this.#forgettingBehind = undefined
     this.snapshots.forget()
     this.disk.loseIncoming(recordsKept)
@@ -124,14 +124,14 @@ export class ModelNode {
     }
     const last = done.at(-1)
     if (last !== undefined) this.step({ kind: 'written', writeId: last.writeId, term: last.term })
-    this.forgetDoubt()
+    this.clearLostLog()
   }
 
   /** The disk does this after all earlier writes. */
-  forgetDoubt(): void {
-    if (!this.#forgetsDoubt || this.#forgettingBehind !== undefined) return
-    this.#forgetsDoubt = false
-    this.disk.isDoubtful = false
+  clearLostLog(): void {
+    if (!this.#clearsLostLog || this.#forgettingBehind !== undefined) return
+    this.#clearsLostLog = false
+    this.disk.hasLostLog = false
     this.step({ kind: 'doubtForgotten' })
   }
 
@@ -210,7 +210,7 @@ export class ModelNode {
         break
       case 'forgetDoubt':
         // Stored in the same stream as the log, hence after all earlier writes.
-        this.#forgetsDoubt = true
+        this.#clearsLostLog = true
         this.#forgettingBehind = this.pendingWrites.at(-1)
         checks.mark('doubtCleared')
         break

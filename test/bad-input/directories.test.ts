@@ -74,7 +74,9 @@ test('a node with an empty directory under a known id ends itself, says why, and
   await fleet.end(3, 'SIGTERM')
   rmSync(fleet.dataOf(3), { recursive: true })
   const words = await refusal(fleet, 3, 2)
-  expect(words).toMatch(/empty or foreign directory under a known id would break its promises, so it may not take part/)
+  expect(words).toMatch(
+    /empty or foreign directory lacks the votes and entries that this node id acknowledged, so it may not take part/,
+  )
   expect(words).toMatch(/give the node that replaces it a new node id/)
   expect(words).toMatch(/\[NODE_STORE_CHANGED\]/)
   await goesOn()
@@ -95,7 +97,7 @@ test.runIf(isLongRun)(
     rmSync(fleet.dataOf(3), { recursive: true })
     renameSync(copy, fleet.dataOf(3))
     const words = await refusal(fleet, 3, 2)
-    expect(words).toMatch(/its directory is a copy from the past, which has forgotten promises/)
+    expect(words).toMatch(/its directory is an outdated copy that lacks votes or entries/)
     expect(words).toMatch(/\[NODE_STORE_OLD\]/)
     await goesOn()
   },

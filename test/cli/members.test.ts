@@ -111,7 +111,7 @@ test('a change that would leave too few living voters is refused; --force needs 
   })
   const refused = await ask(fleet, 'members', 'demote', String(other))
   expect(refused.code).toBe(1)
-  expect(refused.stderr).toMatch(/of the voters afterwards too few are alive now.*force the change with a reason/)
+  expect(refused.stderr).toMatch(/too few of the resulting voters are alive.*force the change with a reason/)
   const unreasoned = await ask(fleet, 'members', 'demote', String(other), '--force')
   expect(unreasoned.code).toBe(2)
   expect(unreasoned.stderr).toMatch(/--force needs a reason/)

@@ -35,7 +35,7 @@ test('a node whose log was damaged on disk comes back by itself: it rebuilds wit
   expect(look.stdout).toContain('start this node')
 
   fleet.start(harmed)
-  await until('it is rebuilt', () => fleet.logOf(harmed).includes('is whole again'))
+  await until('it is rebuilt', () => fleet.logOf(harmed).includes('is complete again'))
   await until('all three vote', async () => (await livingVoters(fleet))?.length === 3)
   // Now it is needed: it and the leader are the majority.
   await fleet.kill(fleet.ids.find((id) => id !== harmed && id !== leader)!)

@@ -7,7 +7,7 @@ const MARKS: Readonly<Record<string, string>> = {
   'took a snapshot': 'snapshot taken',
   'a snapshot was sent': 'snapshot sent',
   'the ledger was restored from a snapshot': 'ledger restored from a snapshot',
-  'this node lost a part of what it promised': 'came back in doubt',
+  'this node lost a part of its durable state': 'came back in doubt',
 }
 
 /** Adds the log lines of coordinators to the trace. Lines of a dead process are dropped. */

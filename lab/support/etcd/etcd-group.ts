@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto'
 import { onTestFinished } from 'vitest'
 import { type ClusterId, type Logger, type NodeId, systemClock } from '../../../src/base/index.ts'
-import { EtcdClient, type EtcdPlace } from '../../../src/consensus/etcd/client/client.ts'
+import { EtcdClient, type EtcdEndpoints } from '../../../src/consensus/etcd/client/client.ts'
 import { EtcdLog } from '../../../src/consensus/etcd/etcd-log.ts'
 import type { EtcdLogOptions } from '../../../src/consensus/etcd/options.ts'
 import { findEtcd, LocalEtcd } from '../../../src/demo/local-databases/index.ts'
@@ -35,7 +35,7 @@ export class SharedEtcd {
 export const SHORT_LEASE = { leaseSeconds: 8 }
 
 /** A client for the test's own calls. It waits a minute for each answer, because no test repeats a call. */
-export function openClient(place: EtcdPlace): EtcdClient {
+export function openClient(place: EtcdEndpoints): EtcdClient {
   const client = new EtcdClient(place, systemClock, { timeoutMs: 60_000 })
   onTestFinished(() => client.close())
   return client

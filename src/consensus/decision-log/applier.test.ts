@@ -121,5 +121,7 @@ test('dropped entries no longer count towards the backlog', () => {
 
 test('a snapshot never replaces a newer state', () => {
   const run = new Run(at(8, 2))
-  expect(() => run.applier.replace(at(7, 2), ONE, () => expect.unreachable())).toThrow(/not taken back/)
+  expect(() => run.applier.replace(at(7, 2), ONE, () => expect.unreachable())).toThrow(
+    /not older than the applied entries/,
+  )
 })

@@ -40,8 +40,8 @@ export interface FrozenAt {
 }
 
 /**
- * Passes committed entries to the state machine in order, one at a time, in slices of a few milliseconds. `leading`
- * keeps its place among them, so a leader has applied everything before it may decide.
+ * Passes committed entries to the state machine in order, one at a time, in slices of a few milliseconds. `leading` is
+ * queued in order with them, so a leader has applied everything before it may decide.
  */
 export class Applier {
   readonly #options: ApplierOptions
@@ -119,10 +119,10 @@ export class Applier {
       // done.
       this.#items = this.#items.filter((item) => item.kind !== 'leading')
     }
-    const news = this.#reportedRole !== 'following' || this.#reportedLeader !== leader
+    const isChange = this.#reportedRole !== 'following' || this.#reportedLeader !== leader
     this.#reportedRole = 'following'
     this.#reportedLeader = leader
-    if (news && this.#handler !== undefined) this.#call((handler) => handler.following(leader))
+    if (isChange && this.#handler !== undefined) this.#call((handler) => handler.following(leader))
   }
 
   /** True when the members at the last applied entry are confirmed. */
@@ -148,7 +148,7 @@ export class Applier {
    * dropped, so each entry takes effect exactly once. If `finish` returns a promise, entries and reads wait for it.
    */
   replace(position: SnapshotPosition, members: MemberList, finish: StateRestore['finish']): void | Promise<void> {
-    assert(position.index >= this.#appliedIndex, 'applied entries are not taken back')
+    assert(position.index >= this.#appliedIndex, 'a snapshot is not older than the applied entries')
     const finishing = finish()
     if (!(finishing instanceof Promise)) return this.#continueAt(position, members)
     this.#isReplacing = true
@@ -161,7 +161,7 @@ export class Applier {
 
   #continueAt(position: SnapshotPosition, members: MemberList): void {
     this.#items = this.#items.flatMap((item) =>
-      item.kind === 'leading' ? [item] : behind(item.entries, position.index),
+      item.kind === 'leading' ? [item] : entriesAfter(item.entries, position.index),
     )
     this.#offset = 0
     this.#backlogBytes = 0
@@ -182,7 +182,7 @@ export class Applier {
     this.#when(() => this.hasRoom, task)
   }
 
-  /** Applies nothing more. */
+  /** Stops applying, and drops all queued entries and waiting tasks. */
   stop(): void {
     this.#stopped = true
     this.#items = []
@@ -276,7 +276,7 @@ export class Applier {
 }
 
 /** The entries after `index`, which a snapshot does not cover, as a new item. */
-function behind(entries: readonly Entry[], index: LogIndex): Item[] {
+function entriesAfter(entries: readonly Entry[], index: LogIndex): Item[] {
   const left = entries.filter((entry) => entry.index > index)
   if (left.length === 0) return []
   return [{ kind: 'entries', entries: left, bytes: left.reduce((bytes, entry) => bytes + entry.data.length, 0) }]

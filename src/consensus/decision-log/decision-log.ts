@@ -14,7 +14,7 @@ export interface DecisionLog {
    * `handler.following` reports. A lost proposal may still be applied later under another leader, so its outcome is
    * unknown, not failed. The log keeps the array: do not change it afterwards.
    *
-   * @throws ProposalTooLargeError when it fits into no frame or record
+   * @throws ProposalTooLargeError when it is too large for a frame or a record
    */
   propose(payload: Uint8Array, options?: ProposeOptions): ProposeResult
 
@@ -29,8 +29,8 @@ export interface DecisionLog {
   status(): DecisionLogStatus
 
   /**
-   * The minor version of the protocol that each member runs; undefined for one that this process has not seen. A member stops at a
-   * record that it can't read. Left out: there are no other members.
+   * The minor protocol version of each member; undefined for one that this process has not seen. A member stops at a
+   * record that it cannot read. A log without other members may omit this method.
    */
   memberMinors?(): readonly (number | undefined)[]
 
@@ -49,7 +49,7 @@ export interface DecisionLogHandler {
   /**
    * Applies a committed payload. Must not throw: a state machine that cannot apply an entry must stop the process.
    *
-   * @param term that of the leader that wrote the entry. Only Raft's own log gives it.
+   * @param term the term of the leader that wrote the entry. Only the built-in Raft passes it.
    */
   apply(payload: Uint8Array, index: number, term?: number): void
   /** This node leads and has applied everything committed before its term, so it may decide and answer. */
@@ -59,7 +59,7 @@ export interface DecisionLogHandler {
   /**
    * Returns a copy of the state at the last applied entry, in less than a tick. Entries are applied meanwhile.
    *
-   * @throws FreezeFailedError: Raft's own log continues without this snapshot
+   * @throws FreezeFailedError: the built-in Raft continues without this snapshot
    */
   freeze(): FrozenState
   /** Begins to replace the state by one that `freeze` returned, here or on another node. */
@@ -79,7 +79,7 @@ export interface StateRestore {
   /** Adds the next bytes, in pieces of any size. @throws CodecError for bytes that `freeze` did not produce */
   add(bytes: Uint8Array): void
   /**
-   * Replaces the current state by the restored one. Raft's own log waits if this returns a promise, and meanwhile
+   * Replaces the current state by the restored one. The built-in Raft waits if this returns a promise, and meanwhile
    * applies and freezes nothing.
    *
    * @throws CodecError when something is missing

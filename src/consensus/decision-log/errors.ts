@@ -19,7 +19,8 @@ const SAME_ID =
   'lost for good, give the node that replaces it a new node id.'
 
 /**
- * A node's data directory does not contain its promises. `fact` is sent to the other node; each side adds the advice.
+ * A node's data directory lacks votes or entries that the node acknowledged. `fact` is sent to the other node; each
+ * side adds the advice.
  */
 abstract class NodeStoreError extends ConcordatError {
   /** The observation, without the advice. */
@@ -36,7 +37,7 @@ export class NodeStoreChangedError extends NodeStoreError {
   readonly code = 'NODE_STORE_CHANGED'
 
   constructor(fact: string, options?: ErrorOptions) {
-    super(fact, 'an empty or foreign directory under a known id would break its promises', options)
+    super(fact, 'an empty or foreign directory lacks the votes and entries that this node id acknowledged', options)
   }
 }
 
@@ -45,7 +46,7 @@ export class NodeStoreOldError extends NodeStoreError {
   readonly code = 'NODE_STORE_OLD'
 
   constructor(fact: string, options?: ErrorOptions) {
-    super(fact, 'its directory is a copy from the past, which has forgotten promises', options)
+    super(fact, 'its directory is an outdated copy that lacks votes or entries that it acknowledged', options)
   }
 }
 
@@ -88,8 +89,8 @@ export class ApplyFailedError extends ConcordatError {
 
   constructor(index: number, options: ErrorOptions) {
     super(
-      `entry ${index} of the log could not be applied. The node stops, because going on would make its state differ ` +
-        'from the other nodes. Look at the cause; the entry stays in the log.',
+      `entry ${index} of the log could not be applied. The node stops, because continuing would make its state differ ` +
+        'from the other nodes. See the cause; the entry stays in the log.',
       options,
     )
   }

@@ -17,6 +17,12 @@ export interface FleetLog extends DecisionLog {
   /** The last entry that the state machine has applied. `status` reports the last one that was queued for it. */
   readonly appliedIndex: number
 
+  /** The leader, if known. */
+  readonly leader: NodeId | undefined
+
+  /** As in `DecisionLog`, where it is optional. */
+  memberMinors(): readonly (number | undefined)[]
+
   /** The members, as far as this node knows. */
   members(): MembersView
 

@@ -1,3 +1,4 @@
+/** The interface of the replicated log, and what its two implementations (replica, etcd) share. */
 export type { FrozenAt } from './applier.ts'
 export { Applier } from './applier.ts'
 export type {
@@ -38,11 +39,11 @@ export type { ChangeOptions, MembersPlan, MembersRequest } from './members-reque
 export { planMembers } from './members-request.ts'
 export type { MemberProblem, MemberRole, MembersView, MemberView } from './members-view.ts'
 export { hitWrites, MESSAGE_POINTS } from './raft-points.ts'
-export { randomBytes, randomName } from './randomness.ts'
+export { randomBytes, randomId } from './randomness.ts'
 export { ReadBarriers } from './read-barriers.ts'
-export { Slices } from './slices.ts'
+export { TimeSlicer } from './slices.ts'
 export type { SnapshotHeader } from './snapshot-format.ts'
-export { BEFORE_ALL, decodeFooter, FOOTER_BYTES, snapshotIdOf } from './snapshot-format.ts'
+export { decodeFooter, EMPTY_POSITION, FOOTER_BYTES, snapshotIdOf } from './snapshot-format.ts'
 export { SnapshotParser } from './snapshot-parser.ts'
 export { SnapshotStream } from './snapshot-stream.ts'
 export type { PieceSource } from './snapshot-writer.ts'

@@ -27,7 +27,8 @@ export interface MemberContext {
   readonly forcedBecause: string | undefined
 }
 
-// The context of a configuration (consensus/raft/membership/configuration-codec.ts). Big-endian; strings have a u16 length:
+// The context of a configuration (consensus/raft/membership/configuration-codec.ts). Big-endian; strings have a u16
+// length:
 //
 //   version u8 = 1
 //   count u16, then for each member: node id u16 | host text | port u16 | store id text, empty when it is not known
@@ -35,18 +36,18 @@ export interface MemberContext {
 //
 // Nothing may follow. A node must stop at a version that it does not know, because it could not reach its peers.
 
-const known: Field<string | undefined> = {
+const optionalText: Field<string | undefined> = {
   write: (writer, value) => writer.text(value ?? ''),
   read: (reader) => reader.text() || undefined,
 }
-const details = record<MemberDetails>((read) => ({ host: read(text), port: read(u16), storeId: read(known) }))
+const details = record<MemberDetails>((read) => ({ host: read(text), port: read(u16), storeId: read(optionalText) }))
 const members = list(
   u16,
   record((read) => ({ nodeId: read(nodeIdField), details: read(details) })),
 )
 const layout = inFormat(
   1,
-  record((read) => ({ members: read(members), forcedBecause: read(known) })),
+  record((read) => ({ members: read(members), forcedBecause: read(optionalText) })),
 )
 
 export function encodeMemberContext({ details, forcedBecause }: MemberContext): Uint8Array {

@@ -17,13 +17,13 @@ export type MemberRefusal =
   /** This log was opened without a network. */
   | 'alone'
 
-interface Wording {
+interface RefusalDetails {
   readonly code: string
   readonly retryable: boolean
   readonly says: string
 }
 
-const WORDING: Readonly<Record<MemberRefusal, Wording>> = {
+const REFUSALS: Readonly<Record<MemberRefusal, RefusalDetails>> = {
   notServing: {
     code: 'MEMBERS_NOT_READY',
     retryable: true,
@@ -47,12 +47,12 @@ const WORDING: Readonly<Record<MemberRefusal, Wording>> = {
   retired: {
     code: 'NODE_ID_RETIRED',
     retryable: false,
-    says: 'an id that was removed is never used again, because messages with promises of the removed node may still arrive; choose a new id and an empty directory',
+    says: 'an id that was removed is never used again, because votes and acknowledgements of the removed node may still arrive; choose a new id and an empty directory',
   },
   notCaughtUp: {
     code: 'MEMBERS_NOT_CAUGHT_UP',
     retryable: true,
-    says: 'a learner must have almost the whole log before it votes, or it would delay commits; wait, and look at its lag',
+    says: 'a learner must have almost the whole log before it votes, or it would delay commits; wait, and check its lag',
   },
   noAnswer: {
     code: 'MEMBERS_NO_ANSWER',
@@ -67,7 +67,7 @@ const WORDING: Readonly<Record<MemberRefusal, Wording>> = {
   quorumUnsafe: {
     code: 'MEMBERS_QUORUM_UNSAFE',
     retryable: false,
-    says: 'of the voters afterwards too few are alive now to make a majority, so nothing could be decided. Bring nodes back first, or force the change with a reason',
+    says: 'too few of the resulting voters are alive to make a majority, so nothing could be decided. Bring nodes back first, or force the change with a reason',
   },
   mixedVersions: {
     code: 'MEMBERS_MIXED_VERSIONS',
@@ -100,7 +100,7 @@ export class MembersRefusedError extends ConcordatError {
   readonly nodes: readonly NodeId[]
 
   constructor(reason: MemberRefusal, nodes: readonly NodeId[] = [], detail = '') {
-    const { code, retryable, says } = WORDING[reason]
+    const { code, retryable, says } = REFUSALS[reason]
     const about = nodes.length === 0 ? '' : ` (node ${nodes.join(', node ')})`
     const known = reason === 'unknownMember' ? `${detail}; see concordat members list` : `${says}. ${detail}`
     super(`the members were not changed${about}: ${detail === '' ? says : known}`)
@@ -118,7 +118,7 @@ export class MembersOutcomeUnknownError extends ConcordatError {
   readonly leader: NodeId | undefined
 
   constructor(leader: NodeId | undefined) {
-    super('this node stopped leading during the change, which may still take effect; look at the list of members')
+    super('this node stopped leading during the change, which may still take effect; check the list of members')
     this.leader = leader
   }
 }
@@ -185,7 +185,7 @@ export class NodeRunsTwiceError extends ConcordatError {
   constructor(nodeId: NodeId) {
     super(
       `another process already runs as node ${nodeId}. If it is a copy of the directory, stop one of them: a copy is not a ` +
-        'second node. If the node was only restarted, this passes within seconds.',
+        'second node. If the node was only restarted, the error clears within seconds.',
     )
   }
 }

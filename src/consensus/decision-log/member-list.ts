@@ -33,8 +33,8 @@ export class MemberList {
   /** A quorum of these members knows durably that they are in force. */
   readonly confirmed: boolean
   /**
-   * Removed nodes that are no longer needed. A node that was just removed may still be needed, because some members may
-   * not know of its removal and need its vote.
+   * Removed nodes that may be shut down. A node that was just removed may still be needed, because some members may not
+   * know of its removal and need its vote.
    */
   readonly dismissed: readonly NodeId[]
   readonly details: ReadonlyMap<NodeId, MemberDetails>
@@ -90,7 +90,7 @@ export class MemberList {
     })
   }
 
-  /** Everything except the index, for snapshots and checkpoints. */
+  /** The encoded form, without the index, for snapshots and checkpoints. */
   get data(): ConfigurationData {
     const { configuration, details, forcedBecause } = this
     return { configuration, context: encodeMemberContext({ details, forcedBecause }) }

@@ -59,7 +59,7 @@ function targetFor(present: MemberList, request: MembersRequest): ConfigurationT
     }
     case 'promote': {
       const { nodeId, replaces } = request
-      // A repeated request, because the answer to the first one was lost: Raft will say that nothing changes.
+      // A repeated request, because the response to the first one was lost: Raft will refuse it as unchanged.
       if (isVoter(nodeId) && (replaces === undefined || isRetired(replaces))) return { voters, learners }
       demand(isLearner(nodeId), nodeId, 'it is not a learner; add it first')
       if (replaces !== undefined)
@@ -89,7 +89,7 @@ function addressesIn(request: MembersRequest): readonly Member[] {
 
 /**
  * Refuses an address that another member has: one of the two could never be reached, and correcting the mistake would
- * cost an id.
+ * retire a node id.
  */
 function refuseTaken(member: Member, { voters, learners }: ConfigurationTarget, details: MembersPlan['details']): void {
   const { nodeId } = member

@@ -1,11 +1,11 @@
 import type { NodeId } from '../../base/index.ts'
 
-/** A problem of a member, for people. */
+/** A health problem of a member, worded for operators. */
 export interface MemberProblem {
   readonly kind: 'unreachable' | 'clientsMiss' | 'diskFull' | 'clockOff' | 'answersMissed'
   /** Two or three words for a column. */
   readonly state: string
-  /** The problem and its consequence. Follows "node 3". */
+  /** The problem and its consequence, as a predicate that follows "node 3". */
   readonly message: string
   readonly advice: string
 }
@@ -29,7 +29,7 @@ export interface MemberView {
   readonly lag: number | undefined
   /** It answered recently. */
   readonly alive: boolean | undefined
-  /** It lost a part of its log, and does not count until it has that part again. */
+  /** It lost a part of its log, and counts towards no quorum until it has been rebuilt. */
   readonly doubtful: boolean | undefined
   /** It was a voter and lost a part of its log. The leader promotes it again once it has caught up. */
   readonly rebuilding: boolean

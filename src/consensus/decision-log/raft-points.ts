@@ -3,7 +3,7 @@ import { EntryKind, type RaftMessage } from '../../protocol/index.ts'
 import type { WriteEffect } from '../raft/index.ts'
 import type { DecisionLogHandler } from './decision-log.ts'
 
-/** The crash points of a turn's writes. This takes time, so call it only while failpoints are armed. */
+/** Hits the crash points of a turn's writes. It is not free, so call it only while failpoints are armed. */
 export function hitWrites(writes: readonly WriteEffect[], moment: 'before-write' | 'durable', leads: boolean): void {
   const entries = writes.flatMap((write) => write.entries)
   if (writes.some(({ hardState }) => hardState !== undefined)) hit(`raft.vote.${moment}`)
@@ -24,7 +24,7 @@ export const APPLY_POINTS: SeamPoints<DecisionLogHandler> = {
   apply: () => ({ before: 'raft.apply.before', after: 'raft.apply.after' }),
 }
 
-/** Heartbeats and questions that promise nothing have no crash points. */
+/** Heartbeats, pre-votes and other messages that depend on no durable state have no crash points. */
 function stepOf(message: RaftMessage) {
   switch (message.kind) {
     case 'requestVote':

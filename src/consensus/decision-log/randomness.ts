@@ -1,6 +1,6 @@
 import { randomFillSync } from 'node:crypto'
 
-/** Fills an array with random bytes; left out: the machine's generator does. */
+/** `randomFill` fills an array with random bytes. Default: the system's secure generator. */
 interface Source {
   readonly randomFill?: ((bytes: Uint8Array) => void) | undefined
 }
@@ -12,6 +12,6 @@ export function randomBytes({ randomFill = randomFillSync }: Source, count: numb
 }
 
 /** A random number from 1 to 2^48, as an id that no other run of this node has. */
-export function randomName(source: Source): number {
+export function randomId(source: Source): number {
   return randomBytes(source, 6).readUIntBE(0, 6) + 1
 }

@@ -6,7 +6,7 @@ const SLICE_MS = 2
 const SLICE_PIECES = 16
 
 /** Divides long work into slices, so that heartbeats and requests are handled in between. */
-export class Slices {
+export class TimeSlicer {
   readonly #clock: Clock
   readonly #later: (task: () => void) => void
   #endsAtMs = 0

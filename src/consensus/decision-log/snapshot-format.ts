@@ -13,11 +13,11 @@ import { type ConfigurationData, decodeConfiguration, encodeConfiguration } from
  *
  *     header:  0       8       10      12       16              16 + length
  *              +-------+-------+-------+--------+---------------+-------+
- *              | magic | major | minor | length | what it tells | crc32 |
+ *              | magic | major | minor | length |     body      | crc32 |
  *              |       |  u16  |  u16  |  u32   |               |  u32  |
  *              +-------+-------+-------+--------+---------------+-------+
  *
- *              what it tells: cluster id text | index u53 | term u53 | taken at u53 (milliseconds since 1970) |
+ *              body:          cluster id text | index u53 | term u53 | taken at u53 (milliseconds since 1970) |
  *                             configuration: length u32, then as in an entry of the log
  *              crc32 is that of all bytes of the header before it.
  *
@@ -28,11 +28,11 @@ import { type ConfigurationData, decodeConfiguration, encodeConfiguration } from
  *              +--------+-------+---------+                          +-----+--------+-------+-------+-------+
  *
  * A chunk's crc covers its content, and its seed is the header's crc XOR the chunk's number. So a chunk of another
- * snapshot or from another place never validates. A length of 0 begins the footer: the number of chunks, the bytes of
+ * snapshot or from another offset never validates. A length of 0 begins the footer: the number of chunks, the bytes of
  * their contents together, the CRC-32 of all bytes of the file before the footer, and that of the footer itself.
  *
- * Rule: a file is valid as a whole or not at all. It gets its name when it is on disk, so an invalid one is damaged,
- * never a torn write.
+ * Rule: a file is valid as a whole or not at all. It gets its final name only when it is durable, so an invalid one is
+ * damaged, never a torn write.
  */
 export const SNAPSHOT_MAJOR = 1
 export const SNAPSHOT_MINOR = 0
@@ -48,7 +48,7 @@ export const HEADER_BODY_BYTES_MAX = 1024 * 1024
 const MAGIC = Buffer.from('CDTSNAP\n', 'latin1')
 
 /** The position of the empty state, which needs no snapshot. */
-export const BEFORE_ALL: SnapshotPosition = { index: NO_INDEX, term: NO_TERM }
+export const EMPTY_POSITION: SnapshotPosition = { index: NO_INDEX, term: NO_TERM }
 
 export interface SnapshotHeader {
   readonly clusterId: ClusterId

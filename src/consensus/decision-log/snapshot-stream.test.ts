@@ -2,11 +2,11 @@ import { expect, test, vi } from 'vitest'
 import { parseClusterId, systemClock } from '../../base/index.ts'
 import type { FrozenState } from './decision-log.ts'
 import { MemberList } from './member-list.ts'
-import { BEFORE_ALL } from './snapshot-format.ts'
+import { EMPTY_POSITION } from './snapshot-format.ts'
 import { SnapshotStream } from './snapshot-stream.ts'
 
 function streamOf(state: FrozenState): SnapshotStream {
-  const frozen = { position: BEFORE_ALL, configuration: MemberList.empty().data, state }
+  const frozen = { position: EMPTY_POSITION, configuration: MemberList.empty().data, state }
   return new SnapshotStream(frozen, { clusterId: parseClusterId('trips'), clock: systemClock })
 }
 

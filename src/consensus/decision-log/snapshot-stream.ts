@@ -1,7 +1,7 @@
 import { type Clock, type ClusterId, toError } from '../../base/index.ts'
 import type { FrozenAt } from './applier.ts'
 import type { FrozenState } from './decision-log.ts'
-import { Slices } from './slices.ts'
+import { TimeSlicer } from './slices.ts'
 import type { SnapshotHeader } from './snapshot-format.ts'
 import { encodeSnapshot } from './snapshot-writer.ts'
 
@@ -16,14 +16,14 @@ export class SnapshotStream {
   readonly header: SnapshotHeader
   readonly #state: FrozenState
   readonly #pieces: AsyncGenerator<Buffer, undefined>
-  /** A generator that has failed reports a normal end from then on, which would look like a whole snapshot. */
+  /** A generator that has failed reports a normal end from then on, which would look like a complete snapshot. */
   #failure: Error | undefined
   #closing: Promise<void> | undefined
 
   constructor({ state, ...at }: FrozenAt, { clusterId, clock, later = setImmediate }: SnapshotStreamOptions) {
     this.header = { clusterId, ...at, takenAtMs: clock.wallMs() }
     this.#state = state
-    this.#pieces = encodeSnapshot(this.header, state, new Slices(clock, later))
+    this.#pieces = encodeSnapshot(this.header, state, new TimeSlicer(clock, later))
   }
 
   /** The next bytes, at most a few hundred KiB; undefined after the last ones. Calls must not overlap. */

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import type { Slices } from './slices.ts'
+import type { TimeSlicer } from './slices.ts'
 import {
   CHUNK_BYTES_MAX,
   CHUNK_HEAD_BYTES,
@@ -22,7 +22,7 @@ export interface PieceSource {
 export async function* encodeSnapshot(
   header: SnapshotHeader,
   state: PieceSource,
-  slices: Slices,
+  slices: TimeSlicer,
 ): AsyncGenerator<Buffer, undefined> {
   const head = encodeHeader(header)
   const headerCrc = head.readUInt32BE(head.length - 4)
@@ -41,7 +41,7 @@ export async function* encodeSnapshot(
 }
 
 /** Cuts the state into chunks, each with space for its head. All but the last one are full. */
-async function* chunksOf(state: PieceSource, slices: Slices): AsyncGenerator<Buffer> {
+async function* chunksOf(state: PieceSource, slices: TimeSlicer): AsyncGenerator<Buffer> {
   let chunk = Buffer.allocUnsafeSlow(CHUNK_HEAD_BYTES + CHUNK_BYTES_MAX)
   let end = CHUNK_HEAD_BYTES
   for (let piece = await state.next(); piece !== undefined; piece = await state.next()) {

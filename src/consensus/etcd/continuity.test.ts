@@ -15,7 +15,7 @@ import { eventually } from '../../../lab/support/replica/replica-group.ts'
 import { deferred } from '../../base/index.ts'
 import { EtcdClient } from './client/client.ts'
 import { GrpcError, GrpcStatus } from './client/grpc-error.ts'
-import type { Transaction } from './client/messages.ts'
+import type { EtcdTransaction } from './client/messages.ts'
 import type { EtcdLogOptions } from './options.ts'
 
 const DAMAGED = { code: 'ETCD_LOG_DAMAGED' }
@@ -53,7 +53,7 @@ async function follow(at: { url: string }, lastPayload: string, id = 2): Promise
   return follower
 }
 
-function isRead({ success }: Transaction): boolean {
+function isRead({ success }: EtcdTransaction): boolean {
   return success.every(({ kind }) => kind === 'range') && success.some(({ key }) => key === keys.head)
 }
 

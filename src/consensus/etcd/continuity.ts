@@ -9,11 +9,11 @@ import { markRollback, type Rollback, readRollbackMark } from './rollback-mark.t
 import { readHead, readIdentity } from './values.ts'
 
 /** The last entry that this coordinator passed on to its state machine. */
-export interface Position {
+export interface AppliedPosition {
   readonly index: number
   /** What `leadershipAt` returned for it. */
   readonly leadership: number | undefined
-  /** Of the batch or the snapshot that it came from. */
+  /** The checksum of the batch or snapshot that contained it. */
   readonly checksum: number
 }
 
@@ -25,7 +25,7 @@ export interface LogState {
   readonly leader: KeyValue | undefined
   readonly mark: KeyValue | undefined
   readonly history: History
-  /** Of the caller's own operations. */
+  /** The results, beginning with those of the caller's own operations. */
   readonly results: readonly OperationResult[]
 }
 
@@ -42,13 +42,13 @@ interface ContinuityParts extends Pick<EtcdLogOptions, 'clock' | 'clusterId' | '
  * emptied or replaced. All reads of the log's state go through `read`, because that can happen between any two calls.
  */
 export class Continuity {
-  /** Advanced by `LogReader`. */
-  position: Position = { index: 0, leadership: undefined, checksum: 0 }
+  /** Advanced by `EtcdLogReader`. */
+  position: AppliedPosition = { index: 0, leadership: undefined, checksum: 0 }
   readonly #parts: ContinuityParts
   #storeId = ''
   /** The highest revision of a verified read. */
   #revision = 0
-  /** When the last verified read was sent. Never before a guard that it found, whatever the clocks say. */
+  /** When the last verified read was sent. Never earlier than a guard that the read found, regardless of clock skew. */
   #seenAtMs = 0
   /** Once set, no read succeeds. */
   #rollback: Rollback | undefined
@@ -62,7 +62,11 @@ export class Continuity {
     return this.#storeId
   }
 
-  /** Learns the log's id, once. @throws EtcdLogForeignError, GrpcError */
+  /**
+   * Fetches the log's id, once.
+   *
+   * @throws EtcdLogForeignError, GrpcError
+   */
   async identify(): Promise<void> {
     if (this.#storeId !== '') return
     const found = await identify(this.#parts.client, this.#parts.keys, this.#parts)
@@ -144,7 +148,7 @@ export class Continuity {
 }
 
 /** Why `state` can't be a later state of the log that had `position` at `revision`; undefined if it can. */
-function findRollback(state: LogState, { index, leadership }: Position, revision: number): string | undefined {
+function findRollback(state: LogState, { index, leadership }: AppliedPosition, revision: number): string | undefined {
   const head = readHead(state.head?.value)
   if (head.index < index) return `it ended with entry ${head.index} after it had reached entry ${index}`
   if (!agreesWith(state.history, index, leadership)) return `its entry ${index} was replaced`

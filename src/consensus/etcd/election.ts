@@ -6,7 +6,7 @@ import type { Candidate } from './values.ts'
  * Creates the leader's key, if there is none, and attaches it to a lease. From then on only this coordinator appends.
  *
  * @returns the term; undefined when another coordinator was first
- * @throws GrpcError; then this one may have won all the same
+ * @throws GrpcError; this coordinator may still have won
  */
 export async function runForLeader(
   client: EtcdClient,

@@ -31,7 +31,7 @@ export class EtcdLogRolledBackError extends ConcordatError {
   }
 }
 
-/** An operator's command makes no sense with this log. */
+/** An operator's command does not apply to a log in etcd. */
 export class EtcdLogUnsupportedError extends ConcordatError {
   readonly code = 'ETCD_LOG_UNSUPPORTED'
 }

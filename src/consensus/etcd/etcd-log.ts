@@ -20,7 +20,7 @@ import {
   ProposalTooLargeError,
   type ProposeResult,
   ReadBarriers,
-  randomName,
+  randomId,
   SnapshotStream,
   TransferFailedError,
 } from '../decision-log/index.ts'
@@ -31,21 +31,21 @@ import { removeLeader, runForLeader } from './election.ts'
 import { EtcdLogDamagedError, EtcdLogUnsupportedError } from './errors.ts'
 import { awaitSuccessor } from './handover.ts'
 import { Keys } from './keys.ts'
-import { LeaderLink } from './leader-link.ts'
-import { Leadership } from './leadership.ts'
-import { LogReader, type LogView } from './log-reader.ts'
+import { LeaderMonitor } from './leader-link.ts'
+import { FencedLeadership } from './leadership.ts'
+import { EtcdLogReader, type LogView } from './log-reader.ts'
 import { BATCH_BYTES_MAX } from './log-writer.ts'
-import { guardRollback, type Office, openOffice } from './office.ts'
+import { createLeaderState, guardRollback, type LeaderState } from './office.ts'
 import type { EtcdLogOptions } from './options.ts'
-import { Session } from './session.ts'
+import { LeaseSession } from './session.ts'
 import { type ReadPage, readSnapshot } from './snapshot-reader.ts'
-import { Troubles } from './troubles.ts'
-import { type KnownLeader, readHead, type SnapshotPlace } from './values.ts'
+import { FailureReporter } from './troubles.ts'
+import { type KnownLeader, readHead, type SnapshotManifest } from './values.ts'
 import { addressesOf, type FleetFacts, raftStatusOf, viewFleet } from './views.ts'
 
-/** The pause after etcd failed to answer. */
+/** The delay before a retry when etcd has failed to respond. */
 const RETRY_MS = 100
-/** After a leadership of its own, a coordinator lets the others go first. */
+/** After its own leadership has ended, a coordinator lets the others campaign first for this long. */
 const ABSTENTION_MS = 200
 const POLL_MS = 10
 
@@ -53,26 +53,27 @@ const POLL_MS = 10
  * The decision log in etcd. The coordinators keep nothing on disk: one of them leads, because it created the leader's
  * key, and appends; the others watch.
  *
- * What makes it safe is the fence in `Leadership`, not the lease. The lease only says when the next one may try.
+ * Safety rests on the fence in `FencedLeadership`, not on the lease. The lease only determines when the next
+ * coordinator may campaign.
  */
 export class EtcdLog implements FleetLog {
   readonly #options: EtcdLogOptions
   readonly #client: EtcdClient
   readonly #keys: Keys
   readonly #continuity: Continuity
-  readonly #session: Session
-  readonly #reader: LogReader
+  readonly #session: LeaseSession
+  readonly #reader: EtcdLogReader
   readonly #applier: Applier
   readonly #reads = new ReadBarriers()
-  readonly #link: LeaderLink
-  readonly #troubles: Troubles
+  readonly #monitor: LeaderMonitor
+  readonly #failures: FailureReporter
   readonly #peers = new Set<Connection>()
   #handler: DecisionLogHandler | undefined
   #leader: NodeId | undefined
   #term = 0
-  #office: Office | undefined
+  #leaderState: LeaderState | undefined
   #following: AbortController | undefined
-  /** How long to leave the next vacancy to the other coordinators. */
+  /** How long to wait before campaigning when there is next no leader. */
   #abstentionMs = 0
   #isReading = false
   #isFull = false
@@ -83,9 +84,9 @@ export class EtcdLog implements FleetLog {
     const { clock, later, nodeId, address } = options
     this.#options = options
     this.#keys = new Keys(options.prefix)
-    this.#troubles = new Troubles(options)
+    this.#failures = new FailureReporter(options)
     // Coordinators begin with different members of etcd, which divides the load.
-    this.#client = new EtcdClient(options, clock, { firstTurn: nodeId })
+    this.#client = new EtcdClient(options, clock, { firstEndpoint: nodeId })
     const store = { client: this.#client, keys: this.#keys }
     this.#continuity = new Continuity({
       ...options,
@@ -93,21 +94,21 @@ export class EtcdLog implements FleetLog {
       onRollback: () => this.#interrupt('the log in etcd was rolled back'),
       onFatal: (error) => this.#fail(error),
     })
-    this.#session = new Session({
+    this.#session = new LeaseSession({
       ...store,
       continuity: this.#continuity,
       clock,
-      self: { node: nodeId, address, run: randomName(options), protocolMinor: PROTOCOL_MINOR },
+      self: { node: nodeId, address, run: randomId(options), protocolMinor: PROTOCOL_MINOR },
       ttlSeconds: options.leaseSeconds,
-      drawLease: () => randomName(options),
+      newLeaseId: () => randomId(options),
       onLost: (why) => {
-        if (!this.#isClosed) this.#troubles.leaseLost(this.#client.timeout.slowestMs)
+        if (!this.#isClosed) this.#failures.leaseLost(this.#client.timeout.slowestMs)
         this.#interrupt(`its lease is lost: ${why}`)
       },
-      onTwin: () => this.#fail(new NodeRunsTwiceError(nodeId)),
-      onLeader: (key, revision) => this.#office?.leadership.noteKey(key, revision),
+      onDuplicate: () => this.#fail(new NodeRunsTwiceError(nodeId)),
+      onLeader: (key, revision) => this.#leaderState?.leadership.noteKey(key, revision),
     })
-    this.#link = new LeaderLink({
+    this.#monitor = new LeaderMonitor({
       network: options.network,
       tls: options.fleetTls,
       clock,
@@ -121,14 +122,14 @@ export class EtcdLog implements FleetLog {
       later,
       applied: { index: 0 as LogIndex, term: 0 as Term },
       members: MemberList.bootstrap(options.members),
-      onProgress: () => this.#office?.taker.check(),
+      onProgress: () => this.#leaderState?.taker.check(),
       onFatal: (error) => this.#fail(error),
     })
-    this.#reader = new LogReader({
+    this.#reader = new EtcdLogReader({
       ...store,
       continuity: this.#continuity,
       onEntries: (entries) => this.#applier.push(entries),
-      install: (place, readPage) => this.#install(place, readPage),
+      install: (manifest, readPage) => this.#install(manifest, readPage),
       whenRoom: () => this.#whenRoom(),
     })
   }
@@ -141,12 +142,12 @@ export class EtcdLog implements FleetLog {
   }
 
   propose(payload: Uint8Array): ProposeResult {
-    const office = this.#activeOffice
-    if (office === undefined) return { kind: 'refused', reason: 'notLeader', leader: this.#otherLeader }
+    const leaderState = this.#activeLeaderState
+    if (leaderState === undefined) return { kind: 'refused', reason: 'notLeader', leader: this.#otherLeader }
     if (payload.length > BATCH_BYTES_MAX) throw new ProposalTooLargeError(payload.length, BATCH_BYTES_MAX)
     const leader = this.#options.nodeId
     if (this.#isFull) return { kind: 'refused', reason: 'diskFull', leader }
-    return office.writer.add(payload) ? { kind: 'accepted' } : { kind: 'refused', reason: 'backPressure', leader }
+    return leaderState.writer.add(payload) ? { kind: 'accepted' } : { kind: 'refused', reason: 'backPressure', leader }
   }
 
   readBarrier(): Promise<void> {
@@ -161,7 +162,7 @@ export class EtcdLog implements FleetLog {
 
   status(): DecisionLogStatus {
     const { clock, nodeId } = this.#options
-    const newest = this.#office?.taker.newest ?? this.#reader.newest
+    const newest = this.#leaderState?.taker.newest ?? this.#reader.newest
     const facts = this.#facts()
     return {
       raft: raftStatusOf(facts),
@@ -181,24 +182,22 @@ export class EtcdLog implements FleetLog {
     }
   }
 
-  /** The last entry that the state machine has applied. */
   get appliedIndex(): number {
     return this.#applier.appliedIndex
   }
 
-  /** The leader, if known. */
   get leader(): NodeId | undefined {
     return this.#leader
   }
 
-  /** The protocol's minor version that this node sends in hello and welcome. */
   get protocolMinor(): number {
     return PROTOCOL_MINOR
   }
 
   /**
    * The protocol's minor version of each other coordinator that runs or is listed in `members`. For one that is not
-   * running, the last one that this process saw, if any. It is read when a leadership begins, and with each lease renewal.
+   * running, the last one that this process saw, if any. It is read when a leadership begins, and with each lease
+   * renewal.
    */
   memberMinors(): readonly (number | undefined)[] {
     const peers = [...addressesOf(this.#facts()).keys()].filter((node) => node !== this.#options.nodeId)
@@ -210,12 +209,11 @@ export class EtcdLog implements FleetLog {
     return { nodeId, storeId: this.#continuity.storeId, durableIndex: this.#reader.lastIndex }
   }
 
-  /** The coordinators of the configuration and those that run. */
+  /** The configured coordinators and the running ones. */
   members(): MembersView {
     return viewFleet(this.#facts())
   }
 
-  /** A coordinator's address, as `host:port`. */
   addressOf(nodeId: NodeId): string | undefined {
     return addressesOf(this.#facts()).get(nodeId)
   }
@@ -232,11 +230,12 @@ export class EtcdLog implements FleetLog {
   /**
    * Gives up the leadership; the first other coordinator that notices takes it.
    *
-   * @throws NotLeaderError, TransferFailedError when no other coordinator took over, EtcdLogUnsupportedError with a target
+   * @throws NotLeaderError, TransferFailedError when no other coordinator took over, EtcdLogUnsupportedError with a
+   * target
    */
   async transferLeadership(to?: NodeId): Promise<NodeId> {
-    const office = this.#activeOffice
-    if (office === undefined) throw new NotLeaderError(this.#otherLeader)
+    const leaderState = this.#activeLeaderState
+    if (leaderState === undefined) throw new NotLeaderError(this.#otherLeader)
     if (to !== undefined) {
       throw new EtcdLogUnsupportedError(
         'this fleet keeps its log in etcd, where the first coordinator to notice takes over, so none can be chosen. Leave out the node',
@@ -246,15 +245,15 @@ export class EtcdLog implements FleetLog {
       ({ nodeId, alive }) => alive === true && nodeId !== this.#options.nodeId,
     )
     if (others.length === 0) throw new TransferFailedError('alone')
-    // So that no caller is left without an answer.
-    await office.writer.drain()
+    // Drain first, so that no caller is left with an unknown outcome.
+    await leaderState.writer.drain()
     // The others get as much time as a member of etcd gets for an answer.
-    if (this.#office === office) this.#abstentionMs = this.#client.timeout.ms
-    office.leadership.end('it hands over')
+    if (this.#leaderState === leaderState) this.#abstentionMs = this.#client.timeout.ms
+    leaderState.leadership.end('it hands over')
     return await awaitSuccessor({
       ...this.#options,
-      term: office.leadership.term,
-      current: () => ({ leader: this.#otherLeader ?? (this.#activeOffice && this.#leader), term: this.#term }),
+      term: leaderState.leadership.term,
+      current: () => ({ leader: this.#otherLeader ?? (this.#activeLeaderState && this.#leader), term: this.#term }),
       isClosed: () => this.#isClosed,
     })
   }
@@ -276,7 +275,7 @@ export class EtcdLog implements FleetLog {
     return { kind: 'rejected', code: 'WRONG_LOG', message }
   }
 
-  /** Needed for its end only: nothing is sent over it. */
+  /** Nothing is sent over the connection. The peer only watches for it to close. */
   addPeerConnection(connection: Connection): void {
     connection.onMessage = () => {}
     this.#peers.add(connection)
@@ -297,14 +296,14 @@ export class EtcdLog implements FleetLog {
     this.#reads.refuseAll()
     this.#applier.stop()
     for (const peer of this.#peers) peer.close('this coordinator stops')
-    // Ends the keys of this coordinator, so that the others need not wait for its lease to expire.
+    // Deletes this coordinator's keys, so that the others need not wait for its lease to expire.
     await this.#session.close().catch(() => undefined)
     this.#client.close()
     await this.#loop
   }
 
   #facts(): FleetFacts {
-    const newest = this.#office?.taker.newest ?? this.#reader.newest
+    const newest = this.#leaderState?.taker.newest ?? this.#reader.newest
     return {
       nodeId: this.#options.nodeId,
       members: this.#options.members,
@@ -315,15 +314,15 @@ export class EtcdLog implements FleetLog {
       lastIndex: this.#reader.lastIndex,
       appliedIndex: this.#applier.appliedIndex,
       baseIndex: newest?.index ?? 0,
-      waitingBytes: this.#office?.writer.waitingBytes ?? 0,
+      waitingBytes: this.#leaderState?.writer.waitingBytes ?? 0,
     }
   }
 
   /** Undefined unless this coordinator may decide now. */
-  get #activeOffice(): Office | undefined {
+  get #activeLeaderState(): LeaderState | undefined {
     // This checks the lease too: after a pause of the process, it may run before any timer.
     const mayLead = this.#applier.isLeading && this.#session.lease !== undefined
-    return mayLead && this.#office?.leadership.isOver === false ? this.#office : undefined
+    return mayLead && this.#leaderState?.leadership.isOver === false ? this.#leaderState : undefined
   }
 
   get #otherLeader(): NodeId | undefined {
@@ -337,7 +336,7 @@ export class EtcdLog implements FleetLog {
         await this.#continuity.identify()
         await this.#session.open()
         const view = await this.#reader.catchUp()
-        this.#troubles.answered()
+        this.#failures.answered()
         this.#follow(view.leader)
         const isOwn = view.leader?.node === this.#options.nodeId
         // A key of this node's own is from an earlier run, or from an attempt whose answer was lost.
@@ -367,29 +366,30 @@ export class EtcdLog implements FleetLog {
     if (this.#isClosed || lease === undefined) return
     const { nodeId, address, clock } = this.#options
     const store = { client: this.#client, keys: this.#keys }
-    const candidate = { node: nodeId, address, leadership: randomName(this.#options) }
+    const candidate = { node: nodeId, address, leadership: randomId(this.#options) }
     const term = await runForLeader(this.#client, this.#keys, candidate, lease)
     if (term === undefined) return
     // From now on only this coordinator appends. So this reads everything before its term.
     const view = await this.#reader.catchUp()
     // The lease may have ended meanwhile, by `close` too, and nothing would end a leadership that begins afterwards.
     if (this.#session.lease !== lease || view.leader?.leadership !== candidate.leadership) return
-    const leadership = new Leadership({ ...store, clock, term, candidate })
+    const leadership = new FencedLeadership({ ...store, clock, term, candidate })
     const onSpace = (isFull: boolean): void => this.#noteSpace(isFull)
     const parts = { ...this.#options, ...store, leadership, applier: this.#applier, reader: this.#reader, onSpace }
-    await this.#lead(openOffice(parts, view), view)
+    await this.#lead(createLeaderState(parts, view), view)
   }
 
-  async #lead(office: Office, { mark }: LogView): Promise<void> {
-    const { leadership } = office
+  async #lead(leaderState: LeaderState, { mark }: LogView): Promise<void> {
+    const { leadership } = leaderState
     const { logger, nodeId } = this.#options
-    this.#office = office
-    // An election is a write, so there is room again. No append could tell, because proposals are refused meanwhile.
+    this.#leaderState = leaderState
+    // An election is a write, so there is room again. No append could detect that, because proposals are refused
+    // meanwhile.
     this.#isFull = false
     try {
-      if (mark?.guardedAtMs === 0) await guardRollback(office, this.#keys, mark, this.#options)
+      if (mark?.guardedAtMs === 0) await guardRollback(leaderState, this.#keys, mark, this.#options)
       // `memberMinors` must be up to date before anything is decided.
-      await this.#session.look()
+      await this.#session.refresh()
       if (!leadership.isOver) {
         this.#leader = nodeId
         this.#term = leadership.term
@@ -399,7 +399,7 @@ export class EtcdLog implements FleetLog {
       if (!this.#isClosed) logger.warn({ term: leadership.term }, `this coordinator stops leading: ${why}`)
     } finally {
       leadership.end('it failed')
-      this.#office = undefined
+      this.#leaderState = undefined
       this.#follow(undefined)
     }
     if (this.#isClosed) return
@@ -410,7 +410,7 @@ export class EtcdLog implements FleetLog {
   /** Removes the key of a leader whose process is gone. */
   async #depose({ node, createRevision }: KnownLeader): Promise<void> {
     this.#options.logger.info({ node, term: createRevision }, 'the leader’s process is gone')
-    // If that fails, its lease will end.
+    // If this fails, the key disappears when its lease expires.
     await removeLeader(this.#client, this.#keys, createRevision).catch(() => undefined)
   }
 
@@ -419,25 +419,25 @@ export class EtcdLog implements FleetLog {
     this.#leader = leader?.node
     this.#term = leader?.createRevision ?? this.#term
     if (this.#otherLeader !== undefined) this.#isFull = false
-    this.#link.watch(this.#otherLeader === undefined ? undefined : leader)
+    this.#monitor.watch(this.#otherLeader === undefined ? undefined : leader)
     this.#applier.following(this.#otherLeader)
   }
 
-  async #install(place: SnapshotPlace, readPage: ReadPage): Promise<void> {
+  async #install(manifest: SnapshotManifest, readPage: ReadPage): Promise<void> {
     const restoring = this.#handler!.restore()
-    await readSnapshot(readPage, this.#keys, place, (content) => restoring.add(content))
+    await readSnapshot(readPage, this.#keys, manifest, (content) => restoring.add(content))
     if (this.#isClosed) return
-    const position = { index: place.index as LogIndex, term: place.term as Term }
+    const position = { index: manifest.index as LogIndex, term: manifest.term as Term }
     this.#applier.replace(position, MemberList.bootstrap(this.#options.members), () => restoring.finish())
   }
 
-  /** Answers the waiting reads: each needs what was in the log when it was asked for. */
+  /** Serves the waiting reads. Each waits until the log as of its request has been applied. */
   async #read(): Promise<void> {
     for (let read = this.#reads.takeBatch(); read !== undefined; read = this.#reads.takeBatch()) {
       const id = read
       try {
         const { head, leader, revision } = await this.#continuity.read()
-        const leadership = this.#office?.leadership
+        const leadership = this.#leaderState?.leadership
         leadership?.noteKey(leader, revision)
         if (leadership?.isOver === true) throw new NotLeaderError(undefined)
         const { index } = readHead(head?.value)
@@ -454,14 +454,14 @@ export class EtcdLog implements FleetLog {
     while (!this.#applier.hasRoom && !this.#isClosed) await sleep(this.#options.clock, POLL_MS)
   }
 
-  /** Ends what the loop waits for. */
+  /** Interrupts the main loop, whether it is leading or following. */
   #interrupt(why: string): void {
-    this.#office?.leadership.end(why)
+    this.#leaderState?.leadership.end(why)
     this.#following?.abort()
   }
 
   #noteSpace(isFull: boolean): void {
-    if (isFull && !this.#isFull) this.#troubles.full()
+    if (isFull && !this.#isFull) this.#failures.full()
     this.#isFull = isFull
   }
 
@@ -469,7 +469,7 @@ export class EtcdLog implements FleetLog {
     if (this.#isClosed) return
     if (error instanceof CodecError) return this.#fail(new EtcdLogDamagedError(this.#options.prefix, error))
     if (!(error instanceof GrpcError)) return this.#fail(toError(error))
-    this.#troubles.failed(error)
+    this.#failures.failed(error)
     if (error.reason === 'noSpace') this.#noteSpace(true)
     // The leader's lease may have ended like this one, so what this coordinator knows about the leader is stale.
     if (this.#session.lease === undefined) this.#follow(undefined)

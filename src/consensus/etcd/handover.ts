@@ -2,7 +2,7 @@ import { type Clock, type NodeId, sleep } from '../../base/index.ts'
 import { TransferFailedError } from '../decision-log/index.ts'
 
 const POLL_MS = 10
-/** Ten seconds. Counted in polls, so that a stall of this process does not use them up. */
+/** Ten seconds. Counted in polls, so that a stall of this process does not exhaust the timeout. */
 const POLLS_MAX = 1_000
 
 interface HandoverParts {

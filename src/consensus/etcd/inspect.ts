@@ -2,21 +2,21 @@ import type { Clock } from '../../base/index.ts'
 import type { TlsOptions } from '../../protocol/wire/index.ts'
 import { EtcdClient } from './client/client.ts'
 import { type FailureReason, failedWith, GrpcError } from './client/grpc-error.ts'
-import type { MemberStatus } from './client/messages.ts'
+import type { EtcdMemberStatus } from './client/messages.ts'
 import { Keys } from './keys.ts'
 
-/** What one member of etcd told a coordinator's user. */
+/** The result of probing one member of etcd with a coordinator's credentials. */
 export type EtcdMember = {
   readonly endpoint: string
-  /** Undefined without an answer, and where only root may ask: etcd 3.6.0 to 3.6.11. */
-  readonly status: MemberStatus | undefined
+  /** Undefined if the member did not respond, or only root may request the status, as in etcd 3.6.0 to 3.6.11. */
+  readonly status: EtcdMemberStatus | undefined
 } & (
   | { readonly kind: 'failed'; readonly reason: FailureReason; readonly message: string }
   | {
       readonly kind: 'working'
-      /** How long a read took that a majority of the members confirmed. */
+      /** The duration of a linearizable read. */
       readonly readMs: number
-      /** The log is configured to compact, and its user may not. */
+      /** The log is configured to compact, but its user lacks the privilege. */
       readonly isCompactionDenied: boolean
     }
 )
@@ -26,16 +26,16 @@ interface Inspection {
   readonly prefix: string
   readonly compacts: boolean
   readonly clock: Clock
-  /** For each call. */
+  /** The timeout of each call. */
   readonly timeoutMs: number
 }
 
-/** Tries on one member what a coordinator needs, with requests that change nothing. */
+/** Checks that one member allows the operations that a coordinator needs, using requests that change nothing. */
 export async function inspectMember(endpoint: string, inspection: Inspection): Promise<EtcdMember> {
   const { tls, prefix, compacts, clock, timeoutMs } = inspection
   const client = new EtcdClient({ endpoints: [endpoint], tls }, clock, { timeoutMs })
   const keys = new Keys(prefix)
-  let status: MemberStatus | undefined
+  let status: EtcdMemberStatus | undefined
   try {
     status = await client.memberStatus().catch((error: unknown) => {
       if (!failedWith(error, 'denied')) throw error

@@ -21,7 +21,7 @@ export class Keys {
   readonly leader: string
   readonly rollback: string
   readonly snapshot: string
-  /** Never exists. */
+  /** A key that never exists, for writes without effect. */
   readonly unused: string
 
   constructor(prefix: string) {
@@ -40,12 +40,12 @@ export class Keys {
     return { key: this.prefix, end: after(this.prefix) }
   }
 
-  /** The batch that ends with this entry. Sixteen hex digits, so keys sort like numbers. */
+  /** The key of the batch that ends with this entry. Sixteen hex digits, so keys sort like numbers. */
   batch(lastIndex: number): string {
     return `${this.prefix}log/${digits(lastIndex)}`
   }
 
-  /** Everything after `log/…`, in etcd's order. */
+  /** The exclusive end of the range of all batches. */
   get batchesEnd(): string {
     return after(`${this.prefix}log/`)
   }

@@ -9,15 +9,15 @@ import {
 } from '../../protocol/wire/index.ts'
 import type { KnownLeader } from './values.ts'
 
-interface LeaderLinkParts {
-  /** How to reach other coordinators. Without a network, only the lease tells that a leader is gone. */
+interface LeaderMonitorParts {
+  /** How to reach other coordinators. Without a network, only the expiry of its lease reveals that a leader is gone. */
   readonly network: Network | undefined
   readonly tls: TlsOptions | undefined
   readonly clock: Clock
   readonly seed: number
   readonly clusterId: ClusterId
   readonly identity: () => NodeIdentity
-  /** The machine of this leader answers, and says that no process listens at its address any more. */
+  /** Called when the leader's machine refuses a connection: no process listens at its address any more. */
   readonly onGone: (leader: KnownLeader) => void
 }
 
@@ -25,14 +25,14 @@ interface LeaderLinkParts {
  * A connection to the leader that carries no messages. It breaks at once when the leader's process dies. When its
  * machine then refuses a new connection, the leader is gone, and the others need not wait for its lease.
  *
- * This may be wrong, for example behind a proxy. Then a living leader loses its key, and the fence keeps it from writing.
+ * This may be wrong, for example behind a proxy. Then a live leader loses its key, and the fence keeps it from writing.
  */
-export class LeaderLink {
-  readonly #parts: LeaderLinkParts
+export class LeaderMonitor {
+  readonly #parts: LeaderMonitorParts
   #leader: KnownLeader | undefined
   #link: Link | undefined
 
-  constructor(parts: LeaderLinkParts) {
+  constructor(parts: LeaderMonitorParts) {
     this.#parts = parts
   }
 

@@ -1,21 +1,21 @@
 import { type Clock, deferred, sleep } from '../../base/index.ts'
 import type { EtcdClient } from './client/client.ts'
 import { GrpcError } from './client/grpc-error.ts'
-import type { Compare, KeyValue, Operation, Transaction, TransactionResult } from './client/messages.ts'
+import type { Compare, EtcdTransaction, KeyValue, Operation, TransactionResult } from './client/messages.ts'
 import type { Keys } from './keys.ts'
 import type { Candidate } from './values.ts'
 
-/** The pause before a write without an answer is repeated. */
+/** The delay before a write without a response is retried. */
 const RETRY_MS = 20
 
-/** The leadership ended, so a write was not repeated. It may have been carried out. */
+/** The leadership ended, so a write was not retried. It may have been applied. */
 export class LeadershipOverError extends Error {}
 
-interface LeadershipParts {
+interface FencedLeadershipParts {
   readonly client: EtcdClient
   readonly keys: Keys
   readonly clock: Clock
-  /** The revision at which this coordinator created the leader's key. It is the term, because it only rises. */
+  /** The revision at which this coordinator created the leader's key. It is the term, because it only increases. */
   readonly term: number
   /** The value of that key. */
   readonly candidate: Candidate
@@ -24,16 +24,16 @@ interface LeadershipParts {
 /**
  * One leadership: from the creation of the leader's key by this coordinator until it ends.
  *
- * Every write of a leader goes through this class, which adds the fence: etcd carries the write out only while the leader's
+ * Every write of a leader goes through this class, which adds the fence: etcd applies the write only while the leader's
  * key is the one that this coordinator created. So a coordinator whose lease expired unnoticed can change nothing.
  *
  * A restored etcd may contain that key again, without this leader's later writes. So the fence also requires those.
  */
-export class Leadership {
+export class FencedLeadership {
   readonly term: number
   /** Unlike the term, it does not repeat after a restore of etcd. */
   readonly id: number
-  readonly #parts: LeadershipParts
+  readonly #parts: FencedLeadershipParts
   readonly #keyValue: string
   /** Appends and snapshots are two sequences of writes. This holds the last confirmed put of each. */
   readonly #lastPuts = new Map<'append' | 'snapshot', Compare>()
@@ -42,7 +42,7 @@ export class Leadership {
   readonly ended = this.#end.promise
   #isOver = false
 
-  constructor(parts: LeadershipParts) {
+  constructor(parts: FencedLeadershipParts) {
     this.#parts = parts
     this.term = parts.term
     this.id = parts.candidate.leadership
@@ -69,8 +69,8 @@ export class Leadership {
   }
 
   /**
-   * Rewrites a key that only the leader writes, and does `before` in the same transaction. It compares the key's revision.
-   * So a write whose answer was lost can be repeated, and one that arrives late is refused.
+   * Rewrites a key that only the leader writes, and executes `before` in the same transaction. The key's revision is
+   * compared, so a write whose response was lost can be retried, and one that arrives late is refused.
    *
    * @param value differs from all earlier values of the key
    * @returns the key's new revision
@@ -84,14 +84,14 @@ export class Leadership {
     })
     if (result.succeeded) return this.#notePut(key, result.revision)
     const found = result.results[0]?.keyValues[0]
-    // An earlier attempt arrived.
+    // An earlier attempt succeeded.
     if (found?.value.toString() === value) return this.#notePut(key, found.modRevision)
     this.end(`${key} in etcd is not what this leader wrote`)
     throw new LeadershipOverError(`another program wrote ${key}`)
   }
 
   /**
-   * Carries out operations that do no harm if they arrive twice.
+   * Executes idempotent operations.
    *
    * @throws LeadershipOverError, and GrpcError when etcd refuses them
    */
@@ -105,13 +105,13 @@ export class Leadership {
   }
 
   /**
-   * Carries out a transaction as the leader, and repeats it until etcd answers. So a transaction must be one that may
-   * arrive twice: it compares what it changes, or does the same again.
+   * Executes a transaction behind the fence, and retries it until etcd responds. So the transaction must either be
+   * idempotent or compare what it changes.
    *
    * @returns the result without that of the fence
    * @throws LeadershipOverError, and GrpcError when etcd refuses the transaction
    */
-  async #transact({ compare = [], success, failure = [] }: Transaction): Promise<TransactionResult> {
+  async #transact({ compare = [], success, failure = [] }: EtcdTransaction): Promise<TransactionResult> {
     const { client, keys, clock } = this.#parts
     while (!this.#isOver) {
       try {

@@ -1,5 +1,5 @@
-/** The batches that are in etcd now, with their sizes: this says when a snapshot is due. */
-export class LiveLog {
+/** The batches that are in etcd now, with their sizes, which determine when a snapshot is due. */
+export class LiveBatches {
   #batches: { readonly lastIndex: number; readonly bytes: number }[] = []
   #bytes = 0
 

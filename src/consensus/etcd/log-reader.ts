@@ -7,7 +7,7 @@ import type { KeyValue, WatchResponse } from './client/messages.ts'
 import type { Continuity, LogState } from './continuity.ts'
 import { type History, leadershipAt } from './history.ts'
 import type { Keys } from './keys.ts'
-import { LiveLog } from './live-log.ts'
+import { LiveBatches } from './live-log.ts'
 import { type RollbackMark, readRollbackMark } from './rollback-mark.ts'
 import type { ReadPage } from './snapshot-reader.ts'
 import type { NewestSnapshot } from './snapshot-taker.ts'
@@ -18,8 +18,8 @@ import {
   type KnownLeader,
   readHead,
   readLeader,
-  readSnapshotPlace,
-  type SnapshotPlace,
+  readSnapshotManifest,
+  type SnapshotManifest,
 } from './values.ts'
 
 /** The first page has this many keys; later ones as many as fit into `PAGE_BYTES`. */
@@ -31,10 +31,10 @@ interface LogReaderParts {
   readonly client: EtcdClient
   readonly continuity: Continuity
   readonly keys: Keys
-  /** Takes new entries, in order and without gaps. */
+  /** Receives new entries, in order and without gaps. */
   readonly onEntries: (entries: readonly Entry[]) => void
   /** Replaces the state by that of a snapshot. */
-  readonly install: (place: SnapshotPlace, readPage: ReadPage) => Promise<void>
+  readonly install: (manifest: SnapshotManifest, readPage: ReadPage) => Promise<void>
   /** Resolves when the state machine has room for more entries. */
   readonly whenRoom: () => Promise<void>
 }
@@ -53,36 +53,40 @@ export interface LogView {
 /** Why `follow` ended. */
 type WatchEnd = 'noLeader' | 'readAgain'
 
-/** Follows the log in etcd: reads what is there, then watches for more. */
-export class LogReader {
-  readonly live = new LiveLog()
+/** Follows the log in etcd: reads the existing entries, then watches for new ones. */
+export class EtcdLogReader {
+  readonly live = new LiveBatches()
   readonly #parts: LogReaderParts
-  #newest: SnapshotPlace | undefined
+  #newest: SnapshotManifest | undefined
 
   constructor(parts: LogReaderParts) {
     this.#parts = parts
   }
 
-  /** The last entry that was passed on. */
+  /** The last entry that was delivered to `onEntries`. */
   get lastIndex(): number {
     return this.#parts.continuity.position.index
   }
 
   /** The newest snapshot when the log was last read. */
-  get newest(): SnapshotPlace | undefined {
+  get newest(): SnapshotManifest | undefined {
     return this.#newest
   }
 
-  /** Passes on everything that is in the log now. @throws as `Continuity.read`; after a GrpcError, try again */
+  /**
+   * Delivers everything that is in the log now.
+   *
+   * @throws as `Continuity.read`; after a GrpcError, try again
+   */
   async catchUp(): Promise<LogView> {
     const { continuity, keys } = this.#parts
     const state = await continuity.read([{ kind: 'range', key: keys.snapshot }])
     const snapshot = state.results[0]?.keyValues[0]
-    const newest = snapshot && { place: readSnapshotPlace(snapshot.value), revision: snapshot.modRevision }
+    const newest = snapshot && { manifest: readSnapshotManifest(snapshot.value), revision: snapshot.modRevision }
     const head = readHead(state.head?.value)
-    this.#newest = newest?.place
+    this.#newest = newest?.manifest
     await this.#resume(state, head, snapshot)
-    this.live.dropUpTo(newest?.place.index ?? 0)
+    this.live.dropUpTo(newest?.manifest.index ?? 0)
     await this.#readTo(head, state)
     const { revision, history, leader, mark } = state
     const headRevision = state.head?.modRevision ?? 0
@@ -98,7 +102,7 @@ export class LogReader {
   }
 
   /**
-   * Passes on new entries until there is no leader, or until the log must be read again. A watch may reach a restored
+   * Delivers new entries until there is no leader, or until the log must be read again. A watch may reach a restored
    * etcd unnoticed, so only the next batch of the same leadership is taken from it. `catchUp` verifies all others.
    *
    * @param onLeader a new leader was elected
@@ -130,7 +134,7 @@ export class LogReader {
     return await promise
   }
 
-  /** @returns undefined while the watch goes on */
+  /** @returns undefined while the watch continues */
   #takeResponse({ events, canceled }: WatchResponse, onLeader: (leader: KnownLeader) => void): WatchEnd | undefined {
     if (canceled !== undefined) throw new GrpcError(GrpcStatus.outOfRange, `etcd ended the watch: ${canceled}`)
     const { keys } = this.#parts
@@ -156,7 +160,7 @@ export class LogReader {
     if (!this.#isSameLeadership(head)) return false
     const entries = decodeBatch(batch)
     if (entries[0]?.index !== this.lastIndex + 1) return false
-    this.pass(entries, batch, head.leadership)
+    this.deliver(entries, batch, head.leadership)
     return true
   }
 
@@ -165,16 +169,17 @@ export class LogReader {
   }
 
   /**
-   * Installs the snapshot if it is needed. The history omits leaders of earlier releases, and old leaderships. So after a
-   * change of leader this also compares the last batch, or, if a snapshot has replaced that batch, installs the snapshot.
+   * Installs the snapshot if it is needed. The history omits leaders of earlier releases, and old leaderships. So after
+   * a change of leader this also compares the last batch, or, if a snapshot has replaced that batch, installs the
+   * snapshot.
    */
   async #resume(state: LogState, head: Head, snapshot: KeyValue | undefined): Promise<void> {
     const { continuity, keys } = this.#parts
     const { index, checksum } = continuity.position
     const isProven = index === 0 || this.#isSameLeadership(head)
-    const place = snapshot && { ...readSnapshotPlace(snapshot.value), checksum: crc32(snapshot.value) }
-    if (place !== undefined && place.index >= index) {
-      if (place.index > index || (!isProven && place.checksum !== checksum)) await this.#install(state, place)
+    const manifest = snapshot && { ...readSnapshotManifest(snapshot.value), checksum: crc32(snapshot.value) }
+    if (manifest !== undefined && manifest.index >= index) {
+      if (manifest.index > index || (!isProven && manifest.checksum !== checksum)) await this.#install(state, manifest)
     } else if (!isProven) {
       const [batch] = await this.#pagesAt(state)(keys.batch(index), keys.batch(index + 1), 1)
       if (batch !== undefined && checksumOf(batch.value) === checksum) return
@@ -182,9 +187,9 @@ export class LogReader {
     }
   }
 
-  async #install(state: LogState, place: SnapshotPlace & { readonly checksum: number }): Promise<void> {
-    const { index, checksum } = place
-    await this.#parts.install(place, this.#pagesAt(state))
+  async #install(state: LogState, manifest: SnapshotManifest & { readonly checksum: number }): Promise<void> {
+    const { index, checksum } = manifest
+    await this.#parts.install(manifest, this.#pagesAt(state))
     this.#parts.continuity.position = { index, leadership: leadershipAt(state.history, index), checksum }
   }
 
@@ -198,7 +203,7 @@ export class LogReader {
       if (batches.length === 0) throw this.#gap(head.index)
       let bytes = 0
       for (const { key, value } of batches) {
-        this.pass(decodeBatch(value), value, leadershipAt(state.history, keys.indexOf(key)))
+        this.deliver(decodeBatch(value), value, leadershipAt(state.history, keys.indexOf(key)))
         bytes += value.length
       }
       limit = Math.max(1, Math.min(PAGE_KEYS_MAX, Math.floor((PAGE_BYTES * batches.length) / bytes)))
@@ -218,8 +223,8 @@ export class LogReader {
     }
   }
 
-  /** Passes on the new entries of a batch: one that was read, or that this coordinator appended itself. */
-  pass(entries: readonly Entry[], batch: Buffer, leadership: number | undefined): void {
+  /** Delivers the new entries of a batch: one that was read, or that this coordinator appended itself. */
+  deliver(entries: readonly Entry[], batch: Buffer, leadership: number | undefined): void {
     const last = entries.at(-1)
     assert(last !== undefined, 'a batch has entries')
     const fresh = entries.filter(({ index }) => index > this.lastIndex)

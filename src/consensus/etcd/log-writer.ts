@@ -4,23 +4,23 @@ import { failedWith } from './client/grpc-error.ts'
 import type { Operation } from './client/messages.ts'
 import { extendHistory, type History } from './history.ts'
 import type { Keys } from './keys.ts'
-import { type Leadership, LeadershipOverError } from './leadership.ts'
+import { type FencedLeadership, LeadershipOverError } from './leadership.ts'
 import type { EtcdLogOptions } from './options.ts'
 import { encodeBatch, type Head, PAYLOAD_OVERHEAD_BYTES } from './values.ts'
 
 /**
  * The limit of the payloads in one transaction. etcd refuses requests above 1.5 MiB by default
- * (`--max-request-bytes`), and documents 1 MiB as what every release takes.
+ * (`--max-request-bytes`), and documents 1 MiB as the size that every release accepts.
  */
 export const BATCH_BYTES_MAX = 1024 * 1024 - 4096
 /** With more waiting bytes, proposals are refused. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024
-/** How often a write is tried again while etcd's store is full. */
+/** The interval at which a write is retried while etcd's store is full. */
 const FULL_RETRY_MS = 1_000
 const DRAIN_POLL_MS = 5
 
 export interface LogWriterParts extends Pick<EtcdLogOptions, 'clock' | 'later' | 'onWritten'> {
-  readonly leadership: Leadership
+  readonly leadership: FencedLeadership
   readonly keys: Keys
   /** The end of the log when this coordinator became the leader. Since then only this writer appends. */
   readonly head: Head
@@ -32,14 +32,14 @@ export interface LogWriterParts extends Pick<EtcdLogOptions, 'clock' | 'later' |
 }
 
 /**
- * Appends payloads to the log: one transaction at a time, with everything that waits. Concurrent callers thus share the cost of
- * one, and the order of the log is the order of the proposals.
+ * Appends payloads to the log: one transaction at a time, with all waiting payloads (group commit). Concurrent callers
+ * thus share the cost of a transaction, and the order of the log is the order of the proposals.
  */
-export class LogWriter {
+export class EtcdLogWriter {
   readonly #parts: LogWriterParts
   #head: Head
   #headRevision: number
-  /** What the first append of the leadership also writes. */
+  /** Additional operations for the first append of the leadership. */
   #withFirst: Operation[]
   #waiting: Uint8Array[] = []
   #waitingBytes = 0
@@ -59,7 +59,7 @@ export class LogWriter {
     return this.#waitingBytes
   }
 
-  /** Returns false when too much waits already. */
+  /** Returns false while draining, or when the queue is full. */
   add(payload: Uint8Array): boolean {
     if (this.#isDraining || this.#waitingBytes > WAITING_BYTES_MAX) return false
     this.#waiting.push(payload)
@@ -79,7 +79,9 @@ export class LogWriter {
     await this.#whenIdle()
   }
 
-  /** Takes nothing more, and resolves when everything that was accepted is in the log, or the leadership is over. */
+  /**
+   * Refuses further payloads, and resolves when everything that was accepted is in the log, or the leadership is over.
+   */
   async drain(): Promise<void> {
     this.#isDraining = true
     await this.#whenIdle()

@@ -1,44 +1,44 @@
 import type { Applier } from '../decision-log/index.ts'
 import type { EtcdClient } from './client/client.ts'
 import type { Keys } from './keys.ts'
-import type { Leadership } from './leadership.ts'
-import type { LogReader, LogView } from './log-reader.ts'
-import { LogWriter } from './log-writer.ts'
+import type { FencedLeadership } from './leadership.ts'
+import type { EtcdLogReader, LogView } from './log-reader.ts'
+import { EtcdLogWriter } from './log-writer.ts'
 import type { EtcdLogOptions } from './options.ts'
 import { putRollbackMark, type RollbackMark } from './rollback-mark.ts'
-import { SnapshotTaker } from './snapshot-taker.ts'
+import { EtcdSnapshotTaker } from './snapshot-taker.ts'
 
-/** What this coordinator has while it leads. */
-export interface Office {
-  readonly leadership: Leadership
-  readonly writer: LogWriter
-  readonly taker: SnapshotTaker
+/** The components that exist only while this coordinator leads. */
+export interface LeaderState {
+  readonly leadership: FencedLeadership
+  readonly writer: EtcdLogWriter
+  readonly taker: EtcdSnapshotTaker
 }
 
-interface OfficeParts extends EtcdLogOptions {
-  readonly leadership: Leadership
+interface LeaderStateParts extends EtcdLogOptions {
+  readonly leadership: FencedLeadership
   readonly client: EtcdClient
   readonly keys: Keys
   readonly applier: Applier
-  readonly reader: LogReader
+  readonly reader: EtcdLogReader
   readonly onSpace: (isFull: boolean) => void
 }
 
 /** @param view the log after the election; since then only this coordinator can append */
-export function openOffice(parts: OfficeParts, view: LogView): Office {
+export function createLeaderState(parts: LeaderStateParts, view: LogView): LeaderState {
   const { leadership, reader } = parts
-  const writer = new LogWriter({
+  const writer = new EtcdLogWriter({
     ...parts,
     ...view,
-    onCommitted: (entries, batch) => reader.pass(entries, batch, leadership.id),
+    onCommitted: (entries, batch) => reader.deliver(entries, batch, leadership.id),
   })
-  const taker = new SnapshotTaker({ ...parts, live: reader.live, newest: view.newest })
+  const taker = new EtcdSnapshotTaker({ ...parts, live: reader.live, newest: view.newest })
   return { leadership, writer, taker }
 }
 
-/** Appends the guard that a rollback mark asks for. The same transaction updates the mark, so this happens once. */
+/** Appends the guard that a rollback mark requests. The same transaction updates the mark, so this happens once. */
 export async function guardRollback(
-  { writer, leadership }: Office,
+  { writer, leadership }: LeaderState,
   keys: Keys,
   { reason }: RollbackMark,
   { clock, logger, guardPayload }: EtcdLogOptions,

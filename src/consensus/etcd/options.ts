@@ -1,12 +1,14 @@
 import type { Clock, ClusterId, Logger, NodeId } from '../../base/index.ts'
 import type { Network, TlsOptions } from '../../protocol/wire/index.ts'
 import type { Member } from '../decision-log/index.ts'
-import type { EtcdPlace } from './client/client.ts'
+import type { EtcdEndpoints } from './client/client.ts'
 
-export interface EtcdLogOptions extends EtcdPlace {
-  /** All keys of the log begin with it. Ends with a slash. */
+export interface EtcdLogOptions extends EtcdEndpoints {
+  /** The prefix of all keys of the log. Ends with a slash. */
   readonly prefix: string
-  /** How long after a crash of its machine the leader keeps the others from leading. etcd may grant more. */
+  /**
+   * The time to live of the lease: how long failover takes after the leader's machine has crashed. etcd may grant more.
+   */
   readonly leaseSeconds: number
   /** Whether to drop etcd's history before the previous snapshot. */
   readonly compacts: boolean
@@ -16,11 +18,11 @@ export interface EtcdLogOptions extends EtcdPlace {
   readonly snapshotBatches: number
   readonly nodeId: NodeId
   readonly clusterId: ClusterId
-  /** The coordinators of the configuration, for their addresses. */
+  /** The configured coordinators, for their addresses. */
   readonly members: readonly Member[]
   /** Where this coordinator can be reached, as `host:port`. */
   readonly address: string
-  /** For a connection to the leader; see LeaderLink. */
+  /** For a connection to the leader; see LeaderMonitor. */
   readonly network?: Network | undefined
   /** For that connection. `tls` is for etcd. */
   readonly fleetTls?: TlsOptions | undefined
@@ -29,9 +31,9 @@ export interface EtcdLogOptions extends EtcdPlace {
   readonly later: (task: () => void) => void
   readonly randomFill: (bytes: Uint8Array) => void
   readonly logger: Logger
-  /** Makes the entry that sets the guard after a rollback of the log. */
+  /** Creates the entry that sets the guard after a rollback of the log. */
   readonly guardPayload: (reason: string) => Uint8Array
-  /** Receives how long etcd took for each append. */
+  /** Receives the duration of each append. */
   readonly onWritten?: ((durationMs: number) => void) | undefined
   /** Called once, when this coordinator cannot continue. End the process. */
   readonly onFatal: (error: Error) => void

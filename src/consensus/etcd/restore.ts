@@ -1,25 +1,25 @@
 import { readSync } from 'node:fs'
 import type { Clock, ClusterId } from '../../base/index.ts'
-import { randomName } from '../decision-log/index.ts'
-import { EtcdClient, type EtcdPlace } from './client/client.ts'
+import { randomId } from '../decision-log/index.ts'
+import { EtcdClient, type EtcdEndpoints } from './client/client.ts'
 import { GrpcError } from './client/grpc-error.ts'
-import type { Transaction, TransactionResult } from './client/messages.ts'
+import type { EtcdTransaction, TransactionResult } from './client/messages.ts'
 import { EtcdLogForeignError } from './errors.ts'
 import { Keys } from './keys.ts'
-import { encodeBatch, newIdentity, type SnapshotPlace } from './values.ts'
+import { encodeBatch, newIdentity, type SnapshotManifest } from './values.ts'
 
-/** How much of the file one key takes. */
+/** The number of bytes of the file that are stored under one key. */
 const PIECE_BYTES = 512 * 1024
-/** For each call. With etcd's default timing, a member gives up on a request after 7 s. */
+/** The timeout of each call. With etcd's default timing, a member gives up on a request after 7 s. */
 const TIMEOUT_MS = 10_000
 
-type Transact = (transaction: Transaction) => Promise<TransactionResult>
+type Transact = (transaction: EtcdTransaction) => Promise<TransactionResult>
 
-export interface RestoreIntoEtcd extends EtcdPlace {
+export interface RestoreIntoEtcd extends EtcdEndpoints {
   readonly prefix: string
   readonly clock: Clock
   readonly randomFill: (bytes: Uint8Array) => void
-  /** An open file with a checked backup. A backup and a snapshot are the same bytes. */
+  /** The file descriptor of a verified backup. Backups have the format of snapshots. */
   readonly file: number
   readonly clusterId: ClusterId
   /** The last entry that the backup covers. */
@@ -31,8 +31,8 @@ export interface RestoreIntoEtcd extends EtcdPlace {
 }
 
 /**
- * Makes a new log in etcd from a backup. The pieces are written first. The last transaction makes the log appear, and
- * only where there is none. So a crash leaves nothing that a coordinator would read.
+ * Creates a log in etcd from a backup. The pieces are written first. The last transaction publishes the log, unless one
+ * exists already. So a crash leaves nothing that a coordinator would read.
  *
  * @throws EtcdLogForeignError when there is a log already, GrpcError
  */
@@ -42,9 +42,9 @@ export async function restoreIntoEtcd(options: RestoreIntoEtcd): Promise<void> {
   const transact: Transact = (transaction) => onAnyMember(client, options.endpoints.length, transaction)
   const keys = new Keys(prefix)
   try {
-    const name = `restored-${randomName(options)}`
+    const name = `restored-${randomId(options)}`
     const written = await writePieces(transact, keys, name, options.file)
-    const place: SnapshotPlace = { name, index, term, takenAtMs, ...written }
+    const manifest: SnapshotManifest = { name, index, term, takenAtMs, ...written }
     const head = { index: index + payloads.length, term }
     const { succeeded, results } = await transact({
       compare: [
@@ -53,14 +53,14 @@ export async function restoreIntoEtcd(options: RestoreIntoEtcd): Promise<void> {
       ],
       success: [
         { kind: 'put', key: keys.identity, value: JSON.stringify(newIdentity(clusterId, options)) },
-        { kind: 'put', key: keys.snapshot, value: JSON.stringify(place) },
+        { kind: 'put', key: keys.snapshot, value: JSON.stringify(manifest) },
         { kind: 'put', key: keys.batch(head.index), value: encodeBatch(index + 1, term, payloads) },
         { kind: 'put', key: keys.head, value: JSON.stringify(head) },
       ],
       failure: [{ kind: 'range', key: keys.snapshot }],
     })
-    // An earlier attempt may have arrived.
-    if (succeeded || results[0]?.keyValues[0]?.value.toString() === JSON.stringify(place)) return
+    // An earlier attempt may have succeeded.
+    if (succeeded || results[0]?.keyValues[0]?.value.toString() === JSON.stringify(manifest)) return
     const { key, end } = keys.pieces(name)
     await transact({ success: [{ kind: 'delete', key, end }] })
     throw new EtcdLogForeignError(
@@ -72,7 +72,11 @@ export async function restoreIntoEtcd(options: RestoreIntoEtcd): Promise<void> {
 }
 
 /** Tries each member in turn. So `transaction` must be safe to repeat. */
-async function onAnyMember(client: EtcdClient, count: number, transaction: Transaction): Promise<TransactionResult> {
+async function onAnyMember(
+  client: EtcdClient,
+  count: number,
+  transaction: EtcdTransaction,
+): Promise<TransactionResult> {
   for (let attempt = 0; ; attempt++) {
     try {
       return await client.transact(transaction)
@@ -87,7 +91,7 @@ async function writePieces(
   keys: Keys,
   name: string,
   file: number,
-): Promise<Pick<SnapshotPlace, 'pieces' | 'bytes'>> {
+): Promise<Pick<SnapshotManifest, 'pieces' | 'bytes'>> {
   let bytes = 0
   for (let pieces = 0; ; pieces++) {
     const piece = Buffer.alloc(PIECE_BYTES)

@@ -26,8 +26,8 @@ export interface Rollback {
 }
 
 /**
- * Asks the next leader to set the guard. The same transaction removes the leader's key, so the current leader can
- * presume no more aborts, and only a new leader has to look for the mark.
+ * Requests that the next leader set the guard. The same transaction removes the leader's key, so the current leader can
+ * presume no more aborts, and only a new leader has to check for the mark.
  *
  * Does nothing if another coordinator has marked this rollback already. It is safe to repeat.
  *

@@ -9,22 +9,22 @@ import { type RunningNode, readNode } from './values.ts'
 const RENEWALS = 4
 /** The pause after a call that failed. */
 const RETRY_MS = 50
-/** This part of the time to live is left unused, because two clocks never run equally fast. */
+/** The fraction of the time to live that is left unused, to allow for clock drift. */
 const MARGIN = 0.1
 
-interface SessionParts {
+interface LeaseSessionParts {
   readonly client: EtcdClient
   readonly continuity: Continuity
   readonly keys: Keys
   readonly clock: Clock
   readonly self: RunningNode
   readonly ttlSeconds: number
-  /** Draws a lease id: a whole number from 1 to 2^53 - 1. */
-  readonly drawLease: () => number
+  /** Generates a random lease id: an integer from 1 to 2^53 - 1. */
+  readonly newLeaseId: () => number
   /** The lease has ended or may end now. Called once for each lease. */
   readonly onLost: (why: string) => void
   /** Another process registered under this node's id. */
-  readonly onTwin: (other: RunningNode) => void
+  readonly onDuplicate: (other: RunningNode) => void
   /** The leader's key at a recent revision; undefined without a leader. */
   readonly onLeader: (key: KeyValue | undefined, revision: number) => void
 }
@@ -35,8 +35,8 @@ interface SessionParts {
  * The lease counts as lost here before it can expire in etcd: its time runs from the moment at which the last renewal
  * was sent. The clock also runs while the process is stopped, so a process that wakes up late finds its lease lost.
  */
-export class Session {
-  readonly #parts: SessionParts
+export class LeaseSession {
+  readonly #parts: LeaseSessionParts
   #lease: number | undefined
   #endsAtMs = 0
   #expiry: Timer | undefined
@@ -45,7 +45,7 @@ export class Session {
   /** The revision at which `#nodes` was read. */
   #nodesRevision = 0
 
-  constructor(parts: SessionParts) {
+  constructor(parts: LeaseSessionParts) {
     this.#parts = parts
   }
 
@@ -54,7 +54,7 @@ export class Session {
     return this.#lease !== undefined && this.#parts.clock.monotonicMs() < this.#endsAtMs ? this.#lease : undefined
   }
 
-  /** The coordinators that ran a moment ago. */
+  /** The coordinators that were running at the last refresh. */
   get nodes(): readonly RunningNode[] {
     return this.#nodes
   }
@@ -64,12 +64,16 @@ export class Session {
     return this.#minors.get(node)
   }
 
-  /** Makes sure that there is a lease. @throws GrpcError */
+  /**
+   * Acquires a lease unless a valid one exists.
+   *
+   * @throws GrpcError
+   */
   async open(): Promise<void> {
     if (this.lease !== undefined) return
     this.#lose('it was not renewed in time')
-    const { client, clock, keys, self, ttlSeconds, drawLease } = this.#parts
-    const lease = drawLease()
+    const { client, clock, keys, self, ttlSeconds, newLeaseId } = this.#parts
+    const lease = newLeaseId()
     const sentAtMs = clock.monotonicMs()
     const granted = await client.grantLease(lease, ttlSeconds)
     const periodMs = (granted * 1000) / RENEWALS
@@ -85,10 +89,10 @@ export class Session {
       this.#lose('this coordinator could not register')
       throw error
     }
-    void this.#keepLooking(lease, periodMs)
+    void this.#keepRefreshing(lease, periodMs)
   }
 
-  /** Ends the lease, and with it the keys that are attached to it. */
+  /** Revokes the lease, which deletes the keys attached to it. */
   async close(): Promise<void> {
     const lease = this.#lease
     this.#lose('this coordinator stops')
@@ -104,7 +108,7 @@ export class Session {
     }
   }
 
-  /** Repeats a failed renewal until the next one is due. */
+  /** Retries a failed renewal until the next one is due. */
   async #renew(lease: number, nextAtMs: number): Promise<void> {
     const { client, clock } = this.#parts
     while (this.#lease === lease && clock.monotonicMs() < nextAtMs) {
@@ -121,9 +125,9 @@ export class Session {
     }
   }
 
-  async #keepLooking(lease: number, periodMs: number): Promise<void> {
+  async #keepRefreshing(lease: number, periodMs: number): Promise<void> {
     while (this.#lease === lease) {
-      const pauseMs = await this.look().then(
+      const pauseMs = await this.refresh().then(
         () => periodMs,
         () => RETRY_MS,
       )
@@ -131,17 +135,21 @@ export class Session {
     }
   }
 
-  /** Reads who runs and who leads. This is also the periodic check of the log's continuity. @throws as `Continuity.read` */
-  async look(): Promise<void> {
-    const { continuity, keys, self, onTwin, onLeader } = this.#parts
+  /**
+   * Reads the running coordinators and the leader. This is also the periodic check of the log's continuity.
+   *
+   * @throws as `Continuity.read`
+   */
+  async refresh(): Promise<void> {
+    const { continuity, keys, self, onDuplicate, onLeader } = this.#parts
     const lease = this.#lease
     const { results, revision, leader } = await continuity.read([{ kind: 'range', ...keys.nodes }])
     if (lease === undefined || this.#lease !== lease || revision < this.#nodesRevision) return
     this.#nodesRevision = revision
     this.#nodes = (results[0]?.keyValues ?? []).map(({ value }) => readNode(value))
     for (const { node, protocolMinor } of this.#nodes) this.#minors.set(node, protocolMinor)
-    const twin = this.#nodes.find(({ node, run }) => node === self.node && run !== self.run)
-    if (twin !== undefined) onTwin(twin)
+    const duplicate = this.#nodes.find(({ node, run }) => node === self.node && run !== self.run)
+    if (duplicate !== undefined) onDuplicate(duplicate)
     onLeader(leader, revision)
   }
 

@@ -2,7 +2,7 @@ import { CodecError } from '../../base/index.ts'
 import { SnapshotParser } from '../decision-log/index.ts'
 import type { KeyValue } from './client/messages.ts'
 import type { Keys } from './keys.ts'
-import type { SnapshotPlace } from './values.ts'
+import type { SnapshotManifest } from './values.ts'
 
 /** Pieces read in one request; each has at most a few hundred KiB. */
 const PAGE_KEYS = 8
@@ -11,15 +11,15 @@ const PAGE_KEYS = 8
 export type ReadPage = (key: string, end: string, limit: number) => Promise<readonly KeyValue[]>
 
 /**
- * Reads a snapshot as it was at one revision of etcd, so it is whole even if the leader replaces it meanwhile.
+ * Reads a snapshot as it was at one revision of etcd, so it is complete even if the leader replaces it meanwhile.
  *
- * @param add takes the checked content, piece by piece
+ * @param add receives the verified content, piece by piece
  * @throws CodecError for a damaged snapshot, GrpcError
  */
 export async function readSnapshot(
   readPage: ReadPage,
   keys: Keys,
-  { name, index, pieces }: SnapshotPlace,
+  { name, index, pieces }: SnapshotManifest,
   add: (content: Buffer) => void,
 ): Promise<void> {
   const parser = new SnapshotParser(add)

@@ -3,15 +3,15 @@ import { settle, VirtualClock } from '../../../lab/support/base/virtual-clock.ts
 import { deferred, silentLogger } from '../../base/index.ts'
 import { MemberList } from '../decision-log/member-list.ts'
 import { Keys } from './keys.ts'
-import { LiveLog } from './live-log.ts'
-import { SnapshotTaker } from './snapshot-taker.ts'
+import { LiveBatches } from './live-log.ts'
+import { EtcdSnapshotTaker } from './snapshot-taker.ts'
 
 test('a snapshot that falls due while another one is written follows it, even if nothing more is applied', async () => {
-  const live = new LiveLog()
+  const live = new LiveBatches()
   const written = deferred()
   const state = { next: () => undefined, close: () => {} }
   let index = 0
-  const taker = new SnapshotTaker({
+  const taker = new EtcdSnapshotTaker({
     live,
     clusterId: 'trips',
     keys: new Keys('/test/'),

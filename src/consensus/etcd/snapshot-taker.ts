@@ -4,15 +4,15 @@ import type { EtcdClient } from './client/client.ts'
 import { failedWith } from './client/grpc-error.ts'
 import type { Operation } from './client/messages.ts'
 import type { Keys } from './keys.ts'
-import { type Leadership, LeadershipOverError } from './leadership.ts'
-import type { LiveLog } from './live-log.ts'
+import { type FencedLeadership, LeadershipOverError } from './leadership.ts'
+import type { LiveBatches } from './live-log.ts'
 import type { EtcdLogOptions } from './options.ts'
-import type { SnapshotPlace } from './values.ts'
+import type { SnapshotManifest } from './values.ts'
 
 /** One transaction deletes the batches of at most this many entries, because etcd does nothing else meanwhile. */
 const DELETED_ENTRIES_MAX = 5_000
 /** A new snapshot is worthwhile when the log since the last one has at least this fraction of the last one's size. */
-const WORTH_PART = 0.5
+const LOG_TO_SNAPSHOT_RATIO_MIN = 0.5
 /** The pause after a snapshot failed. */
 const RETRY_MS = 10_000
 
@@ -21,16 +21,16 @@ const COMPACTION_DENIED =
 
 /** The newest snapshot, and the revision at which it was completed. */
 export interface NewestSnapshot {
-  readonly place: SnapshotPlace
+  readonly manifest: SnapshotManifest
   readonly revision: number
 }
 
 interface SnapshotTakerParts extends EtcdLogOptions {
-  readonly leadership: Leadership
+  readonly leadership: FencedLeadership
   readonly client: EtcdClient
   readonly keys: Keys
   readonly applier: Applier
-  readonly live: LiveLog
+  readonly live: LiveBatches
   readonly newest: NewestSnapshot | undefined
 }
 
@@ -38,10 +38,10 @@ interface SnapshotTakerParts extends EtcdLogOptions {
  * Keeps the store small while this coordinator leads: writes the ledger into etcd, deletes the log before it, and
  * compacts etcd's history before the previous snapshot.
  *
- * The pieces are written first. The snapshot counts from the moment at which its place is written; what a crash leaves
- * behind before or after that, the next snapshot removes.
+ * The pieces are written first. The snapshot takes effect when its manifest is written. The next snapshot removes
+ * whatever a crash leaves behind before or after that.
  */
-export class SnapshotTaker {
+export class EtcdSnapshotTaker {
   readonly #parts: SnapshotTakerParts
   #newest: NewestSnapshot | undefined
   #attempts = 0
@@ -52,8 +52,8 @@ export class SnapshotTaker {
     this.#newest = parts.newest
   }
 
-  get newest(): SnapshotPlace | undefined {
-    return this.#newest?.place
+  get newest(): SnapshotManifest | undefined {
+    return this.#newest?.manifest
   }
 
   /** Called when entries were applied: takes a snapshot if it is due. */
@@ -61,14 +61,14 @@ export class SnapshotTaker {
     const { live, snapshotBytes, snapshotBatches, leadership } = this.#parts
     if (this.#isRunning || leadership.isOver) return
     if (live.bytes < snapshotBytes && live.count < snapshotBatches) return
-    if (live.bytes < (this.#newest?.place.bytes ?? 0) * WORTH_PART) return
+    if (live.bytes < (this.#newest?.manifest.bytes ?? 0) * LOG_TO_SNAPSHOT_RATIO_MIN) return
     const before = this.#newest
     this.#isRunning = true
     void this.#take()
       .catch((error: unknown) => this.#failed(error))
       .finally(() => {
         this.#isRunning = false
-        // The next one may have fallen due meanwhile, and an idle log would not ask again.
+        // The next snapshot may have become due meanwhile, and an idle log would not trigger another check.
         if (this.#newest !== before) this.check()
       })
   }
@@ -76,18 +76,18 @@ export class SnapshotTaker {
   async #take(): Promise<void> {
     const { clock, logger, live, leadership, keys } = this.#parts
     const startedAtMs = clock.monotonicMs()
-    const place = await this.#writePieces()
+    const manifest = await this.#writePieces()
     const previous = this.#newest
-    const revision = await leadership.replace(keys.snapshot, previous?.revision ?? 0, JSON.stringify(place))
-    this.#newest = { place, revision }
-    await this.#removeBefore(place, previous?.place.index ?? 0)
-    live.dropUpTo(place.index)
+    const revision = await leadership.replace(keys.snapshot, previous?.revision ?? 0, JSON.stringify(manifest))
+    this.#newest = { manifest, revision }
+    await this.#removeBefore(manifest, previous?.manifest.index ?? 0)
+    live.dropUpTo(manifest.index)
     if (previous !== undefined) await this.#compact(previous.revision)
     const durationMs = Math.round(clock.monotonicMs() - startedAtMs)
-    logger.info({ ...place, durationMs }, 'wrote a snapshot into etcd')
+    logger.info({ ...manifest, durationMs }, 'wrote a snapshot into etcd')
   }
 
-  async #writePieces(): Promise<SnapshotPlace> {
+  async #writePieces(): Promise<SnapshotManifest> {
     const { applier, keys, leadership } = this.#parts
     const stream = new SnapshotStream(applier.freeze(), this.#parts)
     const { position, takenAtMs } = stream.header
@@ -108,8 +108,8 @@ export class SnapshotTaker {
     return { name, ...position, pieces, bytes, takenAtMs }
   }
 
-  /** Deletes the log before a snapshot, and all other snapshots. To do this twice does no harm. */
-  async #removeBefore({ name, index }: SnapshotPlace, previousIndex: number): Promise<void> {
+  /** Deletes the log before a snapshot, and all other snapshots. Idempotent. */
+  async #removeBefore({ name, index }: SnapshotManifest, previousIndex: number): Promise<void> {
     const { leadership, keys } = this.#parts
     const remove = (key: string, end: string): Operation => ({ kind: 'delete', key, end })
     for (let at = previousIndex; at < index; at += DELETED_ENTRIES_MAX) {
@@ -125,7 +125,7 @@ export class SnapshotTaker {
     const { client, compacts, logger } = this.#parts
     if (!compacts) return
     await client.compact(revision).catch((error: unknown) => {
-      // Another program has compacted more.
+      // Another program has already compacted beyond this revision.
       if (failedWith(error, 'noRevision')) return
       const advice = failedWith(error, 'denied') ? COMPACTION_DENIED : 'The next snapshot tries again'
       logger.warn({ err: error, revision }, `etcd did not compact its history: ${toError(error).message}. ${advice}`)

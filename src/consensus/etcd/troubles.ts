@@ -1,15 +1,15 @@
 import type { FailureReason, GrpcError } from './client/grpc-error.ts'
 import type { EtcdLogOptions } from './options.ts'
 
-type TroublesParts = Pick<EtcdLogOptions, 'logger' | 'prefix' | 'leaseSeconds'>
+type FailureReporterParts = Pick<EtcdLogOptions, 'logger' | 'prefix' | 'leaseSeconds'>
 
-/** Logs what keeps a coordinator from using etcd, and what an operator can do about it. */
-export class Troubles {
-  readonly #parts: TroublesParts
-  /** Logged since etcd last answered. */
+/** Logs why a coordinator cannot use etcd, with advice for the operator. */
+export class FailureReporter {
+  readonly #parts: FailureReporterParts
+  /** The reasons that were logged since etcd last responded. */
   readonly #logged = new Set<FailureReason>()
 
-  constructor(parts: TroublesParts) {
+  constructor(parts: FailureReporterParts) {
     this.#parts = parts
   }
 
@@ -32,7 +32,11 @@ export class Troubles {
     )
   }
 
-  /** Warns if the lease is too short for etcd's latency. @param slowestMs of the recent answers */
+  /**
+   * Warns if the lease is too short for etcd's latency.
+   *
+   * @param slowestMs the longest recent response time
+   */
   leaseLost(slowestMs: number): void {
     const { logger, leaseSeconds } = this.#parts
     if (slowestMs < (leaseSeconds * 1000) / 2) return

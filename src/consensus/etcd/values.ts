@@ -7,7 +7,7 @@ import type { KeyValue } from './client/messages.ts'
 // The values of the log's keys. Small ones are JSON, so that an operator can read them with etcdctl.
 
 /** Readers refuse a log of a newer format instead of misreading it. */
-export const FORMAT = 1
+export const LOG_FORMAT = 1
 
 export interface Identity {
   readonly format: number
@@ -20,7 +20,7 @@ export function newIdentity(
   cluster: ClusterId,
   source: { readonly randomFill: (bytes: Uint8Array) => void },
 ): Identity {
-  return { format: FORMAT, cluster, storeId: randomBytes(source, 16).toString('hex') }
+  return { format: LOG_FORMAT, cluster, storeId: randomBytes(source, 16).toString('hex') }
 }
 
 /** The end of the log. */
@@ -57,8 +57,9 @@ export interface RunningNode extends Leader {
   readonly protocolMinor: number
 }
 
-export interface SnapshotPlace {
-  /** Names its pieces. No other attempt to write a snapshot uses the same name. */
+/** The value of the key `snapshot`: describes the newest complete snapshot. */
+export interface SnapshotManifest {
+  /** Part of the keys of its pieces. No other attempt to write a snapshot uses the same name. */
   readonly name: string
   readonly index: number
   readonly term: number
@@ -114,8 +115,8 @@ export function readNode(value: Buffer): RunningNode {
   return { ...node, node: parseNodeId(node.node), protocolMinor }
 }
 
-export function readSnapshotPlace(value: Buffer): SnapshotPlace {
-  return readValue<SnapshotPlace>(value, ['index', 'term', 'pieces', 'bytes', 'takenAtMs'], ['name'])
+export function readSnapshotManifest(value: Buffer): SnapshotManifest {
+  return readValue<SnapshotManifest>(value, ['index', 'term', 'pieces', 'bytes', 'takenAtMs'], ['name'])
 }
 
 /**
@@ -126,11 +127,11 @@ export function readSnapshotPlace(value: Buffer): SnapshotPlace {
  *     |   u8   |     u53     |  u53  |  u32  |       for each          |  u32  |
  *     +--------+-------------+-------+-------+------------------------+-------+
  *
- * The crc covers everything before it: etcd's store has no checksums for what it keeps.
+ * The crc covers everything before it: etcd's store does not checksum its values.
  */
 export function encodeBatch(firstIndex: number, term: number, payloads: readonly Uint8Array[]): Buffer {
   const writer = new ByteWriter(64 + payloads.reduce((bytes, payload) => bytes + payload.length + 4, 0))
-  writer.u8(FORMAT)
+  writer.u8(LOG_FORMAT)
   writer.u53(firstIndex)
   writer.u53(term)
   writer.u32(payloads.length)
@@ -144,7 +145,7 @@ export function checksumOf(batch: Buffer): number {
   return batch.readUInt32BE(batch.length - 4)
 }
 
-/** The bytes that a payload needs in a batch besides its own. */
+/** The overhead of each payload in a batch. */
 export const PAYLOAD_OVERHEAD_BYTES = 4
 
 /** @throws CodecError when the bytes are damaged or of another format */
@@ -155,7 +156,7 @@ export function decodeBatch(value: Buffer): readonly Entry[] {
   }
   const reader = new ByteReader(value, 0, end)
   const format = reader.u8()
-  if (format !== FORMAT) throw new CodecError(`a batch of the log in etcd has the unknown format ${format}`)
+  if (format !== LOG_FORMAT) throw new CodecError(`a batch of the log in etcd has the unknown format ${format}`)
   const firstIndex = reader.u53()
   const term = reader.u53() as Term
   const entries = Array.from({ length: reader.u32() }, (_, at): Entry => {

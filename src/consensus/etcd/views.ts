@@ -5,13 +5,13 @@ import { formatEndpoint } from '../decision-log/index.ts'
 import { type Configuration, type RaftStatus, simpleConfiguration } from '../raft/index.ts'
 import type { RunningNode } from './values.ts'
 
-// What operators see of a fleet with its log in etcd, in the terms that they know from Concordat's own log.
+// Presents a fleet whose log is in etcd in the same status types as the built-in Raft.
 
 export interface FleetFacts {
   readonly nodeId: NodeId
-  /** The coordinators of the configuration. */
+  /** The configured coordinators. */
   readonly members: readonly Member[]
-  /** Those that run, as etcd says. */
+  /** The coordinators that are registered in etcd as running. */
   readonly running: readonly RunningNode[]
   readonly leader: NodeId | undefined
   readonly isLeading: boolean
@@ -24,7 +24,7 @@ export interface FleetFacts {
   readonly waitingBytes: number
 }
 
-/** The members by id: the running ones with the address that they gave themselves. */
+/** The address of each member. The address that a running one has registered overrides the configured one. */
 export function addressesOf({ members, running }: Pick<FleetFacts, 'members' | 'running'>): Map<NodeId, string> {
   const configured = members.map((member) => [member.nodeId, formatEndpoint(member)] as const)
   const own = running.map(({ node, address }) => [node, address] as const)
@@ -38,7 +38,7 @@ export function viewFleet(facts: FleetFacts): MembersView {
     role: 'learner' as const,
     address,
     connected: running.has(nodeId),
-    // etcd acknowledges entries, not the coordinators: none of them can be behind with that.
+    // etcd acknowledges entries, not the coordinators: so they have no replication lag.
     matchIndex: undefined,
     lag: undefined,
     alive: running.has(nodeId),

@@ -83,20 +83,20 @@ function apply(core: Core, entries: readonly Entry[]): void {
     applyConfiguration(core, decodeConfiguration(entry.data), entry.index)
     // Without this, a restarted node could use the previous configuration and need the vote of a removed node that is
     // gone: of two voters, the remaining one would wait for ever.
-    core.outbox.writeCommitIndex()
+    core.effects.writeCommitIndex()
     from = at + 1
   }
   if (from < entries.length) emitApply(core, from === 0 ? entries : entries.slice(from))
 }
 
 function emitApply(core: Core, entries: readonly Entry[]): void {
-  core.outbox.emit({ kind: 'apply', entries })
+  core.effects.emit({ kind: 'apply', entries })
   core.lastApplied = offset(core.lastApplied, entries.length)
   const { leading } = core
   if (leading === undefined || leading.serving || core.lastApplied < leading.noopIndex) return
   // §8: only now is a new leader certain to know everything that earlier leaders committed.
   leading.serving = true
-  core.outbox.emit({ kind: 'serving', term: core.currentTerm })
+  core.effects.emit({ kind: 'serving', term: core.currentTerm })
   beginRoundIfWanted(core)
 }
 

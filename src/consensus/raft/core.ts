@@ -6,7 +6,7 @@ import {
   type SnapshotPosition,
   type Term,
 } from '../../protocol/raft-messages.ts'
-import { Outbox } from './effects.ts'
+import { StepEffects } from './effects.ts'
 import type { Leadership } from './leadership.ts'
 import { Durability } from './log/durability.ts'
 import { Log } from './log/log.ts'
@@ -25,7 +25,7 @@ export class Core {
   readonly nodeId: NodeId
   readonly log: Log
   readonly durability: Durability
-  readonly outbox = new Outbox(() => this.isHardStateDurable)
+  readonly effects = new StepEffects(() => this.isHardStateDurable)
   readonly #random: Prng
 
   /** The configuration in force: that of the last applied configuration entry (configuration-in-force.ts). */
@@ -52,7 +52,7 @@ export class Core {
   heartbeatElapsedTicks = 0
   /** §5.2: random, so that split votes are rare and do not repeat. */
   randomizedTimeoutTicks = 0
-  /** Other voters would lead better, so this node lets them campaign first. */
+  /** Other voters are more fit to lead, so this node lets them campaign first. */
   defersCampaign = false
 
   /**
@@ -70,21 +70,15 @@ export class Core {
   /** On a follower: the highest matchIndex acknowledged in this term, sent or waiting for its write. */
   acknowledgedIndex: LogIndex = NO_INDEX
 
-  /** This node lost a part of its log or its vote, so it does not count (doubt.ts). */
-  isDoubtful: boolean
-  /**
-   * The doubt is over, and the shell is removing its mark from the disk. Until that is done, a crash brings the doubt
-   * back.
-   */
-  isForgettingDoubt = false
-  /**
-   * An index not lower than any commit index at the time when the doubt began. Undefined until a leader has reported
-   * it.
-   */
-  doubtFloor: LogIndex | undefined = undefined
-  /** The key under which this node asks a leader for `doubtFloor`. */
-  doubtReadKey: ReadKey | undefined = undefined
-  doubtTicksLeft = 0
+  /** The lost-log mark: this node lost a part of its log or its vote, so it counts in no quorum (lost-log.ts). */
+  hasLostLog: boolean
+  /** The shell is clearing the lost-log mark on disk. Until that is durable, a crash brings the mark back. */
+  isClearingLostLog = false
+  /** An index not lower than any commit index at the time of the loss. Undefined until a leader has reported it. */
+  lostLogFloor: LogIndex | undefined = undefined
+  /** The key under which this node asks a leader for `lostLogFloor`. */
+  lostLogReadKey: ReadKey | undefined = undefined
+  lostLogTicksLeft = 0
 
   /** Defined exactly while this node leads. */
   leading: Leadership | undefined = undefined
@@ -121,7 +115,7 @@ export class Core {
     assert(this.log.lastTerm <= this.currentTerm, 'currentTerm on disk is at least the term of the last entry')
     assert(recovered.doubtful || commitIndex <= recovered.lastIndex, 'the commit index on disk is within the log')
     this.commitIndex = higher(recovered.lastApplied, lower(commitIndex, recovered.lastIndex))
-    this.isDoubtful = recovered.doubtful
+    this.hasLostLog = recovered.doubtful
     this.lastApplied = recovered.lastApplied
     this.matchedIndex = this.commitIndex
     this.forwardedReads = new ForwardedReads(options.firstReadKey)
@@ -170,13 +164,13 @@ export class Core {
     this.currentTerm = term
     this.votedFor = votedFor
     this.hardStateWriteId = this.durability.nextWriteId
-    this.outbox.writeHardState()
+    this.effects.writeHardState()
   }
 
   /** Returns the effects of this step. */
   takeEffects(): RaftEffect[] {
     const { log, durability, options } = this
-    const effects = this.outbox.take({
+    const effects = this.effects.take({
       hardState: { currentTerm: this.currentTerm, votedFor: this.votedFor, commitIndex: this.commitIndex },
       term: this.currentTerm,
       beginWrite: (lastIndex) => durability.begin(this.currentTerm, lastIndex),

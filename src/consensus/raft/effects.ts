@@ -34,7 +34,7 @@ interface WriteContext {
  * Without rule 2, a node could acknowledge entries of a leader, forget that leader's term in a crash, and let a leader
  * of an earlier term replace the acknowledged entries.
  */
-export class Outbox {
+export class StepEffects {
   readonly #isHardStateDurable: () => boolean
   #effects: RaftEffect[] = []
   #hardStateChanged = false

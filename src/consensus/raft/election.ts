@@ -11,7 +11,7 @@ import { commitTo } from './commit.ts'
 import type { Core } from './core.ts'
 import { votersOf } from './membership/configuration.ts'
 import { hasQuorum, tally } from './membership/quorum.ts'
-import { rebuildDoubtful } from './rebuilding.ts'
+import { rebuildLostLogs } from './rebuilding.ts'
 import { broadcastAppend } from './replication.ts'
 import { quorumTicks } from './resting.ts'
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './roles.ts'
@@ -19,8 +19,8 @@ import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } fro
 /** A tick on a node that does not lead: it campaigns when it has not heard a leader for a whole timeout (§5.2). */
 export function tickElection(core: Core): void {
   core.electionElapsedTicks++
-  // Waits one more election timeout, so that a voter that leads better can win first. If none can, because only this
-  // node has the whole log or the others lack a majority, this node campaigns after all.
+  // Waits one more election timeout, so that a voter that is more fit to lead can win first. If none can, because only
+  // this node has the whole log or the others lack a majority, this node campaigns after all.
   const delayTicks = core.defersCampaign ? core.options.electionTimeoutTicks : 0
   if (core.electionElapsedTicks < core.randomizedTimeoutTicks + delayTicks) repeatVoteRequests(core)
   else if (mayCampaign(core)) campaign(core)
@@ -41,13 +41,13 @@ function repeatVoteRequests(core: Core): void {
   const isPreVote = role === 'preCandidate'
   const term = isPreVote ? ((core.currentTerm + 1) as Term) : core.currentTerm
   for (const message of voteRequests(core, isPreVote, term, false)) {
-    if (!votes.has(message.to)) core.outbox.send(message)
+    if (!votes.has(message.to)) core.effects.send(message)
   }
 }
 
 /**
- * True when this node may campaign. Learners and removed nodes may not, nor may a node in doubt (doubt.ts), nor one
- * whose log is being replaced by a snapshot.
+ * True when this node may campaign. Learners and removed nodes may not, nor may a node with a lost log (lost-log.ts),
+ * nor one whose log is being replaced by a snapshot.
  *
  * A node must also have applied everything that it knows to be committed, because that may include a configuration. A
  * leader proposes a configuration only after it has applied the previous one, and a node that has the new entry knows
@@ -57,7 +57,7 @@ function repeatVoteRequests(core: Core): void {
  */
 export function mayCampaign(core: Core): boolean {
   const isInstalling = core.installing !== undefined
-  return core.isVoter && !core.isDoubtful && !isInstalling && core.lastApplied === core.commitIndex
+  return core.isVoter && !core.hasLostLog && !isInstalling && core.lastApplied === core.commitIndex
 }
 
 /**
@@ -86,7 +86,7 @@ export function tickCheckQuorum(core: Core): void {
     return
   }
   core.electionElapsedTicks = 0
-  rebuildDoubtful(core, leading)
+  rebuildLostLogs(core, leading)
   leading.beginPeriod(core.log.lastIndex)
 }
 
@@ -98,9 +98,9 @@ export function tickCheckQuorum(core: Core): void {
 export function onHigherTerm(core: Core, message: RaftMessage): boolean {
   switch (message.kind) {
     case 'requestVote':
-      // Thesis §4.2.3: a node that hears from a live leader does not help to depose it and does not even enter the term,
-      // unless that leader requested the campaign (thesis §3.10). Requests of nodes that are known to be removed are
-      // ignored.
+      // Thesis §4.2.3: a node that hears from a live leader does not help to depose it and does not even enter the
+      // term, unless that leader requested the campaign (thesis §3.10). Requests of nodes that are known to be removed
+      // are ignored.
       if ((hasLiveLeader(core) && !message.leadershipTransfer) || core.configuration.retired.includes(message.from))
         return false
       // A pre-vote asks about a term that has not begun yet.
@@ -140,20 +140,20 @@ export function onTimeoutNow(core: Core, message: TimeoutNow): void {
 /** RequestVote RPC, receiver's side (Figure 2), and its pre-vote. */
 export function onRequestVote(core: Core, request: RequestVote): void {
   // A refusal carries our term, so that an outdated candidate learns it (Figure 2, RequestVote, rule 1).
-  if (!wouldVoteFor(core, request)) core.outbox.respond(answer(core, request, core.currentTerm, false))
-  else if (request.preVote) core.outbox.respond(answer(core, request, request.term, true))
+  if (!wouldVoteFor(core, request)) core.effects.respond(answer(core, request, core.currentTerm, false))
+  else if (request.preVote) core.effects.respond(answer(core, request, request.term, true))
   else grantVote(core, request)
 }
 
 function grantVote(core: Core, request: RequestVote): void {
   if (core.votedFor === request.from) {
     // A repeated request. While the vote is being written, the first answer already waits for that write.
-    if (core.isHardStateDurable) core.outbox.send(answer(core, request, core.currentTerm, true))
+    if (core.isHardStateDurable) core.effects.send(answer(core, request, core.currentTerm, true))
     return
   }
   core.setHardState(core.currentTerm, request.from)
   core.resetElectionTimer()
-  core.outbox.sendOnceWritten(answer(core, request, core.currentTerm, true))
+  core.effects.sendOnceWritten(answer(core, request, core.currentTerm, true))
 }
 
 /** RequestVote RPC, the candidate's side (§5.2). */
@@ -192,7 +192,7 @@ export function onHardStateDurable(core: Core): void {
 
 function campaign(core: Core): void {
   becomePreCandidate(core)
-  for (const message of voteRequests(core, true, (core.currentTerm + 1) as Term, false)) core.outbox.send(message)
+  for (const message of voteRequests(core, true, (core.currentTerm + 1) as Term, false)) core.effects.send(message)
   recordVote(core, core.nodeId, true)
 }
 
@@ -222,7 +222,7 @@ function startLeading(core: Core): void {
 function requestVotes(core: Core, leadershipTransfer: boolean): void {
   becomeCandidate(core)
   for (const message of voteRequests(core, false, core.currentTerm, leadershipTransfer)) {
-    core.outbox.sendOnceWritten(message)
+    core.effects.sendOnceWritten(message)
   }
 }
 
@@ -248,7 +248,7 @@ function hasLiveLeader(core: Core): boolean {
 }
 
 function wouldVoteFor(core: Core, request: RequestVote): boolean {
-  if (request.term < core.currentTerm || core.isDoubtful) return false
+  if (request.term < core.currentTerm || core.hasLostLog) return false
   if (core.configuration.retired.includes(request.from) || hasPrecedence(core, request)) return false
   const { votedFor } = core
   // If the request's term is higher than ours, we have not voted in it yet.
@@ -272,7 +272,7 @@ function hasPrecedence(core: Core, { preVote, from, lastLogIndex, lastLogTerm }:
 
 function answer(core: Core, request: RequestVote, term: Term, voteGranted: boolean): RequestVoteResponse {
   const { preVote } = request
-  const committed = voteGranted || core.isVoter || core.isDoubtful ? undefined : lastCommitted(core)
+  const committed = voteGranted || core.isVoter || core.hasLostLog ? undefined : lastCommitted(core)
   return { kind: 'requestVoteResponse', from: core.nodeId, to: request.from, term, preVote, voteGranted, committed }
 }
 

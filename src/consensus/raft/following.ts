@@ -17,19 +17,19 @@ export function onAppendEntries(core: Core, message: AppendEntries): void {
   // Rule 1: the answer carries our term, so an outdated leader steps down. It echoes no round of reads: the sender may
   // lead our term by now, and would take the number for one of its current rounds.
   if (message.term < core.currentTerm) {
-    core.outbox.respond(refusal(core, { ...message, readRound: 0 }, NO_INDEX))
+    core.effects.respond(refusal(core, { ...message, readRound: 0 }, NO_INDEX))
     return
   }
   followLeader(core, message.from)
   // A snapshot is replacing the log (snapshot-receiving.ts): nothing is compared, appended or committed.
   if (core.installing !== undefined) {
-    core.outbox.respond(acknowledgement(core, message.from, acknowledgeable(core), message.readRound))
+    core.effects.respond(acknowledgement(core, message.from, acknowledgeable(core), message.readRound))
     return
   }
   const aligned = alignWithBase(core, message)
   // Rule 2, the consistency check (§5.3).
   if (core.log.matches(aligned.prevLogIndex, aligned.prevLogTerm)) accept(core, aligned)
-  else core.outbox.respond(refusal(core, message, message.prevLogIndex))
+  else core.effects.respond(refusal(core, message, message.prevLogIndex))
 }
 
 /**
@@ -41,7 +41,7 @@ export function onFollowerDurable(core: Core): void {
   if (matchIndex <= core.acknowledgedIndex) return
   core.acknowledgedIndex = matchIndex
   // Round 0 echoes nothing: this answers no message in particular.
-  core.outbox.respond(acknowledgement(core, core.leader, matchIndex, 0))
+  core.effects.respond(acknowledgement(core, core.leader, matchIndex, 0))
 }
 
 function accept(core: Core, message: AppendEntries): void {
@@ -52,7 +52,7 @@ function accept(core: Core, message: AppendEntries): void {
   // were there before, only the durable ones count, and onFollowerDurable() acknowledges the others later.
   const matchIndex = fresh ? core.matchedIndex : acknowledgeable(core)
   core.acknowledgedIndex = higher(core.acknowledgedIndex, matchIndex)
-  core.outbox.respond(acknowledgement(core, message.from, matchIndex, message.readRound))
+  core.effects.respond(acknowledgement(core, message.from, matchIndex, message.readRound))
   // Rule 5. Limited by the last entry of THIS message: later entries may still differ from the leader's log.
   commitTo(core, higher(core.commitIndex, lower(message.leaderCommit, lastNewIndex)))
 }
@@ -65,7 +65,7 @@ function appendNewEntries(core: Core, message: AppendEntries): boolean {
   const index = offset(message.prevLogIndex, at + 1)
   if (index <= core.log.lastIndex) truncateFrom(core, index)
   core.log.append(entries)
-  core.outbox.writeEntries(entries)
+  core.effects.writeEntries(entries)
   return true
 }
 
@@ -93,7 +93,7 @@ function truncateFrom(core: Core, index: LogIndex): void {
 }
 
 /**
- * Drops the part of a late message that lies at or below the base: those entries are committed, so they equal the
+ * Drops the part of a late message that is at or below the base: those entries are committed, so they equal the
  * leader's.
  */
 function alignWithBase(core: Core, message: AppendEntries): AppendEntries {
@@ -126,7 +126,7 @@ function acknowledgement(
     matchIndex,
     ...hint,
     readRound,
-    doubtful: core.isDoubtful,
+    doubtful: core.hasLostLog,
   }
 }
 
@@ -146,6 +146,6 @@ function refusal(core: Core, message: AppendEntries, refusedIndex: LogIndex): Ap
     hintIndex,
     hintTerm: core.log.termAt(hintIndex),
     readRound: message.readRound,
-    doubtful: core.isDoubtful,
+    doubtful: core.hasLostLog,
   }
 }

@@ -1,3 +1,4 @@
+/** The Raft algorithm as a pure state machine: events in, effects out. */
 export { ENTRY_OVERHEAD_BYTES, entriesBytes, entryBytes } from './log/positions.ts'
 export { TermRuns } from './log/term-runs.ts'
 export {

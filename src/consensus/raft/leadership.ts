@@ -13,8 +13,8 @@ export interface Transfer {
   readonly isAfterRemoval: boolean
 }
 
-/** What a leader had to tell at its last heartbeat, and for how many of them it has been the same. */
-interface News {
+/** The leader's position at its last heartbeat, and the number of heartbeats for which it has not changed. */
+interface Activity {
   readonly lastIndex: number
   readonly readRound: number
   readonly heartbeats: number
@@ -33,9 +33,9 @@ export class Leadership {
   uncommittedBytes = 0
   /** The transfer in progress. */
   transfer: Transfer | undefined = undefined
-  /** It sends fewer heartbeats, and its followers know (resting.ts). */
+  /** The leader is idle, sends fewer heartbeats, and has announced that (resting.ts). */
   isResting = false
-  news: News = { lastIndex: 0, readRound: 0, heartbeats: 0 }
+  activity: Activity = { lastIndex: 0, readRound: 0, heartbeats: 0 }
   /** This leader was removed and has begun to transfer the leadership. */
   isLeaving = false
   /**
@@ -69,18 +69,18 @@ export class Leadership {
   /** The voter's matchIndex, or 0 when its acknowledgements do not count. */
   countedMatch(voter: NodeId): number {
     const progress = this.followers.get(voter)
-    return progress === undefined || progress.doubtful ? 0 : progress.matchIndex
+    return progress === undefined || progress.hasLostLog ? 0 : progress.matchIndex
   }
 
   /** True when `voter` answered in this period, and its answers count. */
   isActive(voter: NodeId): boolean {
     const progress = this.followers.get(voter)
-    return progress?.recentlyActive === true && !progress.doubtful
+    return progress?.recentlyActive === true && !progress.hasLostLog
   }
 
   /** True when `voter` confirmed round `round` of reads, and its answers count. */
   hasEchoed(voter: NodeId, round: number): boolean {
     const progress = this.followers.get(voter)
-    return progress !== undefined && progress.readRound >= round && !progress.doubtful
+    return progress !== undefined && progress.readRound >= round && !progress.hasLostLog
   }
 }

@@ -121,14 +121,14 @@ function install(node: OneNode, configuration: Configuration): RaftEffect[] {
 test.each([
   ['the same configuration', demoted, true],
   ['another configuration', { ...demoted, learners: ids(1, 4) }, false],
-])('a snapshot with %s ends the doubt only if one must have come between', (_, configuration, isDoubtful) => {
+])('a snapshot with %s ends the doubt only if one must have come between', (_, configuration, hasLostLog) => {
   const node = doubtful()
   receive(node, 0, entriesOf([1])[0]!)
   tellFloor(node, 1)
   receive(node, 1, configurationEntry(2, demoted))
   const effects = install(node, configuration)
   expect(node.raft.status().lastApplied).toBe(10)
-  expect(only(effects, 'forgetDoubt')).toHaveLength(isDoubtful ? 0 : 1)
+  expect(only(effects, 'forgetDoubt')).toHaveLength(hasLostLog ? 0 : 1)
 })
 
 test('a snapshot with another configuration does not end the doubt of a node that is behind the doubt floor', () => {
@@ -212,7 +212,7 @@ function serving(): OneNode {
   return node
 }
 
-function answerInDoubt(node: OneNode, from: NodeId, matchIndex: number, success = true): RaftEffect[] {
+function answerWithLostLog(node: OneNode, from: NodeId, matchIndex: number, success = true): RaftEffect[] {
   const { currentTerm } = node.raft.status()
   return node.receive(
     appendResponse({ from, term: currentTerm, success, matchIndex: at(matchIndex), readRound: 99, doubtful: true }),
@@ -222,15 +222,15 @@ function answerInDoubt(node: OneNode, from: NodeId, matchIndex: number, success 
 test('a leader does not count a node in doubt for commits, reads or check-quorum', () => {
   const node = serving()
   node.written(node.propose(1))
-  answerInDoubt(node, id(3), 2)
+  answerWithLostLog(node, id(3), 2)
   expect(node.raft.status().commitIndex).toBe(1)
-  const read = [...node.read(5), ...answerInDoubt(node, id(3), 2)]
+  const read = [...node.read(5), ...answerWithLostLog(node, id(3), 2)]
   expect(only(read, 'readReady')).toEqual([])
   // What it confirmed while in doubt counts for nothing later either.
   expect(only(node.acknowledge(id(3), 1), 'readReady')).toEqual([])
   for (let tick = 0; tick < 20; tick++) {
     node.tick()
-    if (node.raft.status().role === 'leader') answerInDoubt(node, id(3), 2)
+    if (node.raft.status().role === 'leader') answerWithLostLog(node, id(3), 2)
   }
   expect(node.raft.status().role).toBe('follower')
 })
@@ -239,7 +239,7 @@ test('a leader does not count what a node acknowledged before it was in doubt', 
   const node = serving()
   const proposed = node.propose(1)
   node.acknowledge(id(3), 2)
-  answerInDoubt(node, id(3), 0, false)
+  answerWithLostLog(node, id(3), 0, false)
   node.written(proposed)
   expect(node.raft.status().commitIndex).toBe(1)
 })
@@ -251,7 +251,7 @@ test('a leader resends a node in doubt the entries that the node had acknowledge
     appendResponse({ from: id(3), success: false, matchIndex: at(1), hintIndex: at(0), doubtful: true }),
   )
   expect(appendsOf(refused, id(3))).toMatchObject([{ prevLogIndex: 0, entries: [{ index: 1 }] }])
-  answerInDoubt(node, id(3), 1)
+  answerWithLostLog(node, id(3), 1)
   expect(node.raft.status().followers[1]).toMatchObject({ matchIndex: 1, state: 'replicate', doubtful: true })
 })
 
@@ -263,7 +263,7 @@ function checks(node: OneNode, count: number, isInDoubt: () => boolean): RaftEff
     if (writesOf(step).length > 0) step.push(...node.written(step))
     const { lastIndex } = node.raft.status()
     step.push(...node.acknowledge(id(2), lastIndex))
-    step.push(...(isInDoubt() ? answerInDoubt(node, id(3), lastIndex) : node.acknowledge(id(3), lastIndex)))
+    step.push(...(isInDoubt() ? answerWithLostLog(node, id(3), lastIndex) : node.acknowledge(id(3), lastIndex)))
     // What confirms a change is written once it is committed.
     const { length } = writesOf(step)
     if (length > 0) step.push(...node.written(step))
@@ -324,7 +324,7 @@ function rebuild(configuration: Configuration, ...doubtful: readonly number[]): 
     look(node.tick())
     for (const { nodeId } of node.raft.status().followers) {
       const { lastIndex } = node.raft.status()
-      look(inDoubt.has(nodeId) ? answerInDoubt(node, nodeId, lastIndex) : node.acknowledge(nodeId, lastIndex))
+      look(inDoubt.has(nodeId) ? answerWithLostLog(node, nodeId, lastIndex) : node.acknowledge(nodeId, lastIndex))
     }
   }
   return seen
@@ -348,7 +348,7 @@ test('a group with a single voter gives the rebuilt node its vote back', () => {
 test('a voter in doubt keeps its vote while it is silent', () => {
   // What it said last may be long outdated: its log may be whole again, and only its answers get lost.
   const node = serving()
-  answerInDoubt(node, id(3), 1)
+  answerWithLostLog(node, id(3), 1)
   const effects: RaftEffect[] = []
   for (let tick = 0; tick < 60; tick++) {
     effects.push(...node.tick())

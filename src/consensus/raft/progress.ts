@@ -60,10 +60,10 @@ export class Progress {
   recentlyActive = false
   /** The follower answered in the period before that check. */
   wasActive = false
-  /** Its newest answer said that it lost a part of its log or its votes, so it does not count (doubt.ts). */
-  doubtful = false
-  /** It was a doubtful voter at the last check of the quorum too. */
-  wasDoubtful = false
+  /** Its newest answer said that it lost a part of its log or its votes, so it counts in no quorum (lost-log.ts). */
+  hasLostLog = false
+  /** It was a voter with a lost log at the last check of the quorum too. */
+  hadLostLog = false
   /** It refused an entry that it had acknowledged, and has acknowledged nothing since. */
   isContradicted = false
   /** The last commit did not need this follower (batching.ts). */
@@ -149,11 +149,11 @@ export class Progress {
   /**
    * A check of the quorum ends one period and begins the next.
    *
-   * A follower can't lose what it acknowledged in this term: its log and the term were on disk before (outbox.ts), and
+   * A follower can't lose what it acknowledged in this term: its log and the term were on disk before (effects.ts), and
    * within the term only this leader changes its log, which never contradicts itself. So a refusal of an acknowledged
    * entry is a late message, and an acknowledgement follows it. If none follows, the follower runs an earlier release,
-   * which could forget the term in a crash: then the leader believes the refusal. That is safe: a lower matchIndex only
-   * delays commits.
+   * which could forget the term in a crash: then the leader accepts the refusal as true. That is safe: a lower
+   * matchIndex only delays commits.
    */
   beginPeriod(): void {
     if (this.isContradicted) this.forgetMatch()

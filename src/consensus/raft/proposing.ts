@@ -33,11 +33,11 @@ export function onPropose(core: Core, proposals: readonly Uint8Array[]): void {
   }
   leading.uncommittedBytes += bytes
   log.append(entries)
-  core.outbox.writeEntries(entries)
-  core.outbox.emit({ kind: 'proposed', firstIndex, term, count: entries.length })
+  core.effects.writeEntries(entries)
+  core.effects.emit({ kind: 'proposed', firstIndex, term, count: entries.length })
   broadcastAppend(core)
 }
 
 function refuse(core: Core, reason: ProposalRefusal): void {
-  core.outbox.emit({ kind: 'proposalRefused', reason, leader: core.leader })
+  core.effects.emit({ kind: 'proposalRefused', reason, leader: core.leader })
 }

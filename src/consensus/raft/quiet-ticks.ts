@@ -5,8 +5,8 @@ import { heartbeatTicks, quorumTicks } from './resting.ts'
 import { isConfigurationUnannounced } from './sending.ts'
 
 /**
- * How many ticks from now on do nothing but count. A shell may sleep for that many, if it steps the ticks that have passed
- * before any other event: votes and answers depend on how long this node has not heard a leader.
+ * The number of upcoming ticks that only advance counters. A shell may sleep through them, provided that it steps the
+ * elapsed ticks before any other event: votes and answers depend on how long this node has not heard a leader.
  */
 export function quietTicksOf(core: Core): number {
   const ticks = core.leading === undefined ? quietWithoutLeading(core) : quietLeading(core, core.leading)
@@ -14,7 +14,7 @@ export function quietTicksOf(core: Core): number {
 }
 
 function quietWithoutLeading(core: Core): number {
-  if (core.role !== 'follower' || core.isDoubtful || core.forwardedReads.count > 0) return 0
+  if (core.role !== 'follower' || core.hasLostLog || core.forwardedReads.count > 0) return 0
   const delayTicks = core.defersCampaign ? core.options.electionTimeoutTicks : 0
   return core.randomizedTimeoutTicks + delayTicks - core.electionElapsedTicks - 1
 }

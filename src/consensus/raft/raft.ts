@@ -14,7 +14,7 @@ import {
 } from './election.ts'
 import { onAppendEntries, onFollowerDurable } from './following.ts'
 import { onCompact } from './log/compaction.ts'
-import { onDoubtForgotten, tickDoubt } from './lost-log.ts'
+import { onLostLogCleared, tickLostLog } from './lost-log.ts'
 import { advanceConfiguration, onChangeConfiguration } from './membership/configuration-change.ts'
 import { onPropose } from './proposing.ts'
 import { quietTicksOf } from './quiet-ticks.ts'
@@ -44,7 +44,7 @@ import { validate } from './validate.ts'
  * shell carries out the effects in the given order and reports completions as events.
  *
  * @example
- * const raft = new Raft(options, emptyState())
+ * const raft = new Raft(options, recovered)
  * for (const effect of raft.step({ kind: 'tick' })) shell.carryOut(effect)
  */
 export class Raft {
@@ -116,7 +116,7 @@ export class Raft {
         onSnapshotRejected(core, event.snapshot)
         break
       case 'doubtForgotten':
-        onDoubtForgotten(core)
+        onLostLogCleared(core)
         break
       default:
         unreachable(event)
@@ -140,14 +140,14 @@ export class Raft {
     return this.#core.leading?.transfer !== undefined
   }
 
-  /** How many ticks from now on do nothing but count; see quiet-ticks.ts. */
+  /** The number of upcoming ticks that only advance counters; see quiet-ticks.ts. */
   get quietTicks(): number {
     return quietTicksOf(this.#core)
   }
 
-  /** True while this node does not count, because it lost a part of its log or its votes. */
+  /** True while this node counts in no quorum, because it lost a part of its log or its votes. */
   get isDoubtful(): boolean {
-    return this.#core.isDoubtful
+    return this.#core.hasLostLog
   }
 
   /**
@@ -163,7 +163,7 @@ export class Raft {
     const core = this.#core
     if (core.leading === undefined) {
       tickForwardedReads(core)
-      tickDoubt(core)
+      tickLostLog(core)
       tickElection(core)
     } else {
       tickCheckQuorum(core)
@@ -217,7 +217,7 @@ export class Raft {
   #written(writeId: WriteId, term: Term): void {
     const core = this.#core
     if (!core.durability.complete(writeId, term)) return
-    if (core.isHardStateDurable) core.outbox.releaseAnswers()
+    if (core.isHardStateDurable) core.effects.releaseAnswers()
     onHardStateDurable(core)
     onFollowerDurable(core)
     onLeaderDurable(core)

@@ -10,36 +10,36 @@ import {
 } from './membership/configuration-change.ts'
 
 /**
- * Brings nodes in doubt (doubt.ts) back, one at a time, at each successful check of the quorum. Success shows that the
- * quorum does not need the doubtful nodes, because they are not counted.
+ * Rebuilds nodes with a lost log (lost-log.ts), one at a time, at each successful check of the quorum. Success shows
+ * that the quorum does not need those nodes, because they are not counted.
  *
- * - A voter in doubt loses its vote for a while: it becomes a learner that is being rebuilt. It must have been in doubt
- *   at the previous check too, because a voter that was just promoted needs a moment to learn that its doubt is over.
- *   And it must have answered since, because the last answer of a silent node is outdated; of two voters, neither could
- *   then be rebuilt.
- * - For a learner in doubt that has caught up, the leader confirms the configuration once more, which ends the doubt.
- * - A learner that is being rebuilt gets its vote back when it is no longer in doubt. Not earlier: a voter in doubt
- *   would make it harder to reach the quorum that ends its doubt.
+ * - A voter with a lost log loses its vote for a while: it becomes a learner that is being rebuilt. It must have
+ *   reported the loss at the previous check too, because a voter that was just promoted needs a moment to clear its
+ *   lost-log mark. And it must have answered since, because the last answer of a silent node is outdated; of two
+ *   voters, neither could then be rebuilt.
+ * - For a learner with a lost log that has caught up, the leader confirms the configuration once more, which clears the
+ *   mark.
+ * - A learner that is being rebuilt gets its vote back when its mark is cleared. Not earlier: a voter with the mark
+ *   would make it harder to reach the quorum that clears it.
  */
-export function rebuildDoubtful(core: Core, leading: Leadership): void {
-  const doubtful = [...leading.followers.entries()].filter(
-    ([member, { doubtful, recentlyActive }]) => doubtful && recentlyActive && isVoterIn(core.configuration, member),
+export function rebuildLostLogs(core: Core, leading: Leadership): void {
+  const damaged = [...leading.followers.entries()].filter(
+    ([member, { hasLostLog, recentlyActive }]) => hasLostLog && recentlyActive && isVoterIn(core.configuration, member),
   )
-  if (isChangePossible(core, leading))
-    changeOne(core, leading, doubtful.find(([, { wasDoubtful }]) => wasDoubtful)?.[0])
-  for (const progress of leading.followers.values()) progress.wasDoubtful = false
-  for (const [, progress] of doubtful) progress.wasDoubtful = true
+  if (isChangePossible(core, leading)) changeOne(core, leading, damaged.find(([, { hadLostLog }]) => hadLostLog)?.[0])
+  for (const progress of leading.followers.values()) progress.hadLostLog = false
+  for (const [, progress] of damaged) progress.hadLostLog = true
 }
 
-function changeOne(core: Core, leading: Leadership, doubtful: NodeId | undefined): void {
+function changeOne(core: Core, leading: Leadership, damaged: NodeId | undefined): void {
   const { configuration } = core
-  if (doubtful !== undefined) {
-    proposeByItself(core, leading, configurationToRebuild(configuration, doubtful))
+  if (damaged !== undefined) {
+    proposeByItself(core, leading, configurationToRebuild(configuration, damaged))
     return
   }
-  const isDoubtful = (learner: NodeId) => leading.followers.get(learner)?.doubtful === true
+  const hasLostLog = (learner: NodeId) => leading.followers.get(learner)?.hasLostLog === true
   const learners = configuration.learners.filter((learner) => hasCaughtUp(leading, learner))
-  const rebuilt = learners.find((learner) => configuration.rebuilding.includes(learner) && !isDoubtful(learner))
+  const rebuilt = learners.find((learner) => configuration.rebuilding.includes(learner) && !hasLostLog(learner))
   if (rebuilt !== undefined) proposeByItself(core, leading, configurationToPromote(configuration, rebuilt))
-  else if (learners.some(isDoubtful)) confirmConfiguration(core, leading)
+  else if (learners.some(hasLostLog)) confirmConfiguration(core, leading)
 }

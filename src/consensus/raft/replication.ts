@@ -56,7 +56,7 @@ export function onAppendEntriesResponse(core: Core, response: AppendEntriesRespo
   const progress = core.leading?.followers.get(response.from)
   if (progress === undefined || response.term !== core.currentTerm) return
   progress.recentlyActive = true
-  progress.doubtful = response.doubtful
+  progress.hasLostLog = response.doubtful
   if (isEcho(response)) progress.readRound = Math.max(progress.readRound, response.readRound)
   if (response.success) noteMatch(core, response.from, progress, response.matchIndex)
   else onRefusal(core, response, progress)

@@ -75,7 +75,7 @@ export function becomeLeader(core: Core): void {
   core.resetElectionTimer()
   core.heartbeatElapsedTicks = 0
   core.log.append([noop])
-  core.outbox.writeEntries([noop])
+  core.effects.writeEntries([noop])
   announce(core)
 }
 
@@ -88,6 +88,6 @@ function enterCampaign(core: Core, role: Role): void {
 }
 
 function announce(core: Core): void {
-  core.outbox.emit({ kind: 'roleChanged', role: core.role, term: core.currentTerm, leader: core.leader })
+  core.effects.emit({ kind: 'roleChanged', role: core.role, term: core.currentTerm, leader: core.leader })
   refuseForwardedReads(core)
 }

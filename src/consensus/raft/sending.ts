@@ -18,7 +18,7 @@ export function sendAppend(core: Core, to: NodeId, progress: Progress, entries: 
   assert(prevLogIndex >= log.baseIndex, 'a follower that needs compacted entries gets a snapshot')
   progress.commitSent = higher(progress.commitSent, core.commitIndex)
   endRest(core, leading)
-  core.outbox.send({
+  core.effects.send({
     kind: 'appendEntries',
     from: core.nodeId,
     to,
@@ -41,9 +41,9 @@ export function broadcastHeartbeat(core: Core): void {
 }
 
 /**
- * Followers learn a new commit index with their next entries or the next heartbeat, and no caller waits for them to apply:
- * a message of its own, and its answer, would double the messages of a lone caller. Only a new configuration is announced
- * at the next tick, because the next change of the members waits for it.
+ * Followers learn a new commit index with their next entries or the next heartbeat, and no caller waits for them to
+ * apply: a message of its own, and its answer, would double the messages of a lone caller. Only a new configuration is
+ * announced at the next tick, because the next change of the members waits for it.
  */
 export function announceConfiguration(core: Core): void {
   for (const [peer, progress] of core.leading?.followers ?? []) {
@@ -51,7 +51,10 @@ export function announceConfiguration(core: Core): void {
   }
 }
 
-/** Whether a follower must be told by a message of its own that a configuration is committed, because none is under way. */
+/**
+ * Whether a follower must be told by a message of its own that a configuration is committed, because no other is in
+ * flight.
+ */
 export function isConfigurationUnannounced(core: Core, { commitSent, state, inFlight }: Progress): boolean {
   const index = core.leading?.pendingConfigurationIndex ?? NO_INDEX
   return commitSent < index && index <= core.commitIndex && state === 'replicate' && inFlight.count === 0
@@ -66,5 +69,5 @@ export function askForSnapshot(core: Core, to: NodeId, progress: Progress): void
   const isAlive = progress.recentlyActive || progress.wasActive
   if (progress.snapshotAsked || progress.snapshotPauseTicks > 0 || !isAlive) return
   progress.snapshotAsked = true
-  core.outbox.emit({ kind: 'sendSnapshot', to, term: core.currentTerm })
+  core.effects.emit({ kind: 'sendSnapshot', to, term: core.currentTerm })
 }

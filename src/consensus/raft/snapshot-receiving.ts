@@ -23,10 +23,10 @@ export function onInstallSnapshot(core: Core, message: InstallSnapshot): void {
     return
   }
   followLeader(core, message.from)
-  // The sender repeats its question, and this node answers once the snapshot is installed.
+  // The sender repeats its request, and this node answers once the snapshot is installed.
   if (core.installing !== undefined) return
   if (isCovered(core, snapshot)) answerCovered(core, message.from, snapshot, snapshotId)
-  else core.outbox.emit({ kind: 'storeChunk', message })
+  else core.effects.emit({ kind: 'storeChunk', message })
 }
 
 export function onChunkStored(core: Core, event: Extract<RaftEvent, { kind: 'chunkStored' }>): void {
@@ -42,7 +42,7 @@ export function onChunkStored(core: Core, event: Extract<RaftEvent, { kind: 'chu
   core.installing = { snapshot, snapshotId }
   // The snapshot contains the entries that were being loaded for `apply`.
   core.applyLoad = undefined
-  core.outbox.emit({ kind: 'installSnapshot', snapshot, snapshotId })
+  core.effects.emit({ kind: 'installSnapshot', snapshot, snapshotId })
 }
 
 /**
@@ -117,7 +117,7 @@ function respond(
   status: InstallSnapshotResponse['status'],
 ): void {
   const { nodeId: from, currentTerm: term } = core
-  core.outbox.respond({
+  core.effects.respond({
     kind: 'installSnapshotResponse',
     from,
     to,

@@ -14,7 +14,7 @@ export function onInstallSnapshotResponse(core: Core, response: InstallSnapshotR
   const progress = core.leading?.followers.get(response.from)
   if (progress === undefined || response.term !== core.currentTerm) return
   progress.recentlyActive = true
-  core.outbox.emit({ kind: 'chunkAcknowledged', response })
+  core.effects.emit({ kind: 'chunkAcknowledged', response })
   if (response.status === 'installed') onInstalled(core, response, progress)
   else if (response.status === 'refused') onSnapshotFailed(core, response.from, response.term)
 }

@@ -21,7 +21,7 @@ export function statusOf(core: Core): RaftStatus {
     baseIndex: core.log.baseIndex,
     configuration: core.configuration,
     changePending: leading !== undefined && isChangePending(core, leading),
-    doubtful: core.isDoubtful,
+    doubtful: core.hasLostLog,
     transferTarget: leading?.transfer?.target,
     followers: [...(leading?.followers ?? [])].map(([follower, progress]) => ({
       nodeId: follower,
@@ -30,7 +30,7 @@ export function statusOf(core: Core): RaftStatus {
       state: stateOf(progress),
       // Just after a check of the quorum no follower has answered in the new period yet.
       recentlyActive: progress.recentlyActive || progress.wasActive,
-      doubtful: progress.doubtful,
+      doubtful: progress.hasLostLog,
     })),
   }
 }

@@ -13,17 +13,17 @@ import { isVoterIn } from './membership/configuration.ts'
 export function onTransferLeadership(core: Core, to: NodeId | undefined): void {
   const { leading } = core
   if (leading === undefined) {
-    core.outbox.emit({ kind: 'transferFailed', reason: 'notLeader' })
+    core.effects.emit({ kind: 'transferFailed', reason: 'notLeader' })
     return
   }
   if (leading.transfer !== undefined) {
-    core.outbox.emit({ kind: 'transferFailed', reason: 'busy' })
+    core.effects.emit({ kind: 'transferFailed', reason: 'busy' })
     return
   }
   const target =
     to === undefined ? mostUpToDateVoter(core, leading) : isPossibleTarget(core, leading, to) ? to : undefined
   if (target === undefined) {
-    core.outbox.emit({ kind: 'transferFailed', reason: 'noTarget' })
+    core.effects.emit({ kind: 'transferFailed', reason: 'noTarget' })
     return
   }
   beginTransfer(core, leading, target, false)
@@ -31,9 +31,9 @@ export function onTransferLeadership(core: Core, to: NodeId | undefined): void {
 
 /** A removed leader begins a transfer to the most up-to-date voter. @returns false when no voter can take over */
 export function transferAfterRemoval(core: Core, leading: Leadership): boolean {
-  const heir = mostUpToDateVoter(core, leading)
-  if (heir !== undefined) beginTransfer(core, leading, heir, true)
-  return heir !== undefined
+  const successor = mostUpToDateVoter(core, leading)
+  if (successor !== undefined) beginTransfer(core, leading, successor, true)
+  return successor !== undefined
 }
 
 function beginTransfer(core: Core, leading: Leadership, target: NodeId, isAfterRemoval: boolean): void {
@@ -46,7 +46,7 @@ export function reviewTransfer(core: Core, leading: Leadership): void {
   const { transfer } = leading
   if (transfer === undefined || isVoterIn(core.configuration, transfer.target)) return
   leading.transfer = undefined
-  if (!transfer.isAfterRemoval) core.outbox.emit({ kind: 'transferFailed', reason: 'noTarget' })
+  if (!transfer.isAfterRemoval) core.effects.emit({ kind: 'transferFailed', reason: 'noTarget' })
 }
 
 /**
@@ -56,7 +56,7 @@ export function reviewTransfer(core: Core, leading: Leadership): void {
 export function continueTransfer(core: Core, peer: NodeId): void {
   const { leading } = core
   if (leading?.transfer?.target !== peer || matchOf(leading, peer) < core.log.lastIndex) return
-  core.outbox.send({ kind: 'timeoutNow', from: core.nodeId, to: peer, term: core.currentTerm })
+  core.effects.send({ kind: 'timeoutNow', from: core.nodeId, to: peer, term: core.currentTerm })
 }
 
 /** A tick on the leader. It continues to lead when no other leader was elected within an election timeout. */
@@ -66,7 +66,7 @@ export function tickTransfer(core: Core): void {
   transfer.ticksLeft--
   if (transfer.ticksLeft > 0) return
   core.leading!.transfer = undefined
-  if (!transfer.isAfterRemoval) core.outbox.emit({ kind: 'transferFailed', reason: 'timeout' })
+  if (!transfer.isAfterRemoval) core.effects.emit({ kind: 'transferFailed', reason: 'timeout' })
 }
 
 /** The active voter with the highest matchIndex; of equal ones, the first in the configuration. */
@@ -80,10 +80,10 @@ function mostUpToDateVoter(core: Core, leading: Leadership): NodeId | undefined 
   return best
 }
 
-/** Only a voter can win the election, and only one that answered recently is likely to receive the order. */
+/** Only a voter can win the election, and only one that answered recently is likely to receive `timeoutNow`. */
 function isPossibleTarget(core: Core, leading: Leadership, node: NodeId): boolean {
   const progress = leading.followers.get(node)
-  if (progress === undefined || progress.doubtful || !isVoterIn(core.configuration, node)) return false
+  if (progress === undefined || progress.hasLostLog || !isVoterIn(core.configuration, node)) return false
   return progress.recentlyActive || progress.wasActive
 }
 

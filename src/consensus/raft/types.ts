@@ -105,7 +105,9 @@ export type RaftEvent =
     }
   /** Transfer the leadership to this voter, or to the most up-to-date one. */
   | { readonly kind: 'transferLeadership'; readonly to: NodeId | undefined }
-  /** Whether other voters would lead better than this node. While it is so, this node campaigns later than they do. */
+  /**
+   * Whether other voters are more fit to lead than this node. While it is so, this node campaigns later than they do.
+   */
   | { readonly kind: 'deferCampaign'; readonly isBehind: boolean }
   /**
    * Whether a leader without work may send fewer heartbeats. Only when every member knows the message `rest`, and no
@@ -173,10 +175,10 @@ export type RaftEffect =
   /** Serve the read once `index` is applied. */
   | { readonly kind: 'readReady'; readonly readId: ReadId; readonly index: LogIndex }
   /**
-   * A configuration entry was applied, so its configuration is now in force. This effect stands between the `apply`
+   * A configuration entry was applied, so its configuration is now in force. This effect comes between the `apply`
    * effects, right after the one with its entry. The context is empty when the leader made the change by itself (it
-   * left a joint configuration, rebuilt a doubtful node or confirmed a change): then the shell keeps the context that
-   * it has.
+   * left a joint configuration, rebuilt a node with a lost log or confirmed a change): then the shell keeps the context
+   * that it has.
    */
   | {
       readonly kind: 'configurationChanged'
@@ -220,9 +222,7 @@ export type RaftEffect =
    * effect. Earlier writes complete first. Entries handed to `apply` earlier are part of the snapshot.
    */
   | { readonly kind: 'installSnapshot'; readonly snapshot: SnapshotPosition; readonly snapshotId: number }
-  /**
-   * This node's log is complete again: durably remove the mark that it was in doubt, then answer with `doubtForgotten`.
-   */
+  /** This node's log is complete again: durably clear the lost-log mark, then answer with `doubtForgotten`. */
   | { readonly kind: 'forgetDoubt' }
   | {
       readonly kind: 'readRefused'
@@ -259,7 +259,9 @@ export type ProposalRefusal = 'notLeader' | 'backPressure' | 'transferring'
 /** Why members can't be changed now. */
 export type ConfigurationRefusal =
   | 'notLeader'
-  /** The leader's no-op is not applied yet: an earlier leader's change might be uncommitted (Ongaro's mail of 2015). */
+  /**
+   * The leader's no-op is not applied yet: an earlier leader's change might be uncommitted (Ongaro, raft-dev, 2015).
+   */
   | 'notServing'
   /** Another change is not yet applied or confirmed, or the configuration is still joint. */
   | 'changePending'
@@ -330,8 +332,8 @@ export interface RecoveredState {
   /** The index of the snapshot from which the state machine was restored, or 0. */
   readonly lastApplied: LogIndex
   /**
-   * Damage destroyed a part of the log, or the vote. This node neither votes nor counts until the leader has made it a
-   * learner, it has caught up, and it is a voter again.
+   * The lost-log mark (lost-log.ts): damage destroyed a part of the log, or the vote. This node neither votes nor
+   * counts until the leader has made it a learner, it has caught up, and it is a voter again.
    */
   readonly doubtful: boolean
 }

@@ -12,13 +12,13 @@ import { assertConfiguration } from './membership/configuration.ts'
  * 1. baseIndex <= lastApplied <= commitIndex <= lastIndex.
  * 2. Every entry outside the cache is durable and applied, or was on disk at start-up, so it can be loaded from disk.
  * 3. No entry is newer than currentTerm.
- * 4. A node leads exactly when it has a Leadership; then votedFor and leader are the node itself.
+ * 4. A node leads if and only if it has a Leadership; then votedFor and leader are the node itself.
  * 5. A node that campaigns knows no leader; a candidate voted for itself.
- * 6. A leader serves exactly when its no-op is applied; no round of reads begins before that.
+ * 6. A leader serves if and only if its no-op is applied; no round of reads begins before that.
  * 7. uncommittedBytes is the size of the uncommitted commands of the leader's term.
  * 8. On a follower, matchedIndex is within the log.
  * 9. The configuration in force is consistent.
- * 10. A node that leads or campaigns is a voter and not in doubt. Exception: a removed leader stays until its removal
+ * 10. A node that leads or campaigns is a voter with an intact log. Exception: a removed leader stays until its removal
  *     is confirmed and it has transferred the leadership. A node that campaigns has applied everything that it knows to
  *     be committed.
  * 11. A leader tracks the progress of exactly the other members.
@@ -43,7 +43,7 @@ export function validate(core: Core): void {
   assert(!core.isConfigurationNew, '9: a step finishes what its new configuration requires')
   const isLeaving = core.leading?.transfer !== undefined || !core.isConfigurationConfirmed
   assert(core.role === 'follower' || core.isVoter || isLeaving, '10: a node that leads or campaigns is a voter')
-  assert(core.role === 'follower' || !core.isDoubtful, '10: a node that leads or campaigns is not in doubt')
+  assert(core.role === 'follower' || !core.hasLostLog, '10: a node that leads or campaigns has not lost its log')
   assert((core.leading !== undefined) === (core.role === 'leader'), '4: exactly a leader has a Leadership')
   if (core.leading !== undefined) validateLeader(core, core.leading)
   else validateOther(core)

@@ -1,6 +1,7 @@
+/** The built-in decision log: the Raft core connected to disks and sockets. */
 export {
   BackupDamagedError,
-  BackupReading,
+  BackupReader,
   checkRecoverable,
   type DirectoryReport,
   type Forced,
@@ -12,5 +13,5 @@ export {
   type RestoreOptions,
   restoreBackup,
 } from './offline/index.ts'
-export type { Outside, RaftTap, ReplicaOptions, ReplicaTuning } from './options.ts'
+export type { ExternalConnectivity, RaftTap, ReplicaOptions, ReplicaTuning } from './options.ts'
 export { Replica } from './replica.ts'

@@ -36,7 +36,7 @@ function leading() {
   const transfer = new LeadershipTransfer({
     nodeId: ONE,
     clock,
-    patienceMs: PATIENCE_MS,
+    successorTimeoutMs: PATIENCE_MS,
     status,
     links: { minorOf: () => 1, failureOf: () => undefined },
     health: { compare: () => 0, problemsOf: () => [] },

@@ -8,7 +8,7 @@ import type { NodeContext } from './node-context.ts'
 
 export interface LeadershipTransferOptions extends Pick<NodeContext, 'nodeId' | 'clock' | 'status' | 'enqueue'> {
   /** How long a former leader waits for a message of the new leader. */
-  readonly patienceMs: number
+  readonly successorTimeoutMs: number
   readonly links: Pick<PeerLinks, 'minorOf' | 'failureOf'>
   /** The members' fitness to lead. */
   readonly health: Pick<FleetHealth, 'compare' | 'problemsOf'>
@@ -19,8 +19,8 @@ interface Pending {
   /** Undefined: the core chooses the most up-to-date voter. */
   readonly target: NodeId | undefined
   readonly leader: Deferred<NodeId>
-  /** Runs from the time when this node stops leading until it knows the new leader. */
-  patience?: Timer
+  /** A timeout that runs from the time when this node stops leading until it knows the new leader. */
+  timer?: Timer
 }
 
 /**
@@ -78,8 +78,8 @@ export class LeadershipTransfer {
    * never arrive here: this node may be isolated, or no longer a member.
    */
   #expectLeader(pending: Pending): void {
-    const { clock, patienceMs } = this.#options
-    pending.patience ??= clock.after(patienceMs, () => this.#rejectAll(new NotLeaderError(undefined)))
+    const { clock, successorTimeoutMs } = this.#options
+    pending.timer ??= clock.after(successorTimeoutMs, () => this.#rejectAll(new NotLeaderError(undefined)))
   }
 
   close(): void {
@@ -87,8 +87,8 @@ export class LeadershipTransfer {
   }
 
   /**
-   * Returns the target for the core. Never a node with protocol 1.0, which would treat the order to campaign as damage;
-   * nor a member that would have to transfer the leadership back at once (health/).
+   * Returns the target for the core. Never a node with protocol 1.0, which would treat `timeoutNow` as a corrupt
+   * message; nor a member that would have to transfer the leadership back at once (health/).
    */
   #targetOf(to: NodeId | undefined): NodeId | undefined {
     const { nodeId, status, links, health } = this.#options
@@ -123,7 +123,7 @@ export class LeadershipTransfer {
   #take(): Deferred<NodeId> | undefined {
     const pending = this.#pending
     this.#pending = undefined
-    if (pending?.patience !== undefined) this.#options.clock.cancel(pending.patience)
+    if (pending?.timer !== undefined) this.#options.clock.cancel(pending.timer)
     return pending?.leader
   }
 }

@@ -118,7 +118,7 @@ test.each(DAMAGES)(
     // It is no news at the next start, but no less true.
     const again = await open(disk)
     expect([again.damage, again.recovered.doubtful]).toEqual([undefined, true])
-    again.clearDoubt()
+    again.clearLostLog()
     await again.flushed()
     await again.close()
     const cleared = await open(disk)

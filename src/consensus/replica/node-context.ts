@@ -1,7 +1,7 @@
 import type { Clock, Logger, NodeId } from '../../base/index.ts'
 import type { RaftEvent, RaftStatus } from '../raft/index.ts'
 
-/** What the parts of a running replica share. */
+/** The dependencies that all components of a running replica share. */
 export interface NodeContext {
   readonly nodeId: NodeId
   readonly clock: Clock

@@ -3,7 +3,7 @@ import type { RaftMessage, ReadKey } from '../../protocol/index.ts'
 import type { Network, TlsOptions } from '../../protocol/wire/index.ts'
 import type { Disk } from '../../wal/index.ts'
 import type { Member } from '../decision-log/index.ts'
-import { randomName } from '../decision-log/index.ts'
+import { randomId } from '../decision-log/index.ts'
 import type { Configuration, Raft, RaftEffect, RaftOptions, RecoveredState } from '../raft/index.ts'
 import type { HealthFacts } from './health/index.ts'
 
@@ -24,11 +24,11 @@ export interface ReplicaTuning {
   /** Bytes of entries kept in memory for followers that lag. Default 16 MiB. */
   readonly cacheBytesMax: number
   /**
-   * Followers that commits do not wait for get their entries in batches (consensus/raft/batching.ts). Turn it off where callers wait for a
-   * follower's state machine. Default true.
+   * Followers that commits do not wait for get their entries in batches (consensus/raft/batching.ts). Turn it off where
+   * callers wait for a follower's state machine. Default true.
    */
   readonly batchesSpareFollowers: boolean
-  /** The size of one file of the log. Default: that of the log. */
+  /** The size of one segment file. Default: the write-ahead log's default. */
   readonly segmentBytesMax: number | undefined
   /** A snapshot is taken after this many bytes of entries were applied since the last one. Default 64 MiB. */
   readonly snapshotBytes: number
@@ -43,7 +43,7 @@ export interface ReplicaTuning {
 }
 
 /** A node's connections to databases, services and applications. */
-export type Outside = Pick<HealthFacts, 'answers' | 'clients' | 'clientsMiss'>
+export type ExternalConnectivity = Pick<HealthFacts, 'answers' | 'clients' | 'clientsMiss'>
 
 export interface ReplicaOptions {
   readonly nodeId: NodeId
@@ -78,16 +78,17 @@ export interface ReplicaOptions {
   readonly later?: ((task: () => void) => void) | undefined
   /**
    * Fills an array with random bytes, for values that no other run may share: the id of a new directory, and the id of
-   * this run. Default: the machine's generator.
+   * this run. Default: the system's secure generator.
    */
   readonly randomFill?: ((bytes: Uint8Array) => void) | undefined
   /**
-   * The server's view of databases, services and applications. The members use it to decide which of them leads best.
+   * The server's view of databases, services and applications. The members use it to decide which of them is most fit
+   * to lead.
    */
-  readonly outside?: (() => Outside) | undefined
+  readonly outside?: (() => ExternalConnectivity) | undefined
   /**
-   * Whether anything waits for a leader. Otherwise a leader without work sends fewer heartbeats (consensus/raft/resting.ts), and a
-   * leader whose machine vanishes is missed later.
+   * Whether any work depends on a leader. If not, an idle leader sends fewer heartbeats (consensus/raft/resting.ts),
+   * and the failure of its machine is detected later.
    */
   readonly isBusy?: (() => boolean) | undefined
   /** Uses an older minor version of the protocol than this release supports: for tests of mixed fleets. */
@@ -126,13 +127,13 @@ const DEFAULT_TUNING: ReplicaTuning = {
 }
 
 /** The limit of a payload's size: an AppendEntries with a single such payload stays below the largest frame (4 MiB). */
-export const PAYLOAD_BYTES_MAX = 3 * MIB
+export const PROPOSAL_BYTES_MAX = 3 * MIB
 
 /** The minimum number of ticks between two heartbeats. */
 const HEARTBEAT_TICKS_MIN = 5
 /**
- * The minimum number of ticks in the election timeout. Random timeouts differ by whole ticks, so the more there are, the
- * rarer two nodes campaign at the same moment.
+ * The minimum number of ticks in the election timeout. Random timeouts differ by whole ticks, so the more there are,
+ * the rarer two nodes campaign at the same moment.
  */
 const ELECTION_TICKS_MIN = 30
 
@@ -167,7 +168,7 @@ export function raftOptionsOf(
     electionTimeoutTicks: electionTimeoutTicksOf(tuning),
     heartbeatTicks: heartbeatTicksOf(tuning),
     seed: seed + nodeId * 0x9e3779b1,
-    firstReadKey: randomName(options) as ReadKey,
+    firstReadKey: randomId(options) as ReadKey,
     inFlightMessagesMax: tuning.inFlightMessagesMax,
     inFlightBytesMax: tuning.inFlightBytesMax,
     messageBytesMax: tuning.messageBytesMax,

@@ -30,7 +30,7 @@ export interface RaftDriverOptions {
   readonly applier: Applier
   readonly reads: ReadBarriers
   readonly uncommittedBytesMax: number
-  /** Undefined while the node does not tick: it is alone, or takes no part. */
+  /** Undefined while the node does not tick: it is alone, stopped or removed. */
   readonly ticker: () => Ticker | undefined
   /** Runs the task at the end of this turn of the event loop. */
   readonly later: (task: () => void) => void
@@ -61,8 +61,8 @@ export class RaftDriver {
   #events: RaftEvent[] = []
   #proposals: Uint8Array[] = []
   #proposedBytes = 0
-  /** The leader's entries that this turn has taken. The storage gets them at its end. */
-  #takenBytes = 0
+  /** The size of the entries accepted from the leader in this turn. They reach the storage at its end. */
+  #acceptedBytes = 0
   #ticks = 0
   /** The newest durable write. Its completion covers all earlier ones. */
   #durable: WriteEffect | undefined
@@ -102,9 +102,9 @@ export class RaftDriver {
     const { storage, applier, uncommittedBytesMax } = this.#options
     const bytes = payload.length + ENTRY_OVERHEAD_BYTES
     // The core's count is that of the last turn. Within a turn it can only decrease before these proposals are stepped.
-    const under = Math.max(this.#raft.uncommittedBytes, storage.pendingBytes) + this.#proposedBytes
+    const inFlight = Math.max(this.#raft.uncommittedBytes, storage.pendingBytes) + this.#proposedBytes
     // The core's rule, applied in advance: when nothing is waiting, one proposal of any size is accepted.
-    if ((under > 0 && under + bytes > uncommittedBytesMax) || !applier.hasRoom) return false
+    if ((inFlight > 0 && inFlight + bytes > uncommittedBytesMax) || !applier.hasRoom) return false
     this.#proposedBytes += bytes
     this.#proposals.push(payload)
     this.schedule()
@@ -151,11 +151,11 @@ export class RaftDriver {
     if (durable !== undefined) step({ kind: 'written', writeId: durable.writeId, term: durable.term })
     const events = this.#events
     this.#events = []
-    this.#takenBytes = 0
+    this.#acceptedBytes = 0
     for (const event of events) {
       // Proposals accepted earlier are stepped before the transfer, so that they are not lost with the leadership.
       if (event.kind === 'transferLeadership') this.#stepProposals(step)
-      step(this.#bounded(event))
+      step(this.#withBackPressure(event))
     }
     this.#stepProposals(step)
     const readId = this.#options.reads.takeBatch()
@@ -165,8 +165,8 @@ export class RaftDriver {
   }
 
   /**
-   * Ticks that only count are stepped before the turn's messages, because the answers depend on them. The others are
-   * stepped after them, so a heartbeat that has already arrived prevents an election.
+   * Ticks that only advance counters are stepped before the turn's messages, because the answers depend on them. The
+   * others are stepped after them, so a heartbeat that has already arrived prevents an election.
    */
   #stepQuietTicks(step: (event: RaftEvent) => void): void {
     const elapsed = this.#options.ticker()?.take() ?? 0
@@ -208,21 +208,21 @@ export class RaftDriver {
   /**
    * A follower whose state machine lags far behind takes no more entries. AppendEntries without entries is a heartbeat,
    * so the leader returns to the last acknowledged entry and offers one entry per heartbeat until the follower takes it
-   * (consensus/raft/progress.ts). Nothing else would limit this node's memory, because it acknowledges entries that are on disk,
-   * not applied. The same happens when the reserve of its disk is used up: the other nodes decide without it, its votes
-   * still find space, and it continues when there is space again.
+   * (consensus/raft/progress.ts). Nothing else would limit this node's memory, because it acknowledges entries that are
+   * on disk, not applied. The same happens when the reserve of its disk is used up: the other nodes decide without it,
+   * its votes still find space, and it continues when there is space again.
    *
    * The core caches the entries that this node takes, so they must not keep alive the network buffer in which they
    * arrived.
    */
-  #bounded(event: RaftEvent): RaftEvent {
+  #withBackPressure(event: RaftEvent): RaftEvent {
     if (event.kind !== 'receive' || event.message.kind !== 'appendEntries') return event
     const { applier, storage } = this.#options
     const { entries } = event.message
     if (entries.length === 0) return event
-    const bytes = this.#takenBytes + entriesBytes(entries)
+    const bytes = this.#acceptedBytes + entriesBytes(entries)
     const hasRoom = applier.hasRoom && storage.hasRoomFor(bytes)
-    if (hasRoom) this.#takenBytes = bytes
+    if (hasRoom) this.#acceptedBytes = bytes
     const taken = hasRoom ? withOwnMemory(entries) : []
     return { kind: 'receive', message: { ...event.message, entries: taken } }
   }

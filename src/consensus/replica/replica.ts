@@ -35,7 +35,7 @@ import type { NodeContext } from './node-context.ts'
 import {
   completeTuning,
   electionTimeoutTicksOf,
-  PAYLOAD_BYTES_MAX,
+  PROPOSAL_BYTES_MAX,
   type ReplicaOptions,
   type ReplicaTuning,
   raftOptionsOf,
@@ -51,11 +51,11 @@ const SLOW_DISK_TIMEOUTS = 2
 /** How long a former leader waits for a message of its successor, in election timeouts. */
 const SUCCESSOR_TIMEOUTS = 4
 /** How long a new node waits for the other members of its group before it campaigns. */
-const FIRST_MEETING_MS = 5_000
-/** How long a lone node waits for unknown peers in its configuration: those that run dial it at least every five seconds. */
-const STRANGERS_MEETING_MS = 6_000
-const MEETING_LOOK_MS = 20
-/** The first protocol version whose members know that a leader rests. */
+const MEMBERS_WAIT_MS = 5_000
+/** How long a lone node waits for the unknown peers in its configuration. Running ones dial it at least every 5 s. */
+const UNKNOWN_PEERS_WAIT_MS = 6_000
+const PEER_POLL_MS = 20
+/** The first minor protocol version that has the `rest` message. */
 const REST_MINOR = 4
 
 type RoleChange = Extract<RaftEffect, { kind: 'roleChanged' }>
@@ -95,7 +95,7 @@ export class Replica implements FleetLog {
   #leader: NodeId | undefined
   #removed = false
   /** The warning that the log cannot be compacted was logged. */
-  #warnedUnmet = false
+  #hasWarnedOfCompaction = false
   #mayRest = false
   #state: 'opened' | 'running' | 'stopped' = 'opened'
 
@@ -116,8 +116,8 @@ export class Replica implements FleetLog {
       ...node,
       replica: options,
       storage,
-      isDoubtful: () => this.#raft.isDoubtful,
-      onHealth: (from, facts) => this.#health.heard(from, facts),
+      hasLostLog: () => this.#raft.isDoubtful,
+      onHealth: (from, facts) => this.#health.receive(from, facts),
       schedule: () => this.#driver.schedule(),
       onRemoved: () => this.#leave(),
     })
@@ -160,10 +160,10 @@ export class Replica implements FleetLog {
       addressOf: (member) => this.addressOf(member),
       links,
       handOver: (to) => this.#transfer.transfer(to),
-      onReport: (isNews) => this.#safeStop.heard(isNews),
+      onReport: (isStopChange) => this.#safeStop.onReport(isStopChange),
     })
-    const patienceMs = SUCCESSOR_TIMEOUTS * tuning.electionTimeoutMs
-    this.#transfer = new LeadershipTransfer({ ...node, patienceMs, links, health: this.#health })
+    const successorTimeoutMs = SUCCESSOR_TIMEOUTS * tuning.electionTimeoutMs
+    this.#transfer = new LeadershipTransfer({ ...node, successorTimeoutMs, links, health: this.#health })
     this.#safeStop = new SafeStop({ ...node, links, health: this.#health })
     this.#diskMonitor = new DiskMonitor({
       tickMs: tickMsOf(tuning),
@@ -216,7 +216,7 @@ export class Replica implements FleetLog {
     this.#applier.start(handler)
     this.#membership.open()
     if (this.#removed) return
-    if (this.#options.network !== undefined) this.#meetOthers(this.#options.clock.monotonicMs())
+    if (this.#options.network !== undefined) this.#awaitPeers(this.#options.clock.monotonicMs())
     // The core requests the committed entries in its first step.
     this.#driver.tick(1)
     this.#applier.whenApplied(this.#raft.status().commitIndex, () => this.#leadAlone())
@@ -224,7 +224,7 @@ export class Replica implements FleetLog {
 
   propose(payload: Uint8Array, options: ProposeOptions = {}): ProposeResult {
     if (!this.#applier.isLeading) return this.#refused('notLeader')
-    const bytesMax = Math.min(PAYLOAD_BYTES_MAX, (this.#tuning.segmentBytesMax ?? Infinity) - SEGMENT_OVERHEAD_BYTES)
+    const bytesMax = Math.min(PROPOSAL_BYTES_MAX, (this.#tuning.segmentBytesMax ?? Infinity) - SEGMENT_OVERHEAD_BYTES)
     if (payload.length > bytesMax) throw new ProposalTooLargeError(payload.length, bytesMax)
     const hasRoom = !this.#storage.spaceLow || (options.reserve === true && this.#driver.fitsOnDisk(payload))
     if (!hasRoom) return this.#refused('diskFull')
@@ -249,12 +249,10 @@ export class Replica implements FleetLog {
     return new SnapshotStream(this.#applier.freeze(), this.#options)
   }
 
-  /** The identity that this node sends in hello and welcome. */
   identity(): NodeIdentity {
     return this.#membership.identity()
   }
 
-  /** The protocol's minor version that this node sends in hello and welcome. */
   get protocolMinor(): number {
     return this.#links.protocolMinor
   }
@@ -263,12 +261,10 @@ export class Replica implements FleetLog {
     return this.#membership.members.nodeIds.map((nodeId) => this.#links.minorOf(nodeId))
   }
 
-  /** The leader, if known. */
   get leader(): NodeId | undefined {
     return this.#leader
   }
 
-  /** The members, as far as this node knows. */
   members(): MembersView {
     const view = viewMembers(this.#membership.members, this.#raft.status(), this.#links)
     const members = view.members.map((each) => ({ ...each, problems: this.#health.problemsOf(each.nodeId) }))
@@ -286,7 +282,6 @@ export class Replica implements FleetLog {
     return this.#membership.isAloneAmongUnknownPeers
   }
 
-  /** A member's address, as `host:port`. */
   addressOf(nodeId: NodeId): string | undefined {
     return this.#membership.members.addressOf(nodeId)
   }
@@ -313,8 +308,8 @@ export class Replica implements FleetLog {
   }
 
   /**
-   * Before a planned stop: waits until the other voters are a majority without this node, at the latest for `timeoutMs`.
-   * Does not wait when that protects nothing, as when the whole fleet is being stopped.
+   * Before a planned stop: waits until the other voters are a majority without this node, at the latest for
+   * `timeoutMs`. Does not wait when that protects nothing, as when the whole fleet is being stopped.
    */
   async waitToStop(timeoutMs: number): Promise<StopReason> {
     if (this.#state !== 'running' || this.#removed) return 'safe'
@@ -338,7 +333,7 @@ export class Replica implements FleetLog {
   acceptPeer(hello: Hello, from = 'an address unknown'): undefined | Rejected {
     if (this.#state === 'stopped' || this.#removed)
       return rejectionOf('SHUTTING_DOWN', 'this node is shutting down or was removed; try again later')
-    return this.#membership.judge(hello, from)
+    return this.#membership.checkPeer(hello, from)
   }
 
   /** Takes over a connection that `acceptPeer` accepted; its messages go to Raft. */
@@ -348,7 +343,6 @@ export class Replica implements FleetLog {
     this.#links.accept(connection, node.nodeId)
   }
 
-  /** The last entry that the state machine has applied. `status` returns the last one that was passed to it. */
   get appliedIndex(): number {
     return this.#applier.appliedIndex
   }
@@ -376,11 +370,11 @@ export class Replica implements FleetLog {
     if (nodeIds.some((nodeId) => this.#links.minorOf(nodeId) === 0)) return false
     const unmet = nodeIds.filter((nodeId) => this.#links.minorOf(nodeId) === undefined)
     if (unmet.length === 0 || this.#storage.base.index > 0) return true
-    if (!this.#warnedUnmet) {
+    if (!this.#hasWarnedOfCompaction) {
       const what = `the log cannot be compacted, and grows, until this node has connected to node ${unmet.join(', ')}`
       this.#options.logger.warn({ unmet }, `${what}: start the nodes that are down, or remove them from the members`)
     }
-    this.#warnedUnmet = true
+    this.#hasWarnedOfCompaction = true
     return false
   }
 
@@ -396,7 +390,7 @@ export class Replica implements FleetLog {
   #stop(): void {
     if (this.#state === 'stopped') return
     this.#state = 'stopped'
-    this.#takeNoPart()
+    this.#stopParticipating()
     this.#applier.stop()
     void this.#snapshots.stop()
   }
@@ -426,19 +420,19 @@ export class Replica implements FleetLog {
   }
 
   /**
-   * The members of a new group meet before one of them campaigns, or wait for a while. Otherwise new nodes that are a majority could
-   * begin a log although a member that is not up yet has one already, and would refuse them (membership.ts). If they did, that
-   * member must hear of it before it decides again.
+   * Delays the first election until the members of a new group have connected, or a timeout has passed. Otherwise a
+   * majority of new nodes could start a log although a member that is not up yet already has one, and would refuse them
+   * (membership.ts). If they did start one, that member must find out before it decides again.
    */
-  #meetOthers(sinceMs: number): void {
+  #awaitPeers(sinceMs: number): void {
     if (this.#state !== 'running' || this.#removed) return
     const { clock, join } = this.#options
     const isNew = join !== true && this.#raft.status().lastIndex === 0
     const waitedMs = clock.monotonicMs() - sinceMs
-    const awaitsMembers = isNew && !this.#membership.hasMetAll && waitedMs < FIRST_MEETING_MS
-    const awaitsStrangers = this.#membership.isAloneAmongUnknownPeers && waitedMs < STRANGERS_MEETING_MS
-    if (awaitsMembers || awaitsStrangers) {
-      clock.after(MEETING_LOOK_MS, () => this.#meetOthers(sinceMs))
+    const awaitsMembers = isNew && !this.#membership.hasMetAll && waitedMs < MEMBERS_WAIT_MS
+    const awaitsUnknownPeers = this.#membership.isAloneAmongUnknownPeers && waitedMs < UNKNOWN_PEERS_WAIT_MS
+    if (awaitsMembers || awaitsUnknownPeers) {
+      clock.after(PEER_POLL_MS, () => this.#awaitPeers(sinceMs))
       return
     }
     this.#startTicking()
@@ -452,7 +446,7 @@ export class Replica implements FleetLog {
     this.#health.start()
   }
 
-  #takeNoPart(): void {
+  #stopParticipating(): void {
     this.#ticker?.stop()
     this.#ticker = undefined
     this.#health.close()
@@ -471,7 +465,7 @@ export class Replica implements FleetLog {
     const error = new NodeRemovedError(this.#options.nodeId)
     this.#options.logger.error({ code: error.code }, error.message)
     this.#leader = undefined
-    this.#takeNoPart()
+    this.#stopParticipating()
   }
 
   /** @param ticks since the last call */
@@ -483,7 +477,7 @@ export class Replica implements FleetLog {
     if (!this.#membership.isAlone && this.#diskMonitor.tick(ticks)) this.#handOverFromStuckDisk()
   }
 
-  /** A full disk is a matter of health/; this is for one that hangs. */
+  /** For a disk that hangs. A full disk is handled by FleetHealth. */
   #handOverFromStuckDisk(): void {
     const { logger } = this.#options
     const { oldestWriteAgeMs, bytesOnDisk } = this.#storage
@@ -495,7 +489,7 @@ export class Replica implements FleetLog {
     )
   }
 
-  /** Members with older releases would take the silence of a resting leader for its death. */
+  /** Members with older releases would mistake a resting leader for a failed one. */
   #permitRest(): void {
     const { nodeId, isBusy = () => false } = this.#options
     const others = this.#membership.members.nodeIds.filter((member) => member !== nodeId)
@@ -524,7 +518,7 @@ export class Replica implements FleetLog {
 function warnOfDamage(logger: Logger, damage: Error): void {
   const { code } = damage as { readonly code?: string }
   const what =
-    'this node lost a part of what it promised: it has no vote until the other nodes have sent it what it lacks'
+    'this node lost a part of its durable state: it has no vote until the other nodes have sent it what it lacks'
   logger.error({ err: damage, code }, `${what}. ${damage.message}`)
 }
 

@@ -4,8 +4,8 @@ import type { Clock, Timer } from '../../base/index.ts'
  * Counts Raft's ticks by the monotonic clock, and wakes the node when the core has something to do. So an idle node
  * sleeps from one heartbeat or election to the next.
  *
- * Ticks of a late timer are made up for, but after a long pause of the process (SIGSTOP, a suspended machine) only a few
- * of them: the messages that arrived meanwhile are still unread, so counting the whole time would cause needless
+ * A late timer catches up on the missed ticks, but after a long pause of the process (SIGSTOP, a suspended machine)
+ * only on a few: the messages that arrived meanwhile are still unread, so counting the whole time would cause needless
  * elections.
  */
 export class Ticker {
@@ -35,9 +35,9 @@ export class Ticker {
   take(): number {
     const now = this.#clock.monotonicMs()
     const elapsed = Math.floor((now - this.#countedMs) / this.#tickMs)
-    const hasStoodStill = now - this.#wakeMs > this.#lateTicksMax * this.#tickMs
-    const ticks = hasStoodStill ? Math.min(elapsed, this.#lateTicksMax) : elapsed
-    this.#countedMs = hasStoodStill ? now : this.#countedMs + ticks * this.#tickMs
+    const wasPaused = now - this.#wakeMs > this.#lateTicksMax * this.#tickMs
+    const ticks = wasPaused ? Math.min(elapsed, this.#lateTicksMax) : elapsed
+    this.#countedMs = wasPaused ? now : this.#countedMs + ticks * this.#tickMs
     this.#ticksSinceWake += ticks
     return ticks
   }
@@ -45,7 +45,7 @@ export class Ticker {
   /** Wakes the node after at most this number of ticks. */
   wakeWithin(ticks: number): void {
     const wakeMs = this.#countedMs + ticks * this.#tickMs
-    // An earlier timer stays: replacing it in each turn would cost more than one needless waking.
+    // An earlier timer stays: replacing it in each turn would cost more than one needless wake-up.
     if (this.#timer !== undefined && this.#wakeMs <= wakeMs) return
     this.stop()
     this.#wakeMs = wakeMs

@@ -1,13 +1,15 @@
 import { types } from 'node:util'
 import { type Clock, type Logger, toError, withinTime } from '../../base/index.ts'
 import { StateMachineError } from './errors.ts'
-import { decodeState, digestOf, encodeState } from './state/index.ts'
+import { decodeState, encodeState, stateDigest } from './state/index.ts'
 import type { StateMachine } from './state-machine.ts'
 
 /** An asynchronous `restore` that takes longer probably waits for the log, which waits for it. */
 const RESTORE_MS_MAX = 60_000
 
-/** The application's state machine. Each method throws a StateMachineError when the machine breaks a rule. */
+/**
+ * Wraps the application's state machine. Each method throws a StateMachineError when the machine violates its contract.
+ */
 export class CheckedMachine {
   readonly original: StateMachine<unknown, unknown, unknown>
   readonly #clock: Clock
@@ -16,7 +18,7 @@ export class CheckedMachine {
   readonly #usesPlainBytes: boolean
   #isApplying = false
 
-  /** Refuses at once what would otherwise fail only after many commands. */
+  /** Fails early on mistakes that would otherwise surface only after many commands. */
   constructor(machine: StateMachine<unknown, unknown, unknown>, clock: Clock, logger: Logger) {
     this.original = machine
     this.#clock = clock
@@ -51,7 +53,7 @@ export class CheckedMachine {
   }
 
   digest(): string {
-    return this.#withState(digestOf)
+    return this.#withState(stateDigest)
   }
 
   /** @returns a promise if the application's `restore` does @throws CodecError */
@@ -78,7 +80,7 @@ export class CheckedMachine {
 
   /** Only warns, because `restore` may convert the state of an earlier version of the application. */
   #checkRestored(bytes: Buffer): void {
-    if (this.snapshot().equals(bytes) || this.digest() === digestOf(decodeState(bytes))) return
+    if (this.snapshot().equals(bytes) || this.digest() === stateDigest(decodeState(bytes))) return
     this.#logger.warn({}, NOT_RESTORED)
   }
 
@@ -114,7 +116,7 @@ const SYNCHRONOUS =
   'must be done before the next command. Do I/O before propose, and put what it found into the command'
 
 const STOPS =
-  'This node stops, because the others may have gone on. Correct apply and start the node again: it applies the entry anew. To refuse a command, return the refusal instead of throwing it'
+  'This node stops, because the others may have continued. Correct apply and restart the node: it applies the entry again. To refuse a command, return the refusal instead of throwing it'
 
 const NOT_RESTORED =
   'after restore(state), snapshot() returns a different state, so this node may diverge from the others. Unless restore has converted the state of an earlier version, correct it: it must replace the whole state before it returns or its promise resolves'

@@ -1,8 +1,8 @@
 import { ConcordatError } from '../../base/index.ts'
 
 /**
- * No leader took the command in time. It was not applied, and never will be: propose it again whenever you like. For a
- * `readBarrier`: no leader confirmed it in time.
+ * No leader accepted the command in time. It was not applied, and never will be, so it is safe to propose it again. For
+ * a `readBarrier`: no leader confirmed it in time.
  */
 export class LogUnavailableError extends ConcordatError {
   readonly code = 'LOG_UNAVAILABLE'
@@ -10,14 +10,14 @@ export class LogUnavailableError extends ConcordatError {
 }
 
 /**
- * The command may have been applied, or may still be, but at most once. Look at the state before you propose it again,
- * or give each command an id of its own that `apply` remembers.
+ * The command may have been applied, or may still be, but at most once. Check the state before you propose it again, or
+ * give each command a unique id that `apply` remembers.
  */
 export class LogOutcomeUnknownError extends ConcordatError {
   readonly code = 'LOG_OUTCOME_UNKNOWN'
 }
 
-/** This node takes no more calls: it was closed, removed from the members, or has failed (`cause`). Nothing was done. */
+/** This node accepts no more calls: it was closed, was removed, or has failed (`cause`). The call had no effect. */
 export class LogStoppedError extends ConcordatError {
   readonly code = 'LOG_STOPPED'
 }
@@ -27,7 +27,7 @@ export class LogValueError extends ConcordatError {
   readonly code = 'LOG_VALUE'
 }
 
-/** The state machine broke a rule, for example `apply` is asynchronous. */
+/** The state machine violated its contract, for example `apply` is asynchronous. */
 export class StateMachineError extends ConcordatError {
   readonly code = 'STATE_MACHINE'
 }

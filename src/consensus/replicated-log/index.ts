@@ -1,3 +1,4 @@
+/** `concordat/raft`: a replicated log for an application's own state machine. */
 export {
   LogDivergedError,
   LogMembersError,

@@ -3,7 +3,7 @@ import type { Logger } from '../../base/index.ts'
 import { type Disk, listFiles, readWhole, writeWhole } from '../../wal/index.ts'
 import type { CheckedMachine } from './checked-machine.ts'
 import { StateMachineError } from './errors.ts'
-import { decodeState, digestOf } from './state/index.ts'
+import { decodeState, stateDigest } from './state/index.ts'
 
 // Until a node has a snapshot, each start applies the log from its first entry. That is correct only from the state
 // that the machine had the first time, so the data directory keeps that state in a file:
@@ -28,7 +28,7 @@ export interface InitialStateOptions {
 }
 
 /**
- * Returns the machine to the state that the directory's log began with. In a new directory, records that state.
+ * Resets the machine to the state that the directory's log began with. In a new directory, records that state.
  *
  * @throws StateMachineError
  */
@@ -49,7 +49,7 @@ async function reset(options: InitialStateOptions, freshDigest: string | undefin
     return writeWhole(disk, path, Buffer.concat([checksumOf(state), state]))
   }
   const initial = await readState(disk, path)
-  const digest = digestOf(decodeState(initial))
+  const digest = stateDigest(decodeState(initial))
   if (machine.digest() === digest) return
   if (freshDigest === undefined) logger.warn({ path }, DIFFERS)
   await machine.restore(initial)

@@ -10,12 +10,12 @@ import {
   type TlsOptions,
 } from '../../protocol/wire/index.ts'
 import { LOG_NODE_PREFIX } from './log-port.ts'
-import type { Route } from './proposer.ts'
+import type { LeaderRoute } from './proposer.ts'
 
-/** When to look again for the address of a leader that this node does not know yet. */
-const LOOK_AGAIN_MS = 100
+/** The polling interval while the leader's address is unknown. */
+const ADDRESS_POLL_MS = 100
 
-export interface LeaderLinkOptions {
+export interface LeaderClientOptions {
   readonly nodeId: NodeId
   readonly clusterId: ClusterId
   readonly network: Network
@@ -24,7 +24,7 @@ export interface LeaderLinkOptions {
   readonly seed: number
   /** `host:port`. */
   readonly addressOf: (node: NodeId) => string | undefined
-  readonly onUp: (route: Route) => void
+  readonly onUp: (route: LeaderRoute) => void
   readonly onDown: () => void
   /** The leader refused this entry. */
   readonly onRefused: (number: number, reason: string) => void
@@ -47,15 +47,15 @@ export class LeaderRefusal extends ConcordatError {
   }
 }
 
-/** A follower's connection to the leader, for commands and requests. Follows the leadership. */
-export class LeaderLink {
-  readonly #options: LeaderLinkOptions
+/** A follower's connection to the leader, for commands and requests. Reconnects when the leader changes. */
+export class LeaderClient {
+  readonly #options: LeaderClientOptions
   readonly #requests = new Map<number, Request>()
   #lastRequest = 0
   #link: Link | undefined
-  #lookingAgain: Timer | undefined
+  #addressPoll: Timer | undefined
 
-  constructor(options: LeaderLinkOptions) {
+  constructor(options: LeaderClientOptions) {
     this.#options = options
   }
 
@@ -66,7 +66,7 @@ export class LeaderLink {
     if (leader === undefined) return
     const endpoint = endpointOf(addressOf(leader))
     if (endpoint === undefined) {
-      this.#lookingAgain = clock.after(LOOK_AGAIN_MS, () => this.follow(leader))
+      this.#addressPoll = clock.after(ADDRESS_POLL_MS, () => this.follow(leader))
       return
     }
     this.#link = new Link({
@@ -83,7 +83,11 @@ export class LeaderLink {
     })
   }
 
-  /** Asks the leader. @throws LeaderRefusal, ConnectionClosedError when it may have carried out the request */
+  /**
+   * Sends a request to the leader.
+   *
+   * @throws LeaderRefusal, ConnectionClosedError when the outcome is unknown
+   */
   ask(method: string, json: string): Promise<string> {
     const requestId = ++this.#lastRequest
     const isSent = this.#link?.send({ kind: 'admin', requestId, method, json }) ?? false
@@ -92,8 +96,8 @@ export class LeaderLink {
   }
 
   close(): void {
-    if (this.#lookingAgain !== undefined) this.#options.clock.cancel(this.#lookingAgain)
-    this.#lookingAgain = undefined
+    if (this.#addressPoll !== undefined) this.#options.clock.cancel(this.#addressPoll)
+    this.#addressPoll = undefined
     this.#link?.close()
     this.#link = undefined
     this.#rejectAll()
@@ -120,7 +124,7 @@ export class LeaderLink {
   }
 }
 
-function routeOver(connection: Connection): Route {
+function routeOver(connection: Connection): LeaderRoute {
   return { send: (requestId, payload) => connection.send({ kind: 'kvCall', requestId, payload }) }
 }
 

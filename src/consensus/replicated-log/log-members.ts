@@ -4,12 +4,12 @@ import { type MembersRequest, TransferFailedError } from '../decision-log/index.
 import type { Replica } from '../replica/index.ts'
 import { LogMembersError } from './errors.ts'
 
-/** The pause before a request is repeated. */
 const REQUEST_CHARACTERS_MAX = 16_384
+/** The delay before a request is retried. */
 const RETRY_MS = 50
 
-/** These refusals pass by themselves, and a request may be repeated: what is done already is not done again. */
-const PASSING: ReadonlySet<string> = new Set([
+/** Transient refusals. Requests are idempotent, so they are retried after these. */
+const TRANSIENT: ReadonlySet<string> = new Set([
   'NOT_LEADER',
   'CONNECTION_CLOSED',
   'MEMBERS_OUTCOME_UNKNOWN',
@@ -25,7 +25,7 @@ export interface LogMembersOptions {
   readonly clock: Clock
   readonly isLeading: () => boolean
   readonly isStopped: () => boolean
-  /** Asks the leader in another process. */
+  /** Sends a request to the leader in another process. */
   readonly ask: (method: string, json: string) => Promise<string>
 }
 
@@ -38,7 +38,9 @@ interface TransferRequest {
   readonly waitMs?: number
 }
 
-/** Changes the members and the leader, from any node. Only the leader can do it, so followers ask it. */
+/**
+ * Changes the members and the leader, from any node. Only the leader can do it, so followers forward their requests.
+ */
 export class LogMembers {
   readonly #options: LogMembersOptions
 
@@ -46,7 +48,11 @@ export class LogMembers {
     this.#options = options
   }
 
-  /** Adds a node; when it has the log, makes it a voter. @throws LogMembersError */
+  /**
+   * Adds a node as a learner, and promotes it once it has caught up.
+   *
+   * @throws LogMembersError
+   */
   async add(member: Member, timeoutMs: number): Promise<void> {
     const deadlineMs = this.#options.clock.monotonicMs() + timeoutMs
     await this.#change({ kind: 'add', ...member }, deadlineMs)
@@ -63,24 +69,31 @@ export class LogMembers {
     const { clock, replica } = this.#options
     const deadlineMs = clock.monotonicMs() + timeoutMs
     let from: NodeId | undefined
-    const question = (): TransferRequest => {
+    const body = (): TransferRequest => {
       from ??= replica.leader
       return { to, from, waitMs: deadlineMs - clock.monotonicMs() }
     }
-    await this.#request('transfer', question, deadlineMs)
+    await this.#request('transfer', body, deadlineMs)
   }
 
-  /** Carries out a request of another node. @returns JSON */
+  /**
+   * Executes a request from another node.
+   *
+   * @returns JSON
+   */
   async answer(method: string, json: string): Promise<string> {
     const { replica } = this.#options
-    const question = parseJson(json, REQUEST_CHARACTERS_MAX)
-    if (method === 'change') await replica.changeMembers(question as MembersRequest)
-    else if (method === 'transfer') await this.#transferHere(question as TransferRequest)
+    const body = parseJson(json, REQUEST_CHARACTERS_MAX)
+    if (method === 'change') await replica.changeMembers(body as MembersRequest)
+    else if (method === 'transfer') await this.#transferHere(body as TransferRequest)
     else throw new LogMembersError('UNKNOWN_METHOD', `this release does not know the request ${method}`, false)
     return '{}'
   }
 
-  /** A leader refuses a voter that has not answered it yet, as after an election or that voter's start. So it waits. */
+  /**
+   * A leader cannot transfer to a voter that has not responded yet, as after an election or that voter's restart. So
+   * this retries for up to `waitMs`.
+   */
   async #transferHere({ to, from, waitMs = 0 }: TransferRequest): Promise<void> {
     const { replica, clock, isLeading, isStopped } = this.#options
     const deadlineMs = clock.monotonicMs() + waitMs
@@ -118,34 +131,35 @@ export class LogMembers {
 
   async #request(
     method: 'change' | 'transfer',
-    question: () => MembersRequest | TransferRequest,
+    body: () => MembersRequest | TransferRequest,
     deadlineMs: number,
   ): Promise<void> {
     const { clock, isLeading, isStopped, ask } = this.#options
     for (;;) {
-      const json = JSON.stringify(question())
+      const json = JSON.stringify(body())
       try {
         await (isLeading() ? this.answer(method, json) : ask(method, json))
         return
       } catch (thrown) {
-        const { code = '', message, retryable = false } = toError(thrown) as Refusal
+        const { code = '', message, retryable = false } = toError(thrown) as CodedError
         if (code === 'MEMBERS_UNCHANGED') return
         const isLate = clock.monotonicMs() >= deadlineMs || isStopped()
-        if (!PASSING.has(code) || isLate) throw new LogMembersError(code, wording(code, message, isLate), retryable)
+        if (!TRANSIENT.has(code) || isLate)
+          throw new LogMembersError(code, messageFor(code, message, isLate), retryable)
       }
       await sleep(clock, RETRY_MS)
     }
   }
 }
 
-/** Any error, as a refusal. */
-export interface Refusal extends Error {
+/** An error with the optional fields that a refusal carries. */
+export interface CodedError extends Error {
   readonly code?: string
   readonly retryable?: boolean
 }
 
-/** The messages of coordinators name commands that a log does not have. */
-function wording(code: string, message: string, isLate: boolean): string {
+/** Rewords the replica's messages, which name CLI commands that do not apply to a `ReplicatedLog`. */
+function messageFor(code: string, message: string, isLate: boolean): string {
   if (code === 'MEMBERS_UNKNOWN_MEMBER') return 'there is no such member; see status().members. Nothing was changed'
   if (code === 'MEMBERS_QUORUM_UNSAFE')
     return 'afterwards, too few of the members would be alive to make a majority, and the log would stall. Nothing was changed; start the other nodes first'

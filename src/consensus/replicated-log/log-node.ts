@@ -8,12 +8,12 @@ import { Replica } from '../replica/index.ts'
 import type { CheckedMachine } from './checked-machine.ts'
 import { LogMembersError, LogStoppedError, StateMachineError } from './errors.ts'
 import { prepareMachine } from './initial-state.ts'
-import { LeaderLink } from './leader-link.ts'
+import { LeaderClient } from './leader-link.ts'
 import { LogMembers } from './log-members.ts'
-import { LogPort } from './log-port.ts'
+import { LogListener } from './log-port.ts'
 import type { CheckedLogOptions } from './options.ts'
 import type { LogEntry } from './proposals/index.ts'
-import { Proposer } from './proposer.ts'
+import { CommandProposer } from './proposer.ts'
 import { StateChecks } from './state-checks.ts'
 import { StateMachineHost } from './state-machine-host.ts'
 
@@ -21,32 +21,34 @@ import { StateMachineHost } from './state-machine-host.ts'
 const HAND_OVER_MS = 1_000
 /** How long `close` waits for the results of calls, while there is a leader. */
 const DRAIN_MS = 2_000
-const DRAIN_LOOK_MS = 5
-/** How often to look whether this node was removed. */
-const LOOK_MS = 100
+const DRAIN_POLL_MS = 5
+/** The interval at which this node checks whether it was removed. */
+const REMOVAL_POLL_MS = 100
 
-/** Makes the error of a call. Each gets its own, with the place of the call. */
+/** Creates the error for a call. Each call gets its own, with its own stack trace. */
 type Stop = () => LogStoppedError
 
-/** The parts of one node, connected: Raft, the state machine, the port, and the way to the leader. */
+/**
+ * Wires the components of one node together: Raft, the state machine, the listener, and the connection to the leader.
+ */
 export class LogNode {
   readonly replica: Replica
   readonly machine: CheckedMachine
   readonly host: StateMachineHost
   readonly stateChecks: StateChecks
-  readonly proposer: Proposer
+  readonly proposer: CommandProposer
   readonly members: LogMembers
   /** Resolves with the error that ended this node. */
   readonly failed: Promise<Error>
   readonly #options: CheckedLogOptions
   readonly #network: Network
   readonly #run = randomBytes(6).readUIntBE(0, 6)
-  readonly #link: LeaderLink
+  readonly #link: LeaderClient
   readonly #fail: (error: Error) => void
-  readonly #look = systemClock.every(LOOK_MS, () => this.#lookAtMembership())
-  #port: LogPort | undefined
+  readonly #removalPoll = systemClock.every(REMOVAL_POLL_MS, () => this.#checkRemoved())
+  #port: LogListener | undefined
   #leader: NodeId | undefined
-  /** Why the leader refused the last command that it refused. */
+  /** The reason for the leader's most recent refusal. */
   #refusal: string | undefined
   #stopped: Stop | undefined
   #isAnnouncing = false
@@ -75,7 +77,7 @@ export class LogNode {
         batchesSpareFollowers: false,
       },
       logger,
-      onFatal: (error) => fail(ownError(error)),
+      onFatal: (error) => fail(publicError(error)),
     })
     const node = new LogNode(options, machine, replica, network, failed, fail)
     try {
@@ -107,13 +109,13 @@ export class LogNode {
     this.replica = replica
     this.machine = machine
     this.failed = failed
-    this.proposer = new Proposer({
+    this.proposer = new CommandProposer({
       clock: systemClock,
       run: this.#run,
       term: () => replica.status().raft.currentTerm,
       obstacle: () => this.obstacle,
     })
-    this.#link = new LeaderLink({
+    this.#link = new LeaderClient({
       nodeId,
       clusterId,
       network,
@@ -167,7 +169,7 @@ export class LogNode {
     return this.#leader
   }
 
-  /** The answer to a call, once this node takes none. */
+  /** The error for new calls, once this node has stopped. */
   get stopped(): LogStoppedError | undefined {
     return this.#stopped?.()
   }
@@ -183,12 +185,12 @@ export class LogNode {
     return `no leader is known${why.length === 0 ? '' : `, and this node lacks connections (${why.join('; ')})`}`
   }
 
-  /** Hands the leadership over, waits a moment for calls under way, then ends everything. */
+  /** Transfers the leadership, waits briefly for calls in progress, then closes everything. */
   async close(): Promise<void> {
     if (this.#stopped === undefined) await this.replica.handOver(HAND_OVER_MS)
     const untilMs = systemClock.monotonicMs() + DRAIN_MS
     while (this.proposer.isBusy && this.#leader !== undefined && systemClock.monotonicMs() < untilMs)
-      await sleep(systemClock, DRAIN_LOOK_MS)
+      await sleep(systemClock, DRAIN_POLL_MS)
     this.#stop(() => new LogStoppedError('this log is closed; open it again'))
     await this.#port?.close()
     await this.replica.close()
@@ -196,7 +198,7 @@ export class LogNode {
 
   async #start(): Promise<void> {
     const { clusterId, listen: endpoint, tls, logger } = this.#options
-    this.#port = await LogPort.open({
+    this.#port = await LogListener.open({
       replica: this.replica,
       clusterId,
       network: this.#network,
@@ -217,8 +219,8 @@ export class LogNode {
   }
 
   /**
-   * Another node waits until it may apply its command. The next entries tell it so. When there are none, the heartbeats
-   * of a read do it at once; an idle leader would only do it at the next tick.
+   * The node that proposed a command waits for the commit index, which normally travels with the next entries. If there
+   * are none, a read barrier sends heartbeats at once; an idle leader would otherwise wait for its next tick.
    */
   #announceCommit(): void {
     if (this.#isAnnouncing) return
@@ -257,42 +259,45 @@ export class LogNode {
     this.#leader = leader
     this.#refusal = undefined
     if (this.#stopped !== undefined) return
-    // The application's mistakes must not end up in Raft.
+    // An exception from the application's callback must not propagate into Raft.
     queueMicrotask(() => this.#options.onLeader(leader))
   }
 
-  #lookAtMembership(): void {
+  #checkRemoved(): void {
     if (this.replica.status().removed === true) this.#fail(new NodeRemovedError(this.#options.nodeId))
   }
 
   #stop(reason: Stop): void {
     if (this.#stopped !== undefined) return
     this.#stopped = reason
-    systemClock.cancel(this.#look)
+    systemClock.cancel(this.#removalPoll)
     this.#link.close()
     this.proposer.close(reason)
     this.stateChecks.close()
-    // So the other nodes notice at once.
+    // Close the listener, so that the other nodes notice at once.
     void this.#port?.close()
   }
 }
 
-/** Log kept behind a snapshot for nodes that are slow or restart. */
+/** The number of entries kept before a snapshot, for nodes that are slow or restart. */
 const TAIL_ENTRIES = 50_000
 
-/** What the log's refusals mean. */
+/** Explanations of the leader's refusals. */
 const REFUSALS: Readonly<Record<string, string>> = {
-  backPressure: 'too many commands are under way',
+  backPressure: 'too many commands are in progress',
   diskFull: 'its disk is nearly full; free some space there',
 }
 
-/** Our own errors say more than those of the replica. */
-function ownError(error: Error): Error {
+/** Translates an error of the replica into the more specific public one. */
+function publicError(error: Error): Error {
   if (error.cause instanceof StateMachineError) return error.cause
   return error instanceof NodeNotMemberError ? new LogMembersError('NODE_NOT_MEMBER', error.message, false) : error
 }
 
-/** A log of one node does not grow by the option: the new nodes would begin a log of their own, while this one goes on alone. */
+/**
+ * A single-node log cannot be extended through the `members` option: the new nodes would start a log of their own,
+ * while this one continues alone.
+ */
 function wouldSplit(self: NodeId, replica: Replica): LogMembersError {
   const [nodes, own] = [replica.unknownPeers.join(' and '), `{ ${self}: '${replica.addressOf(self)}' }`]
   const what = `members lists node ${nodes} too, but this directory holds a log of node ${self} alone`

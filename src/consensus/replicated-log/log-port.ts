@@ -15,16 +15,18 @@ import {
 } from '../../protocol/wire/index.ts'
 import { ProposalTooLargeError } from '../decision-log/index.ts'
 import type { Replica } from '../replica/index.ts'
-import type { Refusal } from './log-members.ts'
+import type { CodedError } from './log-members.ts'
 import { decodeEntry } from './proposals/index.ts'
 
-/** The name in the hello of a node that has commands for the leader. */
+/** The prefix of the name in the hello of a node that forwards commands. */
 export const LOG_NODE_PREFIX = 'log-node-'
 
-/** The name in the hello of a leader that checks a member's new address (consensus/replica/members/moved-members.ts). */
+/**
+ * The name in the hello of a leader that checks a member's new address (consensus/replica/members/moved-members.ts).
+ */
 const ADDRESS_CHECK = /^node-\d+$/
 
-export interface LogPortOptions {
+export interface LogListenerOptions {
   readonly replica: Replica
   readonly clusterId: ClusterId
   readonly network: Network
@@ -34,24 +36,28 @@ export interface LogPortOptions {
   readonly logger: Logger
   /** The term that this node leads, once it may decide. */
   readonly leadingTerm: () => number | undefined
-  /** Carries out a request of another node, for example a change of the members. @returns JSON */
+  /**
+   * Executes a request from another node, for example a change of the members.
+   *
+   * @returns JSON
+   */
   readonly answer: (method: string, json: string) => Promise<string>
 }
 
-/** The port of a node: Raft's connections, and those over which the other nodes give their commands to the leader. */
-export class LogPort {
-  readonly #options: LogPortOptions
-  /** The newest connection of each node with commands. */
+/** Accepts a node's inbound connections: those of Raft peers, and those over which followers forward commands. */
+export class LogListener {
+  readonly #options: LogListenerOptions
+  /** The newest forwarding connection of each node. */
   readonly #connections = new Map<string, Connection>()
   #listener: Listener | undefined
 
-  private constructor(options: LogPortOptions) {
+  private constructor(options: LogListenerOptions) {
     this.#options = options
   }
 
   /** @throws ConnectFailedError when the port is taken, TlsFailedError */
-  static async open(options: LogPortOptions): Promise<LogPort> {
-    const port = new LogPort(options)
+  static async open(options: LogListenerOptions): Promise<LogListener> {
+    const port = new LogListener(options)
     const { network, endpoint, tls, clusterId, clock, logger } = options
     port.#listener = await listen({
       network,
@@ -59,7 +65,7 @@ export class LogPort {
       tls,
       clusterId,
       accept: (hello, remote) => port.#greet(hello, remote.address),
-      onConnection: (connection) => port.#take(connection),
+      onConnection: (connection) => port.#attach(connection),
       clock,
       logger,
     })
@@ -82,11 +88,11 @@ export class LogPort {
     return welcomeOf({ clusterId, node: replica.identity(), protocolMinor: replica.protocolMinor })
   }
 
-  #take(connection: Connection): void {
+  #attach(connection: Connection): void {
     const { role, name } = connection.remote as Hello
     if (role === 'peer') return this.#options.replica.addPeerConnection(connection)
-    // A node sends its entries again over a new connection, and relies on it that none arrives over the old one
-    // afterwards (proposals/proposals.ts).
+    // A node resends its entries over a new connection, and relies on none arriving over the old one afterwards
+    // (proposals/proposals.ts).
     this.#connections.get(name)?.close('this node has connected again')
     this.#connections.set(name, connection)
     connection.onMessage = (message) => this.#receive(connection, message)
@@ -101,7 +107,7 @@ export class LogPort {
     else connection.close(`a replicated log does not accept ${message.kind} messages`)
   }
 
-  /** Appends an entry of another node, which sees it applied. Only a refusal needs an answer. */
+  /** Appends a forwarded entry. Only a refusal needs a response: the sender learns of success by applying the entry. */
   #append(connection: Connection, requestId: number, payload: Uint8Array): void {
     const { replica, leadingTerm } = this.#options
     try {
@@ -121,7 +127,7 @@ export class LogPort {
     try {
       connection.send({ kind: 'adminResult', requestId, json: await this.#options.answer(method, json) })
     } catch (thrown) {
-      const { message, code = 'INTERNAL', retryable = false } = toError(thrown) as Refusal
+      const { message, code = 'INTERNAL', retryable = false } = toError(thrown) as CodedError
       connection.send({ kind: 'refused', requestId, code, message, retryable, leader: undefined })
     }
   }

@@ -14,7 +14,7 @@ export interface LogStatus {
   /** Bytes of the log and the snapshot on this node's disk. */
   readonly bytesOnDisk: number
   readonly members: readonly LogMember[]
-  /** What the comparisons of the states have found: the nodes differ, or the state cannot be stored. */
+  /** The problem that state verification has found, if any: the nodes differ, or the state cannot be stored. */
   readonly stateError: LogDivergedError | StateMachineError | undefined
 }
 
@@ -24,7 +24,7 @@ export interface LogMember {
   readonly address: string | undefined
   /** `learner`: it gets the log, and votes once it has all of it. `leaving`: it is being removed. */
   readonly role: MemberRole
-  /** This node is connected to it, or is it. */
+  /** This node is connected to the member, or is the member. */
   readonly connected: boolean
   /** Why this node cannot connect to it. */
   readonly failure: string | undefined
@@ -32,7 +32,7 @@ export interface LogMember {
   readonly lag: number | undefined
 }
 
-export function statusOf({ replica, leader, stateChecks }: LogNode): LogStatus {
+export function logStatusOf({ replica, leader, stateChecks }: LogNode): LogStatus {
   const { raft, bytesOnDisk } = replica.status()
   return {
     node: raft.nodeId,

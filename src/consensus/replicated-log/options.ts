@@ -11,19 +11,20 @@ import {
 } from '../../base/index.ts'
 import { logReloads, TlsMaterial, type TlsOptions } from '../../protocol/wire/index.ts'
 import type { Member } from '../decision-log/index.ts'
-import { consoleLog } from './console-log.ts'
+import { consoleLogger } from './console-log.ts'
 import type { StateMachine } from './state-machine.ts'
 
 /** Options of a `ReplicatedLog`. Times are in milliseconds. */
 export interface LogOptions<Command, Result, State> {
-  /** The number of this node, 1 to 65535. A number belongs to one data directory for ever. */
+  /** The id of this node, 1 to 65535. An id is permanently bound to one data directory. */
   readonly node: number
   /**
    * All nodes with their addresses, the same on each: `{ 1: 'host:port', 2: … }`. Three survive the loss of one, five
-   * that of two. They count until the directory has a log; then `addMember` and `removeMember` change them.
+   * that of two. This option applies only until the directory has a log; after that, use `addMember` and
+   * `removeMember`.
    */
   readonly members: Readonly<Record<number, string>>
-  /** The directory of this node's log, on a disk that lasts. Created if it is missing. Never copy it. */
+  /** The directory of this node's log, on persistent storage. Created if it is missing. Never copy it. */
   readonly data: string
   readonly machine: StateMachine<Command, Result, State>
   /** With an empty directory: wait until another node calls `addMember` for this one. Default false. */
@@ -35,19 +36,21 @@ export interface LogOptions<Command, Result, State> {
    * for its address that `ca` has signed. Required unless all nodes are on this machine.
    */
   readonly tls?: Pick<TlsOptions, 'key' | 'cert' | 'ca'>
-  /** The name of this log, 1 to 12 letters, digits or hyphens. Nodes of another name are refused. Default `log`. */
+  /** The name of this log, 1 to 12 letters, digits or hyphens. Nodes with another name are refused. Default `log`. */
   readonly cluster?: string
   /** How long `propose` and `readBarrier` wait. Default 10,000. */
   readonly timeoutMs?: number
-  /** The nodes elect another leader after one to two times this silence. Default 1,000. */
+  /**
+   * The nodes elect a new leader when the current one has been silent for one to two times this long. Default 1,000.
+   */
   readonly electionTimeoutMs?: number
-  /** After how many commands to take a snapshot and delete the log before it. Default 100,000. */
+  /** The number of commands after which a node takes a snapshot and compacts its log. Default 100,000. */
   readonly snapshotEntries?: number
   /** Compare the nodes' states in the background, as `verify` does, and log an error if they differ. Default true. */
   readonly autoVerify?: boolean
   /** Called with the node that leads, or undefined while none is known. */
   readonly onLeader?: (leader: number | undefined) => void
-  /** Gets what no call can report. Default: warnings and errors go to the console. */
+  /** Receives events that no call can report. Default: warnings and errors go to the console. */
   readonly logger?: Logger
 }
 
@@ -78,12 +81,12 @@ const logOptions = option.object({
   tls: option.passedOn<AnyLogOptions['tls']>(),
   cluster: option.withDefault(option.clusterId('1 to 12 letters, digits or hyphens'), parseClusterId('log')),
   timeoutMs: option.withDefault(timeout, 10_000),
-  // Below this, a full garbage collection of the application is an election.
+  // Below this, a full garbage collection of the application triggers an election.
   electionTimeoutMs: option.withDefault(option.whole(100, 60_000), 1_000),
   snapshotEntries: option.withDefault(option.whole(1, 1e9), 100_000),
   autoVerify: option.withDefault(option.flag, true),
   onLeader: option.withDefault(option.callback<(leader: number | undefined) => void>(), () => {}),
-  logger: option.withDefault(option.passedOn<Logger>(), consoleLog),
+  logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
 } satisfies option.ChecksOf<AnyLogOptions>)
 
 /** @throws InvalidOptionsError that names the option and what was expected, TlsFailedError */
@@ -124,8 +127,8 @@ function checkMembers(members: unknown): readonly Member[] {
   if (typeof members !== 'object' || members === null || Array.isArray(members) || Object.keys(members).length === 0)
     throw new InvalidOptionsError('members', form, members)
   const checked = Object.entries(members).map(([node, address]) => memberOf(`members[${node}]`, Number(node), address))
-  const places = checked.map(({ host, port }) => `${host}:${port}`)
-  const twice = places.find((place, at) => places.indexOf(place) !== at)
+  const addresses = checked.map(({ host, port }) => `${host}:${port}`)
+  const twice = addresses.find((address, at) => addresses.indexOf(address) !== at)
   if (twice !== undefined) throw new InvalidOptionsError('members', 'a different address for each node', twice)
   return checked
 }
@@ -141,7 +144,7 @@ function checkMachine(machine: unknown): AnyLogOptions['machine'] {
   )
 }
 
-/** Any process that reaches the port can write the log, so it is open to others only with certificates. */
+/** Any process that reaches the port can write the log, so TLS is required unless it listens on loopback. */
 function checkTls(tls: AnyLogOptions['tls'], { host }: Address, logger: Logger): TlsOptions | undefined {
   if (tls === undefined) {
     if (isLoopback(host)) return undefined
@@ -151,7 +154,7 @@ function checkTls(tls: AnyLogOptions['tls'], { host }: Address, logger: Logger):
   const { key, cert, ca } = tls ?? {}
   for (const [name, given] of Object.entries({ key, cert, ca })) {
     if (!(typeof given === 'string' || Buffer.isBuffer(given)))
-      throw new InvalidOptionsError(`tls.${name}`, 'a PEM text or the path of a PEM file', typeof given)
+      throw new InvalidOptionsError(`tls.${name}`, 'a PEM string or the path of a PEM file', typeof given)
   }
   const options = logReloads({ key, cert, ca, requestClientCertificate: true } as TlsOptions, logger)
   // Reads the files, so that a mistake is found before the log is opened.

@@ -1,49 +1,49 @@
 import { type Clock, type Timer, toError } from '../../base/index.ts'
 import { LogOutcomeUnknownError, LogUnavailableError, LogValueError } from './errors.ts'
-import { type LogEntry, type Proposal, Proposals } from './proposals/index.ts'
+import { type CommandProposal, type LogEntry, Proposals } from './proposals/index.ts'
 
-/** How often to look for calls whose time is over, for another term, and for room after a refusal. */
+/** The interval for expiring calls, detecting a new term, and retrying after a refusal. */
 const TICK_MS = 20
 
-/** The way to the leader: this node itself, or a connection. */
-export interface Route {
+/** The route to the leader: a direct call if this node leads, otherwise a connection. */
+export interface LeaderRoute {
   /** @returns false when the leader did not get the entry, or refused it */
   send(number: number, entry: Buffer): boolean
 }
 
-interface Call extends Proposal {
+interface Call extends CommandProposal {
   readonly deadlineMs: number
   readonly resolve: (result: unknown) => void
   readonly reject: (error: Error) => void
 }
 
-export interface ProposerOptions {
+export interface CommandProposerOptions {
   readonly clock: Clock
-  /** A random number that names this run of the process. */
+  /** A random number that identifies this run of the process. */
   readonly run: number
   /** Raft's term, as this node knows it. */
   readonly term: () => number
-  /** What is known about the reason why no leader takes a command. */
+  /** Describes why no leader accepts commands, as far as this node knows. */
   readonly obstacle: () => string
 }
 
-/** Brings the commands of this node to the leader, and its callers the results. */
-export class Proposer {
-  readonly #options: ProposerOptions
+/** Sends this node's commands to the leader, and returns their results to the callers. */
+export class CommandProposer {
+  readonly #options: CommandProposerOptions
   readonly #proposals: Proposals<Call>
   readonly #calls = new Set<Call>()
-  #route: Route | undefined
-  /** The leader refused an entry; go on at the next tick, or when something was applied. */
+  #route: LeaderRoute | undefined
+  /** The leader refused an entry; resume at the next tick, or when something was applied. */
   #isPausing = false
   #isScheduled = false
   #timer: Timer | undefined
 
-  constructor(options: ProposerOptions) {
+  constructor(options: CommandProposerOptions) {
     this.#options = options
     this.#proposals = new Proposals(options.run)
   }
 
-  /** Commands wait for their results. */
+  /** Whether any command is waiting for its result. */
   get isBusy(): boolean {
     return [...this.#calls].some(({ kind }) => kind === 'command')
   }
@@ -60,15 +60,15 @@ export class Proposer {
     })
   }
 
-  /** There is a leader, and a way to it. */
-  begin(route: Route): void {
+  /** A route to a leader has become available. */
+  begin(route: LeaderRoute): void {
     this.#route = route
     this.#proposals.begin(this.#options.term())
     this.#isPausing = false
     this.#schedule()
   }
 
-  /** The way to the leader ended. */
+  /** The route to the leader was lost. */
   end(): void {
     this.#route = undefined
     this.#proposals.end()
@@ -83,13 +83,13 @@ export class Proposer {
   /** An entry of this node was applied. */
   applied({ number }: LogEntry, result: unknown): void {
     const call = this.#proposals.applied(number)
-    // Commands that waited for this marker, or for room.
+    // Resume the commands that waited for this marker, or for capacity.
     this.#isPausing = false
     this.#schedule()
     if (call === undefined) return
     this.#calls.delete(call)
     try {
-      // The state goes on changing, and a result may be a part of it.
+      // Copy the result: it may be a part of the state, which keeps changing.
       call.resolve(typeof result === 'object' && result !== null ? structuredClone(result) : result)
     } catch (cause) {
       const why = `the command was applied, but its result cannot be copied: ${toError(cause).message}. Return plain data`
@@ -103,12 +103,16 @@ export class Proposer {
     for (const call of this.#proposals.giveUpSent()) this.#reject(call, unknown(why))
   }
 
-  /** Ends all calls. @param never makes the error of those that are certainly not in the log */
-  close(never: () => Error): void {
+  /**
+   * Rejects all calls.
+   *
+   * @param notApplied creates the error for those that are certainly not in the log
+   */
+  close(notApplied: () => Error): void {
     this.end()
     for (const call of [...this.#calls]) {
-      const isNever = this.#proposals.giveUp(call)
-      this.#reject(call, isNever ? never() : unknown(never().message, never()))
+      const isNotApplied = this.#proposals.giveUp(call)
+      this.#reject(call, isNotApplied ? notApplied() : unknown(notApplied().message, notApplied()))
     }
     this.#stopTimer()
   }
@@ -117,19 +121,19 @@ export class Proposer {
     const nowMs = this.#options.clock.monotonicMs()
     for (const call of this.#calls) if (call.deadlineMs <= nowMs) this.#expire(call)
     if (this.#calls.size === 0) return this.#stopTimer()
-    // The same leader may have been elected again. What it got for the term before may be lost.
+    // The same leader may have been elected again. Entries sent to it in the previous term may be lost.
     if (this.#route !== undefined && this.#proposals.term !== this.#options.term()) this.begin(this.#route)
     this.#isPausing = false
     this.#send()
   }
 
   #expire(call: Call): void {
-    const isNever = this.#proposals.giveUp(call)
+    const isNotApplied = this.#proposals.giveUp(call)
     const why = this.#options.obstacle()
     const inTime = 'no majority of the nodes has confirmed the command in time'
     this.#reject(
       call,
-      isNever
+      isNotApplied
         ? new LogUnavailableError(`no leader took the command in time: ${why}. It was not applied, and never will be`)
         : unknown(this.#route === undefined ? `${inTime}: ${why}` : inTime),
     )
@@ -145,7 +149,7 @@ export class Proposer {
     this.#timer = undefined
   }
 
-  /** After the present turn's calls, so that `propose` and `apply` are never entered again from within. */
+  /** Sends after the current turn's calls, so that `propose` and `apply` are never re-entered. */
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -166,6 +170,6 @@ export class Proposer {
 
 function unknown(why: string, cause?: Error): LogOutcomeUnknownError {
   const advice =
-    'The command may have been applied, or may still be, but at most once: look at the state before you propose it again'
+    'The command may have been applied, or may still be, but at most once: check the state before you propose it again'
   return new LogOutcomeUnknownError(`${why}. ${advice}`, cause === undefined ? undefined : { cause })
 }

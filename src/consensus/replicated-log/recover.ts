@@ -4,13 +4,13 @@ import { nodeDisk } from '../../wal/index.ts'
 import { type DirectoryReport, forceNewCluster, inspectDirectory } from '../replica/index.ts'
 
 export interface RecoverOptions {
-  /** The directory of the node that goes on. It must not run. */
+  /** The data directory of the surviving node, which must be stopped. */
   readonly data: string
-  /** Why, for those who look at the log later. */
+  /** The reason for the recovery, which is recorded in the log. */
   readonly reason: string
 }
 
-/** What the directory of a stopped node holds. Of two logs, that with the higher `lastTerm` is newer, then `lastIndex`. */
+/** The end of a stopped node's log. To find the newer of two logs, compare `lastTerm`, then `lastIndex`. */
 export interface InspectedLog {
   readonly node: number
   readonly lastTerm: number
@@ -18,20 +18,20 @@ export interface InspectedLog {
 }
 
 export interface RecoveredLog extends InspectedLog {
-  /** A copy of the directory as it was. */
+  /** The path of a copy of the directory from before the recovery. */
   readonly copy: string
 }
 
 /** See `ReplicatedLog.inspect`. */
 export async function inspectLog(data: string): Promise<InspectedLog> {
-  checkText('data', data)
+  checkString('data', data)
   return inspected(await inspectDirectory(nodeDisk, resolve(data)))
 }
 
 /** See `ReplicatedLog.recover`. */
 export async function recoverLog({ data, reason }: RecoverOptions): Promise<RecoveredLog> {
-  checkText('data', data)
-  checkText('reason', reason)
+  checkString('data', data)
+  checkString('reason', reason)
   const options = { disk: nodeDisk, directory: resolve(data), endpoint: undefined, payloads: [], reason }
   const { before, copy } = await forceNewCluster(options)
   return { ...inspected(before), copy }
@@ -41,6 +41,6 @@ function inspected({ nodeId, last }: DirectoryReport): InspectedLog {
   return { node: nodeId, lastTerm: last.term, lastIndex: last.index }
 }
 
-function checkText(key: string, value: unknown): void {
+function checkString(key: string, value: unknown): void {
   if (typeof value !== 'string' || value.trim() === '') throw new InvalidOptionsError(key, 'a string', value)
 }

@@ -3,7 +3,7 @@ import { NotLeaderError } from '../decision-log/index.ts'
 import { CheckedMachine } from './checked-machine.ts'
 import { LogStoppedError, LogUnavailableError, LogValueError, StateMachineError } from './errors.ts'
 import { LogNode } from './log-node.ts'
-import { type LogStatus, statusOf } from './log-status.ts'
+import { type LogStatus, logStatusOf } from './log-status.ts'
 import {
   type CheckedLogOptions,
   checkLogOptions,
@@ -13,14 +13,14 @@ import {
   memberOf,
 } from './options.ts'
 import { type InspectedLog, inspectLog, type RecoveredLog, type RecoverOptions, recoverLog } from './recover.ts'
-import { encodeValue, UnstorableValueError } from './value.ts'
+import { encodeLogValue, UnstorableValueError } from './value.ts'
 import type { Verification } from './verifier.ts'
 
-/** Larger data belong elsewhere, and their key into the log. */
+/** Larger data should be stored elsewhere, with only a key in the log. */
 const COMMAND_BYTES_MAX = 1024 * 1024
 /** How long a change of the members may take by default: a new node first gets the whole state. */
 const CHANGE_MS = 60_000
-/** The pause before a read asks for a leader again. */
+/** The delay before a read barrier is retried. */
 const RETRY_MS = 20
 
 /** The machines of open logs: two logs with one machine would apply every command twice. */
@@ -34,14 +34,15 @@ export interface CallOptions {
 
 /**
  * One node of a replicated log (Raft). All nodes apply the same commands in the same order, each to its own state
- * machine. A command whose result was returned survives the loss of any minority of the nodes, and a power cut at all.
+ * machine. A command whose result was returned survives the loss of any minority of the nodes, and a power failure on
+ * all of them.
  *
  * @example
  * const log = await ReplicatedLog.open({ node: 1, members, data: './data-1', machine })
  * const sum = await log.propose({ add: 1 })
  */
 export class ReplicatedLog<Command, Result> {
-  /** Resolves with the error after which this node takes no more part. End the process then. */
+  /** Resolves with the error that stopped this node. The process should then exit. */
   readonly failed: Promise<Error>
   readonly #options: CheckedLogOptions
   readonly #node: LogNode
@@ -78,17 +79,21 @@ export class ReplicatedLog<Command, Result> {
     }
   }
 
-  /** Reads how far the log of a stopped node goes, and changes nothing. @throws WalLockedError while it runs */
+  /**
+   * Reports where the log of a stopped node ends, without changing anything.
+   *
+   * @throws WalLockedError while it runs
+   */
   static inspect(data: string): Promise<InspectedLog> {
     return awake(systemClock, () => inspectLog(data))
   }
 
   /**
    * Makes a stopped node the only member, after a majority was lost for good. Commands that only the lost nodes had are
-   * gone, even if they were answered. If several nodes are left, choose the newest with `inspect`. The others can never
-   * come back: open this one, and add nodes with new numbers.
+   * gone, even if they were acknowledged. If several nodes are left, choose the newest with `inspect`. The others can
+   * never come back: open this one, and add nodes with new ids.
    *
-   * @throws WalLockedError while it runs, RecoveryRefusedError when its log cannot go on
+   * @throws WalLockedError while it runs, RecoveryRefusedError when its log cannot be recovered
    */
   static recover(options: RecoverOptions): Promise<RecoveredLog> {
     return awake(systemClock, () => recoverLog(options))
@@ -99,23 +104,23 @@ export class ReplicatedLog<Command, Result> {
     return this.#node.leader
   }
 
-  /** This node leads. By the time you act on it, another one may. */
+  /** Whether this node is the leader. The answer may be outdated by the time you act on it. */
   get isLeader(): boolean {
     return this.#node.isLeading
   }
 
   /** The log and its members, as this node sees them. */
   status(): LogStatus {
-    return statusOf(this.#node)
+    return logStatusOf(this.#node)
   }
 
   /**
    * Appends a command, on any node: a follower sends it to the leader. Resolves with what `apply` returned, once a
-   * majority has the command on disk and this node has applied it. While leaders change, the log sends the command again
-   * where that is safe, and never applies it twice.
+   * majority has the command on disk and this node has applied it. While leaders change, the log sends the command
+   * again where that is safe, and never applies it twice.
    *
-   * @throws LogUnavailableError: it was not applied, and never will be. LogOutcomeUnknownError: it may have been, or may
-   * still be, once. LogValueError, LogStoppedError: nothing was done.
+   * @throws LogUnavailableError: it was not applied, and never will be. LogOutcomeUnknownError: it may have been, or
+   * may still be, once. LogValueError, LogStoppedError: nothing was done.
    */
   async propose(command: Command, options: CallOptions = {}): Promise<Result> {
     const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)
@@ -128,7 +133,7 @@ export class ReplicatedLog<Command, Result> {
 
   /**
    * Resolves when this node has applied everything that was committed before the call. What you read from your state
-   * then is as new as a read at the leader.
+   * then is as recent as a read at the leader.
    *
    * @throws LogUnavailableError, LogStoppedError
    */
@@ -141,10 +146,11 @@ export class ReplicatedLog<Command, Result> {
   }
 
   /**
-   * Compares the states of all members at one entry of the log. Waits up to `timeoutMs` for a leader, and as long again for
-   * the members' answers.
+   * Compares the states of all members at one entry of the log. Waits up to `timeoutMs` for a leader, and as long again
+   * for the members' answers.
    *
-   * @throws LogDivergedError: they differ. StateMachineError: the state cannot be stored. LogUnavailableError, LogStoppedError
+   * @throws LogDivergedError: they differ. StateMachineError: the state cannot be stored. LogUnavailableError,
+   * LogStoppedError
    */
   async verify(options: CallOptions = {}): Promise<Verification> {
     const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)
@@ -154,7 +160,7 @@ export class ReplicatedLog<Command, Result> {
 
   /**
    * Adds a node, which runs with `join: true`. Resolves when it has the log and votes. Call it again after an error; it
-   * goes on where it was.
+   * resumes where it stopped.
    *
    * @throws LogMembersError, InvalidOptionsError
    */
@@ -166,7 +172,9 @@ export class ReplicatedLog<Command, Result> {
   }
 
   /**
-   * Removes a node for good: its number is never used again. @throws LogMembersError, InvalidOptionsError
+   * Removes a node for good: its id is never used again.
+   *
+   * @throws LogMembersError, InvalidOptionsError
    */
   async removeMember(node: number, options: CallOptions = {}): Promise<void> {
     const nodeId = checkNode(node, 'node')
@@ -176,8 +184,8 @@ export class ReplicatedLog<Command, Result> {
   }
 
   /**
-   * Makes another node lead, `to` or the one with the most complete log. Waits up to `timeoutMs` for a voter that has
-   * not answered the leader yet.
+   * Transfers the leadership to `to`, or to the node with the most complete log. Waits up to `timeoutMs` for a voter
+   * that has not answered the leader yet.
    *
    * @throws LogMembersError: the leader remains
    */
@@ -188,7 +196,9 @@ export class ReplicatedLog<Command, Result> {
     await this.#call(() => this.#node.members.transfer(nodeId, timeoutMs), this.transferLeadership)
   }
 
-  /** Hands the leadership over, waits up to two seconds for calls under way, then closes port and directory. */
+  /**
+   * Transfers the leadership, waits up to two seconds for calls in progress, then closes the port and the directory.
+   */
   close(): Promise<void> {
     this.#closing ??= awake(systemClock, () => this.#node.close()).finally(() =>
       machinesInUse.delete(this.#options.machine),
@@ -196,7 +206,7 @@ export class ReplicatedLog<Command, Result> {
     return this.#closing
   }
 
-  /** Keeps the process alive meanwhile, and gives an error the place of the call instead of a timer's. */
+  /** Keeps the process alive meanwhile, and gives an error the caller's stack trace instead of a timer's. */
   async #call<T>(work: () => Promise<T>, caller: (...args: never[]) => unknown): Promise<T> {
     try {
       return await awake(systemClock, work)
@@ -210,10 +220,10 @@ export class ReplicatedLog<Command, Result> {
     this.#check()
     try {
       const leftMs = deadlineMs - systemClock.monotonicMs()
-      await withinTime(systemClock, leftMs, this.#node.replica.readBarrier(), () => new LateError())
+      await withinTime(systemClock, leftMs, this.#node.replica.readBarrier(), () => new DeadlineError())
       return true
     } catch (error) {
-      if (!(error instanceof NotLeaderError || error instanceof LateError)) throw this.#node.stopped ?? error
+      if (!(error instanceof NotLeaderError || error instanceof DeadlineError)) throw this.#node.stopped ?? error
       if (systemClock.monotonicMs() < deadlineMs) return false
       throw new LogUnavailableError(`no leader has confirmed the read in time: ${this.#node.obstacle}`)
     }
@@ -228,7 +238,7 @@ export class ReplicatedLog<Command, Result> {
 
 function encodeCommand(command: unknown): Buffer {
   try {
-    const bytes = encodeValue(command, 'the command')
+    const bytes = encodeLogValue(command, 'the command')
     if (bytes.length <= COMMAND_BYTES_MAX) return bytes
     const why = `the command has ${bytes.length} bytes, and at most ${COMMAND_BYTES_MAX} are stored`
     throw new LogValueError(`${why}; put its data elsewhere, and their key into the command`)
@@ -238,4 +248,4 @@ function encodeCommand(command: unknown): Buffer {
   }
 }
 
-class LateError extends Error {}
+class DeadlineError extends Error {}

@@ -3,7 +3,7 @@ import type { Replica } from '../replica/index.ts'
 import type { CheckedMachine } from './checked-machine.ts'
 import { LogOutcomeUnknownError, LogUnavailableError } from './errors.ts'
 import type { LogEntry } from './proposals/index.ts'
-import type { Proposer } from './proposer.ts'
+import type { CommandProposer } from './proposer.ts'
 import { type Verification, Verifier } from './verifier.ts'
 import { VerifySchedule } from './verify-schedule.ts'
 
@@ -11,7 +11,7 @@ export interface StateChecksOptions {
   readonly nodeId: number
   readonly machine: CheckedMachine
   readonly replica: Replica
-  readonly proposer: Proposer
+  readonly proposer: CommandProposer
   readonly clock: Clock
   readonly logger: Logger
   readonly autoVerify: boolean
@@ -19,12 +19,12 @@ export interface StateChecksOptions {
   readonly isLeading: () => boolean
 }
 
-/** Connects the comparisons of the states to a node. */
+/** Connects a node to the `Verifier` and its schedule. */
 export class StateChecks {
   readonly #options: StateChecksOptions
   readonly #verifier: Verifier
   readonly #schedule: VerifySchedule | undefined
-  /** The end of the log at the start. No caller waits for this node's part in the checks before it. */
+  /** The end of the log at start-up. Earlier checks are only replayed: no caller waits for this node's digest. */
   readonly #start: { readonly lastIndex: number; readonly currentTerm: number }
   #isClosed = false
 
@@ -69,7 +69,7 @@ export class StateChecks {
     this.#verifier.close()
   }
 
-  /** A member that is down would have to compute all these digests when it catches up. */
+  /** Leaves out members that are down, which would have to compute all these digests when they catch up. */
   async #verifyConnected(): Promise<void> {
     const { replica, timeoutMs } = this.#options
     await replica.readBarrier()

@@ -4,10 +4,10 @@ import { CheckedMachine } from './checked-machine.ts'
 import { encodeEntry, type LogEntry } from './proposals/index.ts'
 import type { StateMachine } from './state-machine.ts'
 import { StateMachineHost } from './state-machine-host.ts'
-import { encodeValue } from './value.ts'
+import { encodeLogValue } from './value.ts'
 
 const entry = (command: unknown, term: number) =>
-  encodeEntry({ kind: 'command', run: 1, number: 1, term }, encodeValue(command, 'it'))
+  encodeEntry({ kind: 'command', run: 1, number: 1, term }, encodeLogValue(command, 'it'))
 
 function hostOf(machine: Partial<StateMachine<never, unknown, unknown>>) {
   const applied: [LogEntry, unknown][] = []

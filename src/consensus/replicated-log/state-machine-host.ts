@@ -7,7 +7,7 @@ import {
 } from '../decision-log/index.ts'
 import type { CheckedMachine } from './checked-machine.ts'
 import { decodeEntry, type LogEntry } from './proposals/index.ts'
-import { decodeValue } from './value.ts'
+import { decodeLogValue } from './value.ts'
 
 /** The size of a snapshot's pieces. */
 const PIECE_BYTES = 64 * 1024
@@ -39,9 +39,9 @@ export class StateMachineHost implements DecisionLogHandler {
   apply(payload: Uint8Array, index: number, term?: number): void {
     const { machine, onApplied } = this.#options
     const entry = decodeEntry(payload)
-    // Its leader got it late, in a later term than its proposer meant. All nodes skip it: see proposals/proposals.ts.
+    // The entry was appended in a later term than it was proposed for. All nodes skip it: see proposals/proposals.ts.
     if (entry.term !== term) return
-    onApplied(entry, index, entry.kind === 'command' ? machine.apply(decodeValue(entry.command), index) : undefined)
+    onApplied(entry, index, entry.kind === 'command' ? machine.apply(decodeLogValue(entry.command), index) : undefined)
   }
 
   leading(term: number): void {
@@ -79,7 +79,7 @@ export class StateMachineHost implements DecisionLogHandler {
     }
   }
 
-  /** All nodes have the same state, so stopping for it would stop them all, and again after each restart. */
+  /** A failure is not fatal: all nodes have the same state, so it would stop them all, and again after each restart. */
   #snapshot(): Buffer {
     try {
       return this.#options.machine.snapshot()

@@ -17,8 +17,8 @@
  */
 export interface StateMachine<Command, Result, State> {
   /**
-   * Changes the state, and returns the answer to the caller of `propose`. Return a refusal, do not throw it: a node
-   * whose `apply` throws stops, because it cannot know whether the other nodes went on.
+   * Changes the state, and returns the result for the caller of `propose`. Return a refusal, do not throw it: a node
+   * whose `apply` throws stops, because it cannot know whether the other nodes continued.
    */
   apply(command: Command): Result
   /** Returns the whole state, and changes nothing. Called for snapshots, and to compare the nodes. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { CodecError } from '../../base/index.ts'
-import { decodeValue, encodeValue } from './value.ts'
+import { decodeLogValue, encodeLogValue } from './value.ts'
 
 test.each([
   null,
@@ -13,15 +13,15 @@ test.each([
   { a: { b: ['c'] } },
   Object.assign(Object.create(null), { a: 1 }),
 ])('a JSON value comes back as it was: %j', (value) => {
-  expect(decodeValue(encodeValue(value, 'it'))).toEqual({ ...{ value } }.value)
+  expect(decodeLogValue(encodeLogValue(value, 'it'))).toEqual({ ...{ value } }.value)
 })
 
 test('bytes come back as bytes of their own', () => {
-  const encoded = encodeValue(new Uint8Array([1, 2, 255]), 'it')
-  const decoded = decodeValue(encoded) as Buffer
+  const encoded = encodeLogValue(new Uint8Array([1, 2, 255]), 'it')
+  const decoded = decodeLogValue(encoded) as Buffer
   expect(decoded).toEqual(Buffer.from([1, 2, 255]))
   decoded[0] = 9
-  expect(decodeValue(encoded)).toEqual(Buffer.from([1, 2, 255]))
+  expect(decodeLogValue(encoded)).toEqual(Buffer.from([1, 2, 255]))
 })
 
 test.each([
@@ -42,23 +42,23 @@ test.each([
   [Object.defineProperty({}, 'toJSON', { value: () => 1 }), 'the command has a method toJSON'],
   [Object.create(Object.assign(Object.create(null), { inherited: 1 })), 'the command is an object'],
 ])('a value that JSON would change is refused: %o', (value, message) => {
-  expect(() => encodeValue(value, 'the command')).toThrow(message)
+  expect(() => encodeLogValue(value, 'the command')).toThrow(message)
 })
 
 test('a value that contains itself is refused', () => {
   const self: { self?: unknown } = {}
   self.self = self
-  expect(() => encodeValue(self, 'it')).toThrow('it.self contains itself')
+  expect(() => encodeLogValue(self, 'it')).toThrow('it.self contains itself')
 })
 
 test('a value that is too deep for JSON is refused', () => {
-  expect(() => encodeValue(JSON.parse('['.repeat(100_000) + ']'.repeat(100_000)), 'it')).toThrow('levels deep')
+  expect(() => encodeLogValue(JSON.parse('['.repeat(100_000) + ']'.repeat(100_000)), 'it')).toThrow('levels deep')
 })
 
 test('a property without a value is left out, as in JSON', () => {
-  expect(decodeValue(encodeValue({ a: undefined, b: 1 }, 'it'))).toEqual({ b: 1 })
+  expect(decodeLogValue(encodeLogValue({ a: undefined, b: 1 }, 'it'))).toEqual({ b: 1 })
 })
 
 test.each([Buffer.from([]), Buffer.from([7, 1]), Buffer.from([0, 0x7b])])('foreign bytes are no value: %o', (bytes) => {
-  expect(() => decodeValue(bytes)).toThrow(CodecError)
+  expect(() => decodeLogValue(bytes)).toThrow(CodecError)
 })

@@ -18,15 +18,18 @@ export class UnstorableValueError extends Error {}
  * @param what its name in messages, for example "a command"
  * @throws UnstorableValueError for a value that would come back as another one
  */
-export function encodeValue(value: unknown, what: string): Buffer {
+export function encodeLogValue(value: unknown, what: string): Buffer {
   if (value instanceof Uint8Array) return withKind(BYTES_KIND, value)
   const fault = faultIn(value, what, [])
   if (fault !== undefined) throw new UnstorableValueError(fault)
   return withKind(JSON_KIND, Buffer.from(JSON.stringify(value)))
 }
 
-/** @returns a new value each time, which may be changed @throws CodecError for bytes that `encodeValue` did not return */
-export function decodeValue(bytes: Buffer): unknown {
+/**
+ * @returns a new value each time, which may be changed
+ * @throws CodecError for bytes that `encodeLogValue` did not return
+ */
+export function decodeLogValue(bytes: Buffer): unknown {
   const content = bytes.subarray(1)
   if (bytes[0] === BYTES_KIND) return Buffer.from(content)
   if (bytes[0] !== JSON_KIND) throw new CodecError('a value of the log is neither JSON nor bytes')
@@ -48,28 +51,28 @@ export function withKind(kind: number, content: Uint8Array): Buffer {
  * Finds a part that JSON would change or drop without an error: a Map becomes {}, a Date a string, NaN null. The nodes
  * would then compute with another value than the caller gave.
  *
- * @param around the values that contain it
+ * @param ancestors the values that contain it
  */
-function faultIn(value: unknown, path: Path, around: unknown[]): string | undefined {
+function faultIn(value: unknown, path: Path, ancestors: unknown[]): string | undefined {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return undefined
-  if (typeof value === 'number') return Number.isFinite(value) ? undefined : `${textOf(path)} is ${value}, ${RULE}`
-  if (typeof value !== 'object') return `${textOf(path)} is ${nameOf(value)}, ${RULE}`
-  if (around.includes(value)) return `${textOf(path)} contains itself, ${RULE}`
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : `${formatPath(path)} is ${value}, ${RULE}`
+  if (typeof value !== 'object') return `${formatPath(path)} is ${describeType(value)}, ${RULE}`
+  if (ancestors.includes(value)) return `${formatPath(path)} contains itself, ${RULE}`
   if (!Array.isArray(value) && !isPlain(value))
-    return `${textOf(path)} is ${nameOf(value)}, ${RULE}${ADVICE.get(value.constructor?.name) ?? ''}`
-  if (around.length >= DEPTH_MAX) return `${textOf(rootOf(path))} is nested more than ${DEPTH_MAX} levels deep`
+    return `${formatPath(path)} is ${describeType(value)}, ${RULE}${ADVICE.get(value.constructor?.name) ?? ''}`
+  if (ancestors.length >= DEPTH_MAX) return `${formatPath(rootOf(path))} is nested more than ${DEPTH_MAX} levels deep`
   const keys = Object.keys(value)
   const dropped = droppedBy(value, keys)
-  if (dropped !== undefined) return `${textOf(path)} has ${dropped}, ${RULE}`
-  around.push(value)
+  if (dropped !== undefined) return `${formatPath(path)} has ${dropped}, ${RULE}`
+  ancestors.push(value)
   for (const key of keys) {
     const part = (value as Record<string, unknown>)[key]
     // As in JSON, a property without a value is left out.
     if (part === undefined && !Array.isArray(value)) continue
-    const fault = faultIn(part, { path, key }, around)
+    const fault = faultIn(part, { path, key }, ancestors)
     if (fault !== undefined) return fault
   }
-  around.pop()
+  ancestors.pop()
   return undefined
 }
 
@@ -84,11 +87,11 @@ function droppedBy(value: object, keys: readonly string[]): string | undefined {
   return keys.length < value.length ? 'a hole' : undefined
 }
 
-/** Where a part is. Written out only for a message. */
+/** The path to a nested value. It is formatted only for an error message. */
 type Path = string | { readonly path: Path; readonly key: string }
 
-function textOf(path: Path): string {
-  return typeof path === 'string' ? path : textOf(path.path) + stepTo(path.key)
+function formatPath(path: Path): string {
+  return typeof path === 'string' ? path : formatPath(path.path) + stepTo(path.key)
 }
 
 function rootOf(path: Path): string {
@@ -126,7 +129,7 @@ const ADVICE = new Map([
   ['Buffer', ' as a whole: use bytes.toString("base64") inside of JSON'],
 ])
 
-export function nameOf(value: unknown): string {
+export function describeType(value: unknown): string {
   if (typeof value !== 'object') return value === undefined ? 'undefined' : `a ${typeof value}`
   const name = value?.constructor?.name ?? 'object'
   return `${/^[AEIO]/i.test(name) ? 'an' : 'a'} ${name}`

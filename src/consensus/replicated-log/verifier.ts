@@ -1,6 +1,6 @@
 import { type Clock, deferred, type Logger, type Timer, toError } from '../../base/index.ts'
 import { LogDivergedError, LogUnavailableError, StateMachineError } from './errors.ts'
-import { decodeValue, encodeValue } from './value.ts'
+import { decodeLogValue, encodeLogValue } from './value.ts'
 
 // Nodes compare their states through the log, in the values of markers, which earlier releases ignore:
 //
@@ -55,7 +55,7 @@ export class Verifier {
     this.#options = options
   }
 
-  /** What is wrong with the state, according to the latest check that could tell. */
+  /** What is wrong with the state, according to the latest conclusive check. */
   get problem(): LogDivergedError | StateMachineError | undefined {
     return this.#problem
   }
@@ -76,7 +76,7 @@ export class Verifier {
 
   /** A marker with a value was applied. */
   applied(value: Buffer, index: number): void {
-    const note = decodeValue(value) as Note
+    const note = decodeLogValue(value) as Note
     if (note.kind === 'check' && note.nodes.includes(this.#options.node)) this.#begin(index, note.nodes, note.timeoutMs)
     if (note.kind === 'digest') this.#record(note.index, note.node, note.digest)
   }
@@ -95,7 +95,7 @@ export class Verifier {
     try {
       const digest = this.#options.digest()
       check.digests.set(node, digest)
-      // Without it, the others list this node as unanswered.
+      // If this fails, the others list this node as unanswered.
       this.#propose({ kind: 'digest', index, node, digest }, timeoutMs).catch(() => undefined)
     } catch (error) {
       this.#finish(index, check, new StateMachineError(`${toError(error).message}. ${GROWS}`, { cause: error }))
@@ -129,7 +129,7 @@ export class Verifier {
     this.#report(finding)
   }
 
-  /** Logs a problem once, and its end. */
+  /** Logs a problem once, and again when it is resolved. */
   #report(finding: Finding): void {
     const { logger } = this.#options
     const before = this.#problem
@@ -146,7 +146,7 @@ export class Verifier {
   }
 
   #propose(note: Note, timeoutMs: number): Promise<number> {
-    return this.#options.propose(encodeValue(note, 'the note'), timeoutMs)
+    return this.#options.propose(encodeLogValue(note, 'the note'), timeoutMs)
   }
 }
 

@@ -14,8 +14,8 @@ export interface VerifyScheduleOptions {
 }
 
 /**
- * Starts comparisons of the nodes' states: on the leader after commands, and on any node after it has started or restored
- * a snapshot. An idle log writes nothing.
+ * Starts comparisons of the nodes' states: on the leader after commands, and on any node after it has started or
+ * restored a snapshot. An idle log writes nothing.
  */
 export class VerifySchedule {
   readonly #options: VerifyScheduleOptions
@@ -61,7 +61,7 @@ export class VerifySchedule {
     try {
       await this.#options.verify()
     } catch (error) {
-      // Without a leader, try again. The verifier has reported anything else.
+      // Retry if there was no leader. The verifier has reported anything else.
       if ((error as { retryable?: boolean }).retryable === true) {
         this.#hasApplied = true
         this.#hasRestored ||= hadRestored

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import { CodecError } from '../../base/index.ts'
-import { BackupDamagedError, BackupReading } from '../../consensus/replica/index.ts'
+import { BackupDamagedError, BackupReader } from '../../consensus/replica/index.ts'
 import { Ledger } from '../../coordinator/ledger/index.ts'
 import { nodeDisk } from '../../wal/index.ts'
 import { atPath } from './path-error.ts'
@@ -30,7 +30,7 @@ export async function verifyBackup(file: string): Promise<BackupSummary> {
 }
 
 async function readBackup(path: string): Promise<BackupSummary> {
-  const reading = await BackupReading.open(nodeDisk, path)
+  const reading = await BackupReader.open(nodeDisk, path)
   try {
     const ledger = await restoreLedger(path, reading)
     const { clusterId, position, configuration, takenAtMs } = reading.header
@@ -52,7 +52,7 @@ async function readBackup(path: string): Promise<BackupSummary> {
   }
 }
 
-async function restoreLedger(path: string, reading: BackupReading): Promise<Ledger> {
+async function restoreLedger(path: string, reading: BackupReader): Promise<Ledger> {
   const ledger = new Ledger()
   const restoring = ledger.restore()
   try {

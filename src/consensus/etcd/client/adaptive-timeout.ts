@@ -7,11 +7,11 @@ export const TIMEOUT_MS_MAX = 20_000
 /** The first call on a connection takes up to three round trips: TCP, TLS, and the call. */
 const FACTOR = 3
 /** How long a slow answer extends the timeout. */
-const MEMORY_MS = 15_000
+const WINDOW_MS = 15_000
 
 /**
- * How long to wait for a member of etcd: a multiple of the slowest recent answer. Only answers count, so a silent member
- * does not delay the failover from the next one.
+ * How long to wait for a member of etcd: a multiple of the slowest recent answer. Only answers count, so a silent
+ * member does not delay the failover from the next one.
  */
 export class AdaptiveTimeout {
   readonly #clock: Clock
@@ -27,7 +27,7 @@ export class AdaptiveTimeout {
 
   /** The duration of the slowest recent answer; 0 if none was slow enough to extend the timeout. */
   get slowestMs(): number {
-    const sinceMs = this.#clock.monotonicMs() - MEMORY_MS
+    const sinceMs = this.#clock.monotonicMs() - WINDOW_MS
     this.#slowAnswers = this.#slowAnswers.filter(({ atMs }) => atMs > sinceMs)
     return Math.max(0, ...this.#slowAnswers.map(({ durationMs }) => durationMs))
   }

@@ -1,23 +1,23 @@
 import type { Clock } from '../../../base/index.ts'
 import type { TlsOptions } from '../../../protocol/wire/index.ts'
 import { AdaptiveTimeout, TIMEOUT_MS_MAX } from './adaptive-timeout.ts'
-import type { AnswerStream } from './grpc-connection.ts'
+import type { ResponseStream } from './grpc-connection.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
-import { type CallOptions, MemberConnection } from './member-connection.ts'
+import { type GrpcCallOptions, MemberConnection } from './member-connection.ts'
 import {
   decodeLeaseTtl,
   decodeMemberStatus,
   decodeTransactionResult,
   decodeWatchResponse,
+  type EtcdMemberStatus,
+  type EtcdTransaction,
   encodeCompaction,
   encodeLease,
   encodeLeaseGrant,
   encodeTransaction,
   encodeWatch,
-  type MemberStatus,
   type OperationResult,
-  type Range,
-  type Transaction,
+  type RangeRequest,
   type TransactionResult,
   type WatchRange,
   type WatchResponse,
@@ -31,7 +31,7 @@ const LEASE_REVOKE = '/etcdserverpb.Lease/LeaseRevoke'
 const WATCH = '/etcdserverpb.Watch/Watch'
 const STATUS = '/etcdserverpb.Maintenance/Status'
 
-export interface EtcdPlace {
+export interface EtcdEndpoints {
   /** `http:` or `https:` URLs of the members' client ports. */
   readonly endpoints: readonly string[]
   readonly tls?: TlsOptions | undefined
@@ -39,49 +39,57 @@ export interface EtcdPlace {
 
 interface ClientOptions {
   /** The index of the endpoint to try first. */
-  readonly firstTurn?: number
+  readonly firstEndpoint?: number
   /** A fixed timeout for each call, instead of the adaptive one. */
   readonly timeoutMs?: number
 }
 
 /**
- * A client of one etcd cluster. All calls use one connection, to one member. When that member fails, the client abandons
- * the connection, which also ends the watches on it, and turns to the next member.
+ * A client of one etcd cluster. All calls use one connection, to one member. When that member fails, the client
+ * abandons the connection, which also ends the watches on it, and fails over to the next member.
  *
- * It repeats nothing: only the caller knows whether a request may be carried out twice.
+ * It never retries: only the caller knows whether a request is idempotent.
  */
 export class EtcdClient {
   readonly timeout: AdaptiveTimeout
-  readonly #place: EtcdPlace
+  readonly #target: EtcdEndpoints
   readonly #clock: Clock
   readonly #timeoutMs: number | undefined
-  /** Which member is next. */
+  /** Counts the connections, to choose the endpoints round-robin. */
   #turn: number
   /** The last one is in use. The others are abandoned, and wait for late answers. */
   #connections: MemberConnection[] = []
   #isClosed = false
 
-  constructor(place: EtcdPlace, clock: Clock, { firstTurn = 0, timeoutMs }: ClientOptions = {}) {
+  constructor(target: EtcdEndpoints, clock: Clock, { firstEndpoint = 0, timeoutMs }: ClientOptions = {}) {
     this.timeout = new AdaptiveTimeout(clock)
-    this.#place = place
+    this.#target = target
     this.#clock = clock
     this.#timeoutMs = timeoutMs
-    this.#turn = firstTurn
+    this.#turn = firstEndpoint
   }
 
   /** @throws GrpcError */
-  async transact(transaction: Transaction): Promise<TransactionResult> {
+  async transact(transaction: EtcdTransaction): Promise<TransactionResult> {
     return decodeTransactionResult(await this.#call(KV_TXN, encodeTransaction(transaction)))
   }
 
-  /** Reads a page of large values, which may take long. Other calls notice sooner if the member is silent. @throws GrpcError */
-  async readPage(ranges: readonly Range[]): Promise<readonly OperationResult[]> {
+  /**
+   * Reads a page of large values, which may take long. Other calls notice sooner if the member is silent.
+   *
+   * @throws GrpcError
+   */
+  async readPage(ranges: readonly RangeRequest[]): Promise<readonly OperationResult[]> {
     const request = encodeTransaction({ success: ranges })
     return decodeTransactionResult(await this.#call(KV_TXN, request, { timeoutMs: TIMEOUT_MS_MAX })).results
   }
 
   /** Watches a range of keys. @param onEnd called once when the watch is over, unless the caller closed it */
-  watch(range: WatchRange, onResponse: (response: WatchResponse) => void, onEnd: (error: Error) => void): AnswerStream {
+  watch(
+    range: WatchRange,
+    onResponse: (response: WatchResponse) => void,
+    onEnd: (error: Error) => void,
+  ): ResponseStream {
     const onMessage = (message: Buffer) => onResponse(decodeWatchResponse(message))
     return this.#connected().stream(WATCH, encodeWatch(range), { onMessage, onEnd })
   }
@@ -106,13 +114,13 @@ export class EtcdClient {
     await this.#call(LEASE_REVOKE, encodeLease(lease))
   }
 
-  /** Drops the history before `revision`. What the keys contain now stays. */
+  /** Drops the history before `revision`. Current values are not affected. */
   async compact(revision: number): Promise<void> {
     await this.#call(KV_COMPACT, encodeCompaction(revision))
   }
 
-  /** Asks the member to which this client is connected. */
-  async memberStatus(): Promise<MemberStatus> {
+  /** The status of the member to which this client is connected. */
+  async memberStatus(): Promise<EtcdMemberStatus> {
     return decodeMemberStatus(await this.#call(STATUS, Buffer.alloc(0)))
   }
 
@@ -121,7 +129,7 @@ export class EtcdClient {
     for (const connection of this.#connections) connection.close()
   }
 
-  #call(path: string, request: Buffer, options?: CallOptions): Promise<Buffer> {
+  #call(path: string, request: Buffer, options?: GrpcCallOptions): Promise<Buffer> {
     return this.#connected().call(path, request, { timeoutMs: this.#timeoutMs, ...options })
   }
 
@@ -129,7 +137,7 @@ export class EtcdClient {
     if (this.#isClosed) throw new GrpcError(GrpcStatus.unavailable, 'the connection to etcd was closed by this process')
     const current = this.#connections.at(-1)
     if (current?.isUsable === true) return current
-    const { endpoints, tls } = this.#place
+    const { endpoints, tls } = this.#target
     const endpoint = endpoints[this.#turn++ % endpoints.length]!
     const next = new MemberConnection(endpoint, tls, this.#clock, this.timeout)
     this.#connections = [...this.#connections.filter(({ isOpen }) => isOpen), next]

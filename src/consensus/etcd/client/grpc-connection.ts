@@ -8,9 +8,9 @@ import {
 import { type Clock, toError } from '../../../base/index.ts'
 import { TlsMaterial, type TlsOptions } from '../../../protocol/wire/index.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
-import { FrameCutter, frame } from './grpc-frames.ts'
+import { FrameDecoder, frame } from './grpc-frames.ts'
 
-/** How much may be on its way to this side, for a stream and for the connection. The defaults of 64 KiB are slow. */
+/** The HTTP/2 receive window of each stream and of the connection. The defaults of 64 KiB are slow. */
 const WINDOW_BYTES = 8 * 1024 * 1024
 
 /**
@@ -21,15 +21,15 @@ const WINDOW_BYTES = 8 * 1024 * 1024
  */
 export type CallKind = 'unary' | 'exchange' | 'stream'
 
-export interface StreamHandlers {
+export interface GrpcStreamHandlers {
   readonly onMessage: (message: Buffer) => void
   /** Called once, as the last event, unless the caller closed the stream. */
   readonly onEnd: (error: GrpcError) => void
 }
 
 /** A call with many answers. */
-export interface AnswerStream {
-  /** Stops and restarts the flow of answers. */
+export interface ResponseStream {
+  /** Flow control for the responses. */
   pause(): void
   resume(): void
   close(): void
@@ -97,7 +97,7 @@ export class GrpcConnection {
   }
 
   /** A call with many answers. */
-  stream(path: string, request: Uint8Array, handlers: StreamHandlers): AnswerStream {
+  stream(path: string, request: Uint8Array, handlers: GrpcStreamHandlers): ResponseStream {
     return this.#open(path, request, 'stream', handlers)
   }
 
@@ -105,7 +105,7 @@ export class GrpcConnection {
     this.#fail('this side closed the connection')
   }
 
-  #open(path: string, request: Uint8Array, kind: CallKind, { onMessage, onEnd }: StreamHandlers): AnswerStream {
+  #open(path: string, request: Uint8Array, kind: CallKind, { onMessage, onEnd }: GrpcStreamHandlers): ResponseStream {
     let isOver = false
     const end = (error: GrpcError): void => {
       if (isOver) return
@@ -115,7 +115,7 @@ export class GrpcConnection {
     const stream = this.#request(path, end)
     if (stream === undefined) return { pause: () => {}, resume: () => {}, close: () => {} }
     const cancel = (): void => void setImmediate(() => stream.close(constants.NGHTTP2_CANCEL))
-    const cutter = new FrameCutter()
+    const decoder = new FrameDecoder()
     // The status arrives before the last data is read, so the call ends only with the stream.
     let status: GrpcError | undefined
     stream.on('response', (headers) => {
@@ -130,7 +130,7 @@ export class GrpcConnection {
     stream.on('close', () => end(this.#failure ?? this.#error(GrpcStatus.unavailable, 'the call ended early')))
     stream.on('data', (bytes: Buffer) => {
       try {
-        for (const message of cutter.push(bytes)) {
+        for (const message of decoder.push(bytes)) {
           if (isOver) break
           onMessage(message)
           if (kind === 'exchange') stream.end()

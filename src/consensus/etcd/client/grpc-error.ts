@@ -53,7 +53,7 @@ const BY_STATUS: Readonly<Record<number, FailureReason>> = {
   [GrpcStatus.unauthenticated]: 'noUser',
 }
 
-/** A call to etcd failed. A write may have been carried out all the same: etcd can even apply one that it finds no space for. */
+/** A call to etcd failed. A write may still have been applied, even one for which etcd reports that it has no space. */
 export class GrpcError extends Error {
   readonly status: number
   readonly reason: FailureReason

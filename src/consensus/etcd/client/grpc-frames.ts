@@ -3,7 +3,9 @@ import { GrpcError, GrpcStatus } from './grpc-error.ts'
 // gRPC over HTTP/2 puts five bytes before each message: 0 for "not compressed", and the length as u32.
 const HEAD_BYTES = 5
 
-/** Refuses to buffer more than this. etcd's own limit of a response is that of its requests, times the keys of a page. */
+/**
+ * Refuses to buffer more than this. etcd's own limit of a response is that of its requests, times the keys of a page.
+ */
 const MESSAGE_BYTES_MAX = 256 * 1024 * 1024
 
 export function frame(message: Uint8Array): Buffer {
@@ -14,8 +16,8 @@ export function frame(message: Uint8Array): Buffer {
   return framed
 }
 
-/** Cuts a stream of bytes into messages. */
-export class FrameCutter {
+/** Splits a byte stream into messages. */
+export class FrameDecoder {
   #pieces: Buffer[] = []
   #length = 0
 
@@ -34,7 +36,7 @@ export class FrameCutter {
     const head = this.#pieces[0]!
     const length = head.readUInt32BE(1)
     if (head[0] !== 0 || length > MESSAGE_BYTES_MAX) {
-      throw new GrpcError(GrpcStatus.unavailable, 'the answer is not one of etcd: is this its client port?')
+      throw new GrpcError(GrpcStatus.unavailable, 'the response is not from etcd: is this its client port?')
     }
     if (this.#length < HEAD_BYTES + length) return undefined
     const all = this.#join()

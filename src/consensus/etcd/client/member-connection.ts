@@ -1,10 +1,10 @@
 import { type Clock, deferred, type Timer } from '../../../base/index.ts'
 import type { TlsOptions } from '../../../protocol/wire/index.ts'
 import { type AdaptiveTimeout, TIMEOUT_MS_MAX } from './adaptive-timeout.ts'
-import { type AnswerStream, type CallKind, GrpcConnection, type StreamHandlers } from './grpc-connection.ts'
+import { type CallKind, GrpcConnection, type GrpcStreamHandlers, type ResponseStream } from './grpc-connection.ts'
 import { GrpcError, GrpcStatus } from './grpc-error.ts'
 
-export interface CallOptions {
+export interface GrpcCallOptions {
   readonly kind?: CallKind
   /** A fixed timeout. Such a call neither uses nor changes the adaptive one. */
   readonly timeoutMs?: number | undefined
@@ -23,7 +23,7 @@ export class MemberConnection {
   readonly #connection: GrpcConnection
   readonly #clock: Clock
   readonly #timeout: AdaptiveTimeout
-  /** Each fails the caller of one call or stream. */
+  /** For each open call or stream, the function that reports an error to its caller. */
   readonly #callers = new Set<(error: GrpcError) => void>()
   #openCalls = 0
   #isAbandoned = false
@@ -34,7 +34,7 @@ export class MemberConnection {
     this.#timeout = timeout
   }
 
-  /** It takes new calls. */
+  /** Whether it accepts new calls. */
   get isUsable(): boolean {
     return this.isOpen && !this.#isAbandoned
   }
@@ -44,7 +44,7 @@ export class MemberConnection {
   }
 
   /** @throws GrpcError */
-  call(path: string, request: Buffer, { kind, timeoutMs, onAnswer }: CallOptions): Promise<Buffer> {
+  call(path: string, request: Buffer, { kind, timeoutMs, onAnswer }: GrpcCallOptions): Promise<Buffer> {
     const { promise, resolve, reject } = deferred<Buffer>()
     const sentAtMs = this.#clock.monotonicMs()
     const stopTimer = timeoutMs === undefined ? this.#startTimer() : undefined
@@ -69,7 +69,7 @@ export class MemberConnection {
     return promise
   }
 
-  stream(path: string, request: Buffer, { onMessage, onEnd }: StreamHandlers): AnswerStream {
+  stream(path: string, request: Buffer, { onMessage, onEnd }: GrpcStreamHandlers): ResponseStream {
     const close = (): void => {
       this.#callers.delete(end)
       stream.close()

@@ -1,7 +1,7 @@
 import { ProtoReader, ProtoWriter } from './protobuf.ts'
 
-// etcd's messages as far as the log uses them. Numbers of fields are those of etcd's rpc.proto and kv.proto, which are
-// the same since etcd 3.4.
+// etcd's messages as far as the log uses them. Field numbers are those of etcd's rpc.proto and kv.proto, which are the
+// same since etcd 3.4.
 
 /** A key with its value and the revisions at which it was created and last written. */
 export interface KeyValue {
@@ -21,7 +21,7 @@ export type Operation =
   | {
       readonly kind: 'range'
       readonly key: string
-      /** The first key that is not read any more. Without it, only `key` is read. */
+      /** The exclusive end of the range. Without it, only `key` is read. */
       readonly end?: string
       readonly limit?: number
       /** Reads the store as it was at this revision. */
@@ -30,20 +30,20 @@ export type Operation =
   | { readonly kind: 'put'; readonly key: string; readonly value: Uint8Array | string; readonly lease?: number }
   | { readonly kind: 'delete'; readonly key: string; readonly end?: string }
 
-export type Range = Extract<Operation, { kind: 'range' }>
+export type RangeRequest = Extract<Operation, { kind: 'range' }>
 
 /** A transaction of etcd: all comparisons and operations happen at one revision. */
-export interface Transaction {
+export interface EtcdTransaction {
   readonly compare?: readonly Compare[]
-  /** Done when every comparison holds. */
+  /** Executed if every comparison holds. */
   readonly success: readonly Operation[]
-  /** Done otherwise. */
+  /** Executed otherwise. */
   readonly failure?: readonly Operation[]
 }
 
 /** What one operation returned. */
 export interface OperationResult {
-  /** Of a range. */
+  /** Empty unless the operation is a range. */
   readonly keyValues: readonly KeyValue[]
 }
 
@@ -61,7 +61,7 @@ const COMPARE_TARGETS = {
 } as const
 const COMPARE_GREATER = 1
 
-export function encodeTransaction({ compare = [], success, failure = [] }: Transaction): Buffer {
+export function encodeTransaction({ compare = [], success, failure = [] }: EtcdTransaction): Buffer {
   const writer = new ProtoWriter()
   for (const condition of compare) writer.message(1, encodeCompare(condition))
   for (const operation of success) writer.message(2, encodeOperation(operation))
@@ -127,7 +127,7 @@ export interface WatchEvent {
 
 export interface WatchResponse {
   readonly events: readonly WatchEvent[]
-  /** Why etcd ended the watch; undefined while it goes on. */
+  /** Why etcd ended the watch; undefined while it continues. */
   readonly canceled: string | undefined
 }
 
@@ -164,17 +164,17 @@ export function encodeCompaction(revision: number): Buffer {
 }
 
 /** One member's view of its store. */
-export interface MemberStatus {
+export interface EtcdMemberStatus {
   readonly version: string
   /** The size of its file, which the quota limits. */
   readonly bytes: number
   /** Alarms and other errors, such as NOSPACE. */
   readonly errors: readonly string[]
-  /** The limit of its file; 0 from members before etcd 3.6, which do not tell it. */
+  /** The limit of its file; 0 from members before etcd 3.6, which do not report it. */
   readonly quotaBytes: number
 }
 
-export function decodeMemberStatus(bytes: Buffer): MemberStatus {
+export function decodeMemberStatus(bytes: Buffer): EtcdMemberStatus {
   const reader = new ProtoReader(bytes)
   return { version: reader.text(2), bytes: reader.int(3), errors: reader.strings(8), quotaBytes: reader.int(12) }
 }

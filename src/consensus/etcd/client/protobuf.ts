@@ -67,7 +67,7 @@ export class ProtoReader {
   readonly #ints = new Map<number, number>()
   readonly #blobs = new Map<number, Buffer[]>()
 
-  /** @throws CodecError for bytes that are no message */
+  /** @throws CodecError for a malformed message */
   constructor(bytes: Buffer) {
     let at = 0
     const next = (): number => {
@@ -99,7 +99,7 @@ export class ProtoReader {
     }
   }
 
-  /** 0 when the field is absent. Above 2^53 it is rounded; no field that Concordat reads gets there. */
+  /** 0 when the field is absent. Above 2^53 it is rounded; no field that Concordat reads is that large. */
   int(field: number): number {
     return this.#ints.get(field) ?? 0
   }

@@ -17,7 +17,7 @@ export function requestLoad(core: Core, from: LogIndex, to: LogIndex, bytesMax: 
   const end = lower(lower(to, offset(core.log.cachedFrom, -1)), offset(from, countMax - 1))
   core.lastLoadId++
   const load = { loadId: core.lastLoadId as LoadId, from, to: end }
-  core.outbox.emit({ kind: 'load', ...load, bytesMax })
+  core.effects.emit({ kind: 'load', ...load, bytesMax })
   return load
 }
 

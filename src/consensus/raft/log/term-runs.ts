@@ -24,7 +24,7 @@ export class TermRuns {
     this.validate()
   }
 
-  /** The term at `index`, which must lie between the base and the last entry. */
+  /** The term at `index`, which must be between the base and the last entry. */
   termAt(index: LogIndex): Term {
     if (index === this.#baseIndex) return this.#baseTerm
     const runs = this.#runs
@@ -55,16 +55,16 @@ export class TermRuns {
     const term = this.termAt(through)
     const runs = this.#runs
     // If a run continues after `through`, it keeps that part.
-    const goesOn = this.#lastRunWhere((run) => run.firstIndex <= offset(through, 1))
-    if (through === lastIndex || goesOn < 0) runs.length = 0
-    else runs.splice(0, goesOn + 1, { term: runs[goesOn]!.term, firstIndex: offset(through, 1) })
+    const continuing = this.#lastRunWhere((run) => run.firstIndex <= offset(through, 1))
+    if (through === lastIndex || continuing < 0) runs.length = 0
+    else runs.splice(0, continuing + 1, { term: runs[continuing]!.term, firstIndex: offset(through, 1) })
     this.#baseIndex = through
     this.#baseTerm = term
   }
 
   /**
-   * The highest index at or below `index` whose term is `term` or less; the base when there is none.
-   * One question of this kind on each side skips a whole run of conflicting terms (§5.3, end).
+   * The highest index at or below `index` whose term is `term` or less; the base when there is none. One lookup of this
+   * kind on each side skips a whole run of conflicting terms (§5.3, end).
    */
   highestWithin(index: LogIndex, term: Term): LogIndex {
     const runs = this.#runs

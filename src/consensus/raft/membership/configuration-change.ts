@@ -52,7 +52,7 @@ export function onChangeConfiguration(
   const { leading } = core
   const refusal = leading === undefined ? refused('notLeader') : refusalOf(core, leading, target, force)
   if (leading === undefined || refusal !== undefined) {
-    core.outbox.emit({ kind: 'configurationRefused', leader: core.leader, ...(refusal ?? refused('notLeader')) })
+    core.effects.emit({ kind: 'configurationRefused', leader: core.leader, ...(refusal ?? refused('notLeader')) })
     return
   }
   proposeConfiguration(core, leading, configurationTowards(core.configuration, target), context)
@@ -91,7 +91,7 @@ export function proposeConfiguration(
   context: Uint8Array,
 ): void {
   const index = appendConfiguration(core, leading, configuration, context)
-  core.outbox.emit({ kind: 'configurationProposed', index, term: core.currentTerm })
+  core.effects.emit({ kind: 'configurationProposed', index, term: core.currentTerm })
 }
 
 /** Proposes the configuration in force a second time (rule 4). */
@@ -175,7 +175,7 @@ function appendConfiguration(
   }
   leading.pendingConfigurationIndex = entry.index
   core.log.append([entry])
-  core.outbox.writeEntries([entry])
+  core.effects.writeEntries([entry])
   broadcastAppend(core)
   return entry.index
 }

@@ -1,7 +1,7 @@
 import type { LogIndex } from '../../../protocol/raft-messages.ts'
 import type { Core } from '../core.ts'
 import { offset } from '../log/positions.ts'
-import { clearDoubt } from '../lost-log.ts'
+import { reviewLostLog } from '../lost-log.ts'
 import type { Configuration } from '../types.ts'
 import { assertConfiguration, sameConfiguration } from './configuration.ts'
 import type { ConfigurationData } from './configuration-codec.ts'
@@ -22,9 +22,9 @@ export function applyConfiguration(core: Core, data: ConfigurationData, index: L
   const { configuration, context } = data
   const before = core.configuration
   const confirmed = isConfirmation(before, data)
-  core.outbox.emit({ kind: 'configurationChanged', configuration, context, index, confirmed })
+  core.effects.emit({ kind: 'configurationChanged', configuration, context, index, confirmed })
   adopt(core, configuration, confirmed)
-  clearDoubt(core, before, offset(index, -1))
+  reviewLostLog(core, before, offset(index, -1))
 }
 
 /** A snapshot brought this configuration. It is confirmed, because snapshots are taken only then. */
@@ -32,7 +32,7 @@ export function installConfiguration(core: Core, configuration: Configuration): 
   const before = core.configuration
   adopt(core, configuration, true)
   // If the configuration changed, the snapshot covers the one that directly followed `before`.
-  if (!sameConfiguration(configuration, before)) clearDoubt(core, before, core.lastApplied)
+  if (!sameConfiguration(configuration, before)) reviewLostLog(core, before, core.lastApplied)
 }
 
 function adopt(core: Core, configuration: Configuration, confirmed: boolean): void {

@@ -1,17 +1,17 @@
 import type { ReadIndexResponse } from '../../../protocol/raft-messages.ts'
 import type { Core } from '../core.ts'
-import { noteDoubtFloor } from '../lost-log.ts'
+import { noteLostLogFloor } from '../lost-log.ts'
 import type { ReadId } from '../types.ts'
 
 /** Asks the leader for the index at which a read may be served. This node's own commitIndex may be too low. */
 export function forwardRead(core: Core, readId: ReadId): void {
   const { leader } = core
   if (leader === undefined) {
-    core.outbox.emit({ kind: 'readRefused', readId, reason: 'notLeader', leader })
+    core.effects.emit({ kind: 'readRefused', readId, reason: 'notLeader', leader })
     return
   }
   const readKey = core.forwardedReads.add(readId, core.options.electionTimeoutTicks)
-  core.outbox.send({ kind: 'readIndex', from: core.nodeId, to: leader, term: core.currentTerm, readKey })
+  core.effects.send({ kind: 'readIndex', from: core.nodeId, to: leader, term: core.currentTerm, readKey })
 }
 
 /**
@@ -19,11 +19,11 @@ export function forwardRead(core: Core, readId: ReadId): void {
  * leads now.
  */
 export function onReadIndexResponse(core: Core, response: ReadIndexResponse): void {
-  noteDoubtFloor(core, response)
+  noteLostLogFloor(core, response)
   const readId = core.forwardedReads.take(response.readKey)
   if (readId === undefined) return
-  if (response.granted) core.outbox.emit({ kind: 'readReady', readId, index: response.index })
-  else core.outbox.emit({ kind: 'readRefused', readId, reason: 'leadershipLost', leader: core.leader })
+  if (response.granted) core.effects.emit({ kind: 'readReady', readId, index: response.index })
+  else core.effects.emit({ kind: 'readRefused', readId, reason: 'leadershipLost', leader: core.leader })
 }
 
 /**
@@ -32,13 +32,13 @@ export function onReadIndexResponse(core: Core, response: ReadIndexResponse): vo
  */
 export function tickForwardedReads(core: Core): void {
   for (const readId of core.forwardedReads.tick()) {
-    core.outbox.emit({ kind: 'readRefused', readId, reason: 'leadershipLost', leader: core.leader })
+    core.effects.emit({ kind: 'readRefused', readId, reason: 'leadershipLost', leader: core.leader })
   }
 }
 
 /** Refuses all forwarded reads: as far as this node knows, the leader that got them no longer leads. */
 export function refuseForwardedReads(core: Core): void {
   for (const readId of core.forwardedReads.takeAll()) {
-    core.outbox.emit({ kind: 'readRefused', readId, reason: 'leadershipLost', leader: core.leader })
+    core.effects.emit({ kind: 'readRefused', readId, reason: 'leadershipLost', leader: core.leader })
   }
 }

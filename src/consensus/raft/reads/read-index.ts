@@ -61,7 +61,7 @@ export function acknowledgeRound(core: Core): void {
   if (!hasQuorum(core.configuration, echoed)) return
   const { reads: confirmed, index } = reads.finish()
   for (const read of confirmed) {
-    if (read.kind === 'own') core.outbox.emit({ kind: 'readReady', readId: read.readId, index })
+    if (read.kind === 'own') core.effects.emit({ kind: 'readReady', readId: read.readId, index })
     else answerForwarded(core, read.from, read.readKey, index)
   }
   beginRoundIfWanted(core)

@@ -7,13 +7,13 @@ import type { Reads } from './reads.ts'
 export function answerForwarded(core: Core, to: NodeId, readKey: ReadKey, index: LogIndex | undefined): void {
   const { nodeId: from, currentTerm: term } = core
   const granted = index !== undefined
-  core.outbox.respond({ kind: 'readIndexResponse', from, to, term, readKey, granted, index: index ?? NO_INDEX })
+  core.effects.respond({ kind: 'readIndexResponse', from, to, term, readKey, granted, index: index ?? NO_INDEX })
 }
 
 /** Refuses all reads that are not confirmed, because this node stopped leading. */
 export function refuseReads(core: Core, lost: Reads): void {
   for (const read of lost.takeAll()) {
     if (read.kind === 'forwarded') answerForwarded(core, read.from, read.readKey, undefined)
-    else core.outbox.emit({ kind: 'readRefused', readId: read.readId, reason: 'leadershipLost', leader: core.leader })
+    else core.effects.emit({ kind: 'readRefused', readId: read.readId, reason: 'leadershipLost', leader: core.leader })
   }
 }

@@ -1,15 +1,15 @@
 import type { NodeId } from '../../../base/index.ts'
 import type { HealthFacts } from './facts.ts'
 
-/** A clock with a larger error does harm: from an hour on, transactions are refused as too old or too new. */
+/** A larger clock skew is a problem: from an hour on, transactions are refused as too old or too new. */
 const CLOCK_OFF_MS = 600_000
 /**
- * Members check each database every few seconds (coordinator/admin/status/resource-checks.ts). If another member's last answer is newer
- * by more than this, this member missed an answer.
+ * Members check each database every few seconds (coordinator/admin/status/resource-checks.ts). If another member's last
+ * answer is newer by more than this, this member missed an answer.
  */
 const ANSWER_LATE_MS = 5_000
 
-/** Why another member would lead better. */
+/** What makes a member less fit to lead. */
 export type HealthProblem =
   /** Most of the other members cannot connect to its address, so clients cannot either. */
   | { readonly kind: 'unreachable'; readonly by: readonly NodeId[] }

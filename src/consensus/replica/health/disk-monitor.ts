@@ -9,7 +9,7 @@ export interface DiskMonitorOptions {
 /**
  * Detects a disk that hangs. A leader with a slow disk can still commit, because its followers are a majority without
  * it. But its memory fills, its answers wait for its own state machine, and finally it accepts nothing more. Any
- * follower would do better.
+ * follower would be a better leader.
  *
  * Elapsed time alone is not enough: after a long pause of the whole process, even a fast write looks old. So ticks must
  * have elapsed too, which happens only while the process runs.

@@ -21,18 +21,18 @@ export interface HealthFacts {
   readonly stop?: StopFacts | undefined
 }
 
-/** What `decodeFacts` hopes to find; it checks each value. */
+/** The expected shape of the JSON. `decodeFacts` validates each value. */
 interface EncodedFacts extends Partial<Omit<HealthFacts, 'answers' | 'clientsMiss'>> {
   readonly answers?: readonly (readonly unknown[])[]
   readonly clientsMiss?: readonly (readonly unknown[])[]
 }
 
-/** Encodes the facts as text. Later releases may add fields. */
+/** Encodes the facts as JSON. Later releases may add fields. */
 export function encodeFacts({ answers, clientsMiss, ...facts }: HealthFacts): string {
   return JSON.stringify({ ...facts, answers: [...answers], clientsMiss: [...clientsMiss] })
 }
 
-/** @returns undefined for any other text; its sender then counts as a member that does not report */
+/** Returns undefined for malformed input. Its sender then counts as a member that does not report. */
 export function decodeFacts(text: string): HealthFacts | undefined {
   try {
     const {

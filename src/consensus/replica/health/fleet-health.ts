@@ -28,13 +28,13 @@ export interface FleetHealthOptions extends NodeContext {
   readonly addressOf: (nodeId: NodeId) => string | undefined
   readonly links: Pick<PeerLinks, 'broadcastHealth'>
   readonly handOver: (to: NodeId) => Promise<NodeId>
-  /** A member reported. `isNews`: it wants to stop, or no longer wants to. */
-  readonly onReport: (isNews: boolean) => void
+  /** Called for each received report. `isStopChange`: the member's intent to stop has changed. */
+  readonly onReport: (isStopChange: boolean) => void
 }
 
 /**
- * Exchanges health reports among the members. The leader transfers the leadership when another member has been better
- * off for a while. health/ contains the rules. Members with older releases report nothing, and count as healthy.
+ * Exchanges health reports among the members. The leader transfers the leadership when another member has been more fit
+ * to lead for a while; rules/ contains the rules. Members with older releases report nothing, and count as healthy.
  */
 export class FleetHealth {
   readonly #options: FleetHealthOptions
@@ -60,11 +60,11 @@ export class FleetHealth {
   }
 
   /** Handles a member's health report. */
-  heard(from: NodeId, text: string): void {
+  receive(from: NodeId, text: string): void {
     const facts = decodeFacts(text)
     if (facts === undefined) return
     const known = this.#reports.get(from)?.stop?.wish ?? 'stays'
-    this.#note(from, facts)
+    this.#record(from, facts)
     this.#options.onReport((facts.stop?.wish ?? 'stays') !== known)
   }
 
@@ -78,7 +78,7 @@ export class FleetHealth {
     const { nodeId, facts, links } = this.#options
     const own = facts()
     links.broadcastHealth(encodeFacts(own))
-    this.#note(nodeId, own)
+    this.#record(nodeId, own)
   }
 
   problemsOf(nodeId: NodeId): readonly MemberProblem[] {
@@ -91,7 +91,7 @@ export class FleetHealth {
     return compareHealth(this.#diagnosis.get(a), this.#diagnosis.get(b))
   }
 
-  #note(nodeId: NodeId, { wallMs, ...facts }: HealthFacts): void {
+  #record(nodeId: NodeId, { wallMs, ...facts }: HealthFacts): void {
     const heardMs = this.#options.clock.monotonicMs()
     this.#reports.set(nodeId, { ...facts, clockMs: wallMs - heardMs, heardMs })
   }

@@ -8,14 +8,14 @@ import { compareHealth, type Diagnosis } from './diagnosis.ts'
 const PATIENCE_MS = 2_000
 /**
  * The same for databases and services. Members notice their outage and return at times that differ by seconds, and
- * meanwhile one member seems to lack them.
+ * meanwhile one member seems to be cut off from them.
  */
 const PATIENCE_OUTSIDE_MS = 6_000
 /** The limit of transfers within `WINDOW_MS`, so that recurring problems do not cause endless elections. */
 const HAND_OVERS_MAX = 3
 const WINDOW_MS = 600_000
 
-/** A leader's memory between two reviews. */
+/** The state that a leader keeps between two reviews. */
 export interface LeaderHistory {
   /** Since when another member has continuously been more fit to lead. */
   readonly worseSinceMs: number | undefined

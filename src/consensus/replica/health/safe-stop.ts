@@ -6,9 +6,12 @@ import type { NodeContext } from '../node-context.ts'
 import type { FleetHealth } from './fleet-health.ts'
 import { reviewStop, type StopFacts, stampOf } from './index.ts'
 
-/** How long a member may take to answer that it has heard of this node's wish. Normally one round trip. */
+/** How long a member may take to acknowledge this node's stop request. Normally one round trip. */
 const ANSWER_MS = 1_500
-/** A member that stops reports it once a second. An older report is of its last run: it is back, and has not reported yet. */
+/**
+ * A stopping member reports once a second. An older report is from its previous run: it has restarted, and has not
+ * reported yet.
+ */
 const LEAVES_VALID_MS = 1_500
 /** A voter that lacks more entries than this needs a moment before it can replace another one. */
 const BEHIND_MAX = 1_000
@@ -20,7 +23,7 @@ interface SafeStopParts extends NodeContext {
   readonly health: FleetHealth
 }
 
-/** Lets a member that is told to stop wait until the others are a majority without it. health/stopping.ts decides. */
+/** Delays a planned shutdown until the other members are a majority without this one. `reviewStop` has the rule. */
 export class SafeStop {
   readonly #parts: SafeStopParts
   #wish: StopFacts['wish'] = 'stays'
@@ -40,9 +43,13 @@ export class SafeStop {
     return { wish: this.#wish, askedMs: this.#askedMs, heard, behind: behindOf(this.#parts.status()) }
   }
 
-  /** Another member has reported. @param isNews its wish has changed, and it waits for an answer */
-  heard(isNews: boolean): void {
-    if (isNews) this.#parts.health.announce()
+  /**
+   * Handles another member's report.
+   *
+   * @param isStopChange its intent to stop has changed, and it waits for an acknowledgement
+   */
+  onReport(isStopChange: boolean): void {
+    if (isStopChange) this.#parts.health.announce()
     this.#review()
   }
 
@@ -55,12 +62,12 @@ export class SafeStop {
     health.announce()
     const decided = new Promise<StopReason>((resolve) => {
       this.#review = () => {
-        const advice = this.#advice()
-        if (advice !== 'wait') resolve(advice)
+        const verdict = this.#verdict()
+        if (verdict !== 'wait') resolve(verdict)
       }
     })
     this.#review()
-    // Members that died send no report that would lead to a review.
+    // A member that has crashed sends no report that would trigger a review.
     const timer = clock.every(REVIEW_MS, () => this.#review())
     const reason = (await waitAtMost(clock, timeoutMs, decided)) ?? 'timeout'
     clock.cancel(timer)
@@ -70,7 +77,7 @@ export class SafeStop {
     return reason
   }
 
-  #advice(): ReturnType<typeof reviewStop> {
+  #verdict(): ReturnType<typeof reviewStop> {
     const { clock, status, links, health } = this.#parts
     const { nodeId, configuration } = status()
     const oldestMs = clock.monotonicMs() - LEAVES_VALID_MS

@@ -1,20 +1,20 @@
 import type { NodeId } from '../../../base/index.ts'
 
-/** What a member reports so that members that are told to stop do not take the majority away. */
+/** What a member reports so that planned shutdowns do not cost the fleet its majority. Sent as JSON. */
 export interface StopFacts {
-  /** `asks`: it was told to stop and waits for the others. `leaves`: it stops now. */
+  /** `asks`: it has requested to stop and waits for the others. `leaves`: it is stopping now. */
   readonly wish: 'stays' | 'asks' | 'leaves'
-  /** When it was told to stop: `stampOf`. Tells its wishes of several runs apart. */
+  /** The timestamp of its stop request (`stampOf`). Distinguishes the requests of different runs. */
   readonly askedMs: number
-  /** The wishes to stop that have reached this member: who asked, and its `askedMs`. */
+  /** The stop requests that this member has received, each with its sender and timestamp. */
   readonly heard: readonly (readonly [member: NodeId, askedMs: number])[]
-  /** Only from the leader: voters that are away or lack a part of the log. */
+  /** Only from the leader: voters that are inactive or lack a part of the log. */
   readonly behind: readonly NodeId[]
 }
 
 export interface StopView {
   readonly self: NodeId
-  /** When this member was told to stop, as it reports it. */
+  /** The timestamp of this member's stop request, as it reports it. */
   readonly askedMs: number
   readonly voters: readonly NodeId[]
   /** Whether the voters for which `holds` is true are a majority. */
@@ -22,24 +22,26 @@ export interface StopView {
   readonly isConnected: (member: NodeId) => boolean
   /** The latest reports. Members with older releases report no `stop`. */
   readonly reports: ReadonlyMap<NodeId, { readonly stop?: StopFacts | undefined }>
-  /** The members had time to answer: those that did not are taken for dead. */
+  /** The members have had time to answer: those that did not are presumed dead. */
   readonly isPatient: boolean
 }
 
-/** Stamps a wish to stop: later than every wish that this member has heard of, whatever its clock says. */
+/**
+ * The timestamp of a new stop request: later than every request that this member has received, whatever its clock says.
+ */
 export function stampOf(wallMs: number, heard: StopFacts['heard']): number {
   return Math.max(wallMs, ...heard.map(([, askedMs]) => askedMs + 1))
 }
 
 /**
- * Decides whether a member that is told to stop may leave.
+ * Decides whether a member that has requested to stop may do so now.
  *
  * - `safe`: the others are a majority without it.
- * - `pointless`: to wait protects nothing. There is no majority with it either, or all members are being stopped.
+ * - `pointless`: waiting protects nothing. There is no majority with it either, or all members are being stopped.
  * - `wait`: a majority needs it until another member is back.
  *
- * Members that ask at the same time must not count on each other, in pairs or in a cycle. So they leave in the order of
- * their wishes, and a member counts only answers that were given after its own wish had arrived.
+ * Members that ask at the same time must not count on each other, in pairs or in a cycle. So they stop in the order of
+ * their requests, and a member counts only reports that acknowledge its own request.
  */
 export function reviewStop(view: StopView): 'safe' | 'pointless' | 'wait' {
   const { self, askedMs, voters, hasQuorum, isConnected, reports, isPatient } = view

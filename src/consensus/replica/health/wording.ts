@@ -11,14 +11,15 @@ export function describeProblem(problem: HealthProblem, address: string | undefi
         state: 'unreachable',
         message: `runs, but node ${namesOf(problem.by)} can't connect to its address ${address ?? '(unknown)'}, so applications can't either, and it should not lead`,
         advice:
-          'Compare its listen with that address, and look at firewalls and at the names in its certificate. The log of the other nodes says why they fail.',
+          'Compare its listen with that address, and check firewalls and the names in its certificate. The log of the other nodes says why they fail.',
       }
     case 'clientsMiss':
       return {
         kind,
         state: 'clients cut off',
         message: `runs, but ${problem.count === 1 ? 'an application' : `${problem.count} applications`} can't connect to its address ${address ?? '(unknown)'}, so it should not lead`,
-        advice: 'Look at the way from the applications to that address: firewalls, routes, names and certificates.',
+        advice:
+          'Check the network path from the applications to that address: firewalls, routes, names and certificates.',
       }
     case 'diskFull':
       return {
@@ -34,7 +35,7 @@ export function describeProblem(problem: HealthProblem, address: string | undefi
         kind,
         state: 'clock wrong',
         message: `has a clock ${minutes} minutes ${where} the other members': while it leads, transactions may be refused as too old or too new`,
-        advice: 'Set the clock of that machine right (NTP).',
+        advice: 'Correct the clock of that machine (NTP).',
       }
     }
     case 'answersMissed':
@@ -43,7 +44,7 @@ export function describeProblem(problem: HealthProblem, address: string | undefi
         state: 'cut off',
         message: `has no working connection with ${problem.names.join(', ')}, and other members have: while it leads, branches there may wait with their locks`,
         advice:
-          'Look at the way between that machine and the database or service (network, URL, rights); concordat doctor on that machine says more.',
+          'Check the connection from that machine to the database or service (network, URL, privileges); concordat doctor on that machine says more.',
       }
   }
 }

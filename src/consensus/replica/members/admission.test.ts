@@ -7,7 +7,7 @@ import type { LogIndex } from '../../../protocol/index.ts'
 import { type Hello, type NodeIdentity, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../../protocol/wire/index.ts'
 import { MemberList } from '../../decision-log/member-list.ts'
 import { simpleConfiguration } from '../../raft/index.ts'
-import { Admission } from './admission.ts'
+import { PeerAdmission } from './admission.ts'
 import { PeerIdentities } from './peer-identities.ts'
 
 const US = parseNodeId(1)
@@ -33,16 +33,16 @@ function hello(node: NodeIdentity): Hello {
 function answer(members: MemberList, node: NodeIdentity, doubtful = false): string {
   const disk = new MemoryDisk()
   const seams = { network: memoryNetwork(), disk, directory: '/log', members: membersOn([7001, 7002]), nodeId: US }
-  const admission = new Admission({
+  const admission = new PeerAdmission({
     replica: replicaOptions(seams, (error) => expect.unreachable(error.message)),
     identities: new PeerIdentities(new Map()),
     members: () => members,
     self: () => identity(US),
-    isDoubtful: () => doubtful,
+    hasLostLog: () => doubtful,
     appliedIndex: () => 9,
     conflictWith: () => undefined,
   })
-  return admission.judge(hello(node), '10.0.0.9:5000')?.code ?? 'welcome'
+  return admission.check(hello(node), '10.0.0.9:5000')?.code ?? 'welcome'
 }
 
 test('a removed node is accepted until its removal is confirmed, because the remaining members may need its messages', () => {

@@ -11,14 +11,14 @@ import {
 import type { ReplicaOptions } from '../options.ts'
 import { type IdentityError, type PeerIdentities, storeChanged } from './peer-identities.ts'
 
-export interface AdmissionOptions {
+export interface PeerAdmissionOptions {
   readonly replica: ReplicaOptions
   readonly identities: PeerIdentities
   readonly members: () => MemberList
   /** This node's current identity. */
   readonly self: () => NodeIdentity
   /** This node lost a part of its log. */
-  readonly isDoubtful: () => boolean
+  readonly hasLostLog: () => boolean
   /** The members are known here up to this entry. */
   readonly appliedIndex: () => number
   readonly conflictWith: (node: NodeIdentity) => NodeRunsTwiceError | undefined
@@ -30,23 +30,24 @@ type Objection = NodeNotMemberError | NodeRemovedError | NodeRunsTwiceError | Id
  * Decides which peers may connect to this node.
  *
  * 1. Members may, with the directory to which their id is bound.
- * 2. A removed node may not, and gets that answer, once its removal is confirmed.
+ * 2. A removed node is refused as such, once its removal is confirmed.
  * 3. An unknown node may if its log reaches further than the entries applied here. Members may have been added that
  *    this node has not heard of, and one of them may be the only one that can send it the entry. (Thesis §4.1: servers
- *    accept requests from servers that are not in their configuration.) This does not bind its id to a directory. But the
- *    only member of a group, with its log whole, knows all changes: another node with entries has those of another log.
+ *    accept requests from servers that are not in their configuration.) This does not bind its id to a directory. The
+ *    exception is the only member of a group: if its log is intact, it knows all changes, so another node's entries
+ *    belong to another log.
  */
-export class Admission {
-  readonly #options: AdmissionOptions
+export class PeerAdmission {
+  readonly #options: PeerAdmissionOptions
   /** The last refusal of each node, so that a node that retries every few seconds is logged once. */
   readonly #refused = new Map<NodeId | undefined, string>()
 
-  constructor(options: AdmissionOptions) {
+  constructor(options: PeerAdmissionOptions) {
     this.#options = options
   }
 
   /** Returns undefined to accept the peer. @param from the peer's address, for the log */
-  judge({ clusterId, node }: Hello, from: string): Rejected | undefined {
+  check({ clusterId, node }: Hello, from: string): Rejected | undefined {
     const { replica } = this.#options
     if (clusterId !== replica.clusterId)
       return rejectionOf('WRONG_CLUSTER', `this node belongs to cluster "${replica.clusterId}"`)
@@ -65,13 +66,13 @@ export class Admission {
   }
 
   #objectionTo(node: NodeIdentity): Objection | undefined {
-    const { replica, identities, members, self, appliedIndex, isDoubtful, conflictWith } = this.#options
+    const { replica, identities, members, self, appliedIndex, hasLostLog, conflictWith } = this.#options
     const { nodeId } = node
     if (nodeId === replica.nodeId) return objectionToOwnId(node, self())
     if (members().isDismissed(nodeId)) return new NodeRemovedError(nodeId)
     const isMember = members().isMember(nodeId) || members().isRetired(nodeId)
     const [first, ...others] = members().nodeIds
-    const isAlone = first === replica.nodeId && others.length === 0 && !isDoubtful()
+    const isAlone = first === replica.nodeId && others.length === 0 && !hasLostLog()
     if (!isMember && (isAlone || node.durableIndex <= appliedIndex())) return this.#notMember(nodeId)
     // In this order, because `check` must not record a refused node as one with a complete log.
     return conflictWith(node) ?? identities.check(node, identities.floorOf(nodeId), isMember)

@@ -63,7 +63,7 @@ export class MemberChanges {
     const plan = planMembers(members(), request)
     this.#checkVersions()
     if (force === undefined) {
-      if (request.kind === 'promote') this.#checkAnswers(request.nodeId)
+      if (request.kind === 'promote') this.#checkReachable(request.nodeId)
       this.#checkQuorum(plan.target, raft)
     }
     const context = encodeMemberContext({
@@ -78,7 +78,7 @@ export class MemberChanges {
         kind: 'changeConfiguration',
         target: plan.target,
         context,
-        force: force !== undefined || (plan.isMove && this.#keepsParts(plan.target)),
+        force: force !== undefined || (plan.isMove && this.#keepsRoles(plan.target)),
       })
     })
   }
@@ -129,7 +129,7 @@ export class MemberChanges {
    * A voter must be reachable at its address, not only reach the leader: otherwise it could not lead, and applications
    * could not find it.
    */
-  #checkAnswers(nodeId: NodeId): void {
+  #checkReachable(nodeId: NodeId): void {
     const { links } = this.#options
     const why = links.missed.includes(nodeId) ? links.failureOf(nodeId) : undefined
     if (why !== undefined) throw new MembersRefusedError('noAnswer', [nodeId], why)
@@ -137,7 +137,7 @@ export class MemberChanges {
 
   /** A change must not leave fewer live voters than a majority. */
   #checkQuorum({ voters }: ConfigurationTarget, status: RaftStatus): void {
-    // The connection of a dead process ends at once, while its last answer counts for an election timeout.
+    // The connection of a dead process closes at once, while its last response counts for an election timeout.
     const { nodeId: self, links, members } = this.#options
     const dead = voters.filter((voter) => !isAlive(voter, status) || (voter !== self && !links.isConnected(voter)))
     // A node that has just been started counts as one that has not caught up yet: waiting helps.
@@ -163,7 +163,7 @@ export class MemberChanges {
     )
   }
 
-  #keepsParts({ voters, learners }: ConfigurationTarget): boolean {
+  #keepsRoles({ voters, learners }: ConfigurationTarget): boolean {
     const present = this.#options.members().configuration
     return isSameSet(voters, present.voters) && isSameSet(learners, present.learners)
   }

@@ -1,19 +1,13 @@
 import type { NodeId } from '../../../base/index.ts'
 import type { Endpoint, HandshakeRejectedError, Hello, NodeIdentity, Rejected } from '../../../protocol/wire/index.ts'
-import {
-  FleetSplitError,
-  isSameEndpoint,
-  MemberList,
-  NodeNotMemberError,
-  randomName,
-} from '../../decision-log/index.ts'
+import { FleetSplitError, isSameEndpoint, MemberList, NodeNotMemberError, randomId } from '../../decision-log/index.ts'
 import type { RaftEffect, RaftStatus } from '../../raft/index.ts'
 import type { NodeContext } from '../node-context.ts'
 import type { ReplicaOptions } from '../options.ts'
 import type { ConfigurationEffect } from '../raft-driver.ts'
 import type { RaftStorage } from '../storage/raft-storage.ts'
 import type { PeerRecord } from '../storage/records.ts'
-import { Admission } from './admission.ts'
+import { PeerAdmission } from './admission.ts'
 import { MemberChanges } from './member-changes.ts'
 import { MovedMembers } from './moved-members.ts'
 import { PeerIdentities } from './peer-identities.ts'
@@ -23,7 +17,7 @@ import { StoreRefusals } from './store-refusals.ts'
 export interface MembershipOptions extends NodeContext {
   readonly replica: ReplicaOptions
   readonly storage: RaftStorage
-  readonly isDoubtful: () => boolean
+  readonly hasLostLog: () => boolean
   /** A member reported its health. */
   readonly onHealth: (from: NodeId, facts: string) => void
   /** Called when there may be something to write. */
@@ -33,8 +27,8 @@ export interface MembershipOptions extends NodeContext {
 }
 
 /**
- * The members, as far as this node knows, and the consequences: which nodes it dials, which connections it accepts, and
- * which changes are possible.
+ * Tracks the members as this node knows them, and derives which nodes it dials, which connections it accepts, and which
+ * changes are possible.
  */
 export class Membership {
   readonly links: PeerLinks
@@ -42,7 +36,7 @@ export class Membership {
   readonly #options: MembershipOptions
   readonly #nodeId: NodeId
   readonly #identities: PeerIdentities
-  readonly #admission: Admission
+  readonly #admission: PeerAdmission
   readonly #refusals = new StoreRefusals()
   readonly #moved: MovedMembers
   /** The random number that identifies this run (NodeRun). */
@@ -55,7 +49,7 @@ export class Membership {
     const { replica, storage, status, enqueue, onHealth } = options
     this.#options = options
     this.#nodeId = replica.nodeId
-    this.#incarnation = randomName(replica)
+    this.#incarnation = randomId(replica)
     this.#members = initialMembers(replica, storage)
     this.#identities = new PeerIdentities(storage.peers)
     this.links = new PeerLinks({
@@ -68,12 +62,12 @@ export class Membership {
       onAccepted: (peer) => this.#acceptedBy(peer),
       onRejected: (peer, error) => this.#rejectedBy(peer, error),
     })
-    this.#admission = new Admission({
+    this.#admission = new PeerAdmission({
       replica,
       identities: this.#identities,
       members: () => this.#members,
       self: () => this.identity(),
-      isDoubtful: options.isDoubtful,
+      hasLostLog: options.hasLostLog,
       appliedIndex: () => status().lastApplied,
       conflictWith: (node) => this.links.conflictWith(node),
     })
@@ -105,9 +99,9 @@ export class Membership {
 
   /** The identity that this node sends in hello and welcome. */
   identity(): NodeIdentity {
-    const { storage, isDoubtful } = this.#options
+    const { storage, hasLostLog } = this.#options
     const { storeId, durableIndex } = storage
-    const run = { incarnation: this.#incarnation, doubtful: isDoubtful() }
+    const run = { incarnation: this.#incarnation, doubtful: hasLostLog() }
     return { nodeId: this.#nodeId, storeId, durableIndex, run }
   }
 
@@ -117,8 +111,8 @@ export class Membership {
   }
 
   /**
-   * The nodes in this node's configuration that its directory does not know. A peer that it has met is known: after a
-   * restart the entry that added the peer may not be applied yet.
+   * The nodes in this node's configuration that its directory does not know. A peer that it has ever connected to is
+   * known: after a restart the entry that added the peer may not be applied yet.
    */
   get unknownPeers(): readonly NodeId[] {
     const members = this.#members
@@ -152,8 +146,8 @@ export class Membership {
   }
 
   /** Checks the hello of a peer. Returns undefined to accept it. */
-  judge(hello: Hello, from: string): Rejected | undefined {
-    const objection = this.#admission.judge(hello, from)
+  checkPeer(hello: Hello, from: string): Rejected | undefined {
+    const objection = this.#admission.check(hello, from)
     if (objection === undefined) this.#options.schedule()
     else if (objection.code === 'NODE_NOT_MEMBER' && hello.node !== undefined) this.#stopBesideSecondLog(hello.node)
     return objection
@@ -247,9 +241,10 @@ export class Membership {
   }
 
   /**
-   * A new node was started beside a log that does not know it, for example because an operator made three members of one in
-   * the configuration files. With the other new nodes it would be a majority, and begin a second log beside the first one.
-   * Only while its log is empty: later it is one of a group, which a single mistaken peer must not stop.
+   * Whether this new node was started next to an existing log that does not know it, for example because an operator
+   * changed one member to three in the configuration files. With the other new nodes it would be a majority, and start
+   * a second log. This applies only while its log is empty: later it belongs to a group, and a single mistaken peer
+   * must not stop it.
    */
   #isSplitOff({ peerCode, message }: HandshakeRejectedError): boolean {
     const { replica, status } = this.#options
@@ -258,7 +253,9 @@ export class Membership {
     return isUnknown && replica.join !== true && status().lastIndex === 0
   }
 
-  /** The same mistake, seen by the old node: the new ones began their log while it was away. They can't tell, but it can. */
+  /**
+   * The same mistake, seen by the old node: the new nodes started their log while it was down. Only it can detect that.
+   */
   #stopBesideSecondLog({ nodeId, durableIndex }: NodeIdentity): void {
     if (durableIndex > 0 && this.isAloneAmongUnknownPeers && this.unknownPeers.includes(nodeId))
       this.#options.onFatal(new FleetSplitError(this.#nodeId, nodeId))

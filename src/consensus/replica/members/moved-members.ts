@@ -87,15 +87,15 @@ export class MovedMembers {
       const [from, to] = [formatEndpoint(listed), formatEndpoint(found)]
       replica.logger.info(
         { member: nodeId, from, to },
-        `node ${nodeId} moved from ${from} to ${to}: the member list follows`,
+        `node ${nodeId} moved from ${from} to ${to}: updating the member list`,
       )
     }
     await change({ kind: 'move', moved: moved.map(({ nodeId, found }): Member => ({ nodeId, ...found })) })
   }
 
   async #isProven({ nodeId, listed, found }: Move): Promise<boolean> {
-    const [isThere, isHere] = await Promise.all([this.#leadsTo(listed, nodeId), this.#leadsTo(found, nodeId)])
-    return isHere && !isThere
+    const [isAtListed, isAtFound] = await Promise.all([this.#leadsTo(listed, nodeId), this.#leadsTo(found, nodeId)])
+    return isAtFound && !isAtListed
   }
 
   /** Connects as a client, because this node could not connect to itself as a peer. */

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { parseNodeId } from '../../../base/index.ts'
 import type { NodeIdentity } from '../../../protocol/wire/index.ts'
-import { decodeRecord, encodeRecord, type PeerRecord } from '../storage/records.ts'
+import { decodeRaftRecord, encodeRaftRecord, type PeerRecord } from '../storage/records.ts'
 import { PeerIdentities } from './peer-identities.ts'
 
 const TWO = parseNodeId(2)
@@ -80,5 +80,5 @@ test('a bound never decreases', () => {
 
 test('a decoded peer record equals the encoded one', () => {
   const record = { nodeId: TWO, storeId: STORE, acknowledged: 2 ** 40 }
-  expect(decodeRecord('peer', encodeRecord('peer', record).payload)).toEqual(record)
+  expect(decodeRaftRecord('peer', encodeRaftRecord('peer', record).payload)).toEqual(record)
 })

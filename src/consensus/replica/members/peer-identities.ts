@@ -40,7 +40,7 @@ export class PeerIdentities {
     return this.#urgent
   }
 
-  /** The lowest index that the node's log must have. Read it BEFORE asking the node for its identity. */
+  /** The lowest index that the node's log must have. Read it before, not after, asking the node for its identity. */
   floorOf(nodeId: NodeId): number {
     return this.#known.get(nodeId)?.acknowledged ?? 0
   }

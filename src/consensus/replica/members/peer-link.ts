@@ -47,7 +47,7 @@ export class PeerLink {
   /**
    * True while a connection is being closed because it leads to another node, or to another directory than the peer's.
    */
-  #isStranger = false
+  #isWrongPeer = false
   /** The last reason logged for each address, so that the same failure is not logged every second. */
   readonly #loggedReasons = new Map<string, string>()
 
@@ -132,7 +132,7 @@ export class PeerLink {
     const objection = this.#objectionTo((connection.remote as Welcome).node)
     if (objection !== undefined) {
       this.#log('error', objection)
-      this.#isStranger = true
+      this.#isWrongPeer = true
       // Nothing is sent without a connection. If the other node dials this one, its own hello is refused.
       connection.close(objection.message)
       return
@@ -159,10 +159,10 @@ export class PeerLink {
       reason: error.message,
     }
     // A refusal needs an operator; an unavailable peer comes back by itself.
-    if (!this.#isStranger) this.#log(error instanceof HandshakeRejectedError ? 'error' : 'warn', error)
+    if (!this.#isWrongPeer) this.#log(error instanceof HandshakeRejectedError ? 'error' : 'warn', error)
     // After a lost connection to the right peer, the peer is most likely back soon at the same address.
-    if (attempts > 0 || this.#isStranger) this.#at = (this.#at + 1) % this.#endpoints.length
-    this.#isStranger = false
+    if (attempts > 0 || this.#isWrongPeer) this.#at = (this.#at + 1) % this.#endpoints.length
+    this.#isWrongPeer = false
     this.#options.onDown(error, attempts)
   }
 

@@ -26,7 +26,9 @@ export interface PeerLinksOptions extends Pick<PeerLinkOptions, 'replica' | 'ide
 
 /** The method of the message with a member's health. Releases that do not know it ignore it. */
 const HEALTH_METHOD = 'health'
-/** After this time without a successful connection, a peer counts as missed. A restart takes less time. */
+/**
+ * After this time without a successful connection, a peer counts as unreachable (`missed`). A restart takes less time.
+ */
 const MISSED_MS = 2_000
 
 /** A peer's address and the state of its connection, for status pages. */
@@ -79,7 +81,7 @@ export class PeerLinks {
     }
   }
 
-  /** Ends the connections that a removed node dialled. At its next hello it learns the reason. */
+  /** Closes the connections that a removed node dialled. The response to its next hello gives the reason. */
   expel(nodeId: NodeId): void {
     for (const connection of this.#inbound.get(nodeId) ?? []) connection.close('this node was removed')
   }

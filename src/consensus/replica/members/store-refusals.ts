@@ -10,7 +10,7 @@ import type { IdentityError } from './peer-identities.ts'
  * - NODE_STORE_OLD, from any peer: that peer knows this directory, and has this node's acknowledgement of an entry that
  *   is missing here. That cannot be a mistake of the peer, and another vote of this node could lose a decision.
  * - NODE_STORE_CHANGED may be a mistake of the peer: this node may have been started with a wrong directory when the
- *   two first met. So a single peer can only keep this node away from itself. This node stops when enough voters
+ *   two first connected. So a single peer can only refuse its own connections. This node stops when enough voters
  *   refuse it that the others are not a quorum: then it is useless, and most of the group says that it is not the node
  *   that they know.
  */

@@ -6,7 +6,7 @@ import { BackupDamagedError } from './errors.ts'
 const READ_BYTES = 256 * 1024
 
 /** Reads a backup with limited memory. Its format is that of a snapshot (snapshot-format.ts). */
-export class BackupReading {
+export class BackupReader {
   readonly #path: string
   readonly #file: DiskFile
   readonly #pieces: Uint8Array[] = []
@@ -20,8 +20,8 @@ export class BackupReading {
   }
 
   /** Opens the file and reads its header. @throws BackupDamagedError, SnapshotVersionError, and disk errors */
-  static async open(disk: Disk, path: string): Promise<BackupReading> {
-    const reading = new BackupReading(path, await disk.openFile(path))
+  static async open(disk: Disk, path: string): Promise<BackupReader> {
+    const reading = new BackupReader(path, await disk.openFile(path))
     try {
       while (reading.#parser.header === undefined) await reading.#readMore()
       return reading

@@ -2,18 +2,18 @@ import { basename, dirname } from 'node:path'
 import { type Disk, listFiles, readPieces, segmentPlaces, writeDrafted } from '../../../wal/index.ts'
 
 /** The files of a node's state. Locks and logs that were set aside earlier are left out. */
-const WORTH_A_COPY = /\.(wal|aside|snap)$/
+const STATE_FILES = /\.(wal|aside|snap)$/
 
 /**
  * Durably copies a data directory to one beside it, before something changes it. If setting a damaged log aside was
- * interrupted, the copy has the moved files at their original place.
+ * interrupted, the copy has the moved files at their original paths.
  *
  * @returns the path of the copy
  */
 export async function copyBeside(disk: Disk, directory: string, suffix: string): Promise<string> {
   const target = await freeName(disk, directory, suffix)
   for (const folder of ['', '/snapshots']) {
-    const places = await worthACopy(disk, `${directory}${folder}`)
+    const places = await stateFilesIn(disk, `${directory}${folder}`)
     if (folder !== '' && places.size === 0) continue
     await disk.makeDirectory(`${target}${folder}`)
     for (const [name, from] of places) await copyFile(disk, from, `${target}${folder}/${name}`)
@@ -21,8 +21,8 @@ export async function copyBeside(disk: Disk, directory: string, suffix: string):
   return target
 }
 
-async function worthACopy(disk: Disk, folder: string): Promise<ReadonlyMap<string, string>> {
-  const files = (await listFiles(disk, folder)).files.filter((name) => WORTH_A_COPY.test(name))
+async function stateFilesIn(disk: Disk, folder: string): Promise<ReadonlyMap<string, string>> {
+  const files = (await listFiles(disk, folder)).files.filter((name) => STATE_FILES.test(name))
   const places = new Map(files.map((name) => [name, `${folder}/${name}`]))
   if (files.length === 0) return places
   return new Map([...places, ...(await segmentPlaces(disk, folder))])

@@ -2,16 +2,16 @@ import { assert, type Clock, deferred, systemClock } from '../../../base/index.t
 import { type Entry, type LogIndex, NO_INDEX, NO_TERM } from '../../../protocol/index.ts'
 import type { Endpoint } from '../../../protocol/wire/index.ts'
 import { type Disk, setAsideDamagedLog, surveyLog, UNFINISHED, WalDamagedError } from '../../../wal/index.ts'
-import { BEFORE_ALL } from '../../decision-log/index.ts'
+import { EMPTY_POSITION } from '../../decision-log/index.ts'
 import type { ConfigurationData, WriteEffect, WriteId } from '../../raft/index.ts'
 import type { EntryIndex } from '../storage/entry-index.ts'
 import { EntryLoad } from '../storage/entry-load.ts'
 import { RaftStorage } from '../storage/raft-storage.ts'
-import { type PeerRecord, recordsInDoubt } from '../storage/records.ts'
+import { lostLogRecords, type PeerRecord } from '../storage/records.ts'
 import { beginRecovery, begunFrom, endRecovery } from './begun-recovery.ts'
 import { copyBeside } from './copy-directory.ts'
 import { RecoveryRefusedError } from './errors.ts'
-import { aloneConfiguration, forcedWrite, idsOf } from './forced-entries.ts'
+import { aloneConfiguration, forcedWrite, usedNodeIds } from './forced-entries.ts'
 import { type DirectoryReport, type Inspection, inspect } from './inspect.ts'
 import { lockedDisk } from './read-only-disk.ts'
 
@@ -27,7 +27,7 @@ export interface ForceOptions {
   readonly clock?: Clock
   /** Runs a task later in the event loop. Default setImmediate. */
   readonly later?: (task: () => void) => void
-  /** The size of one file of the log. Default: that of the log. */
+  /** The size of one segment file. Default: the write-ahead log's default. */
   readonly segmentBytesMax?: number
 }
 
@@ -45,11 +45,11 @@ export interface Forced {
  * had is gone. All other ids are retired, so that none of the lost nodes can take part again.
  *
  * 1. The directory is copied to a directory beside it. If the log is intact, the recovery only appends to it.
- * 2. A damaged log is replaced. First a durable note says that the copy counts from now on (begun-recovery.ts).
- * 3. The damaged log is set aside, and a fresh one is made that is marked as doubtful.
+ * 2. A damaged log is replaced. First a durable marker file makes the copy authoritative (recovery-copy.ts).
+ * 3. The damaged log is set aside, and a new one is created with the lost-log mark.
  * 4. The readable entries of the copy are written into the fresh log, followed by the entry that makes this node the
  *    only member.
- * 5. When all this is verified, the note of step 2 is removed.
+ * 5. When all this is verified, the marker of step 2 is removed.
  *
  * A crash or failure at any step leaves either the original directory, or the finished one, or one with which no node
  * starts. In the last case another run continues from the copy. So no entry that was readable at the beginning is lost.
@@ -66,11 +66,11 @@ export async function forceNewCluster(options: ForceOptions): Promise<Forced> {
     const configuration = configurationFor(before, options)
     const copy = begun ?? (await copyBeside(disk, directory, 'before-recovery'))
     const replaces = begun !== undefined || before.logDamage !== undefined
-    // Written again even if it exists: an earlier run's note may not be on disk yet.
+    // Written again even if it exists: an earlier run's marker may not be durable yet.
     if (replaces) await beginRecovery(disk, directory, copy)
     await rewrite({ ...options, disk: lockedDisk(disk) }, inspection, configuration, replaces ? copy : undefined)
     const { report: after } = await inspect(disk, directory, clock, later)
-    assert(after.logDamage === undefined && !after.doubtful, 'a recovered log is neither damaged nor doubtful')
+    assert(after.logDamage === undefined && !after.doubtful, 'a recovered log is neither damaged nor marked as lost')
     assert(after.members.nodeIds.join() === String(after.nodeId), 'a recovered node is the only member')
     assert(after.last.index > before.last.index, 'a recovered log has all readable entries')
     assert(after.committed === after.last.index, 'a recovered log is committed to its end')
@@ -107,7 +107,7 @@ function configurationFor(report: DirectoryReport, { endpoint, reason }: ForceOp
     )
   }
   const { host, port } = reached
-  return aloneConfiguration(nodeId, { host, port }, [...idsOf(members), ...peers], reason)
+  return aloneConfiguration(nodeId, { host, port }, [...usedNodeIds(members), ...peers], reason)
 }
 
 /** @param copy the copy from which a damaged log is replaced; undefined if the log is intact and continues */
@@ -146,7 +146,7 @@ async function rewrite(
     const forced = forcedWrite(nodeId, last, report.term, configuration, options.payloads)
     append(forced, boundedPeers(storage, last.index))
     // The mark is removed in the same batch or a later one. Until then the node knows that its log is incomplete.
-    if (mayRebuild) storage.clearDoubt()
+    if (mayRebuild) storage.clearLostLog()
     await Promise.race([storage.flushed(), failed])
   } finally {
     await storage.close()
@@ -162,16 +162,16 @@ function boundedPeers({ peers }: RaftStorage, last: LogIndex): readonly PeerReco
   return ahead.map((peer) => ({ ...peer, acknowledged: last }))
 }
 
-/** Replaces the log by a fresh one that is marked as doubtful and contains only its beginning. */
+/** Replaces the log by a new one that has the lost-log mark and no entries. */
 async function setAside(
   { disk, directory, segmentBytesMax }: ForceOptions,
   { clusterId, nodeId, snapshot, last, term }: DirectoryReport,
   bootstrap: ConfigurationData | undefined,
 ): Promise<void> {
-  const position = snapshot?.header.position ?? BEFORE_ALL
+  const position = snapshot?.header.position ?? EMPTY_POSITION
   const currentTerm = last.term > term ? last.term : term
   const hardState = { currentTerm, votedFor: undefined, commitIndex: position.index }
-  const firstRecords = recordsInDoubt(hardState, position, [], bootstrap)
+  const firstRecords = lostLogRecords(hardState, position, [], bootstrap)
   const damage = new WalDamagedError(`${directory}/${UNFINISHED}`, 0, 'its log is being replaced')
   await setAsideDamagedLog({ disk, directory, identity: { clusterId, nodeId }, firstRecords, segmentBytesMax }, damage)
 }
@@ -180,7 +180,7 @@ async function setAside(
  * Passes on the entries `base + 1`…`last` of the log in `directory`, in order. Skips records that were discarded or
  * overwritten later (Raft §5.3).
  *
- * @param entryIndex that of the same log, read earlier
+ * @param entryIndex the index of the same log, from an earlier read
  * @returns the last entry passed on, or `base`
  */
 async function readAgain(

@@ -26,8 +26,8 @@ export function aloneConfiguration(
   }
 }
 
-/** All ids that must never be used again when these members are given up. */
-export function idsOf({ configuration }: MemberList): readonly NodeId[] {
+/** The ids of all current and removed members. None may be reused once the group is abandoned. */
+export function usedNodeIds({ configuration }: MemberList): readonly NodeId[] {
   return [...membersOf(configuration), ...configuration.retired]
 }
 

@@ -1,11 +1,11 @@
 import { type Clock, type ClusterId, type ConcordatError, type NodeId, systemClock } from '../../../base/index.ts'
 import type { LogIndex, SnapshotPosition, Term } from '../../../protocol/index.ts'
 import { type Disk, surveyLog, type WalDamagedError } from '../../../wal/index.ts'
-import { BEFORE_ALL, MemberList } from '../../decision-log/index.ts'
+import { EMPTY_POSITION, MemberList } from '../../decision-log/index.ts'
 import type { RecoveredState } from '../../raft/index.ts'
 import { openSnapshots, type StoredSnapshot } from '../snapshots/snapshot-store.ts'
 import { LoggedConfigurations } from '../storage/logged-configurations.ts'
-import { RecoveredLog } from '../storage/recovered-log.ts'
+import { RecoveredRaftLog } from '../storage/recovered-log.ts'
 import { begunFrom } from './begun-recovery.ts'
 import { RecoveryRefusedError } from './errors.ts'
 import { readOnlyDisk } from './read-only-disk.ts'
@@ -28,7 +28,7 @@ export interface DirectoryReport {
   readonly members: MemberList
   /** All nodes that it ever connected to. */
   readonly peers: readonly NodeId[]
-  /** The node is marked as doubtful, because it lost a part of its log earlier. */
+  /** The directory has the lost-log mark: the node lost a part of its log earlier, and has not been rebuilt. */
   readonly doubtful: boolean
   /** The damage that prevents the log from being opened. */
   readonly logDamage: WalDamagedError | undefined
@@ -49,7 +49,7 @@ export interface DirectoryReport {
 /** A report with the data from which it was made. */
 export interface Inspection {
   readonly report: DirectoryReport
-  readonly log: RecoveredLog
+  readonly log: RecoveredRaftLog
 }
 
 /**
@@ -65,7 +65,7 @@ export async function inspect(
   later?: (task: () => void) => void,
 ): Promise<Inspection> {
   const readOnly = readOnlyDisk(disk)
-  const log = new RecoveredLog()
+  const log = new RecoveredRaftLog()
   const configurations = new LoggedConfigurations()
   const survey = await surveyLog(readOnly, directory, (record) => {
     log.add(record)
@@ -77,7 +77,7 @@ export async function inspect(
   const { newest: snapshot, position } = store
   const recovery = log.finish(position, survey.damage !== undefined)
   const isWhole = recovery.kind === 'whole'
-  const last = isWhole ? lastOf(recovery.state) : BEFORE_ALL
+  const last = isWhole ? lastOf(recovery.state) : EMPTY_POSITION
   const began = snapshot?.header.configuration ?? log.bootstrap
   const first = began === undefined ? MemberList.empty() : MemberList.from({ ...began, index: position.index })
   const changes = configurations.after(position.index).filter(({ index }) => index <= last.index)
@@ -94,7 +94,7 @@ export async function inspect(
     snapshot,
     members: changes.reduce((members, change) => members.next(change), first),
     peers: [...log.peers.keys()],
-    doubtful: log.isDoubtful,
+    doubtful: log.hasLostLog,
     logDamage: survey.damage,
     snapshotDamage: store.damaged.map(({ error }) => error),
     lacks: isWhole ? undefined : recovery.base,
@@ -108,8 +108,9 @@ function lastOf({ termRuns, lastIndex, baseTerm }: RecoveredState): SnapshotPosi
 }
 
 /**
- * Like `inspect`, but takes the lock. During an unfinished recovery it reads the recovery's copy. @throws
- * WalLockedError while the node runs
+ * Like `inspect`, but acquires the lock. During an unfinished recovery it reads the recovery's copy.
+ *
+ * @throws WalLockedError while the node runs
  */
 export async function inspectDirectory(disk: Disk, directory: string): Promise<DirectoryReport> {
   const release = await disk.lock(directory)

@@ -19,8 +19,8 @@ export function readOnlyDisk(disk: Disk): Disk {
 }
 
 /**
- * The same disk for code that takes the lock of a directory that its caller already holds. It also lets this code open
- * a log whose recovery has not ended, because the caller ends it.
+ * A view of the disk for a caller that already holds the directory's lock: locking does nothing. It also hides the
+ * marker of an unfinished recovery, so that the caller, which completes that recovery, can open the log.
  */
 export function lockedDisk(disk: Disk): Disk {
   return diskWith(disk, {

@@ -6,7 +6,7 @@ import { crashEverywhere } from '../../../../lab/support/replica/crash-everywher
 import { ReplicaGroup, type TestNode } from '../../../../lab/support/replica/replica-group.ts'
 import { parseNodeId } from '../../../base/index.ts'
 import { WalNotEmptyError } from '../../../wal/index.ts'
-import { BackupReading } from './backup-file.ts'
+import { BackupReader } from './backup-file.ts'
 import { type RestoreOptions, restoreBackup } from './restore-backup.ts'
 
 const NEW = parseNodeId(11)
@@ -128,7 +128,7 @@ test('a crash during a restore leaves either no usable log or the complete one',
 test('a backup is read as its header and then the state, in pieces of limited size', async () => {
   const leader = await startThree()
   const disk = await backUp(leader)
-  const reading = await BackupReading.open(disk, BACKUP_FILE)
+  const reading = await BackupReader.open(disk, BACKUP_FILE)
   expect(reading.header.position.index).toBe(leader.replica.status().raft.lastApplied)
   const pieces: Uint8Array[] = []
   for (let piece = await reading.next(); piece !== undefined; piece = await reading.next()) pieces.push(piece)

@@ -5,10 +5,10 @@ import { type Disk, makeLog, WalNotEmptyError } from '../../../wal/index.ts'
 import type { SnapshotHeader } from '../../decision-log/index.ts'
 import { MemberList } from '../../decision-log/index.ts'
 import { openSnapshots } from '../snapshots/snapshot-store.ts'
-import { encodeEntries, encodeRecord, RecordType } from '../storage/records.ts'
-import { BackupReading } from './backup-file.ts'
+import { encodeEntries, encodeRaftRecord, RaftRecordType } from '../storage/records.ts'
+import { BackupReader } from './backup-file.ts'
 import { RecoveryRefusedError } from './errors.ts'
-import { aloneConfiguration, forcedWrite, idsOf } from './forced-entries.ts'
+import { aloneConfiguration, forcedWrite, usedNodeIds } from './forced-entries.ts'
 import { inspect } from './inspect.ts'
 import { lockedDisk } from './read-only-disk.ts'
 
@@ -47,7 +47,7 @@ export interface Restored {
  */
 export async function restoreBackup(options: RestoreOptions): Promise<Restored> {
   const { disk, directory, file } = options
-  const reading = await BackupReading.open(disk, file)
+  const reading = await BackupReader.open(disk, file)
   try {
     const retired = retiredFor(reading.header, options)
     await disk.makeDirectory(directory)
@@ -70,7 +70,7 @@ function retiredFor(
   { nodeId, isOldFleetDestroyed }: RestoreOptions,
 ): readonly NodeId[] {
   if (isOldFleetDestroyed) return []
-  const ids = idsOf(MemberList.from({ ...configuration, index: position.index }))
+  const ids = usedNodeIds(MemberList.from({ ...configuration, index: position.index }))
   if (!ids.includes(nodeId)) return ids
   throw new RecoveryRefusedError(
     `Node id ${nodeId} belongs to the fleet that made the backup, and that node may still exist. Choose an id that was never used, or say that the old fleet is destroyed for good.`,
@@ -82,7 +82,7 @@ async function refuseUnlessEmpty(disk: Disk, directory: string): Promise<void> {
   if (foreignFile !== undefined) throw new WalNotEmptyError(directory, foreignFile)
 }
 
-async function write(options: RestoreOptions, reading: BackupReading, retired: readonly NodeId[]): Promise<void> {
+async function write(options: RestoreOptions, reading: BackupReader, retired: readonly NodeId[]): Promise<void> {
   const { disk, directory, nodeId, endpoint, clock = systemClock, payloads, reason } = options
   const { clusterId, position } = reading.header
   const store = await openSnapshots({ disk, directory, clusterId, clock })
@@ -99,8 +99,10 @@ async function write(options: RestoreOptions, reading: BackupReading, retired: r
 function recordsFor(nodeId: NodeId, position: SnapshotPosition, payloads: readonly Uint8Array[]) {
   const { hardState, entries } = forcedWrite(nodeId, position, NO_TERM, undefined, payloads)
   return [
-    encodeRecord('base', { position, discard: true }),
-    encodeRecord('hardState', hardState),
-    ...(entries.length === 0 ? [] : [{ type: RecordType.entries, payload: encodeEntries(entries, 0, entries.length) }]),
+    encodeRaftRecord('base', { position, discard: true }),
+    encodeRaftRecord('hardState', hardState),
+    ...(entries.length === 0
+      ? []
+      : [{ type: RaftRecordType.entries, payload: encodeEntries(entries, 0, entries.length) }]),
   ]
 }

@@ -21,13 +21,13 @@ export interface CompactionView {
  */
 export function compactionPoint(index: LogIndex, { storage, tuning, followers, sending }: CompactionView): LogIndex {
   const beforeBytes = (bytesMax: number) => storage.firstWithin(index, bytesMax) - 1
-  const behindTail = Math.max(index - tuning.tailEntries, beforeBytes(tuning.tailBytes))
+  const beforeTail = Math.max(index - tuning.tailEntries, beforeBytes(tuning.tailBytes))
   const needed = followers.flatMap(({ recentlyActive, state, matchIndex }) =>
     recentlyActive && state !== 'snapshot' ? [matchIndex] : [],
   )
-  const wanted = Math.min(behindTail, ...needed, ...sending)
-  if (wanted === behindTail) return clamp(behindTail, index)
-  return clamp(Math.max(wanted, Math.min(behindTail, beforeBytes(tuning.tailBytes + tuning.snapshotBytes))), index)
+  const wanted = Math.min(beforeTail, ...needed, ...sending)
+  if (wanted === beforeTail) return clamp(beforeTail, index)
+  return clamp(Math.max(wanted, Math.min(beforeTail, beforeBytes(tuning.tailBytes + tuning.snapshotBytes))), index)
 }
 
 function clamp(point: number, index: LogIndex): LogIndex {

@@ -39,7 +39,7 @@ export class SnapshotReceiver {
     this.#waitingBytes += message.data.length
     this.#running = this.#running.then(async () => {
       this.#waitingBytes -= message.data.length
-      if (!this.#stopped) await this.#take(message).catch((error: unknown) => this.#failed(error))
+      if (!this.#stopped) await this.#storeChunk(message).catch((error: unknown) => this.#failed(error))
     })
   }
 
@@ -50,7 +50,7 @@ export class SnapshotReceiver {
     await this.#incoming?.draft.close()
   }
 
-  async #take(message: InstallSnapshot): Promise<void> {
+  async #storeChunk(message: InstallSnapshot): Promise<void> {
     const { store } = this.#options
     const { newest } = store
     // Already complete and durable: it arrived earlier, or a crash prevented its installation.
@@ -58,7 +58,7 @@ export class SnapshotReceiver {
     if (isHere) return this.#answer(message, message.totalBytes, true)
     const incoming = await this.#incomingOf(message)
     if (this.#isNext(message, incoming)) await incoming.append(message.data)
-    if (incoming.fault !== undefined) return this.#throwAway(message, incoming, incoming.fault)
+    if (incoming.fault !== undefined) return this.#discard(message, incoming, incoming.fault)
     if (incoming.draft.length < message.totalBytes) return this.#answer(message, incoming.draft.length, false)
     await this.#complete(message, incoming)
   }
@@ -74,7 +74,7 @@ export class SnapshotReceiver {
   async #complete(message: InstallSnapshot, incoming: IncomingSnapshot): Promise<void> {
     const { flushed } = this.#options
     const fault = incoming.end()
-    if (fault !== undefined) return this.#throwAway(message, incoming, fault)
+    if (fault !== undefined) return this.#discard(message, incoming, fault)
     // After a restart, this node's own log must not have an older term than that of the sender.
     await flushed()
     if (this.#stopped) return
@@ -83,8 +83,8 @@ export class SnapshotReceiver {
     this.#answer(message, message.totalBytes, true)
   }
 
-  async #throwAway(message: InstallSnapshot, incoming: IncomingSnapshot, what: string): Promise<void> {
-    this.#options.logger.error({ from: message.from, ...message.snapshot }, `a received snapshot is bad: ${what}`)
+  async #discard(message: InstallSnapshot, incoming: IncomingSnapshot, what: string): Promise<void> {
+    this.#options.logger.error({ from: message.from, ...message.snapshot }, `a received snapshot is invalid: ${what}`)
     this.#incoming = undefined
     await incoming.draft.discard()
     this.#answer(message, 0, false)

@@ -136,7 +136,7 @@ test('SNAPSHOT_DAMAGED: the newest valid snapshot counts, and the errors of newe
   expect(after.newest?.header.position.index).toBe(20)
   expect(after.damaged.map(({ position }) => position.index)).toEqual([40, 30])
   expect(after.damaged.map(({ error }) => error.code)).toEqual(['SNAPSHOT_DAMAGED', 'SNAPSHOT_DAMAGED'])
-  expect(after.damaged[0]!.error.message).toMatch(/covers entry 10 of term 2, which its name denies/)
+  expect(after.damaged[0]!.error.message).toMatch(/covers entry 10 of term 2, which does not match its name/)
 })
 
 test('SNAPSHOT_DAMAGED: a snapshot of another cluster does not count', async () => {

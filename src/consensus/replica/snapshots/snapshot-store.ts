@@ -3,16 +3,16 @@ import type { SnapshotPosition } from '../../../protocol/index.ts'
 import { type Disk, listFiles, readPieces, removeDraft, removeDurably, writeDrafted } from '../../../wal/index.ts'
 import type { SnapshotHeader } from '../../decision-log/index.ts'
 import {
-  BEFORE_ALL,
   decodeFooter,
+  EMPTY_POSITION,
   encodeSnapshot,
   FOOTER_BYTES,
   type PieceSource,
-  Slices,
   SnapshotDamagedError,
   SnapshotParser,
   SnapshotVersionError,
   snapshotIdOf,
+  TimeSlicer,
 } from '../../decision-log/index.ts'
 import { parseSnapshotName, receivedName, takenName } from './snapshot-names.ts'
 
@@ -45,7 +45,7 @@ export interface DamagedSnapshot {
 /**
  * The snapshot files of one node. snapshot-format.ts describes their bytes.
  *
- * 1. A file gets a snapshot's name only when it is complete and on disk, so an invalid one is damaged.
+ * 1. A file gets its final name only when it is complete and on disk, so an invalid one is damaged.
  * 2. `newest` is the newest valid one. Only `prune` removes older files, when a newer one is durable.
  * 3. A retained file (it is being sent) stays until it is released.
  *
@@ -53,7 +53,7 @@ export interface DamagedSnapshot {
  */
 export class SnapshotStore {
   readonly #options: SnapshotStoreOptions
-  readonly #slices: Slices
+  readonly #slices: TimeSlicer
   readonly #retained = new Map<string, number>()
   #newest: StoredSnapshot | undefined
   /** Files that were invalid at the start, newest first. */
@@ -61,7 +61,7 @@ export class SnapshotStore {
 
   private constructor(options: SnapshotStoreOptions) {
     this.#options = options
-    this.#slices = new Slices(options.clock, options.later ?? setImmediate)
+    this.#slices = new TimeSlicer(options.clock, options.later ?? setImmediate)
   }
 
   /**
@@ -90,7 +90,7 @@ export class SnapshotStore {
 
   /** The last entry that the newest snapshot covers. */
   get position(): SnapshotPosition {
-    return this.#newest?.header.position ?? BEFORE_ALL
+    return this.#newest?.header.position ?? EMPTY_POSITION
   }
 
   get disk(): Disk {
@@ -109,11 +109,11 @@ export class SnapshotStore {
    * Writes a snapshot in slices. When this resolves, it is durable and the newest one, unless a newer one came
    * meanwhile.
    *
-   * @param ready must resolve before the file gets its name
+   * @param ready must resolve before the file gets its final name
    */
   async take(header: SnapshotHeader, state: PieceSource, ready: () => Promise<void>): Promise<StoredSnapshot> {
     const name = takenName(header.position)
-    // If a newer snapshot is installed meanwhile, `prune` must not remove this one before it has its name.
+    // If a newer snapshot is installed meanwhile, `prune` must not remove this one before it is renamed.
     this.retain({ name })
     try {
       const written = await writeDrafted(this.disk, this.pathOf(name), async (draft) => {
@@ -247,7 +247,7 @@ export class SnapshotStore {
       throw new SnapshotDamagedError(path, `it belongs to cluster ${header.clusterId}`)
     const { index, term } = header.position
     if (index !== position.index || term !== position.term)
-      throw new SnapshotDamagedError(path, `it covers entry ${index} of term ${term}, which its name denies`)
+      throw new SnapshotDamagedError(path, `it covers entry ${index} of term ${term}, which does not match its name`)
   }
 }
 

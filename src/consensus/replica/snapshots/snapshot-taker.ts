@@ -11,7 +11,7 @@ import type { StoredSnapshot } from './snapshot-store.ts'
 /** The pause before another attempt when the disk was full, or the state could not be frozen. */
 const RETRY_MS = 10_000
 /** A new snapshot is worthwhile when the log since the last one has at least this fraction of the last one's size. */
-const WORTH_PART = 0.5
+const LOG_TO_SNAPSHOT_RATIO_MIN = 0.5
 
 export interface SnapshotTakerOptions extends Pick<NodeContext, 'clock' | 'logger' | 'onFatal'> {
   readonly storage: RaftStorage
@@ -49,7 +49,7 @@ export class SnapshotTaker {
     const indexBefore = this.#indexBefore
     this.#running = this.#take().finally(() => {
       this.#running = undefined
-      // The next one may have fallen due meanwhile, and an idle log would not ask again.
+      // The next snapshot may have become due meanwhile, and an idle log would not trigger another check.
       if (this.#indexBefore > indexBefore) this.check()
     })
   }
@@ -77,13 +77,14 @@ export class SnapshotTaker {
 
   #isDue(): boolean {
     const { applier, tuning, storage } = this.#options
-    // A node that starts from a snapshot treats the snapshot's members as confirmed (consensus/raft/membership/configuration-in-force.ts).
+    // A node that starts from a snapshot treats the snapshot's members as confirmed
+    // (consensus/raft/membership/configuration-in-force.ts).
     if (!applier.isConfirmed || applier.isReplacing) return false
     if (this.#wanted) return true
     const entries = applier.appliedIndex - this.#indexBefore
     const bytes = applier.appliedBytes - this.#bytesBefore
     if (bytes < tuning.snapshotBytes && entries < tuning.snapshotEntries) return false
-    return bytes >= (storage.snapshots.newest?.fileBytes ?? 0) * WORTH_PART
+    return bytes >= (storage.snapshots.newest?.fileBytes ?? 0) * LOG_TO_SNAPSHOT_RATIO_MIN
   }
 
   async #take(): Promise<void> {

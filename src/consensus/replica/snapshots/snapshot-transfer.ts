@@ -7,8 +7,8 @@ import type { StoredSnapshot } from './snapshot-store.ts'
 /** Limit of unacknowledged chunks. */
 const CHUNKS_IN_FLIGHT_MAX = 4
 /** How many times a receiver may discard its data before the transfer is given up. */
-const SETBACKS_MAX = 3
-/** After this many questions without progress, the transfer is given up. Raft requests another one later. */
+const RESTARTS_MAX = 3
+/** After this many offset queries without progress, the transfer is given up. Raft requests another one later. */
 const ROUNDS_MAX = 40
 
 export interface TransferOptions {
@@ -25,7 +25,7 @@ export interface TransferOptions {
 
 /**
  * The transfer of one snapshot to one follower. Acknowledgements set the pace, so a slow follower delays only itself,
- * and only a few chunks are in memory. The file is sent byte by byte, so a transfer can continue at any offset.
+ * and only a few chunks are in memory. The file is sent verbatim, so a transfer can continue at any offset.
  */
 export class SnapshotTransfer {
   readonly snapshot: StoredSnapshot
@@ -36,7 +36,7 @@ export class SnapshotTransfer {
   #asking = true
   #reading = false
   #ended = false
-  #setbacks = 0
+  #restarts = 0
   /** The calls of `watch` since the receiver last made progress; -1 directly after progress. */
   #silentRounds = 0
 
@@ -47,7 +47,7 @@ export class SnapshotTransfer {
 
   /** True when the receiver has discarded its data too often. */
   get isFutile(): boolean {
-    return this.#setbacks > SETBACKS_MAX
+    return this.#restarts > RESTARTS_MAX
   }
 
   get acknowledgedBytes(): number {
@@ -80,7 +80,7 @@ export class SnapshotTransfer {
     if (receivedBytes > this.snapshot.fileBytes) return
     if (receivedBytes > this.#acknowledgedBytes) this.#silentRounds = -1
     // Answers arrive in the order of the chunks, so a lower number means that the receiver discarded its data.
-    if (receivedBytes < this.#acknowledgedBytes) this.#setbacks++
+    if (receivedBytes < this.#acknowledgedBytes) this.#restarts++
     const isBack = receivedBytes < this.#acknowledgedBytes || receivedBytes > this.#sentBytes
     this.#acknowledgedBytes = receivedBytes
     if (this.#asking || isBack) this.#sentBytes = receivedBytes
@@ -109,8 +109,8 @@ export class SnapshotTransfer {
 
   get #hasWindow(): boolean {
     const { chunkBytes, snapshot } = this.#options
-    const underWay = this.#sentBytes - this.#acknowledgedBytes
-    return this.#sentBytes < snapshot.fileBytes && underWay < CHUNKS_IN_FLIGHT_MAX * chunkBytes
+    const inFlight = this.#sentBytes - this.#acknowledgedBytes
+    return this.#sentBytes < snapshot.fileBytes && inFlight < CHUNKS_IN_FLIGHT_MAX * chunkBytes
   }
 
   async #sendNext(): Promise<void> {

@@ -51,7 +51,7 @@ export interface SnapshotsOptions extends NodeContext {
  *    nothing.
  * 3. The log on disk begins again after it.
  * 4. The state machine is replaced, and waiting entries that it covers are dropped.
- * 5. The core is informed.
+ * 5. The core is notified.
  */
 export class Snapshots {
   readonly #options: SnapshotsOptions
@@ -130,8 +130,8 @@ export class Snapshots {
         this.#replacing = this.#replacing.then(() => this.#install(effect.snapshot, effect.snapshotId))
         break
       case 'forgetDoubt':
-        this.#options.storage.clearDoubt(() => {
-          this.#options.logger.info({}, "this node's log is whole again: it counts as before")
+        this.#options.storage.clearLostLog(() => {
+          this.#options.logger.info({}, "this node's log is complete again: it counts towards quorums again")
           this.#options.enqueue({ kind: 'doubtForgotten' })
         })
         break

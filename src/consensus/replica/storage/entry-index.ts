@@ -54,8 +54,8 @@ export class EntryIndex {
 
   /** The row of the record with entry `index`, or undefined when the rows begin after it. */
   rowOf(index: LogIndex): number | undefined {
-    const behind = this.#firstRowWhere((row) => this.firstIndexAt(row) > index)
-    return behind === this.#firstRow ? undefined : behind - 1
+    const next = this.#firstRowWhere((row) => this.firstIndexAt(row) > index)
+    return next === this.#firstRow ? undefined : next - 1
   }
 
   /** The first row whose record is at or after `position`; `endRow` when there is none. */

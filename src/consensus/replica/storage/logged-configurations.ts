@@ -1,7 +1,7 @@
 import { EntryKind, type LogIndex } from '../../../protocol/index.ts'
 import type { WalRecord } from '../../../wal/index.ts'
 import { type ConfigurationData, decodeConfiguration } from '../../raft/index.ts'
-import { decodeEntries, decodeRecord, RecordType } from './records.ts'
+import { decodeEntries, decodeRaftRecord, RaftRecordType } from './records.ts'
 
 /** Collects the configurations among the entries of a log, without those that later records replace. */
 export class LoggedConfigurations {
@@ -9,8 +9,8 @@ export class LoggedConfigurations {
 
   /** Adds the next record. @throws ReplicaLogMalformedError */
   add({ type, payload }: WalRecord): void {
-    if (type === RecordType.base && decodeRecord('base', payload).discard) this.#byIndex.clear()
-    if (type !== RecordType.entries) return
+    if (type === RaftRecordType.base && decodeRaftRecord('base', payload).discard) this.#byIndex.clear()
+    if (type !== RaftRecordType.entries) return
     let isFirst = true
     decodeEntries(payload, ({ kind, index, data }) => {
       // Raft §5.3: a record replaces the entries from its first index on.

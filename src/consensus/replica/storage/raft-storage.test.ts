@@ -8,7 +8,7 @@ import { type Entry, EntryKind, type LogIndex, type Term } from '../../../protoc
 import { Wal } from '../../../wal/index.ts'
 import type { HardState, WriteEffect, WriteId } from '../../raft/index.ts'
 import { RaftStorage } from './raft-storage.ts'
-import { encodeEntries, encodeRecord, RecordType } from './records.ts'
+import { encodeEntries, encodeRaftRecord, RaftRecordType } from './records.ts'
 
 const NODE = parseNodeId(1)
 let disk = new MemoryDisk()
@@ -150,29 +150,29 @@ test('a load of entries that were removed before it begins returns none', async 
 
 test.each([
   ['a record of an unknown type', 77, Buffer.from('x'), /unknown type 77/],
-  ['a record that ends early', RecordType.entries, Buffer.from([0, 0, 0]), /kind "entries"/],
-  ['a record with bytes left over', RecordType.hardState, Buffer.alloc(11), /left over/],
+  ['a record that ends early', RaftRecordType.entries, Buffer.from([0, 0, 0]), /kind "entries"/],
+  ['a record with bytes left over', RaftRecordType.hardState, Buffer.alloc(11), /left over/],
   [
     'a gap between entries',
-    RecordType.entries,
+    RaftRecordType.entries,
     encodeEntries(entriesOf(1, 7, 7), 0, 1),
     /entry 7 .* gap after entry 3/,
   ],
   [
     'a term that falls along the log',
-    RecordType.entries,
+    RaftRecordType.entries,
     encodeEntries(entriesOf(0, 4, 4), 0, 1),
     /term 0, after term 1/,
   ],
   [
     'a current term that falls',
-    RecordType.hardState,
-    encodeRecord('hardState', hardState(0)).payload,
+    RaftRecordType.hardState,
+    encodeRaftRecord('hardState', hardState(0)).payload,
     /term decreases from 1 to 0/,
   ],
   [
     'entries of a term that was never entered',
-    RecordType.entries,
+    RaftRecordType.entries,
     encodeEntries(entriesOf(9, 4, 4), 0, 1),
     /only knew term 1/,
   ],

@@ -11,7 +11,7 @@ import {
 import type { SnapshotStore } from '../snapshots/snapshot-store.ts'
 import type { EntryIndex } from './entry-index.ts'
 import { EntryLoad } from './entry-load.ts'
-import { encodeEntries, encodeRecord, type PeerRecord, RecordType, recordEnd } from './records.ts'
+import { encodeEntries, encodeRaftRecord, type PeerRecord, RaftRecordType, recordEnd } from './records.ts'
 import type { RaftStorageOptions } from './storage-options.ts'
 import { type RecoveredStorage, recoverStorage } from './storage-recovery.ts'
 
@@ -40,13 +40,13 @@ export class RaftStorage {
   readonly #peers: Map<NodeId, PeerRecord>
   readonly #bootstrap: ConfigurationData | undefined
   #hardState: HardState
-  #doubtful: boolean
+  #hasLostLog: boolean
   #base: SnapshotPosition
   #durableIndex: LogIndex
   #lastIndex: LogIndex
   #pendingBytes = 0
   /** How many times the log was truncated or compacted. A load in progress at that time may find nothing. */
-  #cuts = 0
+  #truncations = 0
 
   private constructor(parts: RecoveredStorage, segmentBytesMax = Number.POSITIVE_INFINITY) {
     const { state, log, snapshots } = parts
@@ -61,7 +61,7 @@ export class RaftStorage {
     this.#peers = new Map(log.peers)
     this.#bootstrap = log.bootstrap
     this.#hardState = state.hardState
-    this.#doubtful = state.doubtful
+    this.#hasLostLog = state.doubtful
     this.#base = { index: state.baseIndex, term: state.baseTerm }
     this.#terms = new TermRuns(state.baseIndex, state.baseTerm, state.termRuns)
     this.#durableIndex = state.lastIndex
@@ -133,12 +133,12 @@ export class RaftStorage {
     let lastIndex: LogIndex | undefined
     for (const peer of peers) {
       this.#peers.set(peer.nodeId, peer)
-      batch.push(encodeRecord('peer', peer))
+      batch.push(encodeRaftRecord('peer', peer))
     }
     for (const { hardState, entries } of writes) {
       if (hardState !== undefined) {
         this.#hardState = hardState
-        batch.push(encodeRecord('hardState', hardState))
+        batch.push(encodeRaftRecord('hardState', hardState))
       }
       this.#addEntries(batch, entries)
       lastIndex = entries.at(-1)?.index ?? lastIndex
@@ -184,12 +184,10 @@ export class RaftStorage {
     await this.#checkpoint(snapshot, true, undefined)
   }
 
-  /**
-   * Removes the mark that this node is in doubt, because its log is complete again. Calls `done` when that is durable.
-   */
-  clearDoubt(done: () => void = () => {}): void {
-    this.#doubtful = false
-    this.#appendBatch([encodeRecord('doubt', false)], done)
+  /** Clears the lost-log mark, because the log is complete again. Calls `done` when that is durable. */
+  clearLostLog(done: () => void = () => {}): void {
+    this.#hasLostLog = false
+    this.#appendBatch([encodeRaftRecord('doubt', false)], done)
   }
 
   /**
@@ -215,13 +213,13 @@ export class RaftStorage {
     const row = this.#entryIndex.rowOf(from)
     assert(row !== undefined, 'only entries that are in the log are loaded')
     const load = new EntryLoad(this.#entryIndex, row, from, to, bytesMax)
-    const cuts = this.#cuts
+    const truncations = this.#truncations
     try {
       await this.#wal.readRange(this.#entryIndex.positionAt(row), bytesMax, (record) => load.visit(record))
     } catch (error) {
       if (!(error instanceof WalRemovedError)) throw error
     }
-    assert(load.entries.length > 0 || cuts !== this.#cuts, 'entries of the log can be loaded')
+    assert(load.entries.length > 0 || truncations !== this.#truncations, 'entries of the log can be loaded')
     return load.entries
   }
 
@@ -236,14 +234,14 @@ export class RaftStorage {
    */
   async #checkpoint(base: SnapshotPosition, discard: boolean, keepFrom: Position | undefined): Promise<void> {
     this.#base = base
-    this.#cuts++
+    this.#truncations++
     const batch = [
-      encodeRecord('base', { position: base, discard }),
-      encodeRecord('hardState', this.#hardState),
-      encodeRecord('doubt', this.#doubtful),
+      encodeRaftRecord('base', { position: base, discard }),
+      encodeRaftRecord('hardState', this.#hardState),
+      encodeRaftRecord('doubt', this.#hasLostLog),
     ]
-    if (this.#bootstrap !== undefined) batch.push(encodeRecord('bootstrap', this.#bootstrap))
-    for (const peer of this.#peers.values()) batch.push(encodeRecord('peer', peer))
+    if (this.#bootstrap !== undefined) batch.push(encodeRaftRecord('bootstrap', this.#bootstrap))
+    for (const peer of this.#peers.values()) batch.push(encodeRaftRecord('peer', peer))
     const [position] = await new Promise<readonly Position[]>((resolve, reject) => {
       const onDurable = (): void => {
         // Writes complete in order, so all writes of a discarded log have already completed.
@@ -259,14 +257,14 @@ export class RaftStorage {
   #addEntries(batch: Appended[], entries: readonly Entry[]): void {
     const [first] = entries
     if (first === undefined) return
-    if (first.index <= this.#lastIndex) this.#cuts++
+    if (first.index <= this.#lastIndex) this.#truncations++
     this.#terms.truncateFrom(first.index)
     for (const { index, term } of entries) this.#terms.append(index, term)
     this.#lastIndex = entries.at(-1)!.index
     for (let start = 0; start < entries.length; ) {
       const end = recordEnd(entries, start, this.#recordBytesMax)
       const payload = encodeEntries(entries, start, end)
-      batch.push({ type: RecordType.entries, payload, firstIndex: entries[start]!.index })
+      batch.push({ type: RaftRecordType.entries, payload, firstIndex: entries[start]!.index })
       start = end
     }
   }

@@ -84,9 +84,9 @@ class Directory {
 test('a log without a change has the members that it began with, and that of a node that waits to be added has none', async () => {
   const three = await Directory.begin(voters(1, 2, 3))
   await three.entry(1)
-  expect(await three.read()).toEqual({ configuration: voters(1, 2, 3), isBlankInDoubt: false })
+  expect(await three.read()).toEqual({ configuration: voters(1, 2, 3), isAwaitingRebuild: false })
   const waiting = await Directory.begin(EMPTY_CONFIGURATION)
-  expect(await waiting.read()).toEqual({ configuration: undefined, isBlankInDoubt: false })
+  expect(await waiting.read()).toEqual({ configuration: undefined, isAwaitingRebuild: false })
 })
 
 test('the newest configuration counts, also after damage, but not an overwritten one', async () => {
@@ -124,9 +124,9 @@ test("the members are read from a snapshot's header, even if the rest of it is d
 test('a doubt counts while there is no later record', async () => {
   const directory = await Directory.begin(voters(1, 2, 3))
   await directory.doubt()
-  expect(await directory.read()).toEqual({ configuration: voters(1, 2, 3), isBlankInDoubt: true })
+  expect(await directory.read()).toEqual({ configuration: voters(1, 2, 3), isAwaitingRebuild: true })
   const later = await Directory.begin(voters(1, 2, 3))
   await later.doubt()
   await later.entry(1, voters(1))
-  expect(await later.read()).toEqual({ configuration: voters(1), isBlankInDoubt: false })
+  expect(await later.read()).toEqual({ configuration: voters(1), isAwaitingRebuild: false })
 })

@@ -3,16 +3,14 @@ import { ReplicaLogMalformedError } from '../../decision-log/index.ts'
 import { type Configuration, votersOf } from '../../raft/index.ts'
 import type { SnapshotStore } from '../snapshots/snapshot-store.ts'
 import { LoggedConfigurations } from './logged-configurations.ts'
-import { decodeRecord, RecordType } from './records.ts'
+import { decodeRaftRecord, RaftRecordType } from './records.ts'
 
 /** The facts about a node's group that are still readable in its damaged directory. */
 export interface ReadableMembers {
   /** The newest readable configuration; undefined when there is none, or it has no voters. */
   readonly configuration: Configuration | undefined
-  /**
-   * The node was already in doubt, and its directory contains nothing newer: the other nodes were still to rebuild it.
-   */
-  readonly isBlankInDoubt: boolean
+  /** The directory already has the lost-log mark, and nothing newer: the other nodes had not rebuilt this one yet. */
+  readonly isAwaitingRebuild: boolean
 }
 
 /**
@@ -23,11 +21,12 @@ export interface ReadableMembers {
 export async function readMembers(disk: Disk, directory: string, snapshots: SnapshotStore): Promise<ReadableMembers> {
   const logged = new LoggedConfigurations()
   let bootstrap: Configuration | undefined
-  let isDoubtful = false
+  let hasLostLog = false
   await salvageLog(disk, directory, (record) => {
     try {
-      if (record.type === RecordType.doubt) isDoubtful = decodeRecord('doubt', record.payload)
-      else if (record.type === RecordType.bootstrap) bootstrap = decodeRecord('bootstrap', record.payload).configuration
+      if (record.type === RaftRecordType.doubt) hasLostLog = decodeRaftRecord('doubt', record.payload)
+      else if (record.type === RaftRecordType.bootstrap)
+        bootstrap = decodeRaftRecord('bootstrap', record.payload).configuration
       else logged.add(record)
     } catch (error) {
       if (!(error instanceof ReplicaLogMalformedError)) throw error
@@ -38,6 +37,6 @@ export async function readMembers(disk: Disk, directory: string, snapshots: Snap
   const later = logged.after(snapshot?.position.index ?? 0).at(-1) ?? snapshot?.configuration
   const configuration = later?.configuration ?? bootstrap
   const hasVoters = configuration !== undefined && votersOf(configuration).length > 0
-  // The record that ended the doubt may be the lost one, so any later record counts as proof that it ended.
-  return { configuration: hasVoters ? configuration : undefined, isBlankInDoubt: isDoubtful && later === undefined }
+  // The record that cleared the mark may be the lost one, so any later record counts as proof that it was cleared.
+  return { configuration: hasVoters ? configuration : undefined, isAwaitingRebuild: hasLostLog && later === undefined }
 }

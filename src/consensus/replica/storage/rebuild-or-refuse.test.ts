@@ -6,7 +6,7 @@ import { EntryKind } from '../../../protocol/index.ts'
 import { salvageLog } from '../../../wal/index.ts'
 import { forceNewCluster } from '../offline/force-new-cluster.ts'
 import type { ReplicaTuning } from '../options.ts'
-import { decodeEntries, RecordType } from './records.ts'
+import { decodeEntries, RaftRecordType } from './records.ts'
 
 // A damaged node is rebuilt by the others, if there are others. Its configuration file may know nothing of them, or of
 // those that are gone: the log knows.
@@ -104,7 +104,7 @@ test.each([
 async function lastConfigurationAt(disk: MemoryDisk): Promise<number> {
   let last = Number.POSITIVE_INFINITY
   await salvageLog(disk, LOG, ({ type, payload, position }) => {
-    if (type !== RecordType.entries) return
+    if (type !== RaftRecordType.entries) return
     decodeEntries(payload, ({ kind }) => {
       if (kind === EntryKind.configuration) last = position
     })

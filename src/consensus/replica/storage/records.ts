@@ -34,18 +34,19 @@ import { type ConfigurationData, decodeConfiguration, encodeConfiguration, type 
  *     doubt      | 0 or 1 u8 |
  *     bootstrap  | a configuration, as in an entry |
  *
- * Recovery rule: read all records in order. Of hard state, base, doubt and bootstrap, the last record counts, and of
- * each peer its last record. A record of entries continues the log, or replaces it from the record's first index on
- * (Raft §5.3). A base says that a snapshot covers the log up to its index: earlier entries do not count and may be
- * missing, because older segments are removed. A base with `discard` deletes the whole log before it; the log begins
- * again after the base. A correct node never writes a gap or a decreasing term: then the node refuses to start.
+ * The `doubt` record is the lost-log mark (consensus/raft/lost-log.ts). Recovery rule: read all records in order. Of
+ * hard state, base, doubt and bootstrap, the last record counts, and of each peer its last record. A record of entries
+ * continues the log, or replaces it from the record's first index on (Raft §5.3). A base says that a snapshot covers
+ * the log up to its index: earlier entries do not count and may be missing, because older segments are removed. A base
+ * with `discard` deletes the whole log before it; the log begins again after the base. A correct node never writes a
+ * gap or a decreasing term: then the node refuses to start.
  *
  * Before segments are removed, the records that must survive (base, hard state, doubt, bootstrap, peers) are written
  * again.
  *
  * Release 0.1 wrote hard states without a commit index, and no records of base, doubt and bootstrap.
  */
-export const RecordType = { entries: 1, hardState: 2, peer: 3, base: 4, doubt: 5, bootstrap: 6 } as const
+export const RaftRecordType = { entries: 1, hardState: 2, peer: 3, base: 4, doubt: 5, bootstrap: 6 } as const
 
 const ENTRIES_HEAD_BYTES = 12
 const ENTRY_HEAD_BYTES = 13
@@ -120,7 +121,7 @@ interface Contents {
   readonly hardState: HardState
   readonly peer: PeerRecord
   readonly base: BaseRecord
-  /** True: a part of the log or of the votes was lost to damage. */
+  /** The lost-log mark: damage destroyed a part of the log or of the votes. */
   readonly doubt: boolean
   /** The configuration that the log begins with, before its first entry. */
   readonly bootstrap: ConfigurationData
@@ -149,31 +150,31 @@ const LAYOUTS: { readonly [Kind in keyof Contents]: Field<Contents[Kind]> } = {
   },
 }
 
-export function encodeRecord<Kind extends keyof Contents>(kind: Kind, content: Contents[Kind]): WalRecord {
-  return { type: RecordType[kind], payload: encodeField(LAYOUTS[kind], content) }
+export function encodeRaftRecord<Kind extends keyof Contents>(kind: Kind, content: Contents[Kind]): WalRecord {
+  return { type: RaftRecordType[kind], payload: encodeField(LAYOUTS[kind], content) }
 }
 
 /** @throws ReplicaLogMalformedError when no release writes this payload */
-export function decodeRecord<Kind extends keyof Contents>(kind: Kind, payload: Uint8Array): Contents[Kind] {
+export function decodeRaftRecord<Kind extends keyof Contents>(kind: Kind, payload: Uint8Array): Contents[Kind] {
   return readWhole(kind, payload, LAYOUTS[kind].read)
 }
 
 /**
- * The first records of a log that replaces a damaged one. The doubt comes first, and the log begins again after
+ * The first records of a log that replaces a damaged one. The lost-log mark comes first, and the log begins again after
  * `position`.
  */
-export function recordsInDoubt(
+export function lostLogRecords(
   hardState: HardState,
   position: SnapshotPosition,
   peers: readonly PeerRecord[],
   bootstrap: ConfigurationData | undefined,
 ): readonly WalRecord[] {
   return [
-    encodeRecord('doubt', true),
-    encodeRecord('hardState', hardState),
-    encodeRecord('base', { position, discard: true }),
-    ...peers.map((peer) => encodeRecord('peer', peer)),
-    ...(bootstrap === undefined ? [] : [encodeRecord('bootstrap', bootstrap)]),
+    encodeRaftRecord('doubt', true),
+    encodeRaftRecord('hardState', hardState),
+    encodeRaftRecord('base', { position, discard: true }),
+    ...peers.map((peer) => encodeRaftRecord('peer', peer)),
+    ...(bootstrap === undefined ? [] : [encodeRaftRecord('bootstrap', bootstrap)]),
   ]
 }
 

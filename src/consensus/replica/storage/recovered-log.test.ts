@@ -3,14 +3,14 @@ import { parseNodeId } from '../../../base/index.ts'
 import { EntryKind, type LogIndex, type SnapshotPosition, type Term } from '../../../protocol/index.ts'
 import type { Position } from '../../../wal/index.ts'
 import { simpleConfiguration } from '../../raft/index.ts'
-import { encodeEntries, encodeRecord, RecordType } from './records.ts'
-import { RecoveredLog } from './recovered-log.ts'
+import { encodeEntries, encodeRaftRecord, RaftRecordType } from './records.ts'
+import { RecoveredRaftLog } from './recovered-log.ts'
 
 const at = (index: number, term: number): SnapshotPosition => ({ index: index as LogIndex, term: term as Term })
 
 /** A log that is read record by record, each at the next hundred. */
 class Reading {
-  readonly log = new RecoveredLog()
+  readonly log = new RecoveredRaftLog()
   readonly entryIndex = this.log.entryIndex
   #position = 0
 
@@ -22,7 +22,7 @@ class Reading {
 
   term(term: number): this {
     const hardState = { currentTerm: term as Term, votedFor: undefined, commitIndex: 0 as LogIndex }
-    return this.add(RecordType.hardState, encodeRecord('hardState', hardState).payload)
+    return this.add(RaftRecordType.hardState, encodeRaftRecord('hardState', hardState).payload)
   }
 
   entries(term: number, from: number, to: number): this {
@@ -31,11 +31,11 @@ class Reading {
       kind: EntryKind.command,
       data: Buffer.from('x'),
     }))
-    return this.add(RecordType.entries, encodeEntries(entries, 0, entries.length))
+    return this.add(RaftRecordType.entries, encodeEntries(entries, 0, entries.length))
   }
 
   base(index: number, term: number, discard = false): this {
-    return this.add(RecordType.base, encodeRecord('base', { position: at(index, term), discard }).payload)
+    return this.add(RaftRecordType.base, encodeRaftRecord('base', { position: at(index, term), discard }).payload)
   }
 
   /** The record that holds an entry. */
@@ -152,10 +152,10 @@ test('the state is lost when no valid snapshot reaches the base', () => {
 test('a doubt is remembered until it is cleared, and the first configuration for ever', () => {
   const data = { configuration: simpleConfiguration([1, 2, 3].map(parseNodeId)), context: Uint8Array.from([9]) }
   const reading = new Reading()
-    .add(RecordType.bootstrap, encodeRecord('bootstrap', data).payload)
-    .add(RecordType.doubt, encodeRecord('doubt', true).payload)
+    .add(RaftRecordType.bootstrap, encodeRaftRecord('bootstrap', data).payload)
+    .add(RaftRecordType.doubt, encodeRaftRecord('doubt', true).payload)
   expect(reading.log.finish()).toMatchObject({ state: { doubtful: true } })
-  reading.add(RecordType.doubt, encodeRecord('doubt', false).payload)
+  reading.add(RaftRecordType.doubt, encodeRaftRecord('doubt', false).payload)
   expect(reading.log.finish()).toMatchObject({ state: { doubtful: false } })
   expect(reading.log.bootstrap).toEqual(data)
 })
@@ -163,18 +163,18 @@ test('a doubt is remembered until it is cleared, and the first configuration for
 test('a log is blank until it contains a promise', () => {
   const peer = { nodeId: parseNodeId(2), storeId: 'ab', acknowledged: 0 }
   expect(new Reading().log.isBlank).toBe(true)
-  expect(new Reading().add(RecordType.peer, encodeRecord('peer', peer).payload).log.isBlank).toBe(true)
+  expect(new Reading().add(RaftRecordType.peer, encodeRaftRecord('peer', peer).payload).log.isBlank).toBe(true)
   expect(new Reading().term(1).log.isBlank).toBe(false)
   expect(new Reading().entries(1, 1, 1).log.isBlank).toBe(false)
   expect(new Reading().base(4, 1).log.isBlank).toBe(false)
-  expect(new Reading().add(RecordType.doubt, encodeRecord('doubt', true).payload).log.isBlank).toBe(false)
+  expect(new Reading().add(RaftRecordType.doubt, encodeRaftRecord('doubt', true).payload).log.isBlank).toBe(false)
 })
 
 test('a hard state of an earlier release, without a commit index, is read', () => {
   const hardState = { currentTerm: 6 as Term, votedFor: parseNodeId(2), commitIndex: 12 as LogIndex }
-  const now = encodeRecord('hardState', hardState).payload
-  expect(new Reading().add(RecordType.hardState, now).log.hardState).toEqual(hardState)
-  const before = new Reading().add(RecordType.hardState, now.subarray(0, 10))
+  const now = encodeRaftRecord('hardState', hardState).payload
+  expect(new Reading().add(RaftRecordType.hardState, now).log.hardState).toEqual(hardState)
+  const before = new Reading().add(RaftRecordType.hardState, now.subarray(0, 10))
   expect(before.log.hardState).toEqual({ ...hardState, commitIndex: 0 })
 })
 

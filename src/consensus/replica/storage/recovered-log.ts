@@ -1,10 +1,10 @@
 import type { NodeId } from '../../../base/index.ts'
 import { type LogIndex, NO_INDEX, NO_TERM, type SnapshotPosition, type Term } from '../../../protocol/index.ts'
 import type { Position, WalRecord } from '../../../wal/index.ts'
-import { BEFORE_ALL, ReplicaLogMalformedError } from '../../decision-log/index.ts'
+import { EMPTY_POSITION, ReplicaLogMalformedError } from '../../decision-log/index.ts'
 import type { ConfigurationData, HardState, RecoveredState, TermRun } from '../../raft/index.ts'
 import { EntryIndex } from './entry-index.ts'
-import { type BaseRecord, decodeEntries, decodeRecord, type PeerRecord, RecordType } from './records.ts'
+import { type BaseRecord, decodeEntries, decodeRaftRecord, type PeerRecord, RaftRecordType } from './records.ts'
 
 type LogRecord = WalRecord & { readonly position: Position }
 
@@ -23,15 +23,15 @@ export type Recovery =
  * Reads the records of the durable log one by one and computes the state that Raft needs at start-up (the recovery rule
  * of records.ts). Keeps no entry data, so memory is limited by the entry index.
  */
-export class RecoveredLog {
+export class RecoveredRaftLog {
   readonly peers = new Map<NodeId, PeerRecord>()
   /** The position of every record of entries that counts; complete after `finish`. */
   readonly entryIndex = new EntryIndex()
   #termRuns: TermRun[] = []
   #hardState: HardState | undefined
-  #doubtful = false
+  #hasLostLog = false
   #bootstrap: ConfigurationData | undefined
-  #base = BEFORE_ALL
+  #base = EMPTY_POSITION
   /**
    * The first entry of the log. Above 1 when older segments were removed. The first remaining record may even begin
    * after an entry from which a later record replaces it.
@@ -42,15 +42,15 @@ export class RecoveredLog {
   /** True when no promise of this node (term, vote, entries) was ever written. */
   get isBlank(): boolean {
     const isEmpty = this.#firstIndex === undefined && this.#base.index === NO_INDEX
-    return isEmpty && this.#hardState === undefined && !this.#doubtful
+    return isEmpty && this.#hardState === undefined && !this.#hasLostLog
   }
 
   get hardState(): HardState {
     return this.#hardState ?? { currentTerm: NO_TERM, votedFor: undefined, commitIndex: NO_INDEX }
   }
 
-  get isDoubtful(): boolean {
-    return this.#doubtful
+  get hasLostLog(): boolean {
+    return this.#hasLostLog
   }
 
   /** The log's first configuration. Undefined in directories made by earlier releases. */
@@ -61,25 +61,25 @@ export class RecoveredLog {
   /** Adds the next record. @throws ReplicaLogMalformedError when it does not fit the earlier ones */
   add(record: LogRecord): void {
     switch (record.type) {
-      case RecordType.entries:
+      case RaftRecordType.entries:
         this.#addEntries(record)
         break
-      case RecordType.hardState:
-        this.#addHardState(decodeRecord('hardState', record.payload))
+      case RaftRecordType.hardState:
+        this.#addHardState(decodeRaftRecord('hardState', record.payload))
         break
-      case RecordType.peer: {
-        const peer = decodeRecord('peer', record.payload)
+      case RaftRecordType.peer: {
+        const peer = decodeRaftRecord('peer', record.payload)
         this.peers.set(peer.nodeId, peer)
         break
       }
-      case RecordType.base:
-        this.#addBase(decodeRecord('base', record.payload), record.position)
+      case RaftRecordType.base:
+        this.#addBase(decodeRaftRecord('base', record.payload), record.position)
         break
-      case RecordType.doubt:
-        this.#doubtful = decodeRecord('doubt', record.payload)
+      case RaftRecordType.doubt:
+        this.#hasLostLog = decodeRaftRecord('doubt', record.payload)
         break
-      case RecordType.bootstrap:
-        this.#bootstrap = decodeRecord('bootstrap', record.payload)
+      case RaftRecordType.bootstrap:
+        this.#bootstrap = decodeRaftRecord('bootstrap', record.payload)
         break
       default:
         throw new ReplicaLogMalformedError(`a record of the unknown type ${record.type} at position ${record.position}`)
@@ -92,30 +92,30 @@ export class RecoveredLog {
    * A snapshot covers only committed entries. So a log that lacks its last entry either ends before it, or has
    * uncommitted entries instead: then the log begins again after the snapshot. A log that has this entry continues.
    *
-   * @param isPart the log is damaged, and only the records before the damage were read. The records of its beginning
-   * and its last term may be in the unread part. For a report of what is left.
+   * @param isPartial the log is damaged, and only the records before the damage were read. The records of its beginning
+   * and its last term may be in the unread part. Used to report what is left.
    * @throws ReplicaLogMalformedError
    */
-  finish(snapshot: SnapshotPosition = BEFORE_ALL, isPart = false): Recovery {
-    const base = this.#baseFor(snapshot, isPart)
+  finish(snapshot: SnapshotPosition = EMPTY_POSITION, isPartial = false): Recovery {
+    const base = this.#baseFor(snapshot, isPartial)
     if (base.index > snapshot.index) return { kind: 'lacking', base }
     const beginsAnew = !this.#holds(snapshot)
     const log = beginsAnew ? this.#beginAfter(snapshot) : this.#cutBefore(base)
     // The hard state is written before the entries of its term, so this log was not written by a correct node.
     const lastTerm = log.termRuns.at(-1)?.term ?? log.baseTerm
-    if (!isPart && lastTerm > this.hardState.currentTerm) {
+    if (!isPartial && lastTerm > this.hardState.currentTerm) {
       throw new ReplicaLogMalformedError(
         `the last entry is of term ${lastTerm}, but the node only knew term ${this.hardState.currentTerm}`,
       )
     }
-    const state = { hardState: this.hardState, ...log, lastApplied: snapshot.index, doubtful: this.#doubtful }
+    const state = { hardState: this.hardState, ...log, lastApplied: snapshot.index, doubtful: this.#hasLostLog }
     return { kind: 'whole', state, beginsAnew }
   }
 
-  #baseFor(snapshot: SnapshotPosition, isPart: boolean): SnapshotPosition {
+  #baseFor(snapshot: SnapshotPosition, isPartial: boolean): SnapshotPosition {
     const first = this.#firstIndex ?? 1
     if (first <= this.#base.index + 1) return this.#base
-    if (!isPart) {
+    if (!isPartial) {
       throw new ReplicaLogMalformedError(
         `it begins with entry ${first}, and no record explains why the earlier entries are missing`,
       )

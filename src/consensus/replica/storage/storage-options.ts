@@ -7,10 +7,10 @@ export interface RaftStorageOptions {
   readonly directory: string
   readonly clusterId: ClusterId
   readonly nodeId: NodeId
-  /** The size of one file of the log. */
+  /** The size of one segment file. */
   readonly segmentBytesMax: number | undefined
   readonly clock: Clock
-  /** 16 random bytes for the id of a new directory. Default: from the machine's secure generator. */
+  /** 16 random bytes for the id of a new directory. Default: the system's secure generator. */
   readonly random?: () => Uint8Array
   /** Called once, when a write or sync fails. Nothing becomes durable afterwards. */
   readonly onFailure: (error: Error) => void

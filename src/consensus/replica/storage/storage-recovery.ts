@@ -12,14 +12,14 @@ import { type HardState, type RecoveredState, votersOf } from '../../raft/index.
 import { takenName } from '../snapshots/snapshot-names.ts'
 import { openSnapshots, type SnapshotStore } from '../snapshots/snapshot-store.ts'
 import { readMembers } from './readable-members.ts'
-import { encodeRecord, recordsInDoubt } from './records.ts'
-import { RecoveredLog } from './recovered-log.ts'
+import { encodeRaftRecord, lostLogRecords } from './records.ts'
+import { RecoveredRaftLog } from './recovered-log.ts'
 import type { RaftStorageOptions } from './storage-options.ts'
 
 /** The recovered and consistent content of the disk. */
 export interface RecoveredStorage {
   readonly wal: Wal
-  readonly log: RecoveredLog
+  readonly log: RecoveredRaftLog
   readonly state: RecoveredState
   readonly snapshots: SnapshotStore
   readonly damage: Error | undefined
@@ -33,16 +33,16 @@ export interface RecoveredStorage {
  * | begins at its first entry | none, or within the log | continues; replays the entries after the snapshot |
  * | begins after a base | at or after the base, within the log | the same |
  * | ends before the snapshot, or conflicts | any | restarts its log after the snapshot (interrupted installation) |
- * | begins after a base | none, or before the base | lost a part of its state: comes back doubtful |
- * | damaged | any, or none | lost promises: the log is set aside, and the node comes back doubtful |
+ * | begins after a base | none, or before the base | lost a part of its state: starts with the lost-log mark |
+ * | damaged | any, or none | lost votes or entries: sets the log aside, and starts with the lost-log mark |
  *
- * A doubtful node keeps what is still valid (terms, peers, the snapshot). Its first write says that it is doubtful, so
- * no crash leaves a directory that has lost something without a record of it. Without other nodes the loss cannot be
+ * A node with a lost log keeps what is still valid (terms, peers, the snapshot). Its first write is the lost-log mark,
+ * so no crash leaves a directory that has lost something without a record of it. Without other nodes the loss cannot be
  * repaired, and setting the files aside would only hide them from the operator who recovers the node by hand. So such a
  * node refuses to start and changes nothing.
  */
 export async function recoverStorage(options: RaftStorageOptions): Promise<RecoveredStorage> {
-  const log = new RecoveredLog()
+  const log = new RecoveredRaftLog()
   try {
     return await open(options, log)
   } catch (error) {
@@ -50,7 +50,7 @@ export async function recoverStorage(options: RaftStorageOptions): Promise<Recov
     const snapshots = await openSnapshots(options)
     if (!(await hasOthers(options, snapshots))) throw error
     const movedTo = await setAside(options, log, snapshots, error)
-    return { ...(await open(options, new RecoveredLog())), damage: new WalSetAsideError(error, movedTo) }
+    return { ...(await open(options, new RecoveredRaftLog())), damage: new WalSetAsideError(error, movedTo) }
   }
 }
 
@@ -60,14 +60,14 @@ export async function recoverStorage(options: RaftStorageOptions): Promise<Recov
  */
 async function hasOthers(options: RaftStorageOptions, snapshots: SnapshotStore): Promise<boolean> {
   const { disk, directory, nodeId } = options
-  const { configuration, isBlankInDoubt } = await readMembers(disk, directory, snapshots)
+  const { configuration, isAwaitingRebuild } = await readMembers(disk, directory, snapshots)
   // The node was already waiting to be rebuilt, and its directory contains nothing of value.
-  if (isBlankInDoubt) return true
+  if (isAwaitingRebuild) return true
   if (configuration === undefined) return options.hasOthers ?? true
   return votersOf(configuration).some((voter) => voter !== nodeId)
 }
 
-async function open(options: RaftStorageOptions, log: RecoveredLog): Promise<RecoveredStorage> {
+async function open(options: RaftStorageOptions, log: RecoveredRaftLog): Promise<RecoveredStorage> {
   const wal = await openWal(options, log)
   try {
     const snapshots = await openSnapshots(options)
@@ -81,7 +81,7 @@ async function open(options: RaftStorageOptions, log: RecoveredLog): Promise<Rec
   }
 }
 
-function openWal(options: RaftStorageOptions, log: RecoveredLog): Promise<Wal> {
+function openWal(options: RaftStorageOptions, log: RecoveredRaftLog): Promise<Wal> {
   const { disk, directory, segmentBytesMax, clock, random } = options
   return Wal.open({
     disk,
@@ -105,14 +105,14 @@ function identityOf({ clusterId, nodeId }: RaftStorageOptions) {
 async function completeLog(
   options: RaftStorageOptions,
   wal: Wal,
-  log: RecoveredLog,
+  log: RecoveredRaftLog,
   snapshots: SnapshotStore,
 ): Promise<Error | undefined> {
   if (log.isBlank && options.bootstrap !== undefined) {
-    await write(wal, log, [encodeRecord('bootstrap', options.bootstrap)])
+    await write(wal, log, [encodeRaftRecord('bootstrap', options.bootstrap)])
   }
   const { position } = snapshots
-  const base = encodeRecord('base', { position, discard: true })
+  const base = encodeRaftRecord('base', { position, discard: true })
   const recovery = log.finish(position)
   if (recovery.kind === 'whole') {
     if (recovery.beginsAnew) await write(wal, log, [base])
@@ -120,12 +120,12 @@ async function completeLog(
   }
   const damage = lost(snapshots, recovery.base)
   if (options.mayRebuild !== true || !(await hasOthers(options, snapshots))) throw damage
-  await write(wal, log, [encodeRecord('doubt', true), base])
+  await write(wal, log, [encodeRaftRecord('doubt', true), base])
   return damage
 }
 
 /** Durably appends records, and adds them to `log`. */
-async function write(wal: Wal, log: RecoveredLog, records: readonly WalRecord[]) {
+async function write(wal: Wal, log: RecoveredRaftLog, records: readonly WalRecord[]) {
   const positions = await new Promise<readonly Position[]>((resolve, reject) => {
     const appended = wal.append(records, () => resolve(appended), reject)
   })
@@ -138,20 +138,20 @@ function lost(snapshots: SnapshotStore, base: SnapshotPosition): SnapshotDamaged
 }
 
 /**
- * Replaces the damaged log by a fresh one that keeps what is still valid and says that the node is in doubt.
+ * Replaces the damaged log by a fresh one that keeps what is still valid and has the lost-log mark.
  *
  * @returns the directory of the damaged files
  */
 async function setAside(
   options: RaftStorageOptions,
-  log: RecoveredLog,
+  log: RecoveredRaftLog,
   snapshots: SnapshotStore,
   damage: WalDamagedError,
 ): Promise<string> {
   const { disk, directory, segmentBytesMax, random } = options
   const { position } = snapshots
   const hardState = atLeast(log.hardState, position.term)
-  const firstRecords = recordsInDoubt(hardState, position, [...log.peers.values()], log.bootstrap ?? options.bootstrap)
+  const firstRecords = lostLogRecords(hardState, position, [...log.peers.values()], log.bootstrap ?? options.bootstrap)
   const { movedTo } = await setAsideDamagedLog(
     { disk, directory, identity: identityOf(options), segmentBytesMax, random, firstRecords },
     damage,

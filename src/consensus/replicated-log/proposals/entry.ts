@@ -5,7 +5,7 @@ import { ByteReader, ByteWriter, CodecError } from '../../../base/index.ts'
 //   u8   format, 1
 //   u8   kind: 0 command, 1 marker
 //   u64  run: the process that proposed it
-//   u64  number: its place among the proposals of that process
+//   u64  number: its sequence number among the proposals of that process
 //   u64  term: the only one in which the entry counts
 //   …    the command (value.ts); in a marker nothing, or a note of verifier.ts
 
@@ -16,7 +16,7 @@ const ENTRY_HEADER_BYTES = 26
 
 export interface EntryHeader {
   readonly kind: (typeof KINDS)[number]
-  /** A random number that names one run of a process. */
+  /** A random number that identifies one run of a process. */
   readonly run: number
   readonly number: number
   readonly term: number

@@ -1,2 +1,3 @@
+/** Pure: the entry format, and resending commands so that each takes effect at most once. */
 export { decodeEntry, encodeEntry, type LogEntry } from './entry.ts'
-export { type Proposal, Proposals } from './proposals.ts'
+export { type CommandProposal, Proposals } from './proposals.ts'

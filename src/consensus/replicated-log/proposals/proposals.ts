@@ -1,21 +1,21 @@
 import { assert } from '../../../base/index.ts'
 import { type EntryHeader, encodeEntry } from './entry.ts'
 
-/** A command on its way into the log. */
-export interface Proposal {
+/** A command that has been proposed and not yet applied. */
+export interface CommandProposal {
   /** The encoded command. */
   readonly command: Uint8Array
   /** Default `command`. The value of a marker does not reach the state machine. */
   readonly kind?: EntryHeader['kind']
 }
 
-/** An entry that should be given to the leader now. */
+/** An entry that should be sent to the leader now. */
 export interface DueEntry {
   readonly number: number
   readonly bytes: Buffer
 }
 
-/** One way to one leader: calls in its own process, or a connection to it. */
+/** One route to one leader: direct calls within its process, or a connection to it. */
 interface Route {
   /** Counted from 1. */
   readonly id: number
@@ -29,8 +29,8 @@ interface Sent<P> {
 }
 
 /**
- * The commands of one process that are not applied yet. It sends each one again until it is applied, and never causes
- * two entries that count. No replicated table of past commands is needed for that, because of three facts:
+ * The commands of one process that are not applied yet. Each is resent until it is applied, but never takes effect
+ * twice. No replicated table of past commands is needed for that, because of three facts:
  *
  * 1. An entry counts only in the term that it names (state-machine-host.ts), and along a log the terms never decrease
  *    (Raft §5.3). So after an entry of a later term, no entry of an earlier one counts.
@@ -41,18 +41,18 @@ interface Sent<P> {
  *
  * A leader that refuses an entry has not appended it, so that command is sent again without a marker.
  */
-export class Proposals<P extends Proposal> {
+export class Proposals<P extends CommandProposal> {
   readonly #run: number
-  /** Not in the log for certain, and not given up; oldest first. */
+  /** Proposals that are certainly not in the log, and not abandoned; oldest first. */
   readonly #due = new Set<P>()
-  /** The place in `#due`. Everything before it was taken, so looking for the first one would pass over many holes. */
+  /** A cursor into `#due`. Everything before it was deleted, so restarting the iteration would skip over many holes. */
   #next = this.#due.values()
   /** By the number of the entry. Each entry has its own, also when its command is sent again. */
   readonly #sent = new Map<number, Sent<P>>()
   #lastNumber = 0
   #lastRoute = 0
   #route: Route | undefined
-  /** The marker of the present route, while commands of earlier routes wait for it. */
+  /** The marker of the current route, while commands of earlier routes wait for it. */
   #marker: { readonly number: number | undefined } | undefined
 
   /** @param run a random number that no other process has */
@@ -60,7 +60,7 @@ export class Proposals<P extends Proposal> {
     this.#run = run
   }
 
-  /** The term of the present route. */
+  /** The term of the current route. */
   get term(): number | undefined {
     return this.#route?.term
   }
@@ -69,7 +69,7 @@ export class Proposals<P extends Proposal> {
     this.#due.add(proposal)
   }
 
-  /** There is a new route, to the leader of `term`. Nothing is sent through the one before any more. */
+  /** Starts a new route, to the leader of `term`. Nothing more is sent through the previous one. */
   begin(term: number): void {
     assert(term >= (this.#route?.term ?? 0), 'this node never returns to an earlier term')
     this.#route = { id: ++this.#lastRoute, term }
@@ -82,7 +82,7 @@ export class Proposals<P extends Proposal> {
     this.#marker = undefined
   }
 
-  /** Takes the next entry, which is then given to the leader. */
+  /** Returns the next entry to send to the leader. */
   take(): DueEntry | undefined {
     const route = this.#route
     if (route === undefined) return undefined
@@ -108,7 +108,11 @@ export class Proposals<P extends Proposal> {
     this.#due.add(sent.proposal)
   }
 
-  /** An entry of this process was applied, and counts. @returns its proposal, unless it was given up */
+  /**
+   * An entry of this process was applied, and counts.
+   *
+   * @returns its proposal, unless it was abandoned
+   */
   applied(number: number): P | undefined {
     if (this.#marker?.number === number) this.#sendLostAgain()
     const sent = this.#sent.get(number)
@@ -116,14 +120,18 @@ export class Proposals<P extends Proposal> {
     return sent?.proposal
   }
 
-  /** Gives a proposal up. @returns true when it is not in the log, and never will be */
+  /**
+   * Abandons a proposal.
+   *
+   * @returns true when it is not in the log, and never will be
+   */
   giveUp(proposal: P): boolean {
     if (this.#due.delete(proposal)) return true
     for (const [number, sent] of this.#sent) if (sent.proposal === proposal) this.#sent.delete(number)
     return false
   }
 
-  /** Gives up all proposals that may be in the log. */
+  /** Abandons all proposals that may be in the log. */
   giveUpSent(): readonly P[] {
     const proposals = [...this.#sent.values()].map(({ proposal }) => proposal)
     this.#sent.clear()

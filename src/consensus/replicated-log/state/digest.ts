@@ -1,23 +1,24 @@
 import { createHash } from 'node:crypto'
-import { type Cell, type Graph, graphOf, isReference, type Row } from './graph.ts'
+import { type Cell, type Graph, type GraphRow, graphOf, isReference } from './graph.ts'
 import { STATE } from './state-codec.ts'
 
 /** A longer summary of an object is replaced by its hash. */
 const SUMMARY_LENGTH_MAX = 512
 
 /**
- * A hash of a state's values, prototypes and order of keys. Nodes of different releases compare it, so it must not change.
+ * A hash of a state's values, prototypes and order of keys. Nodes of different releases compare it, so it must not
+ * change.
  *
  * It ignores whether equal objects are one object, and whether they are frozen: a node that has restored a snapshot has
  * a copy where the others have a constant of the program, and that is no divergence.
  *
  * @throws UnstorableValueError
  */
-export function digestOf(state: unknown): string {
+export function stateDigest(state: unknown): string {
   return hash(state instanceof Uint8Array ? `bytes#${hash(state)}` : summarize(graphOf(state, STATE)))
 }
 
-/** Summarizes each object once, after its parts. It has a stack of its own, because a state may be of any depth. */
+/** Summarizes each object once, after its parts. Uses an explicit stack, because a state may be of any depth. */
 function summarize({ root, rows }: Graph): string {
   const summaries = new Array<string | undefined>(rows.length)
   /** Rows to enter; as `~row`, rows whose parts are done. */
@@ -29,7 +30,7 @@ function summarize({ root, rows }: Graph): string {
       summaries[~number] = summaryOf(rows[~number]!, textOf)
       depth--
     } else if (summaries[number] === undefined) {
-      // Parts that refer back to this object see this.
+      // The placeholder for cyclic references to this object.
       summaries[number] = `^${depth++}`
       stack.push(~number)
       const [, contents, properties] = rows[number]!
@@ -40,7 +41,7 @@ function summarize({ root, rows }: Graph): string {
   return textOf(root)
 }
 
-function summaryOf([kind, contents, properties]: Row, textOf: (cell: Cell) => string): string {
+function summaryOf([kind, contents, properties]: GraphRow, textOf: (cell: Cell) => string): string {
   const listOf = (cells: readonly Cell[]): string =>
     cells.some(isReference) ? `[${cells.map(textOf).join()}]` : JSON.stringify(cells)
   const summary = kind + listOf(contents) + listOf(properties)

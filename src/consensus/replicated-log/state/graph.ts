@@ -1,18 +1,21 @@
 import { isDeepStrictEqual, types } from 'node:util'
-import { isObjectPrototype, nameOf, stepTo, UnstorableValueError } from '../value.ts'
+import { describeType, isObjectPrototype, stepTo, UnstorableValueError } from '../value.ts'
 
 /**
- * A value as JSON. What JSON has stands for itself; `[n]` is the object in row n; the rest is `['undefined']`,
+ * A value as JSON. A JSON primitive represents itself; `[n]` is the object in row n; the rest is `['undefined']`,
  * `['number', 'NaN']` or `['bigint', '10']`.
  */
 export type Cell = null | boolean | number | string | readonly [number] | readonly [string, string?]
 
 /** One object. */
-export type Row = readonly [
+export type GraphRow = readonly [
   kind: Kind,
-  /** An object's prototype (nothing for `Object.prototype`), a sparse array's length, a date's time, or else the entries. */
+  /**
+   * An object's prototype (nothing for `Object.prototype`), a sparse array's length, a date's time, or else the
+   * entries.
+   */
   contents: readonly Cell[],
-  /** Keys and values in turn, in their order. */
+  /** Alternating keys and values, in property order. */
   properties: readonly Cell[],
   integrity?: Integrity,
 ]
@@ -20,7 +23,7 @@ export type Row = readonly [
 /** A state as a flat table, so that neither its depth nor its cycles matter. */
 export interface Graph {
   readonly root: Cell
-  readonly rows: readonly Row[]
+  readonly rows: readonly GraphRow[]
 }
 
 /** `sparse`: an array with holes or named properties. */
@@ -66,11 +69,11 @@ class GraphBuilder {
     this.isJson = false
     if (value === undefined) return ['undefined']
     if (typeof value === 'number' || typeof value === 'bigint') return [typeof value, value === 0 ? '-0' : `${value}`]
-    throw this.#unstorable(parent, key, `is ${nameOf(value)}`)
+    throw this.#unstorable(parent, key, `is ${describeType(value)}`)
   }
 
-  rows(): Row[] {
-    const rows: Row[] = []
+  rows(): GraphRow[] {
+    const rows: GraphRow[] = []
     // The loop also visits the objects that it adds.
     for (const [object, number] of this.#numbers) rows.push(this.#rowOf(object, number))
     return rows
@@ -87,9 +90,9 @@ class GraphBuilder {
     return this.#parents.push(parent) - 1
   }
 
-  #rowOf(object: object, number: number): Row {
+  #rowOf(object: object, number: number): GraphRow {
     const kind = kindOf(object)
-    if (kind === undefined) throw this.#unstorable(number, '', `is ${nameOf(object)}`)
+    if (kind === undefined) throw this.#unstorable(number, '', `is ${describeType(object)}`)
     const integrity = integrityOf(object)
     const contents = this.#contentsOf(kind, object, number)
     const properties = kind === 'array' ? [] : this.#propertiesOf(kind, object, number, integrity)
@@ -143,7 +146,10 @@ class GraphBuilder {
   }
 }
 
-/** Undefined for an instance of any other class, including subclasses. Classes go by name, because realms have their own. */
+/**
+ * Undefined for an instance of any other class, including subclasses. Classes are compared by name, because each realm
+ * has its own.
+ */
 function kindOf(object: object): Kind | undefined {
   const prototype: object | null = Object.getPrototypeOf(object)
   if (prototype === Object.prototype && !Array.isArray(object)) return 'object'
@@ -170,7 +176,9 @@ function faultOf(property: PropertyDescriptor, integrity: Integrity | undefined)
   return undefined
 }
 
-/** Listing the keys would make a string of each index. A copy lacks named properties, and the comparison notices that. */
+/**
+ * Listing the keys would make a string of each index. A copy lacks named properties, and the comparison notices that.
+ */
 function arrayKindOf(array: readonly unknown[]): Kind {
   for (let index = 0; index < array.length; index++) if (!(index in array)) return 'sparse'
   return isDeepStrictEqual(array, array.slice()) ? 'array' : 'sparse'

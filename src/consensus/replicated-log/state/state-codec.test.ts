@@ -3,8 +3,8 @@ import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { CodecError } from '../../../base/index.ts'
-import { decodeValue } from '../value.ts'
-import { decodeState, digestOf, encodeState } from './index.ts'
+import { decodeLogValue } from '../value.ts'
+import { decodeState, encodeState, stateDigest } from './index.ts'
 
 const copyOf = <T>(state: T): T => decodeState(encodeState(state)) as T
 /** Unlike equality, this shows the order of keys. */
@@ -25,7 +25,7 @@ test('any state of plain data is restored exactly, and keeps its digest', () => 
   fc.assert(
     fc.property(anyState, (state) => {
       expect(shown(copyOf(state))).toBe(shown(state))
-      expect(digestOf(copyOf(state))).toBe(digestOf(state))
+      expect(stateDigest(copyOf(state))).toBe(stateDigest(state))
     }),
   )
 })
@@ -75,12 +75,12 @@ test('the depth of a state does not matter, nor the number of paths through it',
   let [list, ladder]: [Link, Link] = [{}, {}]
   for (let at = 0; at < 20_000; at++) list = { next: list }
   for (let at = 0; at < 200; at++) ladder = { next: ladder, other: ladder }
-  for (const state of [list, ladder]) expect(digestOf(copyOf(state))).toBe(digestOf(state))
+  for (const state of [list, ladder]) expect(stateDigest(copyOf(state))).toBe(stateDigest(state))
 })
 
 test('a state that JSON stores exactly is stored as earlier releases read it, also from another realm', () => {
   for (const state of [{ a: [1, { b: null }] }, runInNewContext('({ a: [1, { b: null }] })')])
-    expect(decodeValue(encodeState(state))).toEqual({ a: [1, { b: null }] })
+    expect(decodeLogValue(encodeState(state))).toEqual({ a: [1, { b: null }] })
 })
 
 class Account {}
@@ -112,16 +112,16 @@ test('states that behave differently have different digests', () => {
   const long = (last: number) => [{ text: 'x'.repeat(1_000), last }]
   const states = [0, -0, '0', 0n, null, Number.NaN, {}, Object.create(null), [], [undefined], new Array(1), new Set()]
   states.push({ a: 1, b: 2 }, { b: 2, a: 1 }, { a: undefined }, inner, outer, long(1), long(2), Buffer.from('0'))
-  expect(new Set(states.map(digestOf)).size).toBe(states.length)
+  expect(new Set(states.map(stateDigest)).size).toBe(states.length)
 })
 
 test('a copy in place of a shared constant does not change the digest', () => {
   const role = Object.freeze({ name: 'guest' })
-  expect(digestOf([role, { ...role }])).toBe(digestOf([role, role]))
+  expect(stateDigest([role, { ...role }])).toBe(stateDigest([role, role]))
 })
 
 test('the digest is the same in every release', () => {
-  expect(digestOf({ a: [1, undefined, new Map([['b', 'x'.repeat(600)]])] })).toMatchInlineSnapshot(
+  expect(stateDigest({ a: [1, undefined, new Map([['b', 'x'.repeat(600)]])] })).toMatchInlineSnapshot(
     `"2d6559a7e1115f126123a75dc08ff451ce930d0ec69ab22e8ecc17061e937dbf"`,
   )
 })

@@ -1,6 +1,6 @@
 import { CodecError } from '../../../base/index.ts'
-import { decodeValue, encodeValue, JSON_KIND, withKind } from '../value.ts'
-import { type Cell, type Graph, graphOf, type Integrity, isReference, type Row } from './graph.ts'
+import { decodeLogValue, encodeLogValue, JSON_KIND, withKind } from '../value.ts'
+import { type Cell, type Graph, type GraphRow, graphOf, type Integrity, isReference } from './graph.ts'
 
 // A state, as bytes. Nodes that restore it must behave like those that kept the original, so nothing may be lost.
 //
@@ -16,8 +16,8 @@ export const STATE = 'snapshot()'
 
 /** @throws UnstorableValueError for a state that cannot be rebuilt exactly */
 export function encodeState(state: unknown): Buffer {
-  if (state instanceof Uint8Array) return encodeValue(state, STATE)
-  // A missing `return`, rather than a state.
+  if (state instanceof Uint8Array) return encodeLogValue(state, STATE)
+  // More likely a missing `return` than a state.
   if (state === undefined) throw new TypeError(`${STATE} returned undefined; return the whole state`)
   const { root, rows, isJson } = graphOf(state, STATE)
   const json = isJson ? jsonUnlessTooDeep(state) : undefined
@@ -27,7 +27,7 @@ export function encodeState(state: unknown): Buffer {
 
 /** @throws CodecError for bytes that `encodeState` did not return */
 export function decodeState(bytes: Buffer): unknown {
-  if (bytes[0] !== GRAPH_KIND) return decodeValue(bytes)
+  if (bytes[0] !== GRAPH_KIND) return decodeLogValue(bytes)
   try {
     return build(JSON.parse(bytes.toString('utf8', 1)))
   } catch (cause) {
@@ -64,7 +64,7 @@ function primitiveOf(cell: Cell): unknown {
   return type === 'bigint' ? BigInt(text) : Number(text)
 }
 
-function emptyObjectOf([kind, [first = null]]: Row): object {
+function emptyObjectOf([kind, [first = null]]: GraphRow): object {
   switch (kind) {
     case 'object':
       return {}
@@ -81,7 +81,7 @@ function emptyObjectOf([kind, [first = null]]: Row): object {
   }
 }
 
-function fill(object: object, [kind, cells, properties, integrity]: Row, read: (cell: Cell) => unknown): void {
+function fill(object: object, [kind, cells, properties, integrity]: GraphRow, read: (cell: Cell) => unknown): void {
   for (let at = 0; at < properties.length; at += 2) {
     const [key, value] = [properties[at] as string, read(properties[at + 1]!)]
     // Assigning to an inherited key, such as `__proto__`, may not create a property.

@@ -1,5 +1,5 @@
 import type { Clock, NodeId } from '../../../base/index.ts'
-import type { Outside } from '../../../consensus/replica/index.ts'
+import type { ExternalConnectivity } from '../../../consensus/replica/index.ts'
 import { resourceOfJoined } from '../../../protocol/index.ts'
 import type { ParticipantRegistry } from '../../participants/index.ts'
 import type { ResourceChecks } from './resource-checks.ts'
@@ -37,7 +37,7 @@ export class Reachability {
     if (this.#reports.size < REPORTS_MAX) this.#reports.set(from, { about, atMs: this.#parts.clock.monotonicMs() })
   }
 
-  now(): Outside {
+  now(): ExternalConnectivity {
     const { clock, checks, participants, clients } = this.#parts
     const nowMs = clock.monotonicMs()
     // Not joined participants: they connect and disconnect with their application.
