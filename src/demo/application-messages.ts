@@ -1,21 +1,21 @@
-import type { Places } from './companies.ts'
+import type { Endpoints } from './companies.ts'
 
-/** The orders for a new application process. */
-export interface ApplicationOrders {
+/** The first message to a new application process. */
+export interface ApplicationConfig {
   readonly kind: 'start'
   /** Unique in the whole run, because booking numbers begin with it. */
   readonly name: string
   readonly seed: number
-  readonly places: Places
-  /** Bookings at a time. */
+  readonly endpoints: Endpoints
+  /** The number of concurrent bookings. */
   readonly concurrency: number
   /** The file to which each known outcome is appended, as a line `booking outcome`. */
-  readonly toldFile: string
+  readonly outcomesFile: string
   readonly horizon: number
 }
 
-/** The report of an application, several times a second. */
-export interface ApplicationNews {
+/** What an application reports to the main process, several times a second. */
+export interface ApplicationReport {
   readonly kind: 'news'
   /** When the application learned of each commit, in ms since 1970. */
   readonly committed: number[]

@@ -1,26 +1,26 @@
 import { fileURLToPath } from 'node:url'
 import type { Prng } from '../base/index.ts'
 import { packageFile } from '../base/package-files.ts'
-import type { ApplicationNews, ApplicationOrders } from './application-messages.ts'
+import type { ApplicationConfig, ApplicationReport } from './application-messages.ts'
 import { ServerProcess } from './local-fleet/index.ts'
 
 const PROGRAM = fileURLToPath(packageFile('bin/demo/application.js'))
 
 /** Starts, kills and replaces the application processes. */
-export class Applications {
-  readonly #common: Omit<ApplicationOrders, 'kind' | 'name' | 'seed' | 'horizon'>
-  readonly #onNews: (news: ApplicationNews) => void
+export class ApplicationProcesses {
+  readonly #common: Omit<ApplicationConfig, 'kind' | 'name' | 'seed' | 'horizon'>
+  readonly #onReport: (report: ApplicationReport) => void
   readonly #running = new Map<string, ServerProcess>()
   #started = 0
   #horizon = 0
   #stopping = false
 
   constructor(
-    common: Omit<ApplicationOrders, 'kind' | 'name' | 'seed' | 'horizon'>,
-    onNews: (news: ApplicationNews) => void,
+    common: Omit<ApplicationConfig, 'kind' | 'name' | 'seed' | 'horizon'>,
+    onReport: (report: ApplicationReport) => void,
   ) {
     this.#common = common
-    this.#onNews = onNews
+    this.#onReport = onReport
   }
 
   get names(): readonly string[] {
@@ -30,7 +30,7 @@ export class Applications {
   start(): void {
     const number = ++this.#started
     const name = `app${number}`
-    const application = new ServerProcess({ name, args: [PROGRAM], onMessage: this.#onNews })
+    const application = new ServerProcess({ name, args: [PROGRAM], onMessage: this.#onReport })
     application.start()
     this.#running.set(name, application)
     void application.ended().then(() => this.#running.delete(name))

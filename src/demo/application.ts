@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Prng, systemClock } from '../base/index.ts'
 import { Concordat, OutcomeUnknownError } from '../client/index.ts'
 import { Refused, SagaCompensatedError } from '../workflows/saga/index.ts'
-import type { ApplicationNews, ApplicationOrders } from './application-messages.ts'
+import type { ApplicationConfig, ApplicationReport } from './application-messages.ts'
 import { openCompanies } from './companies.ts'
 import { ACCOUNTS } from './participant-processes.ts'
 import { rollbackReason } from './rollback-reason.ts'
@@ -15,30 +15,30 @@ import { type Bookings, bookings, type Trip } from './trip.ts'
  * if this process is killed right after.
  */
 class Application {
-  readonly #orders: ApplicationOrders
+  readonly #config: ApplicationConfig
   readonly #book: Bookings
   readonly #prng: Prng
-  readonly #toldFile: number
+  readonly #outcomesFile: number
   readonly #concordat: Concordat
   #horizon: number
   #sequence = 0
   #sagasStarted = Promise.resolve()
   #stopping = false
-  #news = emptyNews()
+  #pending = emptyReport()
 
-  constructor(orders: ApplicationOrders) {
-    this.#orders = orders
-    this.#horizon = orders.horizon
-    this.#prng = new Prng(orders.seed)
-    this.#toldFile = openSync(orders.toldFile, 'a')
-    this.#concordat = new Concordat({ coordinators: orders.places.coordinators, name: orders.name })
-    this.#book = bookings(this.#concordat, openCompanies(orders.places, orders.concurrency + 2))
+  constructor(config: ApplicationConfig) {
+    this.#config = config
+    this.#horizon = config.horizon
+    this.#prng = new Prng(config.seed)
+    this.#outcomesFile = openSync(config.outcomesFile, 'a')
+    this.#concordat = new Concordat({ coordinators: config.endpoints.coordinators, name: config.name })
+    this.#book = bookings(this.#concordat, openCompanies(config.endpoints, config.concurrency + 2))
   }
 
   async run(): Promise<void> {
     const timer = setInterval(() => this.#report(), 50)
     this.#sagasStarted = untilDone(() => this.#book.sagas.start())
-    await Promise.all(Array.from({ length: this.#orders.concurrency }, () => this.#bookUntilStopped()))
+    await Promise.all(Array.from({ length: this.#config.concurrency }, () => this.#bookUntilStopped()))
     await this.#sagasStarted
     await untilDone(() => this.#finishSagas())
     await this.#book.sagas.close()
@@ -67,7 +67,7 @@ class Application {
     // Wide enough that most seats are free, and narrow enough that some are taken.
     const near = () => this.#horizon + this.#prng.between(1, 10_000)
     return {
-      booking: `${this.#orders.name}-${++this.#sequence}`,
+      booking: `${this.#config.name}-${++this.#sequence}`,
       seat: near(),
       room: near(),
       account: this.#prng.between(1, ACCOUNTS),
@@ -80,9 +80,9 @@ class Application {
     const startedMs = systemClock.monotonicMs()
     try {
       await this.#book.atOnce(trip)
-      this.#tell(trip, 'committed')
-      this.#news.committed.push(Date.now())
-      this.#news.latenciesMs.push(systemClock.monotonicMs() - startedMs)
+      this.#recordOutcome(trip, 'committed')
+      this.#pending.committed.push(Date.now())
+      this.#pending.latenciesMs.push(systemClock.monotonicMs() - startedMs)
     } catch (error) {
       await this.#failed(trip, error)
     }
@@ -92,18 +92,18 @@ class Application {
     await this.#sagasStarted
     try {
       await this.#book.inSteps(trip)
-      this.#tell(trip, 'committed')
-      this.#news.inSteps++
+      this.#recordOutcome(trip, 'committed')
+      this.#pending.inSteps++
     } catch (error) {
       const isUndone = error instanceof SagaCompensatedError
-      // Otherwise it goes on, here or in another process.
-      this.#tell(trip, isUndone ? 'aborted' : 'unknown')
-      if (isUndone) this.#news.undone++
-      else this.#news.unknown++
+      // Otherwise the saga continues, here or in another process.
+      this.#recordOutcome(trip, isUndone ? 'aborted' : 'unknown')
+      if (isUndone) this.#pending.undone++
+      else this.#pending.unknown++
     }
   }
 
-  /** Those of killed applications as well. */
+  /** Waits for all open sagas, including those of killed applications. */
   async #finishSagas(): Promise<void> {
     const { sagas } = this.#book
     for (const state of ['running', 'turning'] as const) {
@@ -113,33 +113,33 @@ class Application {
 
   async #failed(trip: Trip, error: unknown): Promise<void> {
     if (error instanceof OutcomeUnknownError) {
-      this.#tell(trip, 'unknown')
-      this.#news.unknown++
+      this.#recordOutcome(trip, 'unknown')
+      this.#pending.unknown++
       return
     }
-    this.#tell(trip, 'aborted')
-    this.#news.aborted++
-    if (error instanceof Refused) this.#news.refused++
-    else this.#news.faults.push(rollbackReason(error))
+    this.#recordOutcome(trip, 'aborted')
+    this.#pending.aborted++
+    if (error instanceof Refused) this.#pending.refused++
+    else this.#pending.faults.push(rollbackReason(error))
     // An error other than a refusal, such as a broken connection: pause before the next booking.
     if (!(error instanceof Refused)) await pause(20)
   }
 
-  #tell(trip: Trip, outcome: 'committed' | 'aborted' | 'unknown'): void {
-    writeSync(this.#toldFile, `${trip.booking} ${outcome}\n`)
+  #recordOutcome(trip: Trip, outcome: 'committed' | 'aborted' | 'unknown'): void {
+    writeSync(this.#outcomesFile, `${trip.booking} ${outcome}\n`)
   }
 
   #report(): void {
-    const { committed, aborted, unknown, inSteps, undone } = this.#news
+    const { committed, aborted, unknown, inSteps, undone } = this.#pending
     if (committed.length + aborted + unknown + inSteps + undone === 0) return
     // When the demo's main process was killed, the channel breaks before `disconnect` is emitted. Without a callback
     // `send` would throw.
-    process.send?.(this.#news, undefined, undefined, () => {})
-    this.#news = emptyNews()
+    process.send?.(this.#pending, undefined, undefined, () => {})
+    this.#pending = emptyReport()
   }
 }
 
-function emptyNews(): ApplicationNews {
+function emptyReport(): ApplicationReport {
   return {
     kind: 'news',
     committed: [],
@@ -164,15 +164,14 @@ async function untilDone(work: () => Promise<void>): Promise<void> {
   }
 }
 
-// The demo's main process sends orders over the channel that it created with this process. When the channel closes,
-// this process ends.
+// The demo's main process sends commands over the IPC channel. When the channel closes, this process exits.
 let application: Application | undefined
 process.on('disconnect', () => process.exit(1))
-process.on('message', (orders: ApplicationOrders | { kind: 'stop' } | { kind: 'horizon'; horizon: number }) => {
-  if (orders.kind === 'stop') application?.stop()
-  else if (orders.kind === 'horizon') application?.moveTo(orders.horizon)
+process.on('message', (config: ApplicationConfig | { kind: 'stop' } | { kind: 'horizon'; horizon: number }) => {
+  if (config.kind === 'stop') application?.stop()
+  else if (config.kind === 'horizon') application?.moveTo(config.horizon)
   else {
-    application = new Application(orders)
+    application = new Application(config)
     application.run().then(
       () => process.exit(0),
       (error: unknown) => {

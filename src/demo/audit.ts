@@ -13,14 +13,14 @@ export interface Audit {
   readonly moneyConserved: boolean
   /** Prepared branches that are left in any company. */
   readonly inDoubtAfter: number
-  /** Outcomes that a client heard and that the companies contradict. */
+  /** Outcomes that a client received and that the companies contradict. */
   readonly contradictions: number
-  /** Sagas that have neither ended nor undone everything. */
+  /** Sagas that have neither completed nor been compensated. */
   readonly openSagas: number
-  /** Bookings whose outcome a client heard as unknown, and that were committed or aborted. */
+  /** Bookings whose outcome was reported to the client as unknown, and that were committed or aborted. */
   readonly unknownCommitted: number
   readonly unknownAborted: number
-  /** Descriptions of the first mistakes that were found. */
+  /** Descriptions of the first violations that were found. */
   readonly findings: readonly string[]
 }
 
@@ -33,24 +33,27 @@ interface Insured extends Booked {
   readonly premium: number
 }
 
-/** Reads the bookings of all companies, and compares them with each other and with what the clients heard. */
-export async function audit(companies: Companies, toldFile: string): Promise<Audit> {
+/**
+ * Reads the bookings of all companies, and compares them with each other and with the outcomes that the clients
+ * received.
+ */
+export async function audit(companies: Companies, outcomesFile: string): Promise<Audit> {
   const findings: string[] = []
-  const { tickets: ticketing, insurance } = companies.places
+  const { tickets: ticketing, insurance } = companies.endpoints
   const [seats, rooms, paid, charged, tickets, insured] = await Promise.all([
     bookingsIn(companies.flights, 'select taken_by as booking from seats where taken_by is not null'),
     bookingsInHotels(companies.hotels),
     amounts(companies, 'paid/'),
-    readIn<Booked>(companies.places.cards.database, "select booking from charges where state = 'charged'"),
+    readIn<Booked>(companies.endpoints.cards.database, "select booking from charges where state = 'charged'"),
     readIn<Booked>(ticketing.database, "select booking from tickets where state = 'issued'"),
     readIn<Insured>(insurance.database, 'select booking, premium from policies'),
   ])
-  // A trip is paid from an account or, if it is a saga, with a card. Two payments make it a wrong one.
+  // A trip is paid from an account or, if it is a saga, with a card. A booking with two payments is a violation.
   const byCard = new Set(charged.map(({ booking }) => booking))
   const payments = uniqueBookings([...charged, ...Array.from(paid.keys(), (booking) => ({ booking }))])
   const bookings = { seats, rooms, payments, tickets: uniqueBookings(tickets), policies: uniqueBookings(insured) }
   const atomic = sameBookings(bookings, findings)
-  const told = await compareTold(toldFile, payments, findings)
+  const outcomes = await compareOutcomes(outcomesFile, payments, findings)
   const premiums = insured.filter(({ booking }) => !byCard.has(booking)).map(({ premium }) => BigInt(premium))
   const money = sum(paid.values()) + sum(premiums) + sum((await amounts(companies, 'balance/')).values())
   const moneyConserved = money === MONEY
@@ -71,7 +74,7 @@ export async function audit(companies: Companies, toldFile: string): Promise<Aud
     moneyConserved,
     inDoubtAfter: prepared.length,
     openSagas,
-    ...told,
+    ...outcomes,
     findings: findings.slice(0, 10),
   }
 }
@@ -139,13 +142,13 @@ function sameBookings(sets: Readonly<Record<string, ReadonlySet<string>>>, findi
   return same
 }
 
-async function compareTold(
-  toldFile: string,
+async function compareOutcomes(
+  outcomesFile: string,
   committed: ReadonlySet<string>,
   findings: string[],
 ): Promise<Pick<Audit, 'contradictions' | 'unknownCommitted' | 'unknownAborted'>> {
   const counts = { contradictions: 0, unknownCommitted: 0, unknownAborted: 0 }
-  for await (const line of createInterface({ input: createReadStream(toldFile) })) {
+  for await (const line of createInterface({ input: createReadStream(outcomesFile) })) {
     const [booking = '', outcome = ''] = line.split(' ')
     const isCommitted = committed.has(booking)
     if (outcome === 'unknown') {

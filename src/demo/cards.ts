@@ -1,18 +1,19 @@
 import { createServer } from 'node:http'
 import { openPostgres } from './companies.ts'
-import { endWithStage } from './service-process.ts'
+import { exitWithParent } from './service-process.ts'
 
 /**
- * The demo's card company: another company's service, which knows nothing of transactions. As payment services do, it takes a key with
- * each charge, and does nothing when the key comes again. Environment variables contain the address of its database and its port.
+ * The demo's card company: a third-party service that does not support transactions. Like real payment services, it
+ * takes an idempotency key with each charge and ignores repeats. Environment variables contain its database URL and its
+ * port.
  */
-endWithStage()
+exitWithParent()
 const { CARDS_DATABASE = '', CARDS_PORT = '' } = process.env
 const pool = openPostgres(CARDS_DATABASE, 16)
 
 const CHARGE = `insert into charges values ($1, $2, 'charged')
   on conflict (key) do update set key = excluded.key returning state`
-/** A charge may still be on its way: it must find that it was refunded. */
+/** The charge may still be in flight, so the refund leaves a row that the charge will find. */
 const REFUND = `insert into charges values ($1, $2, 'refunded') on conflict (key) do update set state = 'refunded'`
 
 const server = createServer(async (request, response) => {

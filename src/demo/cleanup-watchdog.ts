@@ -13,7 +13,7 @@ sleep 1; rm -rf "$1"; sleep 6; rm -rf "$1"
 `
 
 /** Cleans up after a demo that was killed with SIGKILL: removes the directory and restores the terminal. */
-export class Caretaker {
+export class CleanupWatchdog {
   readonly #shell: ChildProcess
 
   /** `live`: the demo shows its live view on the terminal. */

@@ -7,7 +7,7 @@ import { freePorts } from './local-databases/index.ts'
 export const CLUSTER = 'demo'
 
 /** The addresses of everything that a trip needs. */
-export interface Places {
+export interface Endpoints {
   /** `host:port` each. */
   readonly coordinators: readonly string[]
   /** Where each coordinator has its console. */
@@ -26,7 +26,7 @@ export interface Places {
 }
 
 /** The addresses of the databases. The other participants get ports of their own. */
-export interface DatabasePlaces extends Pick<Places, 'flights' | 'hotels'> {
+export interface DatabaseEndpoints extends Pick<Endpoints, 'flights' | 'hotels'> {
   /** The databases of the services. */
   readonly cardsDatabase: string
   readonly ticketsDatabase: string
@@ -34,7 +34,7 @@ export interface DatabasePlaces extends Pick<Places, 'flights' | 'hotels'> {
 }
 
 /** Chooses ports for the participants that are not databases. */
-export async function choosePlaces(given: DatabasePlaces): Promise<Places> {
+export async function chooseEndpoints(given: DatabaseEndpoints): Promise<Endpoints> {
   const { cardsDatabase, ticketsDatabase, insuranceDatabase, ...databases } = given
   const [payments, cards, tickets, first, second, ...others] = await freePorts(11)
   return {
@@ -58,16 +58,16 @@ export interface Companies {
   readonly flights: pg.Pool
   readonly hotels: HotelsPool
   readonly payments: KeyValueStore
-  readonly places: Places
+  readonly endpoints: Endpoints
 }
 
 /** Creates the clients of all companies. Nothing connects before its first use. */
-export function openCompanies(places: Places, connectionsMax: number): Companies {
+export function openCompanies(endpoints: Endpoints, connectionsMax: number): Companies {
   return {
-    flights: openPostgres(places.flights, connectionsMax),
-    hotels: openHotels(places.hotels, connectionsMax),
-    payments: kv({ name: 'payments', address: places.payments, clusterId: CLUSTER }),
-    places,
+    flights: openPostgres(endpoints.flights, connectionsMax),
+    hotels: openHotels(endpoints.hotels, connectionsMax),
+    payments: kv({ name: 'payments', address: endpoints.payments, clusterId: CLUSTER }),
+    endpoints,
   }
 }
 
@@ -79,7 +79,7 @@ export function openPostgres(url: string, connectionsMax: number): pg.Pool {
   return pool
 }
 
-export function openHotels({ kind, url }: Places['hotels'], connectionsMax: number): HotelsPool {
+export function openHotels({ kind, url }: Endpoints['hotels'], connectionsMax: number): HotelsPool {
   return kind === 'mysql'
     ? { kind, pool: createPool({ uri: url, connectionLimit: connectionsMax }) }
     : { kind, pool: openPostgres(url, connectionsMax) }

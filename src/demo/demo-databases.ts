@@ -1,5 +1,5 @@
 import type pg from 'pg'
-import { type DatabasePlaces, type HotelsPool, openHotels, openPostgres } from './companies.ts'
+import { type DatabaseEndpoints, type HotelsPool, openHotels, openPostgres } from './companies.ts'
 import { findMariadb, type LocalServer, LocalServers } from './local-databases/index.ts'
 
 /** Seats and rooms are created in blocks of this size, before the bookings need them. */
@@ -9,7 +9,7 @@ const PREPARED_MAX = '256'
 
 /** The databases of the demo: two real servers with their tables. */
 export class DemoDatabases {
-  readonly places: DatabasePlaces
+  readonly endpoints: DatabaseEndpoints
   /** The servers, by the names of their companies. */
   readonly servers: readonly (readonly [name: string, server: LocalServer])[]
   /** A description of each database in one line. */
@@ -28,15 +28,15 @@ export class DemoDatabases {
     this.described = this.servers.map(
       ([name, { kind, port }]) => `${name.padEnd(9)} ${kind === 'mariadb' ? 'MariaDB' : 'PostgreSQL'} on port ${port}`,
     )
-    this.places = {
+    this.endpoints = {
       flights: flights.url(),
       hotels: { kind: hotels.kind === 'mariadb' ? 'mysql' : 'postgres', url: hotels.url() },
       cardsDatabase: flights.url('cards'),
       ticketsDatabase: flights.url('tickets'),
       insuranceDatabase: flights.url('insurance'),
     }
-    this.#flights = openPostgres(this.places.flights, 2)
-    this.#hotels = openHotels(this.places.hotels, 2)
+    this.#flights = openPostgres(this.endpoints.flights, 2)
+    this.#hotels = openHotels(this.endpoints.hotels, 2)
   }
 
   /** Starts the servers and fills the tables. Takes a few seconds on a cold machine. */
@@ -85,13 +85,13 @@ export class DemoDatabases {
     await this.#flights.query('create database cards')
     await this.#flights.query('create database tickets')
     await this.#flights.query('create database insurance')
-    await createIn(this.places.cardsDatabase, [
+    await createIn(this.endpoints.cardsDatabase, [
       'create table charges (key text primary key, booking text not null, state text not null)',
     ])
-    await createIn(this.places.ticketsDatabase, [
+    await createIn(this.endpoints.ticketsDatabase, [
       'create table tickets (gid text primary key, booking text not null, state text not null)',
     ])
-    await createIn(this.places.insuranceDatabase, [
+    await createIn(this.endpoints.insuranceDatabase, [
       'create table offers (gid text primary key, booking text not null, premium int not null)',
       'create table policies (booking text not null, premium int not null)',
     ])

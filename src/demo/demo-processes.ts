@@ -4,21 +4,21 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Prng } from '../base/index.ts'
 import type { NodeStatus } from '../coordinator/admin-api/index.ts'
-import { Applications } from './application-processes.ts'
+import { ApplicationProcesses } from './application-processes.ts'
 import { type Audit, audit } from './audit.ts'
-import { Caretaker } from './cleanup-watchdog.ts'
-import { type Companies, choosePlaces, openCompanies } from './companies.ts'
+import { CleanupWatchdog } from './cleanup-watchdog.ts'
+import { type Companies, chooseEndpoints, openCompanies } from './companies.ts'
 import { DemoDatabases } from './demo-databases.ts'
 import { makeFleet } from './fleet.ts'
 import { describeConsoles } from './format.ts'
 import { InDoubtMonitor } from './in-doubt-monitor.ts'
 import type { KillSchedule } from './kill-scheduler.ts'
-import { Kills, victimsOf } from './kill-scheduler.ts'
+import { KillScheduler, victimsOf } from './kill-scheduler.ts'
 import { LocalEtcd } from './local-databases/index.ts'
 import type { Coordinators } from './local-fleet/index.ts'
-import { Participants } from './participant-processes.ts'
+import { ParticipantProcesses } from './participant-processes.ts'
 import { type DemoReport, makeReport } from './report.ts'
-import { Tally } from './statistics.ts'
+import { Statistics } from './statistics.ts'
 import type { StopRequest } from './stop-request.ts'
 import type { View } from './view.ts'
 import { waitFor } from './wait-for.ts'
@@ -26,7 +26,7 @@ import { waitFor } from './wait-for.ts'
 /** One booking for four seats of the window, so that about a fifth of the bookings finds its seat or room taken. */
 const SEATS_PER_BOOKING = 4
 /** How long the same branches may stay in doubt after the last kill. */
-const SETTLE_MS = 30_000
+const IN_DOUBT_MS_MAX = 30_000
 
 /** How `concordat demo` runs. */
 export interface DemoOptions {
@@ -37,7 +37,7 @@ export interface DemoOptions {
   /** Print the report as one line of JSON on stdout; progress goes to stderr. */
   readonly json: boolean
   readonly applications: number
-  /** Bookings under way at a time in each application. */
+  /** Concurrent bookings in each application. */
   readonly concurrency: number
   readonly kills: KillSchedule
   readonly killsMax: number | undefined
@@ -51,30 +51,30 @@ export class DemoProcesses {
   readonly #options: DemoOptions
   readonly #view: View
   readonly #directory = mkdtempSync(join(tmpdir(), 'cdt-demo-'))
-  readonly #toldFile = join(this.#directory, 'told')
-  readonly #caretaker: Caretaker
-  readonly #tally = new Tally()
+  readonly #outcomesFile = join(this.#directory, 'told')
+  readonly #watchdog: CleanupWatchdog
+  readonly #statistics = new Statistics()
   #databases: DemoDatabases | undefined
   #etcd: LocalEtcd | undefined
-  #participants: Participants | undefined
+  #participants: ParticipantProcesses | undefined
   #companies: Companies | undefined
   #fleet: Coordinators | undefined
-  #applications: Applications | undefined
-  #kills: Kills | undefined
-  #watch: InDoubtMonitor | undefined
+  #applications: ApplicationProcesses | undefined
+  #kills: KillScheduler | undefined
+  #monitor: InDoubtMonitor | undefined
   #console = ''
   #statuses: (NodeStatus | undefined)[] = []
   #timers: NodeJS.Timeout[] = []
   #startedMs = 0
-  #playedMs = 0
+  #runMs = 0
   #ending = false
   #failure: Error | undefined
 
   constructor(options: DemoOptions, view: View, live: boolean) {
     this.#options = options
     this.#view = view
-    this.#caretaker = new Caretaker(this.#directory, live)
-    writeFileSync(this.#toldFile, '')
+    this.#watchdog = new CleanupWatchdog(this.#directory, live)
+    writeFileSync(this.#outcomesFile, '')
   }
 
   async setUp(stop: StopRequest): Promise<void> {
@@ -85,46 +85,47 @@ export class DemoProcesses {
       say('starting three members of etcd')
       this.#etcd = await LocalEtcd.start({ members: 3 })
     }
-    const places = await choosePlaces(this.#databases.places)
+    const endpoints = await chooseEndpoints(this.#databases.endpoints)
     const secret = randomBytes(16).toString('hex')
     const onUnexpectedEnd = (line: string): void => this.#fail(line)
     say('starting three coordinators')
     const log = this.#etcd && { kind: 'etcd', endpoints: this.#etcd.endpoints }
-    this.#fleet = makeFleet(this.#directory, places, secret, onUnexpectedEnd, log)
+    this.#fleet = makeFleet(this.#directory, endpoints, secret, onUnexpectedEnd, log)
     this.#fleet.start()
-    this.#console = describeConsoles(places.consoles)
+    this.#console = describeConsoles(endpoints.consoles)
     say(`open their console in a browser: ${this.#console}`)
     this.#statuses = this.#fleet.addresses.map(() => undefined)
     this.#poll(100, () => this.#askStatuses())
-    const patience = {
+    const context = {
       say,
-      throwIfPointless: () => {
+      throwIfCancelled: () => {
         stop.throwIfRequested()
         if (this.#failure !== undefined) throw this.#failure
       },
     }
-    await waitFor({ ...patience, what: 'the coordinators to elect a leader', missing: async () => this.#leaderless })
+    await waitFor({ ...context, what: 'the coordinators to elect a leader', missing: async () => this.#leaderless })
     say('starting payments, tickets and insurance')
-    this.#participants = new Participants(this.#directory, places, secret, onUnexpectedEnd)
-    this.#companies = openCompanies(places, 2)
-    await this.#participants.fill(this.#companies, patience)
+    this.#participants = new ParticipantProcesses(this.#directory, endpoints, secret, onUnexpectedEnd)
+    this.#companies = openCompanies(endpoints, 2)
+    await this.#participants.fill(this.#companies, context)
     stop.throwIfRequested()
     const { concurrency } = this.#options
-    this.#applications = new Applications({ places, concurrency, toldFile: this.#toldFile }, (news) =>
-      this.#tally.add(news),
+    this.#applications = new ApplicationProcesses(
+      { endpoints, concurrency, outcomesFile: this.#outcomesFile },
+      (report) => this.#statistics.add(report),
     )
-    this.#watch = new InDoubtMonitor(this.#companies)
+    this.#monitor = new InDoubtMonitor(this.#companies)
     this.#kills = this.#makeKills(this.#fleet, this.#applications, say)
   }
 
-  #makeKills(fleet: Coordinators, applications: Applications, say: (line: string) => void): Kills {
+  #makeKills(fleet: Coordinators, applications: ApplicationProcesses, say: (line: string) => void): KillScheduler {
     const victims = victimsOf(fleet, this.#participants!, this.#databases!, this.#etcd)
-    return new Kills(
+    return new KillScheduler(
       {
         fleet,
         victims,
         applications,
-        tally: this.#tally,
+        statistics: this.#statistics,
         prng: new Prng(this.#options.seed),
         statuses: () => this.#statuses.filter((status) => status !== undefined),
         say,
@@ -136,12 +137,12 @@ export class DemoProcesses {
 
   /** Why bookings were rolled back that no company refused. */
   get faults(): ReadonlyMap<string, number> {
-    return this.#tally.faults
+    return this.#statistics.faults
   }
 
-  async play(stop: StopRequest): Promise<void> {
+  async run(stop: StopRequest): Promise<void> {
     this.#startedMs = performance.now()
-    this.#watch!.start(25)
+    this.#monitor!.start(25)
     for (let i = 0; i < this.#options.applications; i++) this.#applications!.start()
     this.#kills!.start()
     this.#poll(1_000, () => this.#everySecond())
@@ -149,9 +150,9 @@ export class DemoProcesses {
     const { once, seconds, killsMax } = this.#options
     const ends = [stop.asked, this.#untilFailure()]
     if (once && seconds !== undefined) ends.push(this.#after(seconds * 1_000))
-    if (once && killsMax !== undefined) ends.push(this.#until(() => this.#tally.killsInAll >= killsMax))
+    if (once && killsMax !== undefined) ends.push(this.#until(() => this.#statistics.killsInAll >= killsMax))
     await Promise.race(ends)
-    this.#playedMs = performance.now() - this.#startedMs
+    this.#runMs = performance.now() - this.#startedMs
     if (this.#failure !== undefined) throw this.#failure
   }
 
@@ -162,24 +163,24 @@ export class DemoProcesses {
     await this.#kills!.stop()
     await this.#applications!.stop(60_000)
     this.#view.say('waiting until no branch is in doubt')
-    await this.#untilSettled()
-    this.#watch!.stop()
-    this.#tally.settleOutages(Number.POSITIVE_INFINITY)
+    await this.#untilNoneInDoubt()
+    this.#monitor!.stop()
+    this.#statistics.measureOutages(Number.POSITIVE_INFINITY)
     this.#view.say('auditing the companies')
-    const found = await audit(this.#companies!, this.#toldFile)
+    const found = await audit(this.#companies!, this.#outcomesFile)
     const resources = this.#described.map((line) => line.replace(/\s+/g, ' '))
-    const report = makeReport(this.#tally, found, this.#watch!.durationsMs, this.#playedMs / 1_000, resources)
+    const report = makeReport(this.#statistics, found, this.#monitor!.durationsMs, this.#runMs / 1_000, resources)
     return { report, found }
   }
 
   /** Waits until nothing is in doubt, as long as branches keep ending. */
-  async #untilSettled(): Promise<void> {
-    let deadlineMs = performance.now() + SETTLE_MS
+  async #untilNoneInDoubt(): Promise<void> {
+    let deadlineMs = performance.now() + IN_DOUBT_MS_MAX
     let left = Number.POSITIVE_INFINITY
     while (left > 0 && performance.now() < deadlineMs) {
       // A company that has just restarted may not answer yet.
-      const found = await this.#watch!.look().catch(() => left)
-      if (found < left) deadlineMs = performance.now() + SETTLE_MS
+      const found = await this.#monitor!.poll().catch(() => left)
+      if (found < left) deadlineMs = performance.now() + IN_DOUBT_MS_MAX
       left = found
       if (left > 0) await new Promise((resolve) => setTimeout(resolve, 100))
     }
@@ -188,14 +189,14 @@ export class DemoProcesses {
   async tearDown(): Promise<void> {
     for (const timer of this.#timers) clearTimeout(timer)
     this.#timers = []
-    this.#watch?.stop()
+    this.#monitor?.stop()
     await this.#kills?.stop().catch(() => {})
     this.#applications?.killAll()
     await Promise.all([this.#fleet?.stop(), this.#participants?.stop()])
     await this.#closeCompanies()
     await Promise.all([this.#databases?.stop(), this.#etcd?.stop()])
     rmSync(this.#directory, { recursive: true, force: true })
-    this.#caretaker.dismiss()
+    this.#watchdog.dismiss()
   }
 
   async #closeCompanies(): Promise<void> {
@@ -240,9 +241,9 @@ export class DemoProcesses {
   }
 
   async #everySecond(): Promise<void> {
-    this.#tally.nextSecond()
-    this.#tally.settleOutages(Date.now())
-    const horizon = this.#tally.committed * SEATS_PER_BOOKING
+    this.#statistics.nextSecond()
+    this.#statistics.measureOutages(Date.now())
+    const horizon = this.#statistics.committed * SEATS_PER_BOOKING
     // A database that is down gets more seats a second later; until then some thousands are left.
     const isExtended = await this.#databases!.extendTo(horizon + 20_000).then(
       () => true,
@@ -263,9 +264,9 @@ export class DemoProcesses {
       console: this.#console,
       statuses: this.#statuses,
       applications: this.#applications!.names,
-      tally: this.#tally,
-      inDoubt: this.#watch!.count,
-      elapsedMs: this.#ending ? this.#playedMs : performance.now() - this.#startedMs,
+      statistics: this.#statistics,
+      inDoubt: this.#monitor!.count,
+      elapsedMs: this.#ending ? this.#runMs : performance.now() - this.#startedMs,
       totalMs: this.#totalMs,
       ending: this.#ending,
     })

@@ -6,21 +6,21 @@ import { StopRequest } from './stop-request.ts'
 import { LineView, TerminalView, type View } from './view.ts'
 
 /**
- * Runs the demo and returns the exit code: 0 when every promise was kept.
- * However it ends, no process and no directory remains.
+ * Runs the demo and returns the exit code: 0 when every guarantee held. However it ends, no process and no directory
+ * remains.
  */
 export async function runDemo(options: DemoOptions): Promise<number> {
   const live = process.stdout.isTTY === true && !options.json
   const view: View = live ? new TerminalView(process.stdout) : new LineView(process.stderr)
   const stop = new StopRequest(live, () => view.say('stopping'))
-  const stage = new DemoProcesses(options, view, live)
+  const processes = new DemoProcesses(options, view, live)
   try {
-    await stage.setUp(stop)
-    await stage.play(stop)
-    const { report, found } = await Promise.race([stage.end(), stop.insisted])
+    await processes.setUp(stop)
+    await processes.run(stop)
+    const { report, found } = await Promise.race([processes.end(), stop.forced])
     view.close()
-    if (!options.json) console.log(describeReport(report, found, stage.faults, stdoutColors))
-    await stage.tearDown()
+    if (!options.json) console.log(describeReport(report, found, processes.faults, stdoutColors))
+    await processes.tearDown()
     if (options.json) console.log(JSON.stringify(report))
     return isGood(report) ? 0 : 1
   } catch (error) {
@@ -29,7 +29,7 @@ export async function runDemo(options: DemoOptions): Promise<number> {
     throw error
   } finally {
     view.close()
-    await stage.tearDown()
+    await processes.tearDown()
     stop.dispose()
   }
 }

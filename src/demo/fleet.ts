@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url'
 import { packageFile } from '../base/package-files.ts'
-import { CLUSTER, type Places } from './companies.ts'
+import { CLUSTER, type Endpoints } from './companies.ts'
 import { Coordinators } from './local-fleet/index.ts'
 
 /** The `concordat` command. */
@@ -13,22 +13,22 @@ export const PROGRAM = fileURLToPath(packageFile('bin/cli/main.js'))
  */
 export function makeFleet(
   directory: string,
-  places: Places,
+  endpoints: Endpoints,
   ticketsSecret: string,
   onUnexpectedEnd: (line: string) => void,
   log: object | undefined,
 ): Coordinators {
   return new Coordinators({
     directory,
-    addresses: places.coordinators,
-    config: { ...configOf(places, ticketsSecret), ...(log === undefined ? {} : { log }) },
-    configAt: (index) => ({ http: { listen: places.consoles[index] } }),
+    addresses: endpoints.coordinators,
+    config: { ...configOf(endpoints, ticketsSecret), ...(log === undefined ? {} : { log }) },
+    configAt: (index) => ({ http: { listen: endpoints.consoles[index] } }),
     program: [PROGRAM],
     onUnexpectedEnd,
   })
 }
 
-function configOf({ flights, hotels, tickets }: Places, ticketsSecret: string): object {
+function configOf({ flights, hotels, tickets }: Endpoints, ticketsSecret: string): object {
   const witness = hotels.kind === 'mysql' ? { witness: true } : {}
   return {
     cluster: CLUSTER,

@@ -1,13 +1,13 @@
 import type { VictimKind } from './statistics.ts'
 
 /** A whole number with separators between the thousands. */
-export function count(value: number): string {
+export function formatCount(value: number): string {
   return value.toLocaleString('en-US')
 }
 
 /** `1 leader`, `2 leaders`. */
 export function plural(value: number, noun: string): string {
-  return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
+  return `${formatCount(value)} ${noun}${value === 1 ? '' : 's'}`
 }
 
 const NOUNS = {
@@ -19,13 +19,13 @@ const NOUNS = {
   etcd: 'etcd member',
 } as const satisfies Record<VictimKind, string>
 
-/** The kills as a list in words. */
+/** The kills as a list in prose. */
 export function describeKills(kills: Readonly<Record<VictimKind, number>>): string {
-  const words = Object.entries(NOUNS)
+  const text = Object.entries(NOUNS)
     .filter(([kind]) => kills[kind as VictimKind] > 0)
     .map(([kind, noun]) => plural(kills[kind as VictimKind], noun))
-  const last = words.pop() ?? 'nothing'
-  return words.length === 0 ? last : `${words.join(', ')} and ${last}`
+  const last = text.pop() ?? 'nothing'
+  return text.length === 0 ? last : `${text.join(', ')} and ${last}`
 }
 
 /** `http://127.0.0.1:7480, or port 7481 or 7482`: each coordinator has one, and any may be dead. */

@@ -1,7 +1,7 @@
 import { parseGid } from '../base/index.ts'
 import type { Companies, HotelsPool } from './companies.ts'
 import { storeStatus } from './local-fleet/index.ts'
-import { Instances } from './round-robin-client.ts'
+import { RoundRobinClient } from './round-robin-client.ts'
 
 /** How long a participant may take to answer, in ms. */
 const ASK_MS = 2_000
@@ -35,11 +35,11 @@ export class InDoubtMonitor {
   }
 
   start(periodMs: number): void {
-    const look = async (): Promise<void> => {
-      await this.look().catch(() => {})
-      if (!this.#stopped) this.#timer = setTimeout(look, periodMs)
+    const poll = async (): Promise<void> => {
+      await this.poll().catch(() => {})
+      if (!this.#stopped) this.#timer = setTimeout(poll, periodMs)
     }
-    void look()
+    void poll()
   }
 
   stop(): void {
@@ -48,7 +48,7 @@ export class InDoubtMonitor {
   }
 
   /** Reads all lists once. @throws when a participant is down, because then the result would be incomplete */
-  async look(): Promise<number> {
+  async poll(): Promise<number> {
     const gids = await listPrepared(this.#companies)
     const nowMs = performance.now()
     this.#count = gids.length
@@ -67,13 +67,13 @@ export class InDoubtMonitor {
 }
 
 /** Every prepared branch of the demo, as its participant lists it. @throws when a participant does not answer */
-export async function listPrepared({ flights, hotels, places }: Companies): Promise<readonly string[]> {
+export async function listPrepared({ flights, hotels, endpoints }: Companies): Promise<readonly string[]> {
   const lists = await Promise.all([
     fromPostgres('flights', flights),
     hotels.kind === 'postgres' ? fromPostgres('hotels', hotels.pool) : fromMariadb(hotels.pool),
-    fromKeyValue(places.payments),
-    fromService('tickets', [places.tickets.url]),
-    fromService('insurance', places.insurance.urls),
+    fromKeyValue(endpoints.payments),
+    fromService('tickets', [endpoints.tickets.url]),
+    fromService('insurance', endpoints.insurance.urls),
   ])
   return lists.flat()
 }
@@ -95,7 +95,7 @@ async function fromKeyValue(address: string): Promise<readonly string[]> {
 
 /** Each instance knows all branches of the service. */
 async function fromService(name: string, urls: readonly string[]): Promise<readonly string[]> {
-  const answer = await new Instances(urls).fetch('/in-doubt', { signal: AbortSignal.timeout(ASK_MS) })
+  const answer = await new RoundRobinClient(urls).fetch('/in-doubt', { signal: AbortSignal.timeout(ASK_MS) })
   if (!answer.ok) throw new Error(`${name} answered ${answer.status}`)
   return ((await answer.json()) as string[]).map((gid) => `${name} ${gid}`)
 }

@@ -2,14 +2,14 @@ import { setTimeout } from 'node:timers/promises'
 import { ConcordatError } from '../base/index.ts'
 import { participant, postgresJournal } from '../participant/index.ts'
 import { CLUSTER, openPostgres } from './companies.ts'
-import { endWithStage, serve } from './service-process.ts'
+import { exitWithParent, serve } from './service-process.ts'
 
 /**
  * One instance of the demo's insurance company: a service that connects to the coordinators itself. Its journal is in
  * the database with its policies, so each instance can finish what another one left. Environment variables contain the
  * addresses of its database, its port and the coordinators.
  */
-endWithStage()
+exitWithParent()
 const { INSURANCE_DATABASE = '', INSURANCE_COORDINATORS = '', INSURANCE_PORT = '' } = process.env
 const pool = openPostgres(INSURANCE_DATABASE, 16)
 
@@ -32,7 +32,7 @@ const start = () =>
     },
   })
 
-const insurance = await start().catch(onceItsDatabaseIsBack)
+const insurance = await start().catch(retryStart)
 
 serve(insurance, {
   port: Number(INSURANCE_PORT),
@@ -48,9 +48,9 @@ serve(insurance, {
   },
 })
 
-/** The database may have been killed, too. Then it is started again soon. */
-async function onceItsDatabaseIsBack(error: unknown): ReturnType<typeof start> {
+/** The database may have been killed too, in which case it restarts soon. */
+async function retryStart(error: unknown): ReturnType<typeof start> {
   if (!(error instanceof ConcordatError && error.retryable)) throw error
   await setTimeout(200)
-  return start().catch(onceItsDatabaseIsBack)
+  return start().catch(retryStart)
 }

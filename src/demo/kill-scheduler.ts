@@ -1,13 +1,13 @@
 import type { Prng } from '../base/index.ts'
 import type { NodeStatus } from '../coordinator/admin-api/index.ts'
-import type { Applications } from './application-processes.ts'
+import type { ApplicationProcesses } from './application-processes.ts'
 import type { DemoDatabases } from './demo-databases.ts'
 import type { LocalEtcd, LocalEtcdMember, LocalServer } from './local-databases/index.ts'
 import type { ServerProcess, Victim } from './local-fleet/index.ts'
 import { type Coordinators, Killer } from './local-fleet/index.ts'
-import type { Participants } from './participant-processes.ts'
+import type { ParticipantProcesses } from './participant-processes.ts'
 import type { VictimKind } from './statistics.ts'
-import { OUTAGE_BEGINS_MS, type Tally } from './statistics.ts'
+import { OUTAGE_BEGINS_MS, type Statistics } from './statistics.ts'
 
 /** The longest time that a killed process stays down, in ms. */
 const DOWN_MS_MAX = 1_500
@@ -17,7 +17,7 @@ const WARM_UP_MS = 500
 
 /** How often processes are killed, in ms. */
 export type KillSchedule =
-  /** A separate interval for each kind. */
+  /** A separate interval for each kind of process. */
   | {
       readonly leaderEveryMs: number
       readonly applicationEveryMs: number
@@ -28,12 +28,12 @@ export type KillSchedule =
   /** One interval for all processes together. */
   | { readonly anyEveryMs: number }
 
-interface KillsParts {
+interface KillSchedulerParts {
   readonly fleet: Coordinators
   /** All processes except applications. */
   readonly victims: readonly DemoVictim[]
-  readonly applications: Applications
-  readonly tally: Tally
+  readonly applications: ApplicationProcesses
+  readonly statistics: Statistics
   readonly prng: Prng
   readonly statuses: () => readonly NodeStatus[]
   readonly say: (line: string) => void
@@ -42,12 +42,12 @@ interface KillsParts {
 }
 
 /** Chooses what the demo kills, and counts and announces each kill. */
-export class Kills {
-  readonly #parts: KillsParts
+export class KillScheduler {
+  readonly #parts: KillSchedulerParts
   readonly #schedule: KillSchedule
   readonly #killer: Killer
 
-  constructor(parts: KillsParts, schedule: KillSchedule) {
+  constructor(parts: KillSchedulerParts, schedule: KillSchedule) {
     this.#parts = parts
     this.#schedule = schedule
     this.#killer = new Killer({ victims: parts.victims, onFailure: ({ message }) => parts.onFailure(message) })
@@ -93,25 +93,25 @@ export class Kills {
 
   /** Kills nothing else at the same time. A trip needs all companies, so the outage would have more than one cause. */
   async #killLeader(): Promise<void> {
-    const { fleet, victims, tally } = this.#parts
+    const { fleet, victims, statistics } = this.#parts
     await this.#untilAllWork()
     const leader = this.#leader()
     // Without a leader there is nothing to kill until the next turn.
     if (leader === undefined || this.#killer.isStopped) return
     const { name } = fleet.processOf(leader.node)
     const killedMs = Date.now()
-    tally.watchOutage(killedMs)
+    statistics.watchOutage(killedMs)
     await this.#kill(victims.find((victim) => victim.name === name)!)
     await this.#killer.until(() => Date.now() > killedMs + OUTAGE_BEGINS_MS + WARM_UP_MS)
   }
 
   /** Waits until everything runs and a trip has been booked since. */
   async #untilAllWork(): Promise<void> {
-    const { victims, tally } = this.#parts
+    const { victims, statistics } = this.#parts
     let sinceMs = Date.now()
     await this.#killer.until(() => {
       if (victims.some(({ isRunning }) => !isRunning)) sinceMs = Date.now()
-      return tally.lastCommitMs > sinceMs + WARM_UP_MS
+      return statistics.lastCommitMs > sinceMs + WARM_UP_MS
     })
   }
 
@@ -123,24 +123,24 @@ export class Kills {
   }
 
   async #kill(victim: DemoVictim): Promise<void> {
-    const { fleet, tally, say } = this.#parts
+    const { fleet, statistics, say } = this.#parts
     const leader = this.#leader()
     if (leader !== undefined && fleet.processOf(leader.node).name === victim.name) {
       say(`kill -9 ${victim.name}, the leader of term ${leader.term}`)
-      tally.countKill('leader', victim.name)
+      statistics.countKill('leader', victim.name)
     } else {
       say(`kill -9 ${victim.name}`)
-      tally.countKill(victim.kind, victim.name)
+      statistics.countKill(victim.kind, victim.name)
     }
     await this.#killer.kill(victim)
     this.#killer.startLater(victim, this.#downMs, () => say(`restarted ${victim.name}`))
   }
 
   async #killApplication(): Promise<void> {
-    const { applications, tally, prng, say } = this.#parts
+    const { applications, statistics, prng, say } = this.#parts
     const name = await applications.killOne(prng)
     if (name === undefined) return
-    tally.countKill('application', 'applications')
+    statistics.countKill('application', 'applications')
     say(`kill -9 application ${name}, in the middle of its bookings`)
   }
 }
@@ -152,7 +152,7 @@ export interface DemoVictim extends Victim {
 /** Everything that the demo kills, except the applications. */
 export function victimsOf(
   fleet: Coordinators,
-  participants: Participants,
+  participants: ParticipantProcesses,
   databases: DemoDatabases,
   etcd: LocalEtcd | undefined,
 ): readonly DemoVictim[] {

@@ -3,10 +3,10 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ConcordatError } from '../base/index.ts'
 import { packageFile } from '../base/package-files.ts'
-import { CLUSTER, type Companies, type Places } from './companies.ts'
+import { CLUSTER, type Companies, type Endpoints } from './companies.ts'
 import { PROGRAM } from './fleet.ts'
 import { type ProcessPlan, ServerProcess, type StorePlan, storeProcess } from './local-fleet/index.ts'
-import { type Patience, waitFor } from './wait-for.ts'
+import { type WaitContext, waitFor } from './wait-for.ts'
 
 const CARDS_PROGRAM = fileURLToPath(packageFile('bin/demo/cards.js'))
 const TICKETS_PROGRAM = fileURLToPath(packageFile('bin/demo/tickets.js'))
@@ -30,38 +30,38 @@ export const MONEY = accounts().reduce((sum, [, balance]) => sum + BigInt(balanc
  * The companies that are not databases: payments in a key-value store, tickets from a service over HTTP, insurance from
  * a service that connects to the coordinators itself.
  */
-export class Participants {
+export class ParticipantProcesses {
   readonly processes: readonly ServerProcess[]
   /** A description of each company in one line. */
   readonly described: readonly string[]
 
   /** Starts the processes. */
-  constructor(directory: string, places: Places, ticketsSecret: string, onUnexpectedEnd: (line: string) => void) {
+  constructor(directory: string, endpoints: Endpoints, ticketsSecret: string, onUnexpectedEnd: (line: string) => void) {
     const plans = [
-      cardsPlan(directory, places),
-      ticketsPlan(directory, places, ticketsSecret),
-      ...insurancePlans(directory, places),
+      cardsPlan(directory, endpoints),
+      ticketsPlan(directory, endpoints, ticketsSecret),
+      ...insurancePlans(directory, endpoints),
     ]
     this.processes = [
-      storeProcess({ directory, config: paymentsConfig(places), program: [PROGRAM], onUnexpectedEnd }),
+      storeProcess({ directory, config: paymentsConfig(endpoints), program: [PROGRAM], onUnexpectedEnd }),
       ...plans.map((plan) => new ServerProcess({ ...plan, onUnexpectedEnd })),
     ]
     for (const process of this.processes) process.start()
     this.described = [
-      `payments  key-value store on port ${places.payments.split(':')[1]}, and cards on port ${portOf(places.cards.url)} for sagas`,
-      `tickets   service over HTTP on port ${portOf(places.tickets.url)}`,
-      `insurance two instances of a service, on ports ${places.insurance.urls.map(portOf).join(' and ')}`,
+      `payments  key-value store on port ${endpoints.payments.split(':')[1]}, and cards on port ${portOf(endpoints.cards.url)} for sagas`,
+      `tickets   service over HTTP on port ${portOf(endpoints.tickets.url)}`,
+      `insurance two instances of a service, on ports ${endpoints.insurance.urls.map(portOf).join(' and ')}`,
     ]
   }
 
   /** Waits until all companies answer, and creates the accounts. */
-  async fill({ payments, places }: Companies, patience: Patience): Promise<void> {
+  async fill({ payments, endpoints }: Companies, context: WaitContext): Promise<void> {
     const ready = (name: string, ask: () => Promise<unknown>): Promise<void> =>
-      waitFor({ ...patience, what: `${name} to answer`, missing: () => unanswered(ask) })
+      waitFor({ ...context, what: `${name} to answer`, missing: () => unanswered(ask) })
     await ready('payments', () => payments.get('balance/1'))
-    await ready('cards', () => fetch(places.cards.url))
-    await ready('tickets', () => fetch(`${places.tickets.url}/in-doubt`))
-    for (const url of places.insurance.urls) await ready('insurance', () => fetch(`${url}/in-doubt`))
+    await ready('cards', () => fetch(endpoints.cards.url))
+    await ready('tickets', () => fetch(`${endpoints.tickets.url}/in-doubt`))
+    for (const url of endpoints.insurance.urls) await ready('insurance', () => fetch(`${url}/in-doubt`))
     const all = accounts()
     for (let from = 0; from < all.length; from += PUTS) {
       await Promise.all(all.slice(from, from + PUTS).map(([id, balance]) => payments.put(`balance/${id}`, balance)))
@@ -74,17 +74,17 @@ export class Participants {
   }
 }
 
-function paymentsConfig({ payments, coordinators }: Places): StorePlan['config'] {
+function paymentsConfig({ payments, coordinators }: Endpoints): StorePlan['config'] {
   const rules = [{ kind: 'notBelowZero', prefix: 'balance/' }]
   return { cluster: CLUSTER, name: 'payments', listen: payments, coordinators, rules }
 }
 
-function cardsPlan(directory: string, { cards }: Places): ProcessPlan {
+function cardsPlan(directory: string, { cards }: Endpoints): ProcessPlan {
   const env = { ...process.env, CARDS_DATABASE: cards.database, CARDS_PORT: portOf(cards.url) }
   return { name: 'cards', args: [CARDS_PROGRAM], env, logFile: join(homeIn(directory, 'cards'), 'log') }
 }
 
-function ticketsPlan(directory: string, { tickets }: Places, secret: string): ProcessPlan {
+function ticketsPlan(directory: string, { tickets }: Endpoints, secret: string): ProcessPlan {
   const home = homeIn(directory, 'tickets')
   const env = {
     ...process.env,
@@ -96,7 +96,7 @@ function ticketsPlan(directory: string, { tickets }: Places, secret: string): Pr
   return { name: 'tickets', args: [TICKETS_PROGRAM], env, logFile: join(home, 'log') }
 }
 
-function insurancePlans(directory: string, { insurance, coordinators }: Places): readonly ProcessPlan[] {
+function insurancePlans(directory: string, { insurance, coordinators }: Endpoints): readonly ProcessPlan[] {
   return insurance.urls.map((url, index) => {
     const name = `insurance ${index + 1}`
     const env = {

@@ -1,6 +1,6 @@
 import type { Audit } from './audit.ts'
-import { count, describeKills, plural } from './format.ts'
-import { percentile, type Tally } from './statistics.ts'
+import { describeKills, formatCount, plural } from './format.ts'
+import { percentile, type Statistics } from './statistics.ts'
 
 /** Why bookings were rolled back that no company refused, and how often. */
 type Faults = ReadonlyMap<string, number>
@@ -10,7 +10,7 @@ export interface DemoReport {
   readonly committed: number
   readonly aborted: number
   readonly unknown: number
-  /** Trips that were booked as a saga, and sagas that undid their steps. */
+  /** Trips that were booked as a saga, and sagas that were compensated. */
   readonly inSteps: number
   readonly undone: number
   readonly leaderKills: number
@@ -39,25 +39,25 @@ export interface DemoReport {
 }
 
 export function makeReport(
-  tally: Tally,
+  statistics: Statistics,
   audit: Audit,
   inDoubtMs: readonly number[],
   seconds: number,
   resources: readonly string[],
 ): DemoReport {
   return {
-    committed: tally.committed,
-    aborted: tally.aborted,
-    unknown: tally.unknown,
-    inSteps: tally.inSteps,
-    undone: tally.undone,
-    leaderKills: tally.kills.leader,
-    clientKills: tally.kills.application,
-    followerKills: tally.kills.coordinator,
-    participantKills: tally.kills.participant,
-    databaseKills: tally.kills.database,
-    etcdKills: tally.kills.etcd,
-    killed: Object.fromEntries(tally.killed),
+    committed: statistics.committed,
+    aborted: statistics.aborted,
+    unknown: statistics.unknown,
+    inSteps: statistics.inSteps,
+    undone: statistics.undone,
+    leaderKills: statistics.kills.leader,
+    clientKills: statistics.kills.application,
+    followerKills: statistics.kills.coordinator,
+    participantKills: statistics.kills.participant,
+    databaseKills: statistics.kills.database,
+    etcdKills: statistics.kills.etcd,
+    killed: Object.fromEntries(statistics.killed),
     booked: audit.booked,
     atomic: audit.atomic,
     moneyConserved: audit.moneyConserved,
@@ -65,14 +65,14 @@ export function makeReport(
     openSagas: audit.openSagas,
     contradictions: audit.contradictions,
     inDoubtMs: { p50: share(inDoubtMs, 0.5), p99: share(inDoubtMs, 0.99), max: share(inDoubtMs, 1) },
-    latencyMs: { p50: share(tally.latenciesMs, 0.5), p99: share(tally.latenciesMs, 0.99) },
-    tps: Math.round((tally.committed / seconds) * 10) / 10,
-    unavailableMs: { p50: share(tally.unavailableMs, 0.5), max: share(tally.unavailableMs, 1) },
+    latencyMs: { p50: share(statistics.latenciesMs, 0.5), p99: share(statistics.latenciesMs, 0.99) },
+    tps: Math.round((statistics.committed / seconds) * 10) / 10,
+    unavailableMs: { p50: share(statistics.unavailableMs, 0.5), max: share(statistics.unavailableMs, 1) },
     resources,
   }
 }
 
-/** True when every promise was kept, and at least one trip was booked. */
+/** True when every guarantee held, and at least one trip was booked. */
 export function isGood(report: DemoReport): boolean {
   return (
     report.committed > 0 &&
@@ -95,7 +95,7 @@ interface Colors {
   bold(text: string): string
 }
 
-/** The report for people, with the verdict first. */
+/** The human-readable report, with the verdict first. */
 export function describeReport(report: DemoReport, audit: Audit, faults: Faults, colors: Colors): string {
   return [
     '',
@@ -134,7 +134,7 @@ function verdict(report: DemoReport, audit: Audit, colors: Colors): string {
 function companyLines(report: DemoReport, audit: Audit, colors: Colors): readonly string[] {
   const line = (what: string, good: boolean): string =>
     `  ${what.padEnd(36)} ${good ? colors.green('yes') : colors.red('NO')}`
-  const booked = Object.entries(audit.booked).map(([what, bookings]) => `${count(bookings)} ${what}`)
+  const booked = Object.entries(audit.booked).map(([what, bookings]) => `${formatCount(bookings)} ${what}`)
   return [
     `  ${booked.join(', ')}`,
     line('every booking is all or nothing', report.atomic),
@@ -147,14 +147,14 @@ function companyLines(report: DemoReport, audit: Audit, colors: Colors): readonl
 }
 
 function applicationLines(report: DemoReport, audit: Audit, faults: Faults): readonly string[] {
-  const unheard = audit.booked.payments - report.committed - report.inSteps - audit.unknownCommitted
+  const unreported = audit.booked.payments - report.committed - report.inSteps - audit.unknownCommitted
   const lines = [
-    `  ${count(report.committed)} committed, ${count(report.aborted)} rolled back, ${count(report.unknown)} unknown; ${report.tps} committed per second`,
-    `  ${count(report.inSteps)} more booked in steps, as sagas; ${count(report.undone)} sagas undid what they had done`,
+    `  ${formatCount(report.committed)} committed, ${formatCount(report.aborted)} rolled back, ${formatCount(report.unknown)} unknown; ${report.tps} committed per second`,
+    `  ${formatCount(report.inSteps)} more booked in steps, as sagas; ${formatCount(report.undone)} sagas undid what they had done`,
     ...timeLine('latency of a committed booking', report.latencyMs.p50, report.latencyMs.p99, '99 %'),
   ]
-  if (unheard > 0)
-    lines.push(`  ${count(unheard)} more committed, but the application was killed before it could report it`)
+  if (unreported > 0)
+    lines.push(`  ${formatCount(unreported)} more committed, but the application was killed before it could report it`)
   return [...lines, ...rollbackLines(report.aborted, faults)]
 }
 
@@ -172,7 +172,7 @@ export function rollbackLines(aborted: number, faults: Faults): readonly string[
   ]
   return reasons
     .filter(([, times]) => times > 0)
-    .map(([reason, times]) => `  rolled back ${times === 1 ? 'once' : `${count(times)} times`}: ${reason}`)
+    .map(([reason, times]) => `  rolled back ${times === 1 ? 'once' : `${formatCount(times)} times`}: ${reason}`)
 }
 
 function killLines({ unavailableMs, inDoubtMs }: DemoReport): readonly string[] {

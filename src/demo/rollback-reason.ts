@@ -34,7 +34,9 @@ const BY_CODE: Readonly<Record<string, string>> = {
   KV_LOCK_TIMEOUT: 'an account stayed locked for too long',
 }
 
-/** Why a booking was rolled back, for the report. The words name no transaction, so that equal reasons count together. */
+/**
+ * Why a booking was rolled back, for the report. The string omits the txid, so that equal reasons are counted together.
+ */
 export function rollbackReason(error: unknown): string {
   if (error instanceof TransactionAbortedError) return BY_REASON[error.reason]
   if (error instanceof ConcordatError) return BY_CODE[error.code] ?? `an unexpected error (${error.code})`

@@ -3,7 +3,7 @@ import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { freePorts } from './local-databases/index.ts'
-import { Instances } from './round-robin-client.ts'
+import { RoundRobinClient } from './round-robin-client.ts'
 
 async function listen(answer: RequestListener): Promise<string> {
   const server = createServer(answer).listen(0, '127.0.0.1')
@@ -21,10 +21,10 @@ test('instances are called in turns, and none that is dead', async () => {
   const answered: string[] = []
   const one = await listen((_, response) => response.end(String(answered.push('one'))))
   const two = await listen((_, response) => response.end(String(answered.push('two'))))
-  const instances = new Instances([one, await deadUrl(), two])
+  const instances = new RoundRobinClient([one, await deadUrl(), two])
   for (let i = 0; i < 3; i++) expect((await instances.fetch('/')).ok).toBe(true)
   expect(answered.toSorted()).toEqual(['one', 'two', 'two'])
-  await expect(new Instances([await deadUrl(), await deadUrl()]).fetch('/')).rejects.toThrow('fetch failed')
+  await expect(new RoundRobinClient([await deadUrl(), await deadUrl()]).fetch('/')).rejects.toThrow('fetch failed')
 })
 
 test('a call that may have been heard is not repeated', async () => {
@@ -33,6 +33,6 @@ test('a call that may have been heard is not repeated', async () => {
     heard++
     request.socket.destroy()
   })
-  await expect(new Instances([dying, dying]).fetch('/', { method: 'PUT' })).rejects.toThrow('fetch failed')
+  await expect(new RoundRobinClient([dying, dying]).fetch('/', { method: 'PUT' })).rejects.toThrow('fetch failed')
   expect(heard).toBe(1)
 })

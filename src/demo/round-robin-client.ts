@@ -1,5 +1,5 @@
 /** Calls the instances of a service in turn. */
-export class Instances {
+export class RoundRobinClient {
   readonly #urls: readonly string[]
   #turn = 0
 
@@ -16,13 +16,13 @@ export class Instances {
       try {
         return await fetch(`${url}${path}`, init)
       } catch (error) {
-        if (tried === this.#urls.length || !isUnheard(error)) throw error
+        if (tried === this.#urls.length || !isConnectionRefused(error)) throw error
       }
     }
   }
 }
 
-function isUnheard(error: unknown): boolean {
+function isConnectionRefused(error: unknown): boolean {
   const { cause } = error as { readonly cause?: { readonly code?: unknown } }
   return cause?.code === 'ECONNREFUSED'
 }

@@ -18,23 +18,23 @@ interface Instance {
 }
 
 /**
- * Called first, because loading the rest takes a moment and the demo's main process may have ended already. Without it
- * this process has nothing to do.
+ * Exits when the demo's main process does. Call it first: loading takes a moment, and the main process may already have
+ * exited.
  */
-export function endWithStage(): void {
+export function exitWithParent(): void {
   process.on('disconnect', () => process.exit(1))
   if (process.connected !== true) process.exit(1)
   process.on('SIGINT', () => {})
 }
 
 /** Listens until the demo's main process ends this one. */
-export function serve(instance: Instance, desk: ServiceRoutes): void {
+export function serve(instance: Instance, routes: ServiceRoutes): void {
   const server = createServer((request, response) => {
-    if (request.url?.startsWith('/concordat/')) return void desk.questions?.(request, response)
-    answer(desk, request, response).catch((error: Error) => response.writeHead(409).end(error.message))
+    if (request.url?.startsWith('/concordat/')) return void routes.questions?.(request, response)
+    answer(routes, request, response).catch((error: Error) => response.writeHead(409).end(error.message))
   })
-  server.listen(desk.port, '127.0.0.1')
-  // Without its journal the service cannot promise anything, so the process reports this and ends.
+  server.listen(routes.port, '127.0.0.1')
+  // Without its journal the service cannot vote, so the process reports this and ends.
   instance.failed.then((error) => {
     console.error(error)
     process.exit(1)
@@ -46,14 +46,14 @@ export function serve(instance: Instance, desk: ServiceRoutes): void {
   })
 }
 
-async function answer(desk: ServiceRoutes, request: IncomingMessage, response: ServerResponse): Promise<void> {
+async function answer(routes: ServiceRoutes, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const { pathname, searchParams } = new URL(request.url ?? '/', 'http://localhost')
   const booking = /^\/bookings\/([\w-]+)$/.exec(pathname)?.[1]
   if (request.method === 'PUT' && booking !== undefined) {
-    await desk.book(String(request.headers['concordat-tx'] ?? ''), booking, searchParams)
+    await routes.book(String(request.headers['concordat-tx'] ?? ''), booking, searchParams)
     response.end('set aside')
   } else if (pathname === '/in-doubt') {
-    response.end(JSON.stringify(await desk.inDoubt()))
+    response.end(JSON.stringify(await routes.inDoubt()))
   } else {
     response.writeHead(404).end()
   }

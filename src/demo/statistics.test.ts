@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { OUTAGE_BEGINS_MS, outageMs, Tally } from './statistics.ts'
+import { OUTAGE_BEGINS_MS, outageMs, Statistics } from './statistics.ts'
 
-const news = (committed: number[]) => ({
+const report = (committed: number[]) => ({
   kind: 'news' as const,
   committed,
   latenciesMs: [],
@@ -26,12 +26,12 @@ test('a longer silence that begins when others may die again is not the leaderâ€
 })
 
 test('an outage that lasts is measured when it ends, however late that is', () => {
-  const tally = new Tally()
-  tally.watchOutage(1_000)
-  tally.add(news([1_010]))
-  tally.settleOutages(9_000)
-  expect(tally.unavailableMs).toEqual([])
-  tally.add(news([9_500]))
-  tally.settleOutages(10_000)
-  expect(tally.unavailableMs).toEqual([8_500])
+  const statistics = new Statistics()
+  statistics.watchOutage(1_000)
+  statistics.add(report([1_010]))
+  statistics.measureOutages(9_000)
+  expect(statistics.unavailableMs).toEqual([])
+  statistics.add(report([9_500]))
+  statistics.measureOutages(10_000)
+  expect(statistics.unavailableMs).toEqual([8_500])
 })

@@ -1,4 +1,4 @@
-import type { ApplicationNews } from './application-messages.ts'
+import type { ApplicationReport } from './application-messages.ts'
 
 /** The kinds of killed processes. A leader does not count as a coordinator, too. */
 export type VictimKind = 'leader' | 'coordinator' | 'application' | 'participant' | 'database' | 'etcd'
@@ -15,7 +15,7 @@ const REPORTED_MS = 5_000
 /**
  * Counts what the applications report, and measures after each kill of a leader how long no application could commit.
  */
-export class Tally {
+export class Statistics {
   committed = 0
   aborted = 0
   refused = 0
@@ -42,18 +42,18 @@ export class Tally {
   lastCommitMs = 0
   #outages: { readonly atMs: number; readonly commits: number[] }[] = []
 
-  add(news: ApplicationNews): void {
-    this.committed += news.committed.length
-    this.aborted += news.aborted
-    this.refused += news.refused
-    this.unknown += news.unknown
-    this.inSteps += news.inSteps
-    this.undone += news.undone
-    for (const fault of news.faults) this.faults.set(fault, (this.faults.get(fault) ?? 0) + 1)
-    for (const latency of news.latenciesMs) this.latenciesMs.push(latency)
+  add(report: ApplicationReport): void {
+    this.committed += report.committed.length
+    this.aborted += report.aborted
+    this.refused += report.refused
+    this.unknown += report.unknown
+    this.inSteps += report.inSteps
+    this.undone += report.undone
+    for (const fault of report.faults) this.faults.set(fault, (this.faults.get(fault) ?? 0) + 1)
+    for (const latency of report.latenciesMs) this.latenciesMs.push(latency)
     if (this.latenciesMs.length > SAMPLES_MAX) this.latenciesMs.splice(0, this.latenciesMs.length - SAMPLES_MAX)
-    this.perSecond[this.perSecond.length - 1]! += news.committed.length
-    for (const at of news.committed) {
+    this.perSecond[this.perSecond.length - 1]! += report.committed.length
+    for (const at of report.committed) {
       this.lastCommitMs = Math.max(this.lastCommitMs, at)
       for (const outage of this.#outages) if (at > outage.atMs) outage.commits.push(at)
     }
@@ -80,7 +80,7 @@ export class Tally {
   }
 
   /** Measures the outages whose commits all applications have reported by now. */
-  settleOutages(nowMs: number): void {
+  measureOutages(nowMs: number): void {
     this.#outages = this.#outages.filter(({ atMs, commits }) => {
       const isOver = nowMs - atMs > REPORTED_MS && commits.some((at) => at > atMs + OUTAGE_BEGINS_MS)
       if (isOver) this.unavailableMs.push(outageMs(atMs, commits))
@@ -108,7 +108,7 @@ export function outageMs(killedMs: number, commitsMs: readonly number[]): number
   return end - killedMs
 }
 
-/** The value below which the given share of `values` lies; undefined when there is none. */
+/** The percentile of `values` at the fraction `share`; undefined if there are no values. */
 export function percentile(values: readonly number[], share: number): number | undefined {
   if (values.length === 0) return undefined
   const sorted = Float64Array.from(values).sort()

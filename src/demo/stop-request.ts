@@ -1,20 +1,20 @@
 /** A second Ctrl-C counts only after this time, because some shells and npm deliver one key press twice. */
-const INSIST_AFTER_MS = 500
+const FORCE_AFTER_MS = 500
 
 /** Turns Ctrl-C, SIGTERM, SIGHUP and `q` into a request to stop. A second request skips the audit. */
 export class StopRequest {
   requested = false
   #requestedMs = 0
-  #insist: ((error: Error) => void) | undefined
+  #force: ((error: Error) => void) | undefined
   /** Never resolves. Rejects when a stop is requested a second time. */
-  readonly insisted: Promise<never>
+  readonly forced: Promise<never>
   readonly #wake: (() => void)[] = []
   readonly #onFirst: () => void
   readonly #raw: boolean
   readonly #request = (): void => {
     if (this.requested) {
-      if (performance.now() - this.#requestedMs > INSIST_AFTER_MS)
-        this.#insist?.(new Error('the demo was stopped before its audit'))
+      if (performance.now() - this.#requestedMs > FORCE_AFTER_MS)
+        this.#force?.(new Error('the demo was stopped before its audit'))
       return
     }
     this.requested = true
@@ -30,11 +30,11 @@ export class StopRequest {
   /** `keys`: read single keys from the terminal. `onFirst` is called at once when a stop is requested. */
   constructor(keys: boolean, onFirst: () => void) {
     this.#onFirst = onFirst
-    this.insisted = new Promise<never>((_, reject) => {
-      this.#insist = reject
+    this.forced = new Promise<never>((_, reject) => {
+      this.#force = reject
     })
     // A rejection before anything awaits this promise is not an error.
-    this.insisted.catch(() => {})
+    this.forced.catch(() => {})
     process.on('SIGINT', this.#request)
     process.on('SIGTERM', this.#request)
     process.on('SIGHUP', this.#request)

@@ -1,12 +1,12 @@
 import { httpParticipant } from '../participant/http/index.ts'
 import { CLUSTER, openPostgres } from './companies.ts'
-import { endWithStage, serve } from './service-process.ts'
+import { exitWithParent, serve } from './service-process.ts'
 
 /**
  * The demo's tickets company: a service over HTTP with its own database and process, written as its author would.
  * Environment variables contain the addresses of its database and its port, and the path of its journal.
  */
-endWithStage()
+exitWithParent()
 const { TICKETS_DATABASE = '', TICKETS_JOURNAL = '', TICKETS_PORT = '', TICKETS_SECRET = '' } = process.env
 const pool = openPostgres(TICKETS_DATABASE, 16)
 

@@ -4,7 +4,7 @@ import { postgres } from '../databases/postgres/index.ts'
 import { Refused, type Sagas, sagas } from '../workflows/saga/index.ts'
 import type { Companies, HotelsPool } from './companies.ts'
 import { hasMoney } from './participant-processes.ts'
-import { Instances } from './round-robin-client.ts'
+import { RoundRobinClient } from './round-robin-client.ts'
 
 /** One booking. `booking` is unique, and all companies store it, so the audit joins by it. */
 export interface Trip {
@@ -35,10 +35,10 @@ export interface Bookings {
 export function bookings(concordat: Concordat, companies: Companies): Bookings {
   const flights = postgres(companies.flights, { name: 'flights' })
   const rooms = roomsOf(companies.hotels)
-  const { payments, places } = companies
-  const cards = new CardCompany(places.cards)
-  const issueTicket = caller('tickets', [places.tickets.url])
-  const insure = caller('insurance', places.insurance.urls)
+  const { payments, endpoints } = companies
+  const cards = new CardCompany(endpoints.cards)
+  const issueTicket = caller('tickets', [endpoints.tickets.url])
+  const insure = caller('insurance', endpoints.insurance.urls)
 
   const takeSeat = async (tx: Transaction, { booking, seat }: Trip): Promise<void> => {
     const db = await tx.enlist(flights)
@@ -90,13 +90,13 @@ export function bookings(concordat: Concordat, companies: Companies): Bookings {
   }
 }
 
-/** Steps fail and are tried again all the time here, because everything is killed. */
+/** Steps fail and are retried constantly here, because everything is killed. */
 const SILENT = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
 
 /** Returns a function that calls a service in a transaction. */
 function caller(name: string, urls: readonly string[]): (tx: Transaction, path: string) => Promise<void> {
   const company = service(name)
-  const instances = new Instances(urls)
+  const instances = new RoundRobinClient(urls)
   return async (tx, path) => {
     const branch = await tx.enlist(company)
     const answer = await instances.fetch(path, { method: 'PUT', headers: branch.headers(), signal: tx.signal })
@@ -106,7 +106,7 @@ function caller(name: string, urls: readonly string[]): (tx: Transaction, path: 
 
 type ChangeRoom = (tx: Transaction, change: string, ...values: readonly (string | number)[]) => Promise<boolean>
 
-/** Returns a function that changes one room. It resolves to false when there is none like that. */
+/** Returns a function that changes one room. It resolves to false if no room matches. */
 function roomsOf(hotels: HotelsPool): ChangeRoom {
   if (hotels.kind === 'postgres') {
     const resource = postgres(hotels.pool, { name: 'hotels' })
@@ -116,7 +116,7 @@ function roomsOf(hotels: HotelsPool): ChangeRoom {
       return (await (await tx.enlist(resource)).query(`update rooms set ${numbered}`, [...values])).rowCount === 1
     }
   }
-  // MySQL has no other evidence than a witness row of how a branch ended whose application died.
+  // In MySQL, only a witness row can prove how a dead application's branch ended.
   const resource = mysql(hotels.pool, { name: 'hotels', witness: true })
   return async (tx, change, ...values) => {
     const [changed] = await (await tx.enlist(resource)).query(`update rooms set ${change}`, [...values])
@@ -130,7 +130,7 @@ interface Payment {
   readonly account: number
 }
 
-/** Calls the card company, whose charges are no part of a transaction. */
+/** Calls the card company, whose charges are not part of a transaction. */
 export class CardCompany {
   readonly #url: string
 

@@ -1,7 +1,7 @@
 import { stdoutColors } from '../base/terminal.ts'
 import type { NodeStatus } from '../coordinator/admin-api/index.ts'
-import { count, describeKills } from './format.ts'
-import type { Tally } from './statistics.ts'
+import { describeKills, formatCount } from './format.ts'
+import type { Statistics } from './statistics.ts'
 
 /** What the view shows; updated several times a second. */
 export interface DemoState {
@@ -11,7 +11,7 @@ export interface DemoState {
   readonly console: string
   readonly statuses: readonly (NodeStatus | undefined)[]
   readonly applications: readonly string[]
-  readonly tally: Tally
+  readonly statistics: Statistics
   readonly inDoubt: number
   readonly elapsedMs: number
   readonly totalMs: number | undefined
@@ -28,10 +28,10 @@ const MARGIN = 14
 export const SHOW_MAIN_SCREEN = '\x1b[?25h\x1b[?1049l'
 const BARS = ' ▁▂▃▄▅▆▇█'
 
-/** The output for people: a live page on a terminal, plain lines elsewhere. */
+/** The progress display: a live page on a terminal, plain lines elsewhere. */
 export interface View {
   say(line: string): void
-  draw(scene: DemoState): void
+  draw(state: DemoState): void
   close(): void
 }
 
@@ -54,13 +54,13 @@ export class TerminalView implements View {
     if (!this.#drawn) this.#output.write(`${line} …\n`)
   }
 
-  draw(scene: DemoState): void {
+  draw(state: DemoState): void {
     // The alternate screen leaves the user's scroll-back unchanged.
     if (!this.#drawn) this.#output.write('\x1b[?1049h\x1b[?25l')
     this.#drawn = true
     const width = Math.max(40, this.#output.columns ?? 80)
     const height = Math.max(10, this.#output.rows ?? 24)
-    const lines = renderScene(scene, this.#events, width, height).map((line) => `${clip(line, width)}\x1b[K`)
+    const lines = renderPage(state, this.#events, width, height).map((line) => `${clip(line, width)}\x1b[K`)
     this.#output.write(`\x1b[H${lines.slice(0, height).join('\n')}\x1b[J`)
   }
 
@@ -83,12 +83,12 @@ export class LineView implements View {
     this.#output.write(`${line}\n`)
   }
 
-  draw({ tally, inDoubt, elapsedMs, statuses }: DemoState): void {
+  draw({ statistics, inDoubt, elapsedMs, statuses }: DemoState): void {
     if (elapsedMs - this.#lastMs < 5_000) return
     this.#lastMs = elapsedMs
     const leader = statuses.find((status) => status?.serving)
     this.say(
-      `${Math.round(elapsedMs / 1_000)} s: ${tally.committed} committed, ${tally.aborted} aborted, ${tally.unknown} unknown, ` +
+      `${Math.round(elapsedMs / 1_000)} s: ${statistics.committed} committed, ${statistics.aborted} aborted, ${statistics.unknown} unknown, ` +
         `${inDoubt} prepared now, leader ${leader === undefined ? 'none' : leader.node}`,
     )
   }
@@ -97,27 +97,27 @@ export class LineView implements View {
 }
 
 /** The whole page in at most `height` lines. If it does not fit, older events are left out. */
-export function renderScene(
-  scene: DemoState,
+export function renderPage(
+  state: DemoState,
   events: readonly string[],
   width: number,
   height: number,
 ): readonly string[] {
   const page = [
-    title(scene, width),
+    title(state, width),
     '',
-    ...coordinatorLines(scene),
-    ...labelled('Console', [scene.console]),
+    ...coordinatorLines(state),
+    ...labelled('Console', [state.console]),
     '',
-    ...labelled('Companies', scene.described),
+    ...labelled('Companies', state.described),
     '',
-    ...labelled('Bookings', bookingLines(scene, width)),
-    ...labelled('Sagas', [sagaLine(scene.tally)]),
-    ...labelled('Killed', [killLine(scene.tally)]),
-    ...labelled('Applications', [scene.applications.join(' ')]),
+    ...labelled('Bookings', bookingLines(state, width)),
+    ...labelled('Sagas', [sagaLine(state.statistics)]),
+    ...labelled('Killed', [killLine(state.statistics)]),
+    ...labelled('Applications', [state.applications.join(' ')]),
     '',
   ]
-  const footer = scene.ending
+  const footer = state.ending
     ? 'ending: the companies are audited …'
     : 'q or Ctrl-C: end, audit the companies, clean up'
   const room = Math.min(EVENTS_SHOWN_MAX, Math.max(0, height - page.length - 1))
@@ -127,10 +127,10 @@ export function renderScene(
 }
 
 function title({ elapsedMs, totalMs }: DemoState, width: number): string {
-  const words = 'every trip with all five companies, or with none'
+  const text = 'every trip with all five companies, or with none'
   const time = `${Math.round(elapsedMs / 1_000)} s${totalMs === undefined ? '' : ` of ${Math.round(totalMs / 1_000)} s`}`
-  const gap = Math.max(2, Math.min(width, 100) - MARGIN - 2 - words.length - time.length)
-  return `${stdoutColors.bold('concordat demo')}  ${words}${' '.repeat(gap)}${stdoutColors.dim(time)}`
+  const gap = Math.max(2, Math.min(width, 100) - MARGIN - 2 - text.length - time.length)
+  return `${stdoutColors.bold('concordat demo')}  ${text}${' '.repeat(gap)}${stdoutColors.dim(time)}`
 }
 
 /** Puts a bold label to the left of the first line, and aligns the other lines. */
@@ -154,7 +154,7 @@ function row(id: number, address: string, status: NodeStatus | undefined): strin
   return [
     `${name}${describeRole(status)}`,
     String(status.term).padStart(4),
-    count(status.lastApplied).padStart(9),
+    formatCount(status.lastApplied).padStart(9),
     megabytes(status.log.bytesOnDisk).padStart(7),
     megabytes(status.residentBytes).padStart(7),
   ].join('  ')
@@ -165,26 +165,26 @@ function describeRole({ serving, role }: NodeStatus): string {
   return role === 'follower' ? 'follower' : stdoutColors.yellow('electing')
 }
 
-function bookingLines({ tally, inDoubt }: DemoState, width: number): readonly string[] {
-  const faults = tally.aborted - tally.refused
+function bookingLines({ statistics, inDoubt }: DemoState, width: number): readonly string[] {
+  const faults = statistics.aborted - statistics.refused
   // The current second is incomplete and would look like a collapse.
-  const bars = tally.perSecond.slice(0, -1).slice(-Math.max(10, width - MARGIN - 20))
+  const bars = statistics.perSecond.slice(0, -1).slice(-Math.max(10, width - MARGIN - 20))
   return [
-    `${stdoutColors.green(`${count(tally.committed)} committed`)}   ${count(tally.refused)} refused ${stdoutColors.dim('(taken, or no money)')}`,
-    `${faults === 0 ? '0 aborted' : stdoutColors.yellow(`${count(faults)} aborted`)}   ${tally.unknown} unknown   ${stdoutColors.magenta(`${inDoubt} branches prepared now`)}`,
-    bars.length === 0 ? '' : `${stdoutColors.cyan(sparkline(bars))}  ${count(bars.at(-1)!)} a second`,
+    `${stdoutColors.green(`${formatCount(statistics.committed)} committed`)}   ${formatCount(statistics.refused)} refused ${stdoutColors.dim('(taken, or no money)')}`,
+    `${faults === 0 ? '0 aborted' : stdoutColors.yellow(`${formatCount(faults)} aborted`)}   ${statistics.unknown} unknown   ${stdoutColors.magenta(`${inDoubt} branches prepared now`)}`,
+    bars.length === 0 ? '' : `${stdoutColors.cyan(sparkline(bars))}  ${formatCount(bars.at(-1)!)} a second`,
   ]
 }
 
-function sagaLine({ inSteps, undone }: Tally): string {
-  const booked = stdoutColors.green(`${count(inSteps)} booked in steps`)
-  return `${booked}   ${count(undone)} undone ${stdoutColors.dim('(paid by card, which is in no transaction)')}`
+function sagaLine({ inSteps, undone }: Statistics): string {
+  const booked = stdoutColors.green(`${formatCount(inSteps)} booked in steps`)
+  return `${booked}   ${formatCount(undone)} undone ${stdoutColors.dim('(paid by card, which is in no transaction)')}`
 }
 
-function killLine({ kills, unavailableMs }: Tally): string {
+function killLine({ kills, unavailableMs }: Statistics): string {
   const last = unavailableMs.at(-1)
-  const words = describeKills(kills)
-  return last === undefined ? words : `${words}; no commit for ${Math.round(last)} ms after the last leader`
+  const text = describeKills(kills)
+  return last === undefined ? text : `${text}; no commit for ${Math.round(last)} ms after the last leader`
 }
 
 function megabytes(bytes: number): string {

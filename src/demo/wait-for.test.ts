@@ -8,7 +8,7 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-const never = { what: 'tickets to answer', throwIfPointless: () => {}, say: () => {} }
+const never = { what: 'tickets to answer', throwIfCancelled: () => {}, say: () => {} }
 
 test('a wait goes on for as long as there is progress, and names what it waits for', async () => {
   const said: string[] = []
@@ -36,10 +36,10 @@ test('five minutes without progress end it with a clear error', async () => {
 })
 
 test('a process that ended ends the wait at once', async () => {
-  const throwIfPointless = (): never => {
+  const throwIfCancelled = (): never => {
     throw new Error('tickets ended by itself')
   }
-  await expect(waitFor({ ...never, missing: async () => 'ECONNREFUSED', throwIfPointless })).rejects.toThrow(
+  await expect(waitFor({ ...never, missing: async () => 'ECONNREFUSED', throwIfCancelled })).rejects.toThrow(
     'by itself',
   )
 })

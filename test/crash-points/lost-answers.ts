@@ -1,12 +1,12 @@
 import type { Socket } from 'node:net'
-import { dieOrWait, type LastAct } from '../../src/operator/cli/serve/armed-failpoint.ts'
+import { dieOrWait, type FailpointAction } from '../../src/operator/cli/serve/armed-failpoint.ts'
 import type { BankUrls } from '../support/banks.support.ts'
 
 /**
  * What an application does at a point. A process that has stood still finds the database's answer in its socket, although the
  * connection is gone by then; "sent, and is not answered" needs that the answer is lost with it.
  */
-export function loseAnswers(banks: BankUrls): LastAct {
+export function loseAnswers(banks: BankUrls): FailpointAction {
   return (hit, order, taken) => {
     dieOrWait(hit, order, taken)
     if (!hit.name.endsWith('.sent')) return

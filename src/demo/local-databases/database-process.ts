@@ -16,7 +16,7 @@ export interface ServerCommand {
   readonly program: string
   readonly args: readonly string[]
   readonly folder: string
-  /** The text on stderr that says "ready". */
+  /** The string on stderr that signals readiness. */
   readonly readyText: string
   readonly stopSignal: 'SIGINT' | 'SIGTERM'
   /** What the watchdog sends when this process is gone. */
@@ -26,7 +26,7 @@ export interface ServerCommand {
 }
 
 /** One running server process. */
-export class ServerProcess {
+export class DatabaseProcess {
   readonly #child: ChildProcess
   readonly #command: ServerCommand
   readonly #ended: Promise<void>
@@ -46,8 +46,8 @@ export class ServerProcess {
     if (child.pid !== undefined) space.guard(child.pid, command.orphanSignal)
   }
 
-  /** Starts the server and waits until it is ready. @throws LocalServerFailedError when it ends or stays silent */
-  static async start(command: ServerCommand): Promise<ServerProcess> {
+  /** Starts the server and waits until it is ready. @throws LocalServerFailedError if it exits or times out */
+  static async start(command: ServerCommand): Promise<DatabaseProcess> {
     const child = spawn(command.program, command.args, {
       ...(command.account ?? serverAccount()),
       cwd: command.folder,
@@ -55,7 +55,7 @@ export class ServerProcess {
       detached: true,
       stdio: ['ignore', 'ignore', 'pipe'],
     })
-    const server = new ServerProcess(command, child)
+    const server = new DatabaseProcess(command, child)
     await server.#ready()
     return server
   }
@@ -67,7 +67,7 @@ export class ServerProcess {
 
   async stop(): Promise<void> {
     if (this.pid === undefined) return
-    this.#hold()
+    this.#ref()
     this.#child.kill(this.#command.stopSignal)
     const timer = setTimeout(() => this.#child.kill('SIGKILL'), STOP_MS_MAX)
     await this.#ended
@@ -76,7 +76,7 @@ export class ServerProcess {
 
   async kill(): Promise<void> {
     if (this.pid === undefined) return
-    this.#hold()
+    this.#ref()
     this.#child.kill('SIGKILL')
     await this.#ended
   }
@@ -84,26 +84,26 @@ export class ServerProcess {
   async #ready(): Promise<void> {
     let timer: NodeJS.Timeout | undefined
     const outcome = await Promise.race([
-      this.#said(this.#command.readyText).then(() => 'ready' as const),
+      this.#waitForOutput(this.#command.readyText).then(() => 'ready' as const),
       this.#ended.then(() => 'ended' as const),
       new Promise<'silent'>((resolve) => {
         timer = setTimeout(() => resolve('silent'), READY_MS_MAX)
       }),
     ])
     clearTimeout(timer)
-    if (outcome === 'ready') return this.#letGo()
+    if (outcome === 'ready') return this.#unref()
     await this.kill()
     throw new LocalServerFailedError(
       `${this.#command.program} ${outcome === 'ended' ? 'ended' : `said nothing for ${READY_MS_MAX} ms`} before it was ready. Its last words:\n${this.#output}`,
     )
   }
 
-  #said(text: string): Promise<void> {
+  #waitForOutput(text: string): Promise<void> {
     return new Promise((resolve) => {
       this.#child.stderr?.setEncoding('utf8')
-      // The listener stays for good: a server whose stderr is not read would block when the pipe is full.
+      // The listener is never removed: a server whose stderr is not read would block when the pipe is full.
       this.#child.stderr?.on('data', (chunk: string) => {
-        // Before the cut: on a busy machine one chunk can hold the text and far more after it.
+        // Search before truncating: on a busy machine one chunk can contain the string and much more after it.
         const output = this.#output + chunk
         if (output.includes(text)) resolve()
         this.#output = output.slice(-OUTPUT_CHARS_MAX)
@@ -111,13 +111,13 @@ export class ServerProcess {
     })
   }
 
-  /** A server alone does not keep this process alive: the watchdog ends it afterwards. */
-  #letGo(): void {
+  /** A server alone does not keep this process alive: the watchdog kills it afterwards. */
+  #unref(): void {
     this.#child.unref()
     ;(this.#child.stderr as { unref?: () => void } | null)?.unref?.()
   }
 
-  #hold(): void {
+  #ref(): void {
     this.#child.ref()
   }
 }
@@ -128,12 +128,12 @@ export async function runOnce(program: string, args: readonly string[], cwd: str
     await promisify(execFile)(program, args, { ...account, cwd, env: serverEnvironment() })
   } catch (error) {
     const { stdout = '', stderr = '' } = error as { stdout?: string; stderr?: string }
-    const words = `${stdout}\n${stderr}`.slice(-OUTPUT_CHARS_MAX)
-    throw new LocalServerFailedError(`${program} failed. Its last words:\n${words}`, { cause: error })
+    const output = `${stdout}\n${stderr}`.slice(-OUTPUT_CHARS_MAX)
+    throw new LocalServerFailedError(`${program} failed. Its last words:\n${output}`, { cause: error })
   }
 }
 
-/** Nothing of our own environment may steer a server (PGPORT, MYSQL_HOME, LD_PRELOAD …). */
+/** Servers must not inherit this process's environment (PGPORT, MYSQL_HOME, LD_PRELOAD …). */
 function serverEnvironment(): NodeJS.ProcessEnv {
   return { PATH: process.env.PATH ?? '/usr/bin:/bin', LC_ALL: 'C', TZ: 'UTC' }
 }

@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { type ServerCommand, ServerProcess } from './database-process.ts'
+import { DatabaseProcess, type ServerCommand } from './database-process.ts'
 import { findProgram } from './find-program.ts'
 import { freePorts } from './free-ports.ts'
 import { LocalServerMissingError } from './local-server.ts'
@@ -25,17 +25,17 @@ export interface LocalEtcdOptions {
   readonly tls?: { readonly ca: string; readonly cert: string; readonly key: string }
   /** Where each member listens; 127.0.0.1 for all when left out. */
   readonly hosts?: readonly string[]
-  /** A program that each member, from 1, is started through. It must `exec` its arguments. */
+  /** A wrapper command for each member (numbered from 1). It must `exec` its arguments. */
   readonly through?: (member: number) => readonly string[]
 }
 
 /** One member of a private etcd cluster. Its data survives `kill`. */
 export class LocalEtcdMember {
   readonly name: string
-  /** Of its client port. */
+  /** The URL of its client port. */
   readonly url: string
   readonly #command: ServerCommand
-  #process: ServerProcess | undefined
+  #process: DatabaseProcess | undefined
 
   constructor(name: string, url: string, command: ServerCommand) {
     this.name = name
@@ -53,10 +53,10 @@ export class LocalEtcdMember {
 
   /** Resolves when the member serves, so a majority must be starting or running. */
   async start(): Promise<void> {
-    if (!this.isRunning) this.#process = await ServerProcess.start(this.#command)
+    if (!this.isRunning) this.#process = await DatabaseProcess.start(this.#command)
   }
 
-  /** Sends SIGKILL and waits for the end. */
+  /** Sends SIGKILL and waits for the process to exit. */
   async kill(): Promise<void> {
     await this.#process?.kill()
   }
@@ -66,7 +66,7 @@ export class LocalEtcdMember {
   }
 }
 
-/** A private, throw-away etcd cluster on 127.0.0.1, with etcd's own timing and real writes to the disk. */
+/** A private, throw-away etcd cluster on 127.0.0.1, with etcd's default timeouts and real writes to the disk. */
 export class LocalEtcd {
   readonly members: readonly LocalEtcdMember[]
 
@@ -86,7 +86,7 @@ export class LocalEtcd {
     }
     const folder = enterWorkspace().folder()
     const ports = await freePorts(2 * count)
-    const places = Array.from({ length: count }, (_, index) => {
+    const addresses = Array.from({ length: count }, (_, index) => {
       const host = hosts[index] ?? HOST
       return {
         name: `etcd-${index + 1}`,
@@ -94,10 +94,10 @@ export class LocalEtcd {
         peer: `http://${host}:${ports[2 * index + 1]}`,
       }
     })
-    const cluster = places.map(({ name, peer }) => `${name}=${peer}`).join(',')
+    const cluster = addresses.map(({ name, peer }) => `${name}=${peer}`).join(',')
     const etcd = new LocalEtcd(
       folder,
-      places.map(({ name, client, peer }, index) => {
+      addresses.map(({ name, client, peer }, index) => {
         const flags = {
           name,
           'data-dir': join(folder, name),

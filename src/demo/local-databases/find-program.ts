@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 
-/** Places that an ordinary user's PATH lacks on Debian, or that Homebrew uses. */
+/** Directories that an ordinary user's PATH lacks on Debian, or that Homebrew uses. */
 const FURTHER_FOLDERS = ['/usr/sbin', '/usr/local/sbin', '/usr/bin', '/usr/local/bin', '/opt/homebrew/bin']
 
-/** Where a program of this name is: on PATH, or where packages put servers. */
+/** The path of a program: on PATH, or where packages install servers. */
 export function findProgram(name: string): string | undefined {
   const folders = [...(process.env.PATH ?? '').split(delimiter), ...FURTHER_FOLDERS]
   return folders

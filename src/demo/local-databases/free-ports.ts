@@ -2,13 +2,13 @@ import { randomInt } from 'node:crypto'
 import { createServer, type Server } from 'node:net'
 
 /**
- * Below the ports that systems give to connections and to `listen(0)`. Another process would often get one of those before the server
- * that it was meant for listens, or while that server is down.
+ * Below the ephemeral port range. Another process would often be assigned an ephemeral port before the intended server
+ * listens, or while that server is down.
  */
 const PORT_MIN = 12_000
 const PORT_END = 32_000
 
-/** Different ports on loopback that are free now. */
+/** Distinct loopback ports that are currently free. */
 export async function freePorts(count: number): Promise<number[]> {
   const held = new Map<number, Server>()
   try {

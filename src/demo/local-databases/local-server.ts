@@ -12,26 +12,29 @@ export interface LocalServer {
   readonly pid: number | undefined
   /** A URL for drivers. @param database `postgres` (PostgreSQL) or `app` (MariaDB, MySQL) when left out */
   url(database?: string): string
-  /** Ends the server cleanly and removes its directory. It can't be started again. Repeats are harmless. */
+  /** Shuts the server down cleanly and removes its directory. It can't be restarted. Idempotent. */
   stop(): Promise<void>
-  /** Ends the server with SIGKILL, as a crash would, and keeps its directory. */
+  /** Kills the server with SIGKILL, as a crash would, and keeps its directory. */
   kill(): Promise<void>
-  /** Starts the server again on the same data and port; when it still runs it is ended cleanly first. */
+  /** Restarts the server with the same data and port. A running server is first shut down cleanly. */
   restart(): Promise<void>
 }
 
-/** A database program that this machine lacks was asked for. The message names what to install. */
+/** A required database program is not installed. The message names what to install. */
 export class LocalServerMissingError extends ConcordatError {
   readonly code = 'LOCAL_SERVER_MISSING'
 }
 
-/** A private database server ended, or said nothing, before it was ready. The message ends with what it printed. */
+/** A private database server exited or timed out before it was ready. The message ends with its output. */
 export class LocalServerFailedError extends ConcordatError {
   readonly code = 'LOCAL_SERVER_FAILED'
 }
 
 /** How to start a private server. */
 export interface LocalServerOptions {
-  /** Server settings by their name in the database, for example `{ max_connections: '200' }`. They win over the defaults. */
+  /**
+   * Server settings by their name in the database, for example `{ max_connections: '200' }`. They override the
+   * defaults.
+   */
   readonly settings?: Readonly<Record<string, string>>
 }

@@ -5,8 +5,8 @@ import { startPostgres } from './postgres.ts'
 import { removeIdleWorkspace } from './workspace.ts'
 
 /**
- * A group of private servers that ends as one. `close` ends all of them, also those that are still starting, and
- * removes every temporary folder once no server of this process is left.
+ * A group of private servers that are stopped together. `close` stops all of them, including those that are still
+ * starting, and removes every temporary folder once this process has no server left.
  *
  * @example
  * await using servers = new LocalServers()
@@ -31,7 +31,7 @@ export class LocalServers {
     return this.#keep(startMysql(options))
   }
 
-  /** Ends every server. Repeats are harmless. */
+  /** Stops every server. Idempotent. */
   close(): Promise<void> {
     this.#closing ??= this.#stopAll()
     return this.#closing
@@ -49,7 +49,7 @@ export class LocalServers {
   }
 
   async #stopAll(): Promise<void> {
-    // One start may follow another's failure while we wait, so look until none is left.
+    // One start may follow another's failure while we wait, so iterate until none is left.
     for (const starting of this.#starting) {
       const server = await starting.catch(() => undefined)
       await server?.stop()

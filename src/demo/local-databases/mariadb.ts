@@ -53,7 +53,7 @@ export async function startMariadb(options: LocalServerOptions = {}): Promise<Lo
 
 function initialise({ installDb, mariadbd }: MariadbPrograms, folder: string, data: string): Promise<void> {
   const args = ['--no-defaults', `--datadir=${data}`, `--basedir=${baseFolder(mariadbd)}`, LOG_SIZE]
-  // Two that are being made at once would use the same names in the machine's own.
+  // Concurrent initializations would use the same file names in the system's temporary directory.
   args.push(`--tmpdir=${folder}`)
   args.push('--auth-root-authentication-method=normal', '--skip-test-db', '--skip-name-resolve')
   return runOnce(installDb, args, folder, serverAccount())

@@ -10,7 +10,7 @@ import { folderFromTemplate } from './templates.ts'
 
 /** Names MySQL's server program where it is not on PATH. */
 const PROGRAM_VARIABLE = 'CONCORDAT_MYSQLD'
-/** How to get MySQL on a machine that has none: beside the system, which stays as it is. */
+/** How to install MySQL without changing system packages. */
 export const MYSQL_INSTALL_HINT = 'node scripts/mysql.mjs'
 
 const DATABASE = 'app'
@@ -18,8 +18,8 @@ const DATABASE = 'app'
 const LOG_SIZE = '--innodb-redo-log-capacity=16M'
 
 /**
- * MySQL's server program, or undefined when it is not on this machine: the one that `CONCORDAT_MYSQLD` names, else `mysqld` on PATH.
- * MariaDB's packages bring a `mysqld` too, which is `mariadbd`: that one does not count.
+ * MySQL's server program, or undefined when it is not on this machine: the one that `CONCORDAT_MYSQLD` names, else
+ * `mysqld` on PATH. MariaDB's packages also install a `mysqld`, a link to `mariadbd`, which is ignored.
  */
 export function findMysql(): string | undefined {
   const named = process.env[PROGRAM_VARIABLE]
@@ -30,7 +30,7 @@ export function findMysql(): string | undefined {
 
 /**
  * Starts a private MySQL on a free port of 127.0.0.1, with an empty database `app` and a user `root` without password.
- * Its binary log is on, as MySQL has it by default: XA goes through it.
+ * The binary log stays on, as it is by default, because XA transactions are written to it.
  *
  * @throws LocalServerMissingError when MySQL is not installed
  * @throws LocalServerFailedError when the server does not come up
@@ -41,7 +41,7 @@ export async function startMysql(options: LocalServerOptions = {}): Promise<Loca
     throw new LocalServerMissingError(`mysqld is not on this machine. Run "${MYSQL_INSTALL_HINT}".`)
   }
   const folder = await folderFromTemplate('mysql', (around, data) => initialise(program, around, data))
-  // The user that comes with it may only use the socket.
+  // The default root user may connect only through the socket.
   const statements = [
     `CREATE DATABASE IF NOT EXISTS ${DATABASE}`,
     "CREATE USER IF NOT EXISTS root@'127.0.0.1'",

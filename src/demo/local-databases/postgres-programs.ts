@@ -3,7 +3,7 @@ import { cp } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { LocalServerMissingError } from './local-server.ts'
-import { isOpenToAll, serverAccount } from './server-account.ts'
+import { isWorldTraversable, serverAccount } from './server-account.ts'
 import { workspace } from './workspace.ts'
 
 /** Where PostgreSQL's programs are. */
@@ -68,7 +68,7 @@ function packagedNative(): string {
 /** The package's own folder when servers can run from it, else a copy that every user can read. */
 async function usableNative(native: string): Promise<string> {
   const asRoot = serverAccount().uid !== undefined
-  if ((!asRoot || isOpenToAll(native)) && linkLibraries(native)) return native
+  if ((!asRoot || isWorldTraversable(native)) && linkLibraries(native)) return native
   const root = workspace().path
   if (copied?.root !== root) copied = { root, native: copyNative(native, join(root, 'pg')) }
   return copied.native

@@ -8,7 +8,7 @@ import { folderFromTemplate } from './templates.ts'
 
 const SUPERUSER = 'postgres'
 
-/** fsync and synchronous_commit stay on: a promise that is not on disk is none. */
+/** fsync and synchronous_commit stay on: a prepared transaction must be durable. */
 const DEFAULTS: Readonly<Record<string, string>> = {
   max_prepared_transactions: '64',
   max_connections: '100',

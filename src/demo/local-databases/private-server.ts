@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
-import { type ServerCommand, ServerProcess } from './database-process.ts'
+import { DatabaseProcess, type ServerCommand } from './database-process.ts'
 import { freePorts } from './free-ports.ts'
 import type { LocalServer } from './local-server.ts'
 import { LocalServerFailedError } from './local-server.ts'
@@ -27,10 +27,10 @@ export class PrivateServer implements LocalServer {
   readonly host = HOST
   readonly port: number
   readonly #plan: PrivateServerPlan
-  #process: ServerProcess | undefined
+  #process: DatabaseProcess | undefined
   #removed = false
 
-  private constructor(plan: PrivateServerPlan, port: number, started: ServerProcess) {
+  private constructor(plan: PrivateServerPlan, port: number, started: DatabaseProcess) {
     this.#plan = plan
     this.port = port
     this.#process = started
@@ -41,7 +41,7 @@ export class PrivateServer implements LocalServer {
     for (let attempt = 1; ; attempt += 1) {
       const port = (await freePorts(1))[0]!
       try {
-        return new PrivateServer(plan, port, await ServerProcess.start(plan.command(port)))
+        return new PrivateServer(plan, port, await DatabaseProcess.start(plan.command(port)))
       } catch (error) {
         if (attempt < PORT_ATTEMPTS_MAX && isPortTaken(error)) continue
         removeFolder(plan.folder)
@@ -83,11 +83,14 @@ export class PrivateServer implements LocalServer {
     this.#process = await this.#startAgain()
   }
 
-  /** The children of a killed server hold its memory and files for a moment longer; the new one refuses to start on them. */
-  async #startAgain(): Promise<ServerProcess> {
+  /**
+   * The children of a killed server hold its memory and files for a moment longer; until they exit, the new server
+   * refuses to start.
+   */
+  async #startAgain(): Promise<DatabaseProcess> {
     for (let attempt = 1; ; attempt += 1) {
       try {
-        return await ServerProcess.start(this.#plan.command(this.port))
+        return await DatabaseProcess.start(this.#plan.command(this.port))
       } catch (error) {
         if (attempt === RESTART_ATTEMPTS_MAX) throw error
         await pause(RESTART_PAUSE_MS)

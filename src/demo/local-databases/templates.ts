@@ -1,10 +1,10 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { giveTo, serverAccount } from './server-account.ts'
+import { chownRecursive, serverAccount } from './server-account.ts'
 import { enterWorkspace, leaveWorkspace, workspace } from './workspace.ts'
 
-/** Creates an empty data directory at `data`; `folder` is around it. */
+/** Creates an empty data directory at `data`; `folder` is its parent. */
 type Initialise = (folder: string, data: string) => Promise<void>
 
 const templates = new Map<string, { readonly root: string; readonly made: Promise<string> }>()
@@ -18,9 +18,9 @@ export async function folderFromTemplate(kind: string, initialise: Initialise): 
   try {
     const template = await templateFor(kind, initialise)
     const folder = space.folder()
-    // The program, because fs.cp takes six times as long for these thousand files.
+    // Runs `cp`, because fs.cp takes six times as long for these thousand files.
     await promisify(execFile)('cp', ['-R', template, join(folder, 'data')])
-    giveTo(serverAccount(), folder)
+    chownRecursive(serverAccount(), folder)
     return folder
   } catch (error) {
     leaveWorkspace()
@@ -34,14 +34,14 @@ function templateFor(kind: string, initialise: Initialise): Promise<string> {
   if (known?.root === root) return known.made
   const made = makeTemplate(initialise)
   templates.set(kind, { root, made })
-  // A failed attempt must not be remembered: the cause may be gone next time.
+  // A failed attempt must not be cached: the cause may be gone next time.
   made.catch(() => templates.delete(kind))
   return made
 }
 
 async function makeTemplate(initialise: Initialise): Promise<string> {
   const folder = workspace().folder()
-  giveTo(serverAccount(), folder)
+  chownRecursive(serverAccount(), folder)
   const data = join(folder, 'data')
   await initialise(folder, data)
   return data

@@ -2,11 +2,12 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { isOpenToAll, serverAccount } from './server-account.ts'
+import { isWorldTraversable, serverAccount } from './server-account.ts'
 
 /**
- * The watchdog: a shell that outlives this process, however that ends. Its stdin is a pipe that only we hold, so the
- * end of input means that we are gone, even by SIGKILL; then it ends the servers we told it of and removes the folder.
+ * The watchdog: a shell that outlives this process. Only this process holds the pipe to its stdin, so end of input
+ * means that this process has exited, even by SIGKILL. The watchdog then kills the registered servers and removes the
+ * folder.
  */
 const WATCHDOG = `
 servers=
@@ -54,12 +55,12 @@ class Workspace {
     return path
   }
 
-  /** From now on the watchdog ends process `pid` with `signal` when this process is gone. */
+  /** Registers process `pid`: the watchdog sends it `signal` when this process exits. */
   guard(pid: number, signal: 'QUIT' | 'KILL'): void {
     this.#watchdog.stdin?.write(`add ${signal} ${pid}\n`)
   }
 
-  /** The process has ended: its number may soon be another one's. */
+  /** Unregisters a process that has exited, because its pid may be reused. */
   unguard(pid: number): void {
     this.#watchdog.stdin?.write(`del - ${pid}\n`)
   }
@@ -81,7 +82,7 @@ export function workspace(): Workspace {
   return current
 }
 
-/** Counts a server in; call `leaveWorkspace` when its folder is gone. */
+/** Registers a server as a user of the workspace; call `leaveWorkspace` when its folder is gone. */
 export function enterWorkspace(): Workspace {
   users += 1
   return workspace()
@@ -91,7 +92,7 @@ export function leaveWorkspace(): void {
   users -= 1
 }
 
-/** The workspace, templates included, now stays until this process ends: for processes that start servers again and again. */
+/** Keeps the workspace and its templates until this process exits. For processes that start servers repeatedly. */
 export function keepWorkspace(): void {
   isKept = true
 }
@@ -106,6 +107,6 @@ export function removeIdleWorkspace(): boolean {
 
 function temporaryFolder(): string {
   const usual = realpathSync(tmpdir())
-  // Some set TMPDIR to a folder of their own with mode 700, which `nobody` can't enter.
-  return serverAccount().uid === undefined || isOpenToAll(usual) ? usual : realpathSync('/tmp')
+  // TMPDIR may be a private folder with mode 700, which `nobody` can't enter.
+  return serverAccount().uid === undefined || isWorldTraversable(usual) ? usual : realpathSync('/tmp')
 }

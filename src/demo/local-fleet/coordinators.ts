@@ -6,7 +6,7 @@ import { type ProcessPlan, ServerProcess } from './server-process.ts'
 import { until } from './until.ts'
 
 /** A coordinator's id, and where it listens. */
-export interface Member {
+export interface CoordinatorMember {
   readonly id: number
   readonly address: string
 }
@@ -21,7 +21,7 @@ export interface CoordinatorsPlan extends Pick<ProcessPlan, 'env' | 'onUnexpecte
   readonly firstId?: number
   /** The keys that all configuration files share, besides `members`. */
   readonly config: object
-  /** More keys for the coordinator at this place of `addresses`. */
+  /** More keys for the coordinator at this index of `addresses`. */
   readonly configAt?: (index: number) => object
   /** Node's arguments that run the `concordat` command. */
   readonly program: readonly string[]
@@ -32,7 +32,7 @@ const STATUS_MS_MAX = 1_000
 /** Coordinators as an operator runs them: `concordat serve --config FILE`, each in a process of its own. */
 export class Coordinators {
   readonly #plan: CoordinatorsPlan
-  readonly #members: Member[] = []
+  readonly #members: CoordinatorMember[] = []
   readonly #processes = new Map<number, ServerProcess>()
 
   /** Writes their configuration files, and starts none. */
@@ -43,7 +43,7 @@ export class Coordinators {
   }
 
   /** Adds a coordinator without starting it. @param config more keys of its configuration file */
-  add(member: Member, config: object): void {
+  add(member: CoordinatorMember, config: object): void {
     const { id } = member
     const { env, onUnexpectedEnd, program } = this.#plan
     const configFile = this.configFileOf(id)
@@ -65,7 +65,7 @@ export class Coordinators {
     return this.#members.map(({ address }) => address)
   }
 
-  get members(): readonly Member[] {
+  get members(): readonly CoordinatorMember[] {
     return this.#members
   }
 
@@ -88,12 +88,12 @@ export class Coordinators {
     return join(this.#homeOf(id), 'data')
   }
 
-  /** Starts those that do not run. */
+  /** Starts those that are not running. */
   start(): void {
     for (const process of this.processes) process.start()
   }
 
-  /** Stops all for good with SIGTERM, and kills those that do not end in time. */
+  /** Stops all permanently with SIGTERM, and kills those that do not exit in time. */
   async stop(): Promise<void> {
     await Promise.all(this.processes.map((process) => process.stop()))
   }
@@ -114,7 +114,7 @@ export class Coordinators {
   /** The view of the coordinator that leads and serves. Undefined when none does. */
   async leader(): Promise<NodeStatus | undefined> {
     const serving = (await this.statuses()).filter((status) => status.serving)
-    // An old leader may not know yet that it lost. The highest term counts.
+    // An old leader may not know yet that it was deposed. The highest term wins.
     return serving.sort((a, b) => b.term - a.term)[0]
   }
 
@@ -124,7 +124,7 @@ export class Coordinators {
     return leader && this.processOf(leader.node)
   }
 
-  /** Waits until a coordinator leads and serves. @param not one that is stopped, or about to be */
+  /** Waits until a coordinator leads and serves. @param not a node to ignore, because it is stopped, or about to be */
   led(not?: number): Promise<NodeStatus> {
     return until('a leader serves', async () => {
       const leader = await this.leader()

@@ -24,7 +24,7 @@ export interface KillerOptions {
 /** One step of a schedule: chooses victims and kills them. */
 type Turn = () => Promise<void>
 
-const LOOK_MS = 50
+const POLL_MS = 50
 
 /**
  * Kills processes while they work, and starts them again. The caller chooses the victims, in turns that never overlap.
@@ -55,7 +55,7 @@ export class Killer {
   }
 
   /**
-   * Takes turns at a fixed rate. The first comes after half a period, so that a viewer soon sees a kill and the end of a
+   * Runs turns at a fixed rate. The first comes after half a period, so that a viewer soon sees a kill and the end of a
    * run does not coincide with one.
    */
   every(periodMs: number, turn: Turn): void {
@@ -66,7 +66,7 @@ export class Killer {
     this.#after(periodMs / 2, tick)
   }
 
-  /** Takes turns with a pause before each, so that the processes get time to work however slow the machine is. */
+  /** Runs turns with a pause before each, so that the processes get time to work however slow the machine is. */
   repeat(pauseMs: () => number, turn: Turn): void {
     this.#after(pauseMs(), () => this.#queue(() => turn().then(() => this.repeat(pauseMs, turn))))
   }
@@ -90,7 +90,7 @@ export class Killer {
     await this.start(victim)
   }
 
-  /** Starts a process after `downMs`. Turns go on meanwhile. */
+  /** Starts a process after `downMs`. Turns continue meanwhile. */
   startLater(victim: Victim, downMs: number, onStarted: () => void): void {
     this.#after(downMs, () => {
       const restart = this.#launch(victim).then(onStarted, (error: Error) => this.#fail(error))
@@ -101,10 +101,12 @@ export class Killer {
 
   /** Lets a turn wait for a condition. Ends early when the killer is stopped. */
   async until(isTrue: () => boolean): Promise<void> {
-    while (!this.#isStopped && !isTrue()) await pause(LOOK_MS)
+    while (!this.#isStopped && !isTrue()) await pause(POLL_MS)
   }
 
-  /** Lets the present turn end, and starts every victim that is down. @throws the first error of a turn or a restart */
+  /**
+   * Lets the current turn finish, and starts every victim that is down. @throws the first error of a turn or a restart
+   */
   async stop(): Promise<void> {
     this.#halt()
     await this.#turns

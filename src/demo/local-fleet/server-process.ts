@@ -11,11 +11,11 @@ export interface ProcessPlan {
   readonly args: readonly string[]
   /** The whole environment. Default: this process's. */
   readonly env?: NodeJS.ProcessEnv | undefined
-  /** Gets its stdout and stderr. Without it, its stderr is that of this process. */
+  /** The file for its stdout and stderr. Without it, its stderr is that of this process. */
   readonly logFile?: string
-  /** Asks it for something that it answers when it serves. */
+  /** A readiness check: resolves if the process is serving. */
   readonly ask?: () => Promise<unknown>
-  /** Gets what the program passes to `process.send`. */
+  /** Receives what the program passes to `process.send`. */
   onMessage?(message: unknown): void
   /** Called with the last lines of the log when the process ends although this one sent it no signal. */
   readonly onUnexpectedEnd?: ((line: string) => void) | undefined
@@ -54,7 +54,7 @@ export class ServerProcess {
     return this.#pid
   }
 
-  /** Waits until it runs and serves, as far as its plan tells how to ask. */
+  /** Waits until it is running and passes the plan's readiness check, if there is one. */
   async answering(): Promise<void> {
     const answers = async (): Promise<boolean> => {
       await this.#plan.ask?.()
@@ -69,9 +69,9 @@ export class ServerProcess {
   }
 
   /**
-   * Does nothing when the process runs, or was stopped for good.
+   * Does nothing when the process runs, or was stopped permanently.
    *
-   * @param through another program, with its arguments, that gets the command line and runs it
+   * @param through a wrapper command, to which the command line is appended
    */
   start(through: readonly string[] = []): void {
     if (this.isRunning || this.#isStopped) return
@@ -93,7 +93,7 @@ export class ServerProcess {
     child.on('exit', (code, signal) => {
       this.#child = undefined
       this.#end = { code, signal }
-      if (signal !== 'SIGKILL' && !this.#isStopped) this.#endedByItself(signal ?? `exit code ${code}`)
+      if (signal !== 'SIGKILL' && !this.#isStopped) this.#reportUnexpectedEnd(signal ?? `exit code ${code}`)
     })
   }
 
@@ -130,7 +130,7 @@ export class ServerProcess {
     this.#child?.kill(signal)
   }
 
-  /** Stops the process for good with SIGTERM, and kills it if it does not end in time. */
+  /** Stops the process permanently with SIGTERM, and kills it if it does not end in time. */
   async stop(): Promise<void> {
     this.#isStopped = true
     const timer = setTimeout(() => this.#child?.kill('SIGKILL'), STOP_MS_MAX)
@@ -146,7 +146,7 @@ export class ServerProcess {
     clearTimeout(timer)
   }
 
-  #endedByItself(how: string): void {
+  #reportUnexpectedEnd(how: string): void {
     const lines = this.log.trimEnd().split('\n').slice(-3).join('\n')
     this.#plan.onUnexpectedEnd?.(`${this.name} stopped unexpectedly (${how}). Its last lines:\n${lines}`)
   }

@@ -1,12 +1,13 @@
 import { ConcordatError, toError } from '../../base/index.ts'
 
-/** A file or directory that the operator gave can't be used. */
+/** A file or directory that the operator specified can't be used. */
 export class PathUnusableError extends ConcordatError {
   readonly code = 'PATH_UNUSABLE'
 }
 
 /**
- * Error codes of a wrong path. Those of a full or broken disk are not included, because they may come after changes.
+ * Error codes that indicate a wrong path. Those of a full or failing disk are excluded: they may occur after data has
+ * changed.
  */
 const WRONG_PATH: ReadonlySet<string | undefined> = new Set([
   'ENOENT',
@@ -21,7 +22,7 @@ const WRONG_PATH: ReadonlySet<string | undefined> = new Set([
 ])
 
 /**
- * Runs `work` on a path that an operator typed, and turns the errors of a wrong path into a readable one.
+ * Runs `work` on a path that an operator typed, and turns errors caused by a wrong path into a readable error.
  *
  * @throws PathUnusableError, and all other errors unchanged
  */

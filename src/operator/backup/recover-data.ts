@@ -21,13 +21,15 @@ export function inspectData(directory: string): Promise<DirectoryReport> {
   return atPath(path, 'read', () => inspectDirectory(nodeDisk, path))
 }
 
-/** The `dataDir` of an embedded coordinator has its log in a subdirectory. A node's data directory has none of that name. */
+/**
+ * An embedded coordinator keeps its log in the subdirectory `log`. A node's data directory has no such subdirectory.
+ */
 function logDirectory(directory: string): string {
   const embedded = join(resolve(directory), 'log')
   return existsSync(embedded) && statSync(embedded).isDirectory() ? embedded : resolve(directory)
 }
 
-export interface RecoverOptions {
+export interface RecoverDataOptions {
   readonly directory: string
   /** `host:port`, if the directory does not contain it. */
   readonly address: string | undefined
@@ -35,10 +37,10 @@ export interface RecoverOptions {
 }
 
 /**
- * Makes a node the only member of its fleet. It guards transactions whose decisions only the lost members may have had;
- * see `guardPayload`.
+ * Makes a node the only member of its fleet. Transactions whose decisions only the lost members may have stored are
+ * guarded; see `guardPayload`.
  */
-export function recoverData({ directory, address, reason }: RecoverOptions): Promise<Forced> {
+export function recoverData({ directory, address, reason }: RecoverDataOptions): Promise<Forced> {
   return forceNewCluster({
     disk: nodeDisk,
     directory: logDirectory(directory),

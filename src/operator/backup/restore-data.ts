@@ -20,8 +20,8 @@ export interface RestoreDataOptions {
 }
 
 /**
- * Makes the first node of a new fleet from a backup. It guards transactions that may have been decided since; see
- * `guardPayload`.
+ * Creates the first node of a new fleet from a backup. Transactions that may have been decided after the backup are
+ * guarded; see `guardPayload`.
  */
 export async function restoreData(options: RestoreDataOptions): Promise<Restored> {
   const { file, directory, node, address, isOldFleetDestroyed, reason } = options
@@ -66,7 +66,8 @@ export interface RestoreIntoEtcdOptions {
 }
 
 /**
- * Makes a new log in etcd from a backup. It guards transactions that may have been decided since; see `guardPayload`.
+ * Creates a new log in etcd from a backup. Transactions that may have been decided after the backup are guarded; see
+ * `guardPayload`.
  *
  * @throws ConfigError, EtcdLogForeignError, BackupDamagedError
  */

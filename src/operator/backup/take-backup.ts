@@ -14,7 +14,7 @@ import { FileDraft, nodeDisk } from '../../wal/index.ts'
 import { atPath } from './path-error.ts'
 import { type BackupSummary, verifyBackup } from './verify-backup.ts'
 
-/** The target file exists already. */
+/** The target file already exists. */
 class FileExistsError extends ConcordatError {
   readonly code = 'FILE_EXISTS'
 }
@@ -28,7 +28,7 @@ export interface TakenBackup extends BackupSummary {
  * Takes a backup from the first coordinator that sends one. The file gets its name only when it is complete and on
  * disk; then it is read back.
  *
- * @param onProgress gets the number of bytes written so far
+ * @param onProgress receives the number of bytes written so far
  * @throws CoordinatorUnreachableError, AdminRefusedError, FileExistsError, BackupDamagedError, what the disk throws
  */
 export async function takeBackup(
@@ -45,9 +45,9 @@ export async function takeBackup(
       await takeFrom(address, path, options, onProgress)
       return { from: address, ...(await verifyBackup(path)) }
     } catch (error) {
-      const passes =
+      const isTransient =
         error instanceof CoordinatorUnreachableError || (error instanceof AdminRefusedError && error.retryable)
-      if (!passes) throw error
+      if (!isTransient) throw error
       const { message } = toError(error)
       failures.push(message.startsWith(address) ? message : `${address}: ${message}`)
     }
@@ -67,7 +67,7 @@ async function takeFrom(
   const connection = await connect(address, options, clock)
   const ask = (method: string, parameters: object) => answerOf(connection, method, parameters, options.timeoutMs, clock)
   const draft = await atPath(path, 'written', () => FileDraft.begin(nodeDisk, path)).catch((error) => {
-    hangUp(connection)
+    disconnect(connection)
     throw error
   })
   try {
@@ -82,7 +82,7 @@ async function takeFrom(
     await draft.discard().catch(() => undefined)
     throw error
   } finally {
-    hangUp(connection)
+    disconnect(connection)
   }
 }
 
@@ -93,6 +93,6 @@ async function copy(next: () => Promise<BackupPiece>, draft: FileDraft, onProgre
   }
 }
 
-function hangUp(connection: Connection): void {
+function disconnect(connection: Connection): void {
   connection.close('the backup is taken')
 }

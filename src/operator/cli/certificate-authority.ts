@@ -1,4 +1,4 @@
-// The library finds its parts by metadata, which this must add first.
+// @peculiar/x509 resolves its dependencies through reflection metadata, so this polyfill must be loaded first.
 import 'reflect-metadata'
 import { createPrivateKey, webcrypto } from 'node:crypto'
 import { isIP } from 'node:net'
@@ -19,8 +19,8 @@ import {
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
 const DAY_MS = 86_400_000
 const AUTHORITY_DAYS = 3_650
-/** A certificate is valid from a little earlier on, because clocks differ. */
-const EARLIER_MS = 3_600_000
+/** Certificates are backdated to tolerate clock skew. */
+const BACKDATE_MS = 3_600_000
 
 /** A certificate and its private key, as PEM strings. */
 export interface KeyPair {
@@ -28,15 +28,15 @@ export interface KeyPair {
   readonly key: string
 }
 
-/** The program or person that gets a certificate. */
-export interface Holder {
+/** The program or person to which a certificate is issued. */
+export interface CertificateSubject {
   readonly name: string
-  /** A coordinator's host names and addresses; empty for an application or a person, who only call. */
+  /** A coordinator's host names and addresses; empty for an application or a person, which act only as clients. */
   readonly hosts: readonly string[]
 }
 
 /** The certificate authority of one fleet. */
-export class FleetAuthority {
+export class CertificateAuthority {
   readonly #certificate: X509Certificate
   readonly #key: webcrypto.CryptoKey
 
@@ -62,18 +62,22 @@ export class FleetAuthority {
   }
 
   /** @throws Error when the strings are not a certificate and its key */
-  static async open({ cert, key }: KeyPair): Promise<FleetAuthority> {
+  static async open({ cert, key }: KeyPair): Promise<CertificateAuthority> {
     const bytes = createPrivateKey(key).export({ type: 'pkcs8', format: 'der' })
     const imported = await webcrypto.subtle.importKey('pkcs8', bytes, ALGORITHM, false, ['sign'])
-    return new FleetAuthority(new X509Certificate(cert), imported)
+    return new CertificateAuthority(new X509Certificate(cert), imported)
   }
 
-  async issue({ name, hosts }: Holder, days: number, nowMs: number): Promise<KeyPair & { readonly until: Date }> {
+  async issue(
+    { name, hosts }: CertificateSubject,
+    days: number,
+    nowMs: number,
+  ): Promise<KeyPair & { readonly until: Date }> {
     const keys = await makeKeys()
     const { notBefore, notAfter } = validity(nowMs, days)
     const until = new Date(Math.min(notAfter.getTime(), this.#certificate.notAfter.getTime()))
     const names = hosts.map((host) => ({ type: isIP(host) === 0 ? ('dns' as const) : ('ip' as const), value: host }))
-    // Coordinators also call each other.
+    // Coordinators are also clients of each other.
     const usages = [ExtendedKeyUsage.clientAuth, ...(hosts.length > 0 ? [ExtendedKeyUsage.serverAuth] : [])]
     const certificate = await X509CertificateGenerator.create({
       subject: [{ CN: [name] }],
@@ -102,7 +106,7 @@ function makeKeys(): Promise<webcrypto.CryptoKeyPair> {
 }
 
 function validity(nowMs: number, days: number): { readonly notBefore: Date; readonly notAfter: Date } {
-  return { notBefore: new Date(nowMs - EARLIER_MS), notAfter: new Date(nowMs + days * DAY_MS) }
+  return { notBefore: new Date(nowMs - BACKDATE_MS), notAfter: new Date(nowMs + days * DAY_MS) }
 }
 
 function pemOf(certificate: X509Certificate): string {

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { Command } from 'commander'
 import { ConcordatError, toError } from '../../base/index.ts'
 import { bold, printLine } from '../../base/terminal.ts'
-import type { Holder, KeyPair } from './certificate-authority.ts'
+import type { CertificateSubject, KeyPair } from './certificate-authority.ts'
 import { wholeNumber } from './flag-values.ts'
 import { printTable } from './output.ts'
 
@@ -14,7 +14,7 @@ interface CertificatesFlags {
   readonly renew?: boolean
 }
 
-/** The arguments of `certificates` can't be carried out. Nothing was written. */
+/** The arguments of `certificates` are invalid. Nothing was written. */
 export class CertificatesCallError extends ConcordatError {
   readonly code = 'CERTIFICATES_CALL_INVALID'
 }
@@ -38,34 +38,34 @@ export function addCertificatesCommand(program: Command): void {
 async function make(directory: string, names: readonly string[], { days, renew = false }: CertificatesFlags) {
   if (/^[\w.-]+=/.test(directory) && !existsSync(directory))
     throw new CertificatesCallError(`the directory comes first, such as ./tls ${directory}. Nothing was written`)
-  const holders = names.map(parseHolder).map((holder) => withFormerHosts(holder, directory))
-  const taken = holders.find(({ name }) => existsSync(join(directory, `${name}.crt`)))
+  const subjects = names.map(parseSubject).map((subject) => withExistingHosts(subject, directory))
+  const taken = subjects.find(({ name }) => existsSync(join(directory, `${name}.crt`)))
   if (taken !== undefined && !renew)
     throw new CertificatesCallError(
       `${taken.name}.crt is there already; add --renew to replace it. Nothing was written`,
     )
-  const { FleetAuthority } = await import('./certificate-authority.ts')
+  const { CertificateAuthority } = await import('./certificate-authority.ts')
   mkdirSync(directory, { recursive: true })
   const nowMs = Date.now()
   const known = readAuthority(directory)
-  const authority = known ?? (await FleetAuthority.make(nowMs))
-  const issuer = await FleetAuthority.open(authority).catch((cause) => {
+  const authority = known ?? (await CertificateAuthority.make(nowMs))
+  const issuer = await CertificateAuthority.open(authority).catch((cause) => {
     throw new CertificatesCallError(`${AUTHORITY}.crt and ${AUTHORITY}.key can't be used: ${toError(cause).message}`, {
       cause,
     })
   })
   if (known === undefined) write(directory, AUTHORITY, authority)
-  const replaced = holders.flatMap(({ name }) => formerCertificate(directory, name) ?? [])
+  const replaced = subjects.flatMap(({ name }) => existingCertificate(directory, name) ?? [])
   const rows: string[][] = []
-  for (const holder of holders) {
-    const made = await issuer.issue(holder, days, nowMs)
-    write(directory, holder.name, made)
-    const use = holder.hosts.length > 0 ? `coordinator at ${holder.hosts.join(', ')}` : 'caller'
-    rows.push([`${holder.name}.crt`, `${holder.name}.key`, use, made.until.toISOString().slice(0, 10)])
+  for (const subject of subjects) {
+    const made = await issuer.issue(subject, days, nowMs)
+    write(directory, subject.name, made)
+    const use = subject.hosts.length > 0 ? `coordinator at ${subject.hosts.join(', ')}` : 'caller'
+    rows.push([`${subject.name}.crt`, `${subject.name}.key`, use, made.until.toISOString().slice(0, 10)])
   }
   printTable(['CERTIFICATE', 'KEY', 'FOR', 'VALID UNTIL'], rows)
   printLine(`\nSigned by ${join(directory, AUTHORITY)}.crt. Each machine needs that file and its own pair:`)
-  const [{ name }] = holders as [Holder]
+  const [{ name }] = subjects as [CertificateSubject]
   printLine(`  tls: { key: ${name}.key, cert: ${name}.crt, ca: ${AUTHORITY}.crt }`)
   if (replaced.length > 0) {
     printLine(
@@ -78,7 +78,7 @@ async function make(directory: string, names: readonly string[], { days, renew =
 }
 
 /** `node1=10.0.0.1,node1.internal` or `anna`. @throws CertificatesCallError */
-function parseHolder(text: string): Holder {
+function parseSubject(text: string): CertificateSubject {
   const [name = '', ...rest] = text.split('=')
   const hosts = rest.length === 0 ? [] : rest.join('=').split(',')
   if (!NAME.test(name) || name === AUTHORITY)
@@ -90,16 +90,19 @@ function parseHolder(text: string): Holder {
   )
 }
 
-/** Coordinators load a renewed certificate at once, and one without their hosts would cut them off from the fleet. */
-function withFormerHosts(holder: Holder, directory: string): Holder {
-  if (holder.hosts.length > 0) return holder
-  const { subjectAltName = '' } = formerCertificate(directory, holder.name) ?? {}
+/**
+ * Coordinators load a renewed certificate immediately, and one that lacks their hosts would disconnect them from the
+ * fleet.
+ */
+function withExistingHosts(subject: CertificateSubject, directory: string): CertificateSubject {
+  if (subject.hosts.length > 0) return subject
+  const { subjectAltName = '' } = existingCertificate(directory, subject.name) ?? {}
   const hosts = subjectAltName.split(', ').flatMap((each) => /^(?:DNS|IP Address):(.+)/.exec(each)?.[1] ?? [])
-  return { ...holder, hosts }
+  return { ...subject, hosts }
 }
 
 /** Undefined if there is none, or it is damaged. */
-function formerCertificate(directory: string, name: string): X509Certificate | undefined {
+function existingCertificate(directory: string, name: string): X509Certificate | undefined {
   try {
     return new X509Certificate(readFileSync(join(directory, `${name}.crt`)))
   } catch {
@@ -107,9 +110,12 @@ function formerCertificate(directory: string, name: string): X509Certificate | u
   }
 }
 
-/** Undefined when there is none yet. @throws CertificatesCallError when half of it is there */
+/** Undefined when there is none yet. @throws CertificatesCallError if only the certificate or only the key exists */
 function readAuthority(directory: string): KeyPair | undefined {
-  const [cert, key] = ['crt', 'key'].map((ending) => join(directory, `${AUTHORITY}.${ending}`)) as [string, string]
+  const [cert, key] = ['crt', 'key'].map((extension) => join(directory, `${AUTHORITY}.${extension}`)) as [
+    string,
+    string,
+  ]
   if (!existsSync(cert) && !existsSync(key)) return undefined
   const missing = [cert, key].find((file) => !existsSync(file))
   if (missing === undefined) return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') }
@@ -118,14 +124,14 @@ function readAuthority(directory: string): KeyPair | undefined {
   )
 }
 
-/** Coordinators read changed files by themselves, so each file appears as a whole. */
+/** Coordinators reload changed files automatically, so each file is replaced atomically. */
 function write(directory: string, name: string, { cert, key }: KeyPair): void {
-  for (const [ending, text] of [
+  for (const [extension, text] of [
     ['key', key],
     ['crt', cert],
   ] as const) {
-    const file = join(directory, `${name}.${ending}`)
-    writeFileSync(`${file}.new`, text, { mode: ending === 'key' ? 0o600 : 0o644 })
+    const file = join(directory, `${name}.${extension}`)
+    writeFileSync(`${file}.new`, text, { mode: extension === 'key' ? 0o600 : 0o644 })
     renameSync(`${file}.new`, file)
   }
 }

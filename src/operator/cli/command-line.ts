@@ -24,13 +24,13 @@ import { addSettleCommand } from './settle/settle-command.ts'
 
 const version = packageVersion()
 
-/** Does what this process's arguments say, and sets its exit code. */
+/** Runs the command in `process.argv` and sets the exit code. */
 export async function runCommandLine(): Promise<void> {
   const program = new Command('concordat')
     .description('One transaction over many databases and services: all of it commits, or none of it.')
     .version(version)
     .exitOverride()
-    // Its errors quote the arguments.
+    // Commander's errors quote the arguments, which may contain control characters.
     .configureOutput({ outputError: (text, write) => write(text.split('\n').map(printable).join('\n')) })
 
   addServeCommand(program)
@@ -52,7 +52,7 @@ export async function runCommandLine(): Promise<void> {
   addCertificatesCommand(program)
   addConsoleCommand(program)
   addDemoCommand(program)
-  nameHelp(program, 'concordat')
+  addHelpHint(program, 'concordat')
 
   try {
     await program.parseAsync()
@@ -60,13 +60,13 @@ export async function runCommandLine(): Promise<void> {
     process.exitCode = exitCodeOf(error)
     // Commander has already printed its own errors.
     if (!(error instanceof CommanderError)) printError(error)
-    // Not from the parsed flags: they may be what is wrong.
+    // Read from argv, because parsing the flags may be what failed.
     if (process.exitCode !== ExitCode.ok && process.argv.includes('--json')) printJsonError(error)
   }
 }
 
-/** After a mistake on the command line, names the help of the very command that was called. */
-function nameHelp(command: Command, path: string): void {
+/** After a usage error, points to the help of the subcommand that was run. */
+function addHelpHint(command: Command, path: string): void {
   command.showHelpAfterError(`(see ${path} --help)`)
-  for (const each of command.commands) nameHelp(each, `${path} ${each.name()}`)
+  for (const each of command.commands) addHelpHint(each, `${path} ${each.name()}`)
 }

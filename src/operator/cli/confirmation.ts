@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline/promises'
-import { stderrColors } from '../../base/terminal.ts'
 import { ConcordatError, printable } from '../../base/index.ts'
+import { stderrColors } from '../../base/terminal.ts'
 
 /** A dangerous command was not confirmed. */
 export class NotConfirmedError extends ConcordatError {
@@ -12,19 +12,19 @@ interface Terminal {
   readonly output: NodeJS.WritableStream
 }
 
-/** Whether the command can ask questions. They go to stderr, because stdout is for results. */
+/** Whether the command can prompt the user. Prompts go to stderr, because stdout is for results. */
 export function isAtTerminal(): boolean {
   return process.stdin.isTTY === true && process.stderr.isTTY === true
 }
 
-/** Asks one question. @throws NotConfirmedError for Ctrl-C and Ctrl-D */
+/** Prompts for one line. @throws NotConfirmedError for Ctrl-C and Ctrl-D */
 export async function askTerminal(
-  words: string,
+  phrase: string,
   { input, output }: Terminal = { input: process.stdin, output: process.stderr },
 ): Promise<string> {
   const terminal = createInterface({ input, output, terminal: true })
   try {
-    return await terminal.question(words)
+    return await terminal.question(phrase)
   } catch (cause) {
     if ((cause as Error).name !== 'AbortError') throw cause
     output.write('\n')
@@ -37,7 +37,7 @@ export async function askTerminal(
 /**
  * Makes the operator type the cluster's name, which prevents a confirmation by habit or in the wrong terminal.
  *
- * @param given the flag's value, for scripts; replaces the question
+ * @param given the flag's value, for scripts; replaces the prompt
  * @throws NotConfirmedError
  */
 export async function confirmCluster(cluster: string, given: string | undefined, flag: string): Promise<void> {
@@ -51,20 +51,20 @@ export async function confirmCluster(cluster: string, given: string | undefined,
 }
 
 /**
- * Makes the operator type what is about to happen.
+ * Makes the operator type a phrase that describes the action.
  *
- * @param yes `--yes` was given: don't ask
+ * @param yes `--yes` was given: don't prompt
  * @throws NotConfirmedError, also when there is neither a terminal nor `--yes`
  */
-export async function confirmWords(words: string, yes: boolean): Promise<void> {
+export async function confirmPhrase(phrase: string, yes: boolean): Promise<void> {
   if (yes) return
   if (!isAtTerminal())
     throw new NotConfirmedError(
       'This needs a confirmation, and there is no terminal. In a script, add --yes. Nothing was changed.',
     )
-  const typed = await askTerminal(stderrColors.red(`Type "${printable(words)}" to go on: `))
-  if (typed.trim() === words) return
-  throw new NotConfirmedError(`${JSON.stringify(typed)} is not "${words}". Nothing was changed.`)
+  const typed = await askTerminal(stderrColors.red(`Type "${printable(phrase)}" to go on: `))
+  if (typed.trim() === phrase) return
+  throw new NotConfirmedError(`${JSON.stringify(typed)} is not "${phrase}". Nothing was changed.`)
 }
 
 async function ask(cluster: string): Promise<string> {

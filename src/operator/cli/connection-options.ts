@@ -15,7 +15,7 @@ export interface CoordinatorFlags {
 
 const COORDINATORS_DEFAULT = ['127.0.0.1:7400']
 
-/** A section of its own in the help: a command's own options would drown among those that nearly every command has. */
+/** A separate help section, so that the options common to most commands do not bury a command's own. */
 const CONNECTION = 'Connection:'
 
 /** Adds `--coordinators`, `--timeout`, `--json`, `--token` and the TLS flags. */

@@ -5,14 +5,14 @@ import { type AskOptions, CoordinatorUnreachableError } from '../../coordinator/
 import { addTlsOptions, askOptions, type CoordinatorFlags } from './connection-options.ts'
 import { wholeNumber } from './flag-values.ts'
 
-/** A coordinator's gateway did not let the caller in. */
+/** A coordinator's gateway rejected the caller's credentials. */
 export class SignInRefusedError extends ConcordatError {
   readonly code = 'SIGN_IN_REFUSED'
 }
 
 const CHECK_URL = "check the URL, and http.listen in the coordinator's configuration"
 
-/** By the code of Node's error. The first that fits counts. */
+/** Advice by Node.js error code. The first match applies. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/ALTNAME/, "use a host that the coordinator's certificate names"],
   [/KEY_VALUES_MISMATCH/, '--tls-cert and --tls-key must be a pair'],
@@ -21,7 +21,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/ECONNRESET|EPROTO/, 'use the port of http.listen, with https:// if the coordinator has tls and http:// if not'],
 ]
 
-/** `concordat console`: a link that signs a browser in with the rights of this command's certificate or token. */
+/** `concordat console`: a link that signs a browser in with the permissions of this command's certificate or token. */
 export function addConsoleCommand(program: Command): void {
   const command = program
     .command('console')

@@ -20,7 +20,7 @@ interface DemoFlags {
   readonly seed: number
 }
 
-/** `concordat demo`: the main job. */
+/** `concordat demo`: books trips while it kills processes. The only file of the product that imports `src/demo`. */
 export function addDemoCommand(program: Command): void {
   program
     .command('demo')
@@ -47,7 +47,7 @@ export function addDemoCommand(program: Command): void {
     .action(async (flags: DemoFlags) => {
       const missing = missingParts()
       if (missing.length > 0) return await runInstalledDemo(missing, flags.yes === true)
-      // Only now: the module needs the parts.
+      // Imported late, because the module depends on the packages checked above.
       const { runDemo } = await import('../../demo/index.ts')
       process.exitCode = await runDemo({
         once: flags.once === true,

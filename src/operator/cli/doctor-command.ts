@@ -58,8 +58,8 @@ function print({ findings, counts }: DoctorReport, isQuiet: boolean): void {
   }
   if (shown.length > 0) printLine('')
   const { ok, warning, error } = counts
-  const words = `${ok} ok, ${warning} ${warning === 1 ? 'warning' : 'warnings'}, ${error} ${error === 1 ? 'error' : 'errors'}`
-  printLine(error > 0 ? red(words) : warning > 0 ? yellow(words) : green(words))
+  const summary = `${ok} ok, ${warning} ${warning === 1 ? 'warning' : 'warnings'}, ${error} ${error === 1 ? 'error' : 'errors'}`
+  printLine(error > 0 ? red(summary) : warning > 0 ? yellow(summary) : green(summary))
 }
 
 function printFinding({ level, what, message, advice }: Finding): void {

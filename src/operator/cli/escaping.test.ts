@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { AdminRefusedError } from '../../coordinator/admin-api/index.ts'
 import { printError, printJson, printTable } from './output.ts'
-import { printWaiting } from './settle/approve.ts'
+import { printPendingApprovals } from './settle/approve.ts'
 
 /** Erases the line, sets a colour (also with the 8-bit CSI), writes the clipboard, reverses text, and forges a line. */
 const HOSTILE = 'a\r\u001b[2K\u001b[8m\u009b8m\u001b]52;c;eA==\u0007\u202e\u007f\nFORGED'
@@ -17,7 +17,10 @@ function printedBy(print: () => void): string {
 }
 
 test.each<[string, () => void]>([
-  ['a line', () => printWaiting([{ code: 'A', by: HOSTILE, words: 'x', reason: HOSTILE, txid: undefined, leftMs: 1 }])],
+  [
+    'a line',
+    () => printPendingApprovals([{ code: 'A', by: HOSTILE, words: 'x', reason: HOSTILE, txid: undefined, leftMs: 1 }]),
+  ],
   ['a table', () => printTable(['NAME'], [[HOSTILE]])],
   ['JSON', () => printJson({ reason: HOSTILE })],
   [

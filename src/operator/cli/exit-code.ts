@@ -6,11 +6,11 @@ export const ExitCode = {
   ok: 0,
   /** The command ran and found a problem. From a server: a failure that a restart may fix. */
   failed: 1,
-  /** A person must change something first: an unknown flag, a bad configuration, another node's data directory. */
+  /** An operator must fix something first: an unknown flag, a bad configuration, another node's data directory. */
   usage: 2,
   /** Temporary; try again later: no coordinator answers, or another change is under way. */
   unavailable: 3,
-  /** Stopped by Ctrl-C, as shells say it. */
+  /** Interrupted by Ctrl-C (the shell convention, 128 + SIGINT). */
   stopped: 130,
 } as const
 
@@ -54,7 +54,7 @@ export function exitCodeOf(error: unknown): number {
   if (!(error instanceof ConcordatError)) return ExitCode.failed
   if (error.code === 'DEMO_INSTALL_STOPPED') return ExitCode.stopped
   if (PERMANENT.has(error.code)) return ExitCode.usage
-  // The order waits for a second person.
+  // The override is waiting for a second operator's approval.
   const isWaiting = (error as { readonly refusal?: string }).refusal === 'APPROVAL_NEEDED'
   return error.retryable || isWaiting ? ExitCode.unavailable : ExitCode.failed
 }

@@ -11,7 +11,7 @@ import {
 } from '../../base/index.ts'
 import { parseEndpoint } from '../../protocol/wire/index.ts'
 
-/** Makes a parser report its errors as mistakes on the command line. */
+/** Makes a parser report its errors as usage errors. */
 export function flagValue<T>(parse: (text: string) => T): (text: string) => T {
   return (text) => {
     try {
@@ -44,7 +44,7 @@ export function readPem(path: string): string | undefined {
   }
 }
 
-/** A transaction, as a txid or a branch's gid names it. */
+/** A transaction, identified by its txid or by the gid of one of its branches. */
 export interface Target {
   readonly txid: Txid
   readonly branch?: BranchId | undefined

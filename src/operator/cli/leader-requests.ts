@@ -10,14 +10,14 @@ import { askOptions, type CoordinatorFlags } from './connection-options.ts'
 
 const PAUSE_MS = 250
 
-/** An order for a branch takes four steps (look, write, end the branch, write again), and each may take `--timeout`. */
-export const ORDER_STEPS = 4
+/** An override takes four steps (inspect, write, settle the branch, write again), and each may take `--timeout`. */
+export const OVERRIDE_STEPS = 4
 
 type Question<M extends LeaderQuestionName> = LeaderQuestions[M]['question'] & { readonly method: M }
 
-/** How long to keep asking, besides waiting for an election. */
-interface Patience {
-  /** While the leader refuses with a retryable error. Default 0. */
+/** How long to retry, in addition to waiting for an election. */
+interface RetryOptions {
+  /** How long to retry while the leader refuses with a retryable error. Default 0. */
   readonly refusedMs?: number
   /** Called after each retryable refusal. */
   readonly onRefused?: (refusal: AdminRefusedError) => void | Promise<void>
@@ -36,16 +36,16 @@ export function askOnce<M extends LeaderQuestionName>(
 }
 
 /**
- * Repeats a question until the leader answers it for good. During an election, or while a learner catches up, "not now"
- * does not help an operator. It waits for a leader for `--timeout`, which is long enough for an election. Every
- * question passed here must be idempotent.
+ * Retries a request until the leader gives a final answer: during an election, or while a learner catches up, a
+ * temporary refusal is of no use to an operator. Waits up to `--timeout` for a leader, which is long enough for an
+ * election. The request must be idempotent.
  *
  * @throws CoordinatorUnreachableError, AdminRefusedError
  */
-export async function insist<M extends LeaderQuestionName>(
+export async function askWithRetry<M extends LeaderQuestionName>(
   flags: CoordinatorFlags,
   question: Question<M>,
-  { refusedMs = 0, onRefused, steps = 1, needsAnswer = false }: Patience = {},
+  { refusedMs = 0, onRefused, steps = 1, needsAnswer = false }: RetryOptions = {},
 ): Promise<LeaderQuestions[M]['answer']> {
   const begin = performance.now()
   for (;;) {
@@ -62,12 +62,12 @@ export async function insist<M extends LeaderQuestionName>(
   }
 }
 
-/** `insist` for quick questions: it waits for an election, but not for a fleet that does not run. */
-export function askElected<M extends LeaderQuestionName>(
+/** `askWithRetry` for quick requests: waits for an election, but fails at once if the fleet is down. */
+export function askAfterElection<M extends LeaderQuestionName>(
   flags: CoordinatorFlags,
   question: Question<M>,
 ): Promise<LeaderQuestions[M]['answer']> {
-  return insist<M>(flags, question, { needsAnswer: true })
+  return askWithRetry<M>(flags, question, { needsAnswer: true })
 }
 
 /**

@@ -3,7 +3,7 @@ import { printLine } from '../../base/terminal.ts'
 import type { TransactionView } from '../../protocol/index.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './connection-options.ts'
 import { wholeNumber } from './flag-values.ts'
-import { askElected } from './leader-requests.ts'
+import { askAfterElection } from './leader-requests.ts'
 import { printTable, report } from './output.ts'
 import { describeAbort } from './settle/descriptions.ts'
 
@@ -28,7 +28,7 @@ export function addListCommand(program: Command): void {
     )
     .option('--limit <n>', 'list at most this many', wholeNumber, 50)
     .action(async (flags: ListFlags) => {
-      report(flags, await askElected(flags, { method: 'list', state: flags.state, limit: flags.limit }), print)
+      report(flags, await askAfterElection(flags, { method: 'list', state: flags.state, limit: flags.limit }), print)
     })
 }
 

@@ -4,7 +4,7 @@ import type { Knowledge } from '../../protocol/index.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './connection-options.ts'
 import { ExitCode } from './exit-code.ts'
 import { parseTarget } from './flag-values.ts'
-import { askElected } from './leader-requests.ts'
+import { askAfterElection } from './leader-requests.ts'
 import { printJson } from './output.ts'
 import { describeAbort } from './settle/descriptions.ts'
 
@@ -31,7 +31,7 @@ export function addOutcomeCommand(program: Command): void {
     .option('--settle', 'abort it for good if no coordinator has a record of it (presumed abort)')
     .action(async (text: string, flags: OutcomeFlags) => {
       const { txid, cluster } = parseTarget(text)
-      const found = await askElected(flags, { method: 'outcome', txid, cluster, settle: flags.settle === true })
+      const found = await askAfterElection(flags, { method: 'outcome', txid, cluster, settle: flags.settle === true })
       if (flags.json) printJson({ txid, ...found })
       else printLine(`${txid}: ${describe(found)}`)
       if (found.kind === 'unknown') process.exitCode = ExitCode.failed

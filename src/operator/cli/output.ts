@@ -9,7 +9,7 @@ export function printJson(value: unknown): void {
   printLine(JSON.stringify(value))
 }
 
-/** Prints a command's result: as one line of JSON with `--json`, and otherwise for people. */
+/** Prints a command's result: as one line of JSON with `--json`, and otherwise in human-readable form. */
 export function report<T>(
   { json }: { readonly json?: boolean | undefined },
   result: T,
@@ -19,9 +19,9 @@ export function report<T>(
   else print(result)
 }
 
-/** Prints rows under their heads, each column as wide as its widest cell. */
+/** Prints rows under their headers, each column as wide as its widest cell. */
 export function printTable(heads: readonly string[], cells: readonly (readonly string[])[]): void {
-  // Before they are measured.
+  // Escape control characters first, because that changes the widths.
   const rows = cells.map((row) => row.map(printable))
   const widths = heads.map((head, column) => Math.max(head.length, ...rows.map((row) => row[column]?.length ?? 0)))
   const line = (row: readonly string[]): string =>

@@ -11,7 +11,7 @@ export interface ForceFlags {
   readonly alone?: boolean
 }
 
-/** An order that is written into the replicated log came without a reason. */
+/** An override that is recorded in the replicated log was given without a reason. */
 export class ReasonMissingError extends ConcordatError {
   readonly code = 'REASON_MISSING'
 }
@@ -24,7 +24,7 @@ export function addForceOptions(command: Command): Command {
     .addOption(aloneOption())
 }
 
-/** `--alone`, for orders that need a second person. */
+/** `--alone`, for overrides that need a second operator's approval. */
 export function aloneOption(): Option {
   return new Option(
     '--alone',
@@ -36,7 +36,7 @@ export function aloneOf({ alone }: Pick<ForceFlags, 'alone'>): { readonly alone?
   return alone === true ? { alone } : {}
 }
 
-/** The reason for `--force`; asks for it at a terminal. @throws ReasonMissingError, NotConfirmedError */
+/** The reason for `--force`; prompts for it on a terminal. @throws ReasonMissingError, NotConfirmedError */
 export async function forceOf({ force, reason }: ForceFlags): Promise<{ readonly reason: string } | undefined> {
   if (force !== true) {
     if (reason === undefined) return undefined
@@ -53,26 +53,26 @@ async function askReason(): Promise<string> {
   return await askTerminal('Reason: ')
 }
 
-/** Who gives an order and why, as the flags say it. */
+/** The flags that identify the author of an override and its reason. */
 export interface OperatorFlags {
   readonly reason?: string
   readonly by?: string
 }
 
 /**
- * The reason of an order; asks for it at a terminal.
+ * The reason for an override; prompts for it on a terminal.
  *
- * @param place where it is stored, such as `in the replicated log`
+ * @param storedIn where it is stored, such as `in the replicated log`
  * @throws ReasonMissingError, NotConfirmedError
  */
-export async function reasonOf({ reason }: OperatorFlags, what: string, place: string): Promise<string> {
+export async function overrideReason({ reason }: OperatorFlags, what: string, storedIn: string): Promise<string> {
   const typed = (reason ?? (isAtTerminal() ? await askTerminal(`Reason to ${what}: `) : '')).trim()
   if (typed !== '') return typed
-  throw new ReasonMissingError(`this needs a reason, which is stored ${place}. Add --reason "…"`)
+  throw new ReasonMissingError(`this needs a reason, which is stored ${storedIn}. Add --reason "…"`)
 }
 
-/** The operator's name: by default this user at this machine. */
-export function whoIs({ by }: OperatorFlags): string {
+/** The operator's name: by default `user@hostname`. */
+export function operatorName({ by }: OperatorFlags): string {
   if (by !== undefined && by.trim() !== '') return by.trim()
   return `${userName()}@${hostname()}`
 }

@@ -14,15 +14,15 @@ export interface DirectAnswer {
   /** Those that are old enough to be orphans, the oldest first. */
   readonly branches: readonly InDoubtBranch[]
   readonly branchCount: number
-  /** The others. They may belong to running transactions. */
+  /** Branches too young to be orphans. They may belong to running transactions. */
   readonly young: readonly { readonly txid: Txid; readonly waitMs: number }[]
   readonly resources: readonly InDoubtResource[]
 }
 
-/** A database under the name `host:port/database`. */
+/** A database, named `host:port/database`. */
 type Database = Pick<Resource<unknown>, 'name' | 'kind' | 'inDoubt' | 'inspection'>
 
-/** Lists and ends orphans without a coordinator: for an embedded one, and when the fleet is gone. */
+/** Lists and settles orphans without a coordinator: for an embedded coordinator, or when the fleet is lost. */
 export class DirectDatabases {
   readonly #databases: readonly Database[]
   readonly #waitMs: number
@@ -33,7 +33,7 @@ export class DirectDatabases {
   }
 
   /**
-   * Connects at first use.
+   * Connections are opened on first use.
    *
    * @param waitMs how long to wait for each answer
    * @throws ConfigError, ResourceMisconfiguredError, DriverMissingError
@@ -41,7 +41,7 @@ export class DirectDatabases {
   static async open(given: readonly string[], waitMs: number): Promise<DirectDatabases> {
     const urls = given.map((text, at) => {
       const url = readDatabaseUrl(text)
-      // The text may contain a password, so the message does not repeat it.
+      // The URL may contain a password, so the message does not repeat it.
       if (url === undefined)
         throw new ConfigError(`--database number ${at + 1} is not a URL; use postgres://… or mysql://…`)
       return url
@@ -55,7 +55,7 @@ export class DirectDatabases {
   }
 
   /** @param only lists the branches of this transaction alone */
-  async look(
+  async list(
     limit: number,
     only?: { readonly txid: Txid; readonly cluster?: string | undefined },
   ): Promise<DirectAnswer> {
@@ -105,8 +105,8 @@ export class DirectDatabases {
     }
   }
 
-  /** Ends a branch that `look` has listed. @throws SettleBusyError, SettleNotPreparedError, SettleUnfinishedError */
-  async end({ gid, resource }: InDoubtBranch, action: Decision): Promise<void> {
+  /** Settles a branch that `list` returned. @throws SettleBusyError, SettleNotPreparedError, SettleUnfinishedError */
+  async settle({ gid, resource }: InDoubtBranch, action: Decision): Promise<void> {
     const { inDoubt } = this.#databases.find(({ name }) => name === resource)!
     const identity = parseGid(gid)!
     const ending = action === 'commit' ? inDoubt.commit(identity) : inDoubt.abort(identity)

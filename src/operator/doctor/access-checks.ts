@@ -12,7 +12,7 @@ export function checkSameAccess(
   findings: Findings,
 ): void {
   const written = accessDigest(access)
-  const untold = present.filter((each) => each.accessDigest === undefined)
+  const unreported = present.filter((each) => each.accessDigest === undefined)
   const different = present.filter((each) => each.accessDigest !== undefined && each.accessDigest !== written)
   if (different.length > 0)
     findings.warning(
@@ -20,13 +20,13 @@ export function checkSameAccess(
       `The access rules in force on ${nodesOf(different)} differ from those in this file, so a revoked caller may still be admitted.`,
       'Use the same `access` in the file of every coordinator. If it is the same, the log of that node says why the file is not in force.',
     )
-  if (untold.length > 0 && access !== undefined)
+  if (unreported.length > 0 && access !== undefined)
     findings.warning(
       'accessUntold',
-      `An older release, which neither reports nor reloads its access rules, runs on ${nodesOf(untold)}.`,
+      `An older release, which neither reports nor reloads its access rules, runs on ${nodesOf(unreported)}.`,
       'Upgrade it. Until then, restart it after each change of `access`.',
     )
-  if (different.length + untold.length === 0 && access !== undefined)
+  if (different.length + unreported.length === 0 && access !== undefined)
     findings.ok('sameAccess', `The access rules of this file are in force on ${nodesOf(present)}.`)
 }
 
@@ -34,8 +34,8 @@ function nodesOf(statuses: readonly NodeStatus[]): string {
   return `${statuses.length === 1 ? 'node' : 'nodes'} ${statuses.map(({ node }) => node).join(', ')}`
 }
 
-/** Under mutual TLS every certificate has the operator role, unless the configuration names the operators. */
-export function checkAccess({ tls, access }: Pick<ServerConfig, 'tls' | 'access'>): readonly Finding[] {
+/** Warns if the configuration names no operators: under mutual TLS every certificate then has the operator role. */
+export function checkOperatorRole({ tls, access }: Pick<ServerConfig, 'tls' | 'access'>): readonly Finding[] {
   const findings = new Findings('access')
   if (tls?.ca === undefined) return findings.found
   if (isReserved(access, 'operator'))

@@ -1,7 +1,7 @@
 import { type AskOptions, type NodeStatus, type StatusAnswer, tryStatus } from '../../coordinator/admin-api/index.ts'
 
 export interface CoordinatorAnswer extends StatusAnswer {
-  /** This machine's clock before the question and after the answer. */
+  /** This machine's clock before the request and after the response. */
   readonly askedMs: number
   readonly answeredMs: number
 }
@@ -16,8 +16,8 @@ export async function askCoordinators(
 ): Promise<readonly CoordinatorAnswer[]> {
   const first = await Promise.all(addresses.map((address) => askOne(address, options)))
   const asked = new Set(first.map(({ address }) => address))
-  const heardOf = new Set(first.flatMap(({ status }) => membersOf(status)))
-  const rest = [...heardOf].filter((address) => address !== '' && !asked.has(address))
+  const discovered = new Set(first.flatMap(({ status }) => membersOf(status)))
+  const rest = [...discovered].filter((address) => address !== '' && !asked.has(address))
   return [...first, ...(await Promise.all(rest.map((address) => askOne(address, options))))]
 }
 

@@ -22,10 +22,10 @@ export async function checkServedCertificates(
   if (options.tls === undefined) return []
   const found = await Promise.all(
     answers.map(async ({ address, status }) => {
-      const certificate = await servedAt(address, options)
+      const certificate = await fetchCertificate(address, options)
       if (certificate === undefined) return []
       const findings = new Findings(status === undefined ? `coordinator at ${address}` : `coordinator ${status.node}`)
-      judgeServed(address, certificate, nowMs, findings)
+      checkServedCertificate(address, certificate, nowMs, findings)
       return findings.found
     }),
   )
@@ -33,11 +33,11 @@ export async function checkServedCertificates(
 }
 
 /** The certificate that a server presents, trusted or not; undefined if it presents none. */
-function servedAt(address: string, { tls = {}, timeoutMs }: AskOptions): Promise<X509Certificate | undefined> {
+function fetchCertificate(address: string, { tls = {}, timeoutMs }: AskOptions): Promise<X509Certificate | undefined> {
   const { host, port } = parseEndpoint(address)
   return new Promise((resolve) => {
     const end = (socket: TLSSocket | undefined, certificate: X509Certificate | undefined): void => {
-      // A clean end: a connection that breaks during the handshake would log a warning on the other side.
+      // Close cleanly: a connection that breaks during the handshake makes the server log a warning.
       socket?.end().unref()
       resolve(certificate)
     }
@@ -56,7 +56,12 @@ function servedAt(address: string, { tls = {}, timeoutMs }: AskOptions): Promise
   })
 }
 
-function judgeServed(address: string, certificate: X509Certificate, nowMs: number, findings: Findings): void {
+function checkServedCertificate(
+  address: string,
+  certificate: X509Certificate,
+  nowMs: number,
+  findings: Findings,
+): void {
   const { host } = parseEndpoint(address)
   const covers = isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)
   if (covers === undefined)
@@ -65,11 +70,11 @@ function judgeServed(address: string, certificate: X509Certificate, nowMs: numbe
       `Its certificate at ${address} is not valid for ${host} (its names: ${certificate.subjectAltName ?? 'none'}), so callers refuse the connection.`,
       `Issue a certificate with ${isIP(host) === 0 ? 'DNS' : 'IP'}:${host} in subjectAltName. It takes effect as soon as the file is replaced.`,
     )
-  judgeValidity(`Its certificate at ${address}`, certificate, nowMs, findings)
+  checkValidity(`Its certificate at ${address}`, certificate, nowMs, findings)
 }
 
 /** @param which names the certificate; begins the message */
-export function judgeValidity(
+export function checkValidity(
   which: string,
   { validFrom, validTo }: X509Certificate,
   nowMs: number,

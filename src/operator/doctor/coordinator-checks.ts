@@ -9,7 +9,7 @@ const SKEW_ERROR_MS = 600_000
 /** A branch is normally settled long before this. */
 const DOUBT_WARNING_MS = 60_000
 
-/** Checks one coordinator by its own status. */
+/** Checks one coordinator using the status that it reports. */
 export function checkCoordinator(answer: CoordinatorAnswer, cluster: string): readonly Finding[] {
   const { status } = answer
   const findings = checkReached(answer, cluster)
@@ -31,7 +31,7 @@ export function checkReached(answer: CoordinatorAnswer, cluster: string): Findin
       error,
       'Correct the certificate or token in this file, or `access` on that coordinator.',
     )
-  else if (status === undefined) findings.error('noAnswer', error, SILENT)
+  else if (status === undefined) findings.error('noAnswer', error, NO_ANSWER_ADVICE)
   else if (status.cluster !== cluster)
     findings.error(
       'wrongCluster',
@@ -51,7 +51,7 @@ export function checkReached(answer: CoordinatorAnswer, cluster: string): Findin
   return findings
 }
 
-const SILENT =
+const NO_ANSWER_ADVICE =
   'Check that it runs, that no firewall blocks its port, and that its certificates are accepted. If it is lost for good, replace it: docs/operating.md.'
 
 /** The coordinator read its clock between `askedMs` and `answeredMs`; only what is outside of that span is skew. */
@@ -76,7 +76,7 @@ function checkClock({ askedMs, answeredMs }: CoordinatorAnswer, { wallMs }: Node
   else findings.ok('clock', "Its clock agrees with this machine's.")
 }
 
-/** By the coordinator's own view: a port may be open from this machine and closed from that one. */
+/** Uses the coordinator's own view: a port may be open from this machine and closed from that one. */
 function checkConnections({ node, members, removed }: NodeStatus, findings: Findings): void {
   if (removed) return
   const cut = members.filter((member) => member.node !== node && !member.connected)
@@ -104,7 +104,7 @@ function checkLog({ log }: NodeStatus, findings: Findings): void {
     )
 }
 
-/** By the coordinator's own view: its network path to a database may differ from this machine's. */
+/** Uses the coordinator's own view: its network path to a database may differ from this machine's. */
 function checkDatabases({ resources, serving }: NodeStatus, findings: Findings): void {
   for (const { name, error, inDoubt, oldestMs } of resources) {
     if (error !== undefined)

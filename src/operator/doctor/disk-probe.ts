@@ -1,7 +1,7 @@
 import { constants, type FileHandle, open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 
-/** Linux O_TMPFILE: a file without a name, which vanishes with its descriptor, even after SIGKILL or a power cut. */
+/** Linux O_TMPFILE: an anonymous file, which disappears with its descriptor, even after SIGKILL or a power cut. */
 const TMPFILE = process.platform === 'linux' ? 0o20000000 | constants.O_DIRECTORY : undefined
 
 const WRITE_BYTES = 4_096
@@ -19,12 +19,12 @@ export interface WriteTimes {
 
 /**
  * Times durable writes like those of the log: 4 KiB each, into preallocated space, through O_DSYNC, one after the
- * other. They go to a file without a name in `directory`, which leaves nothing behind.
+ * other. They go to an anonymous file in `directory`, which leaves nothing behind.
  *
  * @throws the file system's Error, with its `code`
  */
 export async function timeDurableWrites(directory: string): Promise<WriteTimes> {
-  const file = await openNameless(directory)
+  const file = await openAnonymous(directory)
   try {
     await file.write(Buffer.alloc(WRITE_BYTES * WRITES), 0, WRITE_BYTES * WRITES, 0)
     await file.sync()
@@ -46,7 +46,7 @@ async function timeWrites(file: FileHandle): Promise<number[]> {
   return times
 }
 
-async function openNameless(directory: string): Promise<FileHandle> {
+async function openAnonymous(directory: string): Promise<FileHandle> {
   const flags = constants.O_RDWR | constants.O_DSYNC
   if (TMPFILE !== undefined) {
     try {

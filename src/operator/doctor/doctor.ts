@@ -1,13 +1,13 @@
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import type { KvConfig } from '../../participant/index.ts'
-import { checkAccess } from './access-checks.ts'
+import { checkOperatorRole } from './access-checks.ts'
 import { askCoordinators } from './ask-coordinators.ts'
 import { checkServedCertificates } from './certificate-checks.ts'
 import { checkCoordinator, checkReached } from './coordinator-checks.ts'
 import { askEtcd, checkEtcd } from './etcd-checks.ts'
 import type { Finding, Level } from './finding.ts'
 import { checkFleetAnswers } from './fleet-checks.ts'
-import { checkKeyValuePort, checkTakesPart, judgeKeyValueWrites } from './key-value-checks.ts'
+import { checkConnectedToLeader, checkKeyValuePort, checkKeyValueWriteLatency } from './key-value-checks.ts'
 import { AHEAD_BYTES, checkDisk, checkMachine, checkTls } from './machine-checks.ts'
 import { checkOrphans } from './orphan-checks.ts'
 import { checkNoResources, checkResources } from './resource-checks.ts'
@@ -27,8 +27,8 @@ export interface DoctorOptions {
 }
 
 /**
- * Checks databases, services, coordinators and this machine. It changes nothing: its disk test writes to a file without
- * a name.
+ * Checks databases, services, coordinators and this machine. It changes nothing: its disk test writes to an anonymous
+ * file.
  *
  * @example
  * const { ok, findings } = await runDoctor(loadConfig('concordat.yaml'), { timeoutMs: 3_000 })
@@ -48,7 +48,7 @@ export async function runDoctor(config: ServerConfig, { timeoutMs }: DoctorOptio
   return summarize([
     ...machine,
     ...checkEtcd(etcd),
-    ...checkAccess(config),
+    ...checkOperatorRole(config),
     ...resources,
     ...(await checkOrphans(config, answers, timeoutMs)),
     ...checkNoResources(config, answers),
@@ -64,7 +64,7 @@ export async function diagnoseKeyValue(config: KvConfig, { timeoutMs }: DoctorOp
   const { data, limits, coordinators, cluster, name, token } = config
   // The participant delays votes once its log is four checkpoints ahead of the data, so the log grows no further.
   const growthBytes = 4 * limits.checkpointBytes + AHEAD_BYTES
-  const disk = await checkDisk({ data, growthBytes, judge: judgeKeyValueWrites })
+  const disk = await checkDisk({ data, growthBytes, checkLatency: checkKeyValueWriteLatency })
   const options = { timeoutMs, tls: config.tls, token }
   const [port, answers] = await Promise.all([
     checkKeyValuePort(config, options),
@@ -75,7 +75,7 @@ export async function diagnoseKeyValue(config: KvConfig, { timeoutMs }: DoctorOp
     ...disk,
     ...checkTls(config, 'may read and change the data', Date.now()),
     ...port,
-    ...checkTakesPart(name, answers),
+    ...checkConnectedToLeader(name, answers),
     ...answers.flatMap((answer) => checkReached(answer, cluster).found),
     ...served,
   ])

@@ -6,9 +6,9 @@ import { type Finding, Findings } from './finding.ts'
 
 /** The first release whose messages Concordat uses. */
 const OLDEST = [3, 4]
-/** etcd's quota unless `--quota-backend-bytes` sets another one. Members before 3.6 do not tell theirs. */
-const USUAL_QUOTA = 2 * 1024 ** 3
-/** From this share of the quota on there is time to act. */
+/** etcd's quota unless `--quota-backend-bytes` sets another one. Members before 3.6 do not report theirs. */
+const DEFAULT_QUOTA = 2 * 1024 ** 3
+/** Warn at this fraction of the quota, while there is still time to act. */
 const NEARLY_FULL = 0.8
 const SLOW_MS = 100
 
@@ -74,7 +74,7 @@ function reportFailure(member: Failed, findings: Findings): void {
 
 function checkStatus(endpoint: string, status: NonNullable<EtcdMember['status']>, findings: Findings): void {
   const { version, bytes, quotaBytes, errors } = status
-  const quota = quotaBytes || USUAL_QUOTA
+  const quota = quotaBytes || DEFAULT_QUOTA
   const [major = 0, minor = 0] = version.split('.').map(Number)
   if (major < OLDEST[0]! || (major === OLDEST[0] && minor < OLDEST[1]!))
     findings.error('etcdTooOld', `${endpoint} is etcd ${version}.`, 'Upgrade it to 3.4 or newer.')

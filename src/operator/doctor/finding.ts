@@ -1,9 +1,9 @@
 export type Level =
-  /** As it should be. */
+  /** No problem. */
   | 'ok'
   /** It works, but may fail under the conditions that the message names. */
   | 'warning'
-  /** Transactions fail or stay stuck, or a crash breaks a promise. */
+  /** Transactions fail or stay stuck, or a crash violates a guarantee. */
   | 'error'
 
 /** The result of one check. */

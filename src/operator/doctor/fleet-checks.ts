@@ -10,10 +10,10 @@ type Named = Pick<ConfiguredResource, 'name' | 'kind' | 'place'>
 /** Checks that compare the coordinators with each other. */
 export function checkFleetAnswers(answers: readonly CoordinatorAnswer[], config: ServerConfig): readonly Finding[] {
   const findings = new Findings('fleet')
-  const heard = answers.flatMap(({ status }) => status ?? [])
-  const present = heard.filter(({ removed, cluster }) => !removed && cluster === config.cluster)
+  const statuses = answers.flatMap(({ status }) => status ?? [])
+  const present = statuses.filter(({ removed, cluster }) => !removed && cluster === config.cluster)
   if (present.length === 0) {
-    // They run, and nothing is known about their state.
+    // They are running but denied access, so their state is unknown.
     if (answers.some(({ denied }) => denied)) return findings.found
     findings.error(
       'noQuorum',
@@ -32,7 +32,7 @@ export function checkFleetAnswers(answers: readonly CoordinatorAnswer[], config:
   checkSameResources(present, findings)
   checkSameAccess(present, config, findings)
   if (latest.serving) checkParticipants(latest, findings)
-  checkLeftovers(latest, findings)
+  checkOperatorAttention(latest, findings)
   return findings.found
 }
 
@@ -123,7 +123,7 @@ function checkReleases(present: readonly NodeStatus[], findings: Findings): void
 }
 
 function checkSameResources(present: readonly NodeStatus[], findings: Findings): void {
-  const telling = present.filter(({ configured }) => configured !== undefined)
+  const reporting = present.filter(({ configured }) => configured !== undefined)
   const silent = present.filter(({ configured }) => configured === undefined)
   if (silent.length > 0)
     findings.warning(
@@ -131,15 +131,15 @@ function checkSameResources(present: readonly NodeStatus[], findings: Findings):
       `Node ${silent.map(({ node }) => node).join(', ')} runs an older release, which does not report its configured databases.`,
       'Upgrade it, or compare resources in the configurations by hand.',
     )
-  const names = new Set(telling.flatMap(({ configured = [] }) => configured.map(({ name }) => name)))
+  const names = new Set(reporting.flatMap(({ configured = [] }) => configured.map(({ name }) => name)))
   const before = findings.found.length
-  for (const name of names) checkSameResource(name, telling, findings)
+  for (const name of names) checkSameResource(name, reporting, findings)
   if (findings.found.length === before && silent.length === 0 && names.size > 0)
     findings.ok('sameResources', `Every coordinator is configured with the same databases: ${[...names].join(', ')}.`)
 }
 
-function checkSameResource(name: string, telling: readonly NodeStatus[], findings: Findings): void {
-  const named = telling.map(({ node, configured = [] }) => ({
+function checkSameResource(name: string, reporting: readonly NodeStatus[], findings: Findings): void {
+  const named = reporting.map(({ node, configured = [] }) => ({
     node,
     found: configured.find((each) => each.name === name),
   }))
@@ -189,7 +189,7 @@ function checkOneLog(present: readonly NodeStatus[], latest: NodeStatus, finding
 }
 
 /** Reports what needs an operator. */
-function checkLeftovers({ transactions, guard }: NodeStatus, findings: Findings): void {
+function checkOperatorAttention({ transactions, guard }: NodeStatus, findings: Findings): void {
   const { settlements = 0 } = transactions
   if (transactions.heuristics > 0)
     findings.warning(

@@ -18,8 +18,8 @@ const SLOW_P99_MS = 1_000
 /** A branch is normally settled long before this. */
 const DOUBT_WARNING_MS = 60_000
 
-/** Judges write latencies for a key-value store. */
-export function judgeKeyValueWrites(times: WriteTimes, findings: Findings): void {
+/** Checks write latency for a key-value store. */
+export function checkKeyValueWriteLatency(times: WriteTimes, findings: Findings): void {
   const what = describeWrites(times)
   if (times.p50Ms <= SLOW_MS && times.p99Ms <= SLOW_P99_MS) findings.ok('diskLatency', `${what}.`)
   else
@@ -30,13 +30,13 @@ export function judgeKeyValueWrites(times: WriteTimes, findings: Findings): void
     )
 }
 
-/** Checks the participant by its own status, on the port for applications. */
+/** Checks the participant using the status that it reports, on the port for applications. */
 export async function checkKeyValuePort(config: KvConfig, options: AskOptions): Promise<readonly Finding[]> {
   const findings = new Findings(`participant ${config.name}`)
   const endpoint = ownEndpoint(config)
   const tls = options.tls === undefined ? {} : { tls: { ...options.tls, ...endpoint.named } }
   try {
-    judgeStatus(await askKvStatus(endpoint, { timeoutMs: options.timeoutMs, ...tls }), config, findings)
+    checkStatus(await askKvStatus(endpoint, { timeoutMs: options.timeoutMs, ...tls }), config, findings)
   } catch (error) {
     findings.error(
       'noAnswer',
@@ -47,7 +47,7 @@ export async function checkKeyValuePort(config: KvConfig, options: AskOptions): 
   return findings.found
 }
 
-function judgeStatus(status: KvStatus, { name, cluster, listen }: KvConfig, findings: Findings): void {
+function checkStatus(status: KvStatus, { name, cluster, listen }: KvConfig, findings: Findings): void {
   if (status.name !== name || status.cluster !== cluster)
     return findings.error(
       'wrongParticipant',
@@ -71,7 +71,7 @@ function judgeStatus(status: KvStatus, { name, cluster, listen }: KvConfig, find
 }
 
 /** Checks that the participant is connected to the leader, once, and acknowledges its decisions. */
-export function checkTakesPart(name: string, answers: readonly CoordinatorAnswer[]): readonly Finding[] {
+export function checkConnectedToLeader(name: string, answers: readonly CoordinatorAnswer[]): readonly Finding[] {
   const findings = new Findings(`participant ${name}`)
   const leader = leaderOf(answers)
   const known = leader?.participants?.find((each) => each.name === name)

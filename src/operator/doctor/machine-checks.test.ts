@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { pemFile } from '../../../lab/support/certificates/index.ts'
 import { worse } from '../../../lab/support/doctor/statuses.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import { checkAccess } from './access-checks.ts'
+import { checkOperatorRole } from './access-checks.ts'
 import { timeDurableWrites } from './disk-probe.ts'
 import { checkMachine } from './machine-checks.ts'
 
@@ -98,11 +98,11 @@ test('a certificate is judged by the time that it is valid', async () => {
 
 test('under mutual TLS the doctor warns while every certificate may operate the fleet', () => {
   const tls = { key: 'k', cert: 'c', ca: 'a' }
-  const of = (access?: ServerConfig['access']) => checkAccess({ tls, access }).map(({ what }) => what)
+  const of = (access?: ServerConfig['access']) => checkOperatorRole({ tls, access }).map(({ what }) => what)
   expect([of(), of({ tokens: [] }), of({ tokens: [], operator: ['anna'] })]).toEqual([
     ['operatorsUnnamed'],
     ['operatorsUnnamed'],
     ['operators'],
   ])
-  expect(checkAccess({ tls: undefined, access: undefined }), 'only this machine comes').toEqual([])
+  expect(checkOperatorRole({ tls: undefined, access: undefined }), 'only this machine comes').toEqual([])
 })

@@ -4,7 +4,7 @@ import { statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { decodeText, toError } from '../../base/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import { judgeValidity } from './certificate-checks.ts'
+import { checkValidity } from './certificate-checks.ts'
 import { timeDurableWrites, type WriteTimes } from './disk-probe.ts'
 import { type Finding, Findings } from './finding.ts'
 
@@ -18,7 +18,7 @@ export interface DataDirectory {
   readonly data: string
   /** How much its log may grow. */
   readonly growthBytes: number
-  readonly judge: (times: WriteTimes, findings: Findings) => void
+  readonly checkLatency: (times: WriteTimes, findings: Findings) => void
 }
 
 /** Checks a coordinator's disk and TLS files. */
@@ -26,14 +26,14 @@ export async function checkMachine(config: ServerConfig, nowMs: number): Promise
   const { data, snapshots, raft } = config
   const aheadBytes = raft.segmentBytes === undefined ? AHEAD_BYTES : 3 * raft.segmentBytes
   const growthBytes = snapshots.bytes + snapshots.tailBytes + aheadBytes
-  const judge: DataDirectory['judge'] = (times, findings) => judgeWrites(times, config, findings)
+  const checkLatency: DataDirectory['checkLatency'] = (times, findings) => checkWriteLatency(times, config, findings)
   // With a log in etcd, a coordinator writes nothing to its disk.
-  const disk = config.log.kind === 'etcd' ? [] : await checkDisk({ data, growthBytes, judge })
+  const disk = config.log.kind === 'etcd' ? [] : await checkDisk({ data, growthBytes, checkLatency })
   return [...disk, ...checkTls(config, 'may decide transactions', nowMs)]
 }
 
 /** Checks that a data directory is on a real disk, with free space and fast durable writes. */
-export async function checkDisk({ data, growthBytes, judge }: DataDirectory): Promise<readonly Finding[]> {
+export async function checkDisk({ data, growthBytes, checkLatency }: DataDirectory): Promise<readonly Finding[]> {
   const findings = new Findings('data directory')
   const directory = nearestExisting(data)
   if (directory !== data)
@@ -43,8 +43,8 @@ export async function checkDisk({ data, growthBytes, judge }: DataDirectory): Pr
       'That is fine before the first start. Otherwise run this on the machine of that process, or correct data in the configuration.',
     )
   try {
-    await checkRoom(directory, growthBytes, findings)
-    judge(await timeDurableWrites(directory), findings)
+    await checkFreeSpace(directory, growthBytes, findings)
+    checkLatency(await timeDurableWrites(directory), findings)
   } catch (thrown) {
     const error = toError(thrown) as NodeJS.ErrnoException
     findings.error(
@@ -60,7 +60,7 @@ function nearestExisting(path: string): string {
   return existsSync(path) || dirname(path) === path ? path : nearestExisting(dirname(path))
 }
 
-async function checkRoom(directory: string, wanted: number, findings: Findings): Promise<void> {
+async function checkFreeSpace(directory: string, wanted: number, findings: Findings): Promise<void> {
   const { type, bavail, bsize } = await statfs(directory)
   if (IN_MEMORY.has(type))
     findings.error(
@@ -80,7 +80,7 @@ async function checkRoom(directory: string, wanted: number, findings: Findings):
 }
 
 /** Every decision waits for a durable write on a majority, and a leader with a stalled disk hands over. */
-function judgeWrites(times: WriteTimes, { raft }: ServerConfig, findings: Findings): void {
+function checkWriteLatency(times: WriteTimes, { raft }: ServerConfig, findings: Findings): void {
   const { p50Ms, p99Ms } = times
   const what = describeWrites(times)
   const advice = 'Put the data directory on a faster disk of its own: every decision waits for such a write.'
@@ -141,7 +141,7 @@ function isReadable(file: string, findings: Findings): boolean {
 function checkCertificate(key: string, file: string, nowMs: number, findings: Findings): void {
   try {
     const certificate = new X509Certificate(decodeText(readFileSync(file)))
-    judgeValidity(`tls.${key} (${file})`, certificate, nowMs, findings)
+    checkValidity(`tls.${key} (${file})`, certificate, nowMs, findings)
   } catch (error) {
     findings.error(
       'certificateUnreadable',

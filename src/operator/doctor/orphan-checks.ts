@@ -6,7 +6,7 @@ import { DirectDatabases } from '../direct-databases/index.ts'
 import type { CoordinatorAnswer } from './ask-coordinators.ts'
 import { type Finding, Findings } from './finding.ts'
 
-/** Limit of the branches that are read, and of the transactions that are named. */
+/** Limits on the branches that are read and on the transactions that the report names. */
 const LISTED_MAX = 1_000
 const NAMED_MAX = 5
 
@@ -54,7 +54,7 @@ async function oldBranches({ resources }: ServerConfig, timeoutMs: number): Prom
   const urls = resources.map(({ url }) => url)
   const databases = await DirectDatabases.open(urls, timeoutMs).catch(() => undefined)
   try {
-    return (await databases?.look(LISTED_MAX))?.branches ?? []
+    return (await databases?.list(LISTED_MAX))?.branches ?? []
   } finally {
     await databases?.close()
   }

@@ -28,7 +28,7 @@ export function checkParticipants({ participants = [], unconfigured = [] }: Node
   }
 }
 
-/** Warns when a participant has not acknowledged a decision for long. */
+/** Warns when a participant has not acknowledged a decision for a long time. */
 export function checkLate({ name, late }: ParticipantStatus, findings: Findings): void {
   if (late === undefined || late.oldestMs < LATE_WARNING_MS) return
   const what = late.count === 1 ? 'a decision' : `${late.count} decisions, the oldest`

@@ -8,16 +8,16 @@ function configOf(resources: readonly string[], participants: readonly string[])
   return { resources: named(resources), participants: named(participants) } as unknown as ServerConfig
 }
 
-const judge = (...given: Parameters<typeof checkNoResources>) =>
+const checkLatency = (...given: Parameters<typeof checkNoResources>) =>
   checkNoResources(...given).map(({ level, what }) => `${level} ${what}`)
 
 test('no databases are an error only where no other participant is known', () => {
   const connected = (name: string) => [answerOf(1, { participants: [{ name, instances: 1 }] })]
-  expect(judge(configOf(['flights'], []), [])).toEqual([])
-  expect(judge(configOf([], []), [answerOf(1), silent(2)])).toEqual(['error noResources'])
-  expect(judge(configOf([], ['stock']), [])).toEqual(['ok onlyParticipants'])
-  expect(judge(configOf([], []), connected('stock'))).toEqual(['ok onlyParticipants'])
-  expect(judge(configOf([], []), connected('joined.0123456789ab.flights')), 'it works in a database').toEqual([
+  expect(checkLatency(configOf(['flights'], []), [])).toEqual([])
+  expect(checkLatency(configOf([], []), [answerOf(1), silent(2)])).toEqual(['error noResources'])
+  expect(checkLatency(configOf([], ['stock']), [])).toEqual(['ok onlyParticipants'])
+  expect(checkLatency(configOf([], []), connected('stock'))).toEqual(['ok onlyParticipants'])
+  expect(checkLatency(configOf([], []), connected('joined.0123456789ab.flights')), 'it works in a database').toEqual([
     'error noResources',
   ])
 })

@@ -5,12 +5,12 @@ import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { parseEndpoint, tcpNetwork } from '../../protocol/wire/index.ts'
 import { consoleRoutes } from './console/console-routes.ts'
 import { renderRefusal } from './console/render.tsx'
-import { Admission } from './http/access-control.ts'
+import { HttpAccessControl } from './http/access-control.ts'
 import { HttpServer, type HttpServerParts } from './http/http-server.ts'
 import { json } from './http/response.ts'
-import type { Route } from './http/route.ts'
+import type { GatewayRoute } from './http/route.ts'
 import { signInRoutes } from './http/sign-in-routes.ts'
-import { SignIns } from './http/sign-in-store.ts'
+import { SignInStore } from './http/sign-in-store.ts'
 import { OpenTransactions } from './transactions/open-transactions.ts'
 import { gatewayOpenApi } from './transactions/openapi.ts'
 import { TransactionRoutes } from './transactions/transaction-routes.ts'
@@ -18,7 +18,7 @@ import { TransactionRoutes } from './transactions/transaction-routes.ts'
 /**
  * Runs the gateway: an HTTP server, and a client of the coordinators like any application.
  *
- * @returns closes it, and resolves when all requests under way are answered
+ * @returns a function that closes it, and resolves when all requests in flight are answered
  * @throws ConfigError, TlsFailedError; Error when the address can't be used
  */
 export async function serveGateway(
@@ -51,9 +51,9 @@ export async function serveGateway(
     clock,
   })
   const names = [...(config.http?.names ?? []), ...addresses.map(({ host }) => host)]
-  const signIns = new SignIns(clock, `concordat-${config.cluster}-${config.node}`)
+  const signIns = new SignInStore(clock, `concordat-${config.cluster}-${config.node}`)
   const server = new HttpServer({
-    admission: new Admission(access, signIns, names),
+    accessControl: new HttpAccessControl(access, signIns, names),
     routes: [
       ...transactions.routes,
       OPENAPI,
@@ -65,7 +65,7 @@ export async function serveGateway(
     logger,
     answered,
   })
-  // Before the first request, because the coordinators must hear in time which transactions run.
+  // Connect before the first request: the coordinators must learn in time which transactions are running.
   coordinators.connect()
   await server.listen(parseEndpoint(config.http?.listen ?? ''))
   return async () => {
@@ -74,6 +74,6 @@ export async function serveGateway(
   }
 }
 
-/** Made once: the schemas take a while. */
+/** Built once, because converting the schemas is slow. */
 const openApi = json(200, gatewayOpenApi())
-const OPENAPI: Route = { method: 'GET', path: '/v1/openapi.json', action: undefined, handle: () => openApi }
+const OPENAPI: GatewayRoute = { method: 'GET', path: '/v1/openapi.json', action: undefined, handle: () => openApi }

@@ -6,7 +6,7 @@ import { type DurationSeries, HttpThread } from '../http-thread/index.ts'
 /**
  * Starts the gateway's thread.
  *
- * @param onMessage gets the durations of all its requests so far, by route and status, if metrics are on
+ * @param onMessage receives the durations of all its requests so far, by route and status, if metrics are on
  * @throws ConfigError when the address can't be used
  */
 export function startGateway(

@@ -4,13 +4,13 @@ import { pino } from 'pino'
 import { LOG_HOOKS } from '../../base/index.ts'
 import { Authorizer } from '../../coordinator/access/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import { Durations } from '../http-thread/index.ts'
+import { DurationHistogram } from '../http-thread/index.ts'
 import { serveGateway } from './serve-gateway.ts'
 
 /** Each report wakes the coordinator's thread. */
 const REPORT_MS = 1_000
 
-const requests = new Durations()
+const requests = new DurationHistogram()
 let report: NodeJS.Timeout | undefined
 
 function answered(route: string, status: number, durationMs: number): void {

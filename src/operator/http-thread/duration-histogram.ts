@@ -1,14 +1,14 @@
 /** The upper bounds of the buckets. */
 export const REQUEST_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30]
 
-/** By the values of the labels, joined by line breaks. The last count is of durations beyond all bounds. */
+/** Keyed by the label values, joined by newlines. The last count is the overflow bucket. */
 export type DurationSeries = Map<string, { readonly counts: number[]; seconds: number }>
 
 /**
- * The counts of a histogram. Those of `prom-client` check and hash their labels at each entry, and can't be sent to
+ * A minimal histogram. Those of `prom-client` validate and hash their labels on every observation, and can't be sent to
  * another thread.
  */
-export class Durations {
+export class DurationHistogram {
   readonly bounds: readonly number[]
   series: DurationSeries = new Map()
 

@@ -1,29 +1,28 @@
 import { Worker } from 'node:worker_threads'
-import { type Logger, systemClock, type Timer, waitAtMost } from '../../base/index.ts'
-import { ConfigError } from '../../base/index.ts'
+import { ConfigError, type Logger, systemClock, type Timer, waitAtMost } from '../../base/index.ts'
 
-/** A thread that fails must not take the coordinator's memory along. */
+/** A leak in the thread must not exhaust the coordinator's memory. */
 const MEMORY_MB_MAX = 512
 const RESTART_MS = 1_000
-/** A coordinator that stops waits as long for its decisions. */
+/** The same time that a stopping coordinator waits for its pending decisions. */
 const DRAIN_MS = 5_000
 
 export interface HttpThreadPlan {
-  /** For the log: "the HTTP gateway". */
+  /** The name in log lines, such as "the HTTP gateway". */
   readonly name: string
-  /** The key of the configuration that has `listen`. */
+  /** The configuration section that contains `listen`. */
   readonly key: string
   readonly listen: string
-  /** It posts `listening` or throws, and ends after the message `close`. */
+  /** The worker's script. It posts `listening` or throws, and exits on the message `close`. */
   readonly program: URL
   readonly workerData: unknown
-  /** Takes its other messages. */
+  /** Handles the worker's other messages. */
   onMessage(message: unknown, reply: (answer: unknown) => void): void
 }
 
 /**
- * Runs an HTTP server in a thread of its own: TLS, JSON and slow browsers must not delay a leader's heartbeats. When the
- * thread fails it is started again, and the coordinator goes on.
+ * Runs an HTTP server in a thread of its own: TLS, JSON and slow browsers must not delay a leader's heartbeats. When
+ * the thread fails it is restarted, and the coordinator keeps running.
  */
 export class HttpThread {
   #plan: HttpThreadPlan
@@ -52,7 +51,7 @@ export class HttpThread {
     this.#worker?.postMessage({ workerData })
   }
 
-  /** Takes no more requests, and gives those under way a moment. */
+  /** Stops accepting requests, and drains those in flight for up to `DRAIN_MS`. */
   async close(): Promise<void> {
     this.#isClosed = true
     if (this.#restart !== undefined) systemClock.cancel(this.#restart)
@@ -66,11 +65,11 @@ export class HttpThread {
     await worker.terminate()
   }
 
-  /** @returns why it does not listen */
+  /** @returns why the thread failed to listen; undefined on success */
   #run(): Promise<string | undefined> {
     const { name, listen, program, workerData, onMessage } = this.#plan
     const resourceLimits = { maxOldGenerationSizeMb: MEMORY_MB_MAX }
-    // Node's own flags may not fit a thread.
+    // The process's Node.js flags may be invalid for a worker.
     const worker = new Worker(program, { workerData, name, execArgv: [], resourceLimits })
     this.#worker = worker
     worker.once('exit', () => {

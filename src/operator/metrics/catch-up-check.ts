@@ -2,9 +2,9 @@ import type { Clock, Timer } from '../../base/index.ts'
 
 const PERIOD_MS = 1_000
 const RETRY_MS = 100
-/** How long a successful read counts. Long enough for two reads from a slow etcd. */
+/** How long a successful read stays valid. Long enough for two reads from a slow etcd. */
 const VALID_MS = 10_000
-/** The period of reads while the log is idle. Each read ends the rest of a Raft leader (consensus/raft/resting.ts). */
+/** The period of reads while the log is idle. Each read wakes an idle Raft leader (consensus/raft/resting.ts). */
 const IDLE_PERIOD_MS = 60_000
 
 interface CheckedLog {

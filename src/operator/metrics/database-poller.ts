@@ -1,11 +1,11 @@
 import { systemClock, type Timer } from '../../base/index.ts'
 import type { InspectedDatabase } from '../../coordinator/participants/index.ts'
 
-/** Each look asks the database which sessions wait for which. */
-const LOOK_MS = 5_000
+/** Each poll queries which sessions block which. */
+const POLL_MS = 5_000
 
-/** What prepared branches hold up in a database. */
-export interface DatabaseLook {
+/** What prepared branches block in a database. */
+export interface DatabaseSample {
   readonly blockedSessions: number
   /** How far a prepared branch holds back PostgreSQL's vacuum. */
   readonly vacuumHeldXids: number
@@ -13,40 +13,40 @@ export interface DatabaseLook {
   readonly slots: { readonly max: number; readonly used: number } | undefined
 }
 
-export interface DatabaseLooksParts {
+export interface DatabasePollerParts {
   readonly databases: readonly InspectedDatabase[]
-  /** Only the leader looks. */
+  /** Only the leader polls. */
   readonly isLeading: () => boolean
-  /** The total time for which sessions were blocked. */
-  readonly stoodStill: (database: string, seconds: number) => void
+  /** Reports the time for which sessions were blocked, summed over the sessions. */
+  readonly addBlockedTime: (database: string, seconds: number) => void
 }
 
-/** Looks into the databases while this coordinator leads. */
-export class DatabaseLooks {
-  /** The last look into each database that answered. */
-  readonly found = new Map<string, DatabaseLook>()
+/** Polls the databases while this coordinator is the leader. */
+export class DatabasePoller {
+  /** The latest sample of each database that answered. */
+  readonly found = new Map<string, DatabaseSample>()
   /** When each database last answered, in ms since 1970. */
-  readonly lookedMs = new Map<string, number>()
-  readonly #parts: DatabaseLooksParts
+  readonly sampledAtMs = new Map<string, number>()
+  readonly #parts: DatabasePollerParts
   readonly #busy = new Set<string>()
   readonly #timer: Timer
 
-  constructor(parts: DatabaseLooksParts) {
+  constructor(parts: DatabasePollerParts) {
     this.#parts = parts
-    this.#timer = systemClock.every(LOOK_MS, () => this.#lookAll())
+    this.#timer = systemClock.every(POLL_MS, () => this.#pollAll())
   }
 
   close(): void {
     systemClock.cancel(this.#timer)
   }
 
-  #lookAll(): void {
+  #pollAll(): void {
     if (!this.#parts.isLeading()) return this.found.clear()
-    for (const database of this.#parts.databases) void this.#look(database)
+    for (const database of this.#parts.databases) void this.#poll(database)
   }
 
-  async #look({ name, look }: InspectedDatabase): Promise<void> {
-    // A database that hangs is asked once.
+  async #poll({ name, look }: InspectedDatabase): Promise<void> {
+    // At most one query per database, so that queries do not pile up on one that hangs.
     if (this.#busy.has(name)) return
     this.#busy.add(name)
     try {
@@ -56,10 +56,10 @@ export class DatabaseLooks {
       const blockedSessions = branches.reduce((sum, branch) => sum + branch.sessionCount, unattributed.sessionCount)
       const vacuumHeldXids = Math.max(0, ...branches.map(({ vacuum }) => vacuum?.xids ?? 0))
       this.found.set(name, { blockedSessions, vacuumHeldXids, slots })
-      this.lookedMs.set(name, systemClock.wallMs())
-      if (blockedSessions > 0) this.#parts.stoodStill(name, (blockedSessions * LOOK_MS) / 1000)
+      this.sampledAtMs.set(name, systemClock.wallMs())
+      if (blockedSessions > 0) this.#parts.addBlockedTime(name, (blockedSessions * POLL_MS) / 1000)
     } catch {
-      // `participant_up` says so.
+      // The gauge `participant_up` reports the failure.
       this.found.delete(name)
     }
     this.#busy.delete(name)

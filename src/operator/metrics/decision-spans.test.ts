@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest'
 import { type BranchId, parseTraceContext } from '../../base/index.ts'
 import { DecisionSpans } from './decision-spans.ts'
-import type { Span } from './span.ts'
+import type { TraceSpan } from './span.ts'
 
 const TRACE = parseTraceContext('00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01')
 const remote = (branch: number, participant: string) =>
   ({ branch: branch as BranchId, kind: 'service', participant, vote: undefined, evidence: undefined }) as const
 
 test('a decision is a span of its caller, with each vote and the replication inside', () => {
-  const written: Span[] = []
+  const written: TraceSpan[] = []
   let nowMs = 100
   const spans = new DecisionSpans(
     2,
@@ -47,7 +47,7 @@ test('a decision is a span of its caller, with each vote and the replication ins
 })
 
 test('a vote that never came is a span, too', () => {
-  const written: Span[] = []
+  const written: TraceSpan[] = []
   const spans = new DecisionSpans(2, (span) => written.push(span))
   spans.requested('a' as never, [remote(0, 'payments')], TRACE)
   spans.decided('a' as never, { kind: 'aborted', reason: 'deadline', participant: 'payments' })
@@ -55,7 +55,7 @@ test('a vote that never came is a span, too', () => {
 })
 
 test('requests without a decision do not end the tracing, however many they are', () => {
-  const written: Span[] = []
+  const written: TraceSpan[] = []
   const spans = new DecisionSpans(2, (span) => written.push(span))
   for (let count = 0; count <= 10_000; count++) spans.requested(String(count) as never, [], TRACE)
   spans.decided('10000' as never, { kind: 'committed' })

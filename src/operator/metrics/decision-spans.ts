@@ -9,9 +9,9 @@ import {
 import type { CoordinatorObserver, ParticipantMessage } from '../../coordinator/commit/index.ts'
 import type { BranchRecord, Decision, Outcome, Vote } from '../../protocol/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
-import { newSpanId, type Span } from './span.ts'
+import { newSpanId, type TraceSpan } from './span.ts'
 
-/** Sampled transactions without a decision yet. A leader that loses its office forgets them. */
+/** Sampled transactions without a decision yet. A deposed leader forgets them. */
 const OPEN_MAX = 10_000
 
 interface Traced {
@@ -20,7 +20,7 @@ interface Traced {
   readonly parentId: string
   readonly tracestate: string | undefined
   readonly fromMs: number
-  /** The branches that the leader asks. */
+  /** The branches whose votes the leader requests. */
   readonly votes: ReadonlyMap<BranchId, AskedVote>
   readonly spanId: string
 }
@@ -35,18 +35,22 @@ interface AskedVote {
  * Writes the leader's part of a traced transaction as spans: the decision, each vote that it waited for, and the
  * replication. It does nothing for transactions that their application does not sample.
  *
- * The branches of a dead application belong to no trace. Their end is a span whose trace id is the txid, so an operator finds
- * it by that.
+ * The branches of a dead application belong to no trace. Settling one produces a span whose trace id is the txid, so an
+ * operator can search for it.
  */
 export class DecisionSpans implements CoordinatorObserver {
-  readonly #write: (span: Span) => void
+  readonly #write: (span: TraceSpan) => void
   readonly #node: number
   readonly #nowMs: () => number
   readonly #open = new RecentMap<Txid, Traced>(OPEN_MAX)
   #term = 0
 
   /** @param nowMs ms since 1970, with fractions */
-  constructor(node: number, write: (span: Span) => void, nowMs = () => performance.timeOrigin + performance.now()) {
+  constructor(
+    node: number,
+    write: (span: TraceSpan) => void,
+    nowMs = () => performance.timeOrigin + performance.now(),
+  ) {
     this.#node = node
     this.#write = write
     this.#nowMs = nowMs

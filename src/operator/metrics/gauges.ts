@@ -1,33 +1,33 @@
 import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
-import type { DatabaseLook } from './database-poller.ts'
+import type { DatabaseSample } from './database-poller.ts'
 import { PARTICIPANTS_MAX } from './participant-labels.ts'
 
 type Labels = Readonly<Record<string, string | number>>
 /** A value with its labels, for each series of a gauge. */
 type Reading = readonly [value: number, labels?: Labels]
 /** What the leader last saw in each database. */
-type Looks = ReadonlyMap<string, DatabaseLook>
+type DatabaseSamples = ReadonlyMap<string, DatabaseSample>
 
-/** What `status` does not tell. */
-export interface Surroundings {
-  readonly looks: Looks
-  readonly lookedMs: ReadonlyMap<string, number>
+/** Inputs that `status` does not contain. */
+export interface GaugeInputs {
+  readonly databaseSamples: DatabaseSamples
+  readonly sampledAtMs: ReadonlyMap<string, number>
   readonly freeBytes: number | undefined
 }
 
-interface GaugePlan {
+interface GaugeDefinition {
   readonly name: string
   readonly help: string
-  /** Only shown by the leader: another coordinator remembers what it saw when it led. */
-  readonly isLeaders?: boolean
-  readonly read: (status: NodeStatus, surroundings: Surroundings) => readonly Reading[]
+  /** Reported only by the leader: another coordinator has stale values from its last term as leader. */
+  readonly isLeaderOnly?: boolean
+  readonly read: (status: NodeStatus, inputs: GaugeInputs) => readonly Reading[]
 }
 
 const one = (value: number | boolean | undefined): readonly Reading[] => (value === undefined ? [] : [[Number(value)]])
 
-/** What `status` says, at the moment of each scrape. */
-export const GAUGES: readonly GaugePlan[] = [
+/** Gauges that are computed from `status` at each scrape. */
+export const GAUGES: readonly GaugeDefinition[] = [
   {
     name: 'build_info',
     help: 'Always 1; the labels say which coordinator this is',
@@ -79,35 +79,35 @@ export const GAUGES: readonly GaugePlan[] = [
   {
     name: 'in_doubt_branches',
     help: 'Prepared branches at the last look into a database; late acknowledgements of a service or store',
-    isLeaders: true,
-    read: (status) => named(places(status).map(({ name, inDoubt }) => [name, inDoubt])),
+    isLeaderOnly: true,
+    read: (status) => perParticipant(knownParticipants(status).map(({ name, inDoubt }) => [name, inDoubt])),
   },
   {
     name: 'oldest_in_doubt_seconds',
     help: 'Age of the oldest of them, 0 without one. Its locks may hold up others',
-    isLeaders: true,
+    isLeaderOnly: true,
     read: (status) =>
-      named(
-        places(status).map(({ name, oldestMs }) => [name, (oldestMs ?? 0) / 1000]),
+      perParticipant(
+        knownParticipants(status).map(({ name, oldestMs }) => [name, (oldestMs ?? 0) / 1000]),
         Math.max,
       ),
   },
   {
     name: 'orphaned_branches',
     help: 'Prepared branches that this log can not decide, so that they keep their locks until an operator ends them',
-    isLeaders: true,
+    isLeaderOnly: true,
     read: (status) => {
-      const counts = new Map(places(status).map(({ name }) => [name, 0]))
+      const counts = new Map(knownParticipants(status).map(({ name }) => [name, 0]))
       for (const { name, count } of status.orphans ?? []) counts.set(name, count)
-      return named([...counts])
+      return perParticipant([...counts])
     },
   },
   {
     name: 'participant_up',
     help: '0 while the leader can not look into a database, or its settings make transactions fail',
-    isLeaders: true,
+    isLeaderOnly: true,
     read: ({ resources }) =>
-      named(
+      perParticipant(
         resources.map(({ name, error }) => [name, error === undefined ? 1 : 0]),
         Math.min,
       ),
@@ -115,36 +115,36 @@ export const GAUGES: readonly GaugePlan[] = [
   {
     name: 'participant_looked_timestamp_seconds',
     help: 'When a database last told which sessions wait',
-    isLeaders: true,
-    read: (_status, { lookedMs }) =>
-      named(
-        [...lookedMs].map(([name, atMs]) => [name, atMs / 1000]),
+    isLeaderOnly: true,
+    read: (_status, { sampledAtMs }) =>
+      perParticipant(
+        [...sampledAtMs].map(([name, atMs]) => [name, atMs / 1000]),
         Math.min,
       ),
   },
   {
     name: 'blocked_sessions',
     help: 'Sessions of a database that wait behind prepared branches',
-    isLeaders: true,
-    read: (_status, { looks }) => seen(looks, ({ blockedSessions }) => blockedSessions),
+    isLeaderOnly: true,
+    read: (_status, { databaseSamples }) => perDatabase(databaseSamples, ({ blockedSessions }) => blockedSessions),
   },
   {
     name: 'prepared_slots',
     help: 'How many transactions a server can keep prepared, those of others included; none where it has no limit',
-    isLeaders: true,
-    read: (_status, { looks }) => seen(looks, ({ slots }) => slots?.max),
+    isLeaderOnly: true,
+    read: (_status, { databaseSamples }) => perDatabase(databaseSamples, ({ slots }) => slots?.max),
   },
   {
     name: 'prepared_slots_used',
     help: 'How many are in use',
-    isLeaders: true,
-    read: (_status, { looks }) => seen(looks, ({ slots }) => slots?.used),
+    isLeaderOnly: true,
+    read: (_status, { databaseSamples }) => perDatabase(databaseSamples, ({ slots }) => slots?.used),
   },
   {
     name: 'vacuum_held_xids',
     help: 'How many transaction ids ago a prepared branch began that holds back vacuum',
-    isLeaders: true,
-    read: (_status, { looks }) => seen(looks, ({ vacuumHeldXids }) => vacuumHeldXids),
+    isLeaderOnly: true,
+    read: (_status, { databaseSamples }) => perDatabase(databaseSamples, ({ vacuumHeldXids }) => vacuumHeldXids),
   },
   {
     name: 'findings_unacknowledged',
@@ -163,7 +163,7 @@ export const GAUGES: readonly GaugePlan[] = [
  * zero would claim that it holds no branch. The resolver does not scan stores and connected services, so their overdue
  * acknowledgements count instead.
  */
-function places({ resources, participants = [] }: NodeStatus) {
+function knownParticipants({ resources, participants = [] }: NodeStatus) {
   const others = participants
     .filter(({ name }) => resourceOfJoined(name) === undefined && !resources.some((each) => each.name === name))
     .map(({ name, late }) => ({ name, inDoubt: late?.count ?? 0, oldestMs: late?.oldestMs }))
@@ -171,9 +171,14 @@ function places({ resources, participants = [] }: NodeStatus) {
   return [...scanned, ...others]
 }
 
-/** A figure of each database that has it. */
-function seen(looks: Looks, figure: (look: DatabaseLook) => number | undefined): readonly Reading[] {
-  return named([...looks].flatMap(([name, look]) => [[name, figure(look)] as const]).filter(isKnown))
+/** One series for each database that has the value. */
+function perDatabase(
+  databaseSamples: DatabaseSamples,
+  valueIn: (sample: DatabaseSample) => number | undefined,
+): readonly Reading[] {
+  return perParticipant(
+    [...databaseSamples].flatMap(([name, sample]) => [[name, valueIn(sample)] as const]).filter(isKnown),
+  )
 }
 
 function isKnown(entry: readonly [string, number | undefined]): entry is readonly [string, number] {
@@ -181,7 +186,7 @@ function isKnown(entry: readonly [string, number | undefined]): entry is readonl
 }
 
 /** One series for each participant; those beyond the limit share one. */
-function named(
+function perParticipant(
   values: readonly (readonly [name: string, value: number])[],
   merge: (...values: number[]) => number = (a, b) => a + b,
 ): readonly Reading[] {

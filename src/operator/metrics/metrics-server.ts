@@ -10,23 +10,23 @@ import type { DiskFile } from '../../wal/index.ts'
 import { type Disk, nodeDisk } from '../../wal/index.ts'
 import { type DurationSeries, HttpThread } from '../http-thread/index.ts'
 import { CatchUpCheck } from './catch-up-check.ts'
-import { DatabaseLooks } from './database-poller.ts'
+import { DatabasePoller } from './database-poller.ts'
 import { Metrics } from './metrics.ts'
 
-export interface Answer {
+export interface ProbeResponse {
   readonly code: number
   readonly text: string
   readonly type?: string
 }
 
-/** Metrics and health probes over plain HTTP, and nothing else: no secrets, no orders. worker.ts serves them. */
+/** Metrics and health probes over plain HTTP, and nothing else: no secrets, no commands. worker.ts serves them. */
 export class MetricsServer {
   readonly #config: ServerConfig
   readonly #metrics: Metrics
   #thread: HttpThread | undefined
   /** Undefined while the coordinator starts. */
   #coordinator: Pick<CoordinatorServer, 'status'> | undefined
-  #looks: DatabaseLooks | undefined
+  #poller: DatabasePoller | undefined
   #catchUp: CatchUpCheck | undefined
   #isStopping = false
 
@@ -75,26 +75,26 @@ export class MetricsServer {
       return this.#config.log.kind === 'etcd' ? undefined : [currentTerm, leader, lastIndex, lastApplied].join()
     }
     this.#catchUp = new CatchUpCheck({ readBarrier: () => replica.readBarrier(), version }, systemClock)
-    this.#looks = new DatabaseLooks({
+    this.#poller = new DatabasePoller({
       databases: coordinator.databases,
       isLeading: () => coordinator.isLeading,
-      stoodStill: (database, seconds) => this.#metrics.stoodStill(database, seconds),
+      addBlockedTime: (database, seconds) => this.#metrics.addBlockedTime(database, seconds),
     })
   }
 
-  /** From now on it is not ready, so that no traffic is sent to it. */
+  /** Fails the readiness probe from now on, so that no traffic is routed here. */
   drain(): void {
     this.#isStopping = true
   }
 
   async close(): Promise<void> {
-    this.#looks?.close()
+    this.#poller?.close()
     this.#catchUp?.close()
     await this.#thread?.close()
   }
 
-  async #read(path: string): Promise<Answer> {
-    // Nothing but this process itself: a restart fixes neither a lost majority nor a full disk.
+  async #read(path: string): Promise<ProbeResponse> {
+    // Liveness covers only this process: a restart fixes neither a lost majority nor a full disk.
     if (path === '/livez') return { code: 200, text: 'ok\n' }
     const status = this.#coordinator?.status()
     if (status === undefined) return { code: 503, text: 'the coordinator is starting\n' }
@@ -102,7 +102,7 @@ export class MetricsServer {
     return { code: 200, text: await this.#scrape(status), type: this.#metrics.contentType }
   }
 
-  #ready({ leader, removed }: NodeStatus): Answer {
+  #ready({ leader, removed }: NodeStatus): ProbeResponse {
     const checks = [
       ['hears from a leader', leader !== undefined],
       ['has caught up', this.#catchUp?.hasCaughtUp === true],
@@ -117,12 +117,12 @@ export class MetricsServer {
   async #scrape(status: NodeStatus): Promise<string> {
     // With the log in etcd there may be no directory.
     const disk = await statfs(this.#config.data).catch(() => undefined)
-    const { found: looks, lookedMs } = this.#looks!
-    return this.#metrics.text(status, { looks, lookedMs, freeBytes: disk && disk.bavail * disk.bsize })
+    const { found: databaseSamples, sampledAtMs } = this.#poller!
+    return this.#metrics.text(status, { databaseSamples, sampledAtMs, freeBytes: disk && disk.bavail * disk.bsize })
   }
 }
 
-/** A disk that tells how long each durable write took, in ms. What a decision waits for is such a write. */
+/** Wraps a disk to report the latency of each durable write, in ms. Every decision waits for such a write. */
 export function measuredDisk(disk: Disk, written: (durationMs: number) => void): Disk {
   return {
     makeDirectory: (path) => disk.makeDirectory(path),

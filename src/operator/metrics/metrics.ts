@@ -3,29 +3,29 @@ import { type BranchId, type Clock, RecentMap, systemClock, type Txid } from '..
 import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
 import type { CoordinatorObserver } from '../../coordinator/commit/index.ts'
 import type { BranchRecord } from '../../protocol/index.ts'
-import { Durations, REQUEST_SECONDS } from '../http-thread/index.ts'
-import { GAUGES, type Surroundings } from './gauges.ts'
+import { DurationHistogram, REQUEST_SECONDS } from '../http-thread/index.ts'
+import { GAUGES, type GaugeInputs } from './gauges.ts'
 import { participantLabels } from './participant-labels.ts'
 
 const WRITE_SECONDS = [0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1]
 /** Each sample wakes the process. */
 const LOOP_SAMPLE_MS = 100
-/** A request that is refused, or repeated after its decision, stays until it is the oldest. */
-const GATHERING_MAX = 20_000
+/** A request that is refused, or repeated after its decision, leaves an entry until it is evicted as the oldest. */
+const COLLECTING_MAX = 20_000
 
-const NOTHING_SEEN: Surroundings = { looks: new Map(), lookedMs: new Map(), freeBytes: undefined }
+const NO_INPUTS: GaugeInputs = { databaseSamples: new Map(), sampledAtMs: new Map(), freeBytes: undefined }
 
-/** A line of the page. */
+/** One line of the Prometheus exposition. */
 interface Sample {
   readonly metricName?: string
   readonly labels?: object | undefined
   readonly value: number
 }
 
-/** What a coordinator tells a monitoring system, in the format of Prometheus. */
+/** A coordinator's metrics, in the Prometheus text format. */
 export class Metrics {
-  readonly writes = new Durations(WRITE_SECONDS)
-  readonly requests = new Durations()
+  readonly writes = new DurationHistogram(WRITE_SECONDS)
+  readonly requests = new DurationHistogram()
   readonly #registry = new Registry()
   readonly #changes = this.#counter(
     'leader_changes_total',
@@ -38,7 +38,7 @@ export class Metrics {
     'Prepared branches that the coordinators ended, because their application did not',
     ['participant', 'by'],
   )
-  readonly #standstill = this.#counter(
+  readonly #blockedSeconds = this.#counter(
     'blocked_session_seconds_total',
     'How long sessions have waited behind prepared branches, added up; its rate is how many do so on average',
     ['participant'],
@@ -48,7 +48,7 @@ export class Metrics {
   readonly #labelOf: (participant: string) => string
   readonly #durations: TransactionDurations
   #leaderlessMs = 0
-  /** Undefined while it hears from a leader. */
+  /** Undefined while a leader is known. */
   #leaderlessSinceMs: number | undefined
 
   /** @param configured the names of databases and services */
@@ -59,13 +59,13 @@ export class Metrics {
     this.#durations = new TransactionDurations(clock, this.#labelOf)
     // `rate` misses the first event of a series that does not begin at 0, and these events are rare.
     for (const participant of configured.map(this.#labelOf)) {
-      this.#standstill.inc({ participant }, 0)
+      this.#blockedSeconds.inc({ participant }, 0)
       for (const by of ['resolver', 'operator']) this.#settled.inc({ participant, by }, 0)
     }
     collectDefaultMetrics({ register: this.#registry, eventLoopMonitoringPrecision: LOOP_SAMPLE_MS })
   }
 
-  /** What the coordinator calls. */
+  /** The hooks that the coordinator calls. */
   get observer(): CoordinatorObserver {
     const durations = this.#durations
     return {
@@ -88,19 +88,19 @@ export class Metrics {
     }
   }
 
-  /** The total time for which a database's sessions waited. */
-  stoodStill(participant: string, seconds: number): void {
-    this.#standstill.inc({ participant: this.#labelOf(participant) }, seconds)
+  /** Adds to the total time for which a database's sessions were blocked. */
+  addBlockedTime(participant: string, seconds: number): void {
+    this.#blockedSeconds.inc({ participant: this.#labelOf(participant) }, seconds)
   }
 
   get contentType(): string {
     return this.#registry.contentType
   }
 
-  /** The page for Prometheus. */
-  text(status: NodeStatus, surroundings = NOTHING_SEEN): Promise<string> {
-    for (const { name, help, isLeaders, read } of GAUGES) {
-      const readings = isLeaders === true && !status.serving ? [] : read(status, surroundings)
+  /** The response to a scrape. */
+  text(status: NodeStatus, inputs = NO_INPUTS): Promise<string> {
+    for (const { name, help, isLeaderOnly, read } of GAUGES) {
+      const readings = isLeaderOnly === true && !status.serving ? [] : read(status, inputs)
       const samples = readings.map(([value, labels]) => ({ value, labels }))
       this.#set('gauge', name, help, samples)
     }
@@ -131,7 +131,7 @@ export class Metrics {
     return this.#leaderlessMs + (nowMs - (this.#leaderlessSinceMs ?? nowMs))
   }
 
-  #histogram(what: string, help: string, { bounds, series }: Durations, ...labelNames: string[]): void {
+  #histogram(what: string, help: string, { bounds, series }: DurationHistogram, ...labelNames: string[]): void {
     const name = `${what}_duration_seconds`
     const samples = [...series].flatMap(([key, { counts, seconds }]) => {
       const labels = Object.fromEntries(labelNames.map((label, at) => [label, key.split('\n')[at]]))
@@ -148,7 +148,7 @@ export class Metrics {
     this.#set('histogram', name, help, samples)
   }
 
-  /** Shows figures that are counted elsewhere. A `Gauge` without labels would show 0 for one that is unknown. */
+  /** Exposes values that are counted elsewhere. A `Gauge` without labels would report 0 for an unknown value. */
   #set(type: string, shortName: string, help: string, values: readonly Sample[]): void {
     const name = `concordat_${shortName}`
     this.#registry.removeSingleMetric(name)
@@ -164,11 +164,11 @@ const lacksVote = ({ vote }: BranchRecord): boolean => vote === undefined
 
 /** Measures decisions and votes. It keeps nothing for a transaction whose votes came with its request. */
 export class TransactionDurations {
-  readonly decisions = new Durations()
-  readonly votes = new Durations()
-  readonly inDoubt = new Durations([...REQUEST_SECONDS.slice(1), 60, 300, 1_800])
-  readonly #gathering = new RecentMap<Txid, { readonly missing: BranchRecord[]; readonly sinceMs: number }>(
-    GATHERING_MAX,
+  readonly decisions = new DurationHistogram()
+  readonly votes = new DurationHistogram()
+  readonly inDoubt = new DurationHistogram([...REQUEST_SECONDS.slice(1), 60, 300, 1_800])
+  readonly #collecting = new RecentMap<Txid, { readonly missing: BranchRecord[]; readonly sinceMs: number }>(
+    COLLECTING_MAX,
   )
   readonly #clock: Clock
   readonly #labelOf: (participant: string) => string
@@ -179,16 +179,16 @@ export class TransactionDurations {
   }
 
   clear(): void {
-    this.#gathering.clear()
+    this.#collecting.clear()
   }
 
   requested(txid: Txid, branches: readonly BranchRecord[]): void {
-    if (!branches.some(lacksVote) || this.#gathering.has(txid)) return
-    this.#gathering.set(txid, { missing: branches.filter(lacksVote), sinceMs: this.#clock.monotonicMs() })
+    if (!branches.some(lacksVote) || this.#collecting.has(txid)) return
+    this.#collecting.set(txid, { missing: branches.filter(lacksVote), sinceMs: this.#clock.monotonicMs() })
   }
 
   voted(txid: Txid, branch: BranchId): void {
-    const { missing = [], sinceMs = 0 } = this.#gathering.get(txid) ?? {}
+    const { missing = [], sinceMs = 0 } = this.#collecting.get(txid) ?? {}
     const at = missing.findIndex((each) => each.branch === branch)
     if (at < 0) return
     const [voter] = missing.splice(at, 1)
@@ -196,7 +196,7 @@ export class TransactionDurations {
   }
 
   decided(txid: Txid, durationMs: number): void {
-    const isGathered = this.#gathering.size > 0 && this.#gathering.delete(txid)
+    const isGathered = this.#collecting.size > 0 && this.#collecting.delete(txid)
     this.decisions.add(isGathered ? 'gathered' : 'sent', durationMs)
   }
 }

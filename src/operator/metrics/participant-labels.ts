@@ -1,7 +1,7 @@
 import { isParticipantName } from '../../base/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
 
-/** More names than these become `other`, because each one is a series of its own in the monitoring. */
+/** Further names are labelled `other`, to bound the number of time series. */
 export const PARTICIPANTS_MAX = 50
 
 /** Gives each participant its label. A joined service has a new name at each start, so it gets that of its database. */

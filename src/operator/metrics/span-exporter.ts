@@ -4,7 +4,7 @@ import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
 import { type Resource, resourceFromAttributes } from '@opentelemetry/resources'
 import { type Clock, type Logger, systemClock, type Timer, toError, waitAtMost } from '../../base/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import type { Span } from './span.ts'
+import type { TraceSpan } from './span.ts'
 
 type Collector = NonNullable<ServerConfig['traces']>
 type ReadableSpan = Parameters<OTLPTraceExporter['export']>[0][number]
@@ -26,8 +26,8 @@ const WAITING_MAX = 10_000
 const SCOPE = { name: 'concordat' }
 
 /**
- * Sends spans to a collector with OpenTelemetry's OTLP exporter, which also retries. The queue is ours, because the SDK's
- * drops spans without telling. A collector that is down costs spans and nothing else.
+ * Sends spans to a collector with OpenTelemetry's OTLP exporter, which also retries. The queue is ours, because the
+ * SDK's drops spans silently. If the collector is down, spans are lost and nothing else is affected.
  */
 export class SpanExporter {
   readonly #exporter: OTLPTraceExporter
@@ -37,7 +37,7 @@ export class SpanExporter {
   readonly #clock: Clock
   readonly #resource: Resource
   readonly #timer: Timer
-  readonly #waiting: Span[] = []
+  readonly #waiting: TraceSpan[] = []
   #sending: Promise<void> | undefined
   #isFailing = false
 
@@ -59,7 +59,7 @@ export class SpanExporter {
     this.#timer = clock.every(SEND_MS, () => void this.#flush())
   }
 
-  readonly write = (span: Span): void => {
+  readonly write = (span: TraceSpan): void => {
     if (this.#waiting.length < WAITING_MAX) this.#waiting.push(span)
     else this.#noteLoss(`${WAITING_MAX} spans are waiting for it`)
   }
@@ -119,7 +119,7 @@ function reasonOf(error: Error | undefined): string {
   return typeof code === 'number' ? `it answered ${code}` : message || `${code}`
 }
 
-function readable(span: Span, resource: Resource): ReadableSpan {
+function readable(span: TraceSpan, resource: Resource): ReadableSpan {
   const { name, traceId, spanId, parentId, tracestate, fromMs, toMs, attributes } = span
   const sampled = {
     traceId,

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 
 /** A finished span. Ids are hexadecimal, times ms since 1970. */
-export interface Span {
+export interface TraceSpan {
   readonly name: string
   readonly traceId: string
   readonly spanId: string

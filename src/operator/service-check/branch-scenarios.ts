@@ -1,14 +1,15 @@
 import type { Txid } from '../../base/index.ts'
-import type { Must } from './scenario-runner.ts'
-import { Doubt } from './scenario-runner.ts'
+import type { CheckRule } from './scenario-runner.ts'
+import { InconclusiveResult } from './scenario-runner.ts'
 import type { ServiceProbe } from './service-probe.ts'
 
-const LATE = 'Remember for a day how branches ended, and answer a late call with 409 before it changes anything.'
-const PROMISE =
+const LATE_CALL_ADVICE =
+  'Remember for a day how branches ended, and answer a late call with 409 before it changes anything.'
+const VOTE_ADVICE =
   'Write the vote to disk before you send it, and end the branch only on a decision. (If coordinators of this cluster run and call this service, stop them for this check: they abort its test branches.)'
 
 /** Calls the service in a transaction and commits it. */
-export async function committedBranch(probe: ServiceProbe, must: Must): Promise<void> {
+export async function committedBranch(probe: ServiceProbe, must: CheckRule): Promise<void> {
   const { restart } = probe.options
   const txid = probe.newTxid()
   let before: string | undefined
@@ -18,20 +19,22 @@ export async function committedBranch(probe: ServiceProbe, must: Must): Promise<
     'Read its answer, and correct --call, --data or --state.',
     async () => {
       before = await probe.state()
-      await isCarriedOut(probe, txid)
+      await assertCallSucceeds(probe, txid)
     },
   )
-  await isJoined(probe, must, txid)
-  await must('it votes commit for that branch, also when asked again', PROMISE, () => isPromised(probe, txid))
+  await checkJoined(probe, must, txid)
+  await must('it votes commit for that branch, also when asked again', VOTE_ADVICE, () => assertPrepared(probe, txid))
   if (restart !== undefined) {
     const over = probe.newTxid()
     await must('it comes back after a crash', 'Read the service’s output above.', async () => {
       await probe.end(over, 'abort')
       await probe.restart()
     })
-    await must('after the crash it keeps its vote', PROMISE, () => isPromised(probe, txid))
-    await must('after the crash it refuses a call for a branch that was aborted before the crash', LATE, () =>
-      isTooLate(probe, over),
+    await must('after the crash it keeps its vote', VOTE_ADVICE, () => assertPrepared(probe, txid))
+    await must(
+      'after the crash it refuses a call for a branch that was aborted before the crash',
+      LATE_CALL_ADVICE,
+      () => assertLateCallRefused(probe, over),
     )
   }
   await must(
@@ -50,7 +53,7 @@ export async function committedBranch(probe: ServiceProbe, must: Must): Promise<
       // Two coordinators may send the decision at the same time; one of the two requests may fail.
       await Promise.allSettled([probe.decide(txid, 'commit'), probe.decide(txid, 'commit')])
       await probe.end(txid, 'commit')
-      await isState(probe, after)
+      await assertState(probe, after)
     },
   )
   await must(
@@ -59,14 +62,14 @@ export async function committedBranch(probe: ServiceProbe, must: Must): Promise<
     async () => {
       if ((await probe.decide(txid, 'abort')) !== 'committed')
         throw new Error('its answer does not say that the branch is committed')
-      await isState(probe, after)
+      await assertState(probe, after)
     },
   )
-  await isOver(probe, must, txid, 'committed')
+  await checkEnded(probe, must, txid, 'committed')
 }
 
 /** Calls the service in transactions that abort: after its vote, before its vote, and before the call arrives. */
-export async function abortedBranches(probe: ServiceProbe, must: Must): Promise<void> {
+export async function abortedBranches(probe: ServiceProbe, must: CheckRule): Promise<void> {
   for (const when of ['after', 'before'] as const) {
     const txid = probe.newTxid()
     await must(
@@ -74,23 +77,23 @@ export async function abortedBranches(probe: ServiceProbe, must: Must): Promise<
       'In one local transaction, discard the prepared changes and record that the branch aborted. A repeat changes nothing.',
       async () => {
         const before = await probe.state()
-        await isCarriedOut(probe, txid)
-        if (when === 'after') await isPromised(probe, txid)
+        await assertCallSucceeds(probe, txid)
+        if (when === 'after') await assertPrepared(probe, txid)
         await probe.end(txid, 'abort')
         await probe.end(txid, 'abort')
-        await isState(probe, before)
+        await assertState(probe, before)
       },
     )
-    await isOver(probe, must, txid, 'aborted')
+    await checkEnded(probe, must, txid, 'aborted')
   }
-  await must('it refuses a call that arrives after its transaction was aborted', LATE, async () => {
+  await must('it refuses a call that arrives after its transaction was aborted', LATE_CALL_ADVICE, async () => {
     const txid = probe.newTxid()
     await probe.end(txid, 'abort')
-    await isTooLate(probe, txid)
+    await assertLateCallRefused(probe, txid)
   })
 }
 
-async function isJoined(probe: ServiceProbe, must: Must, txid: Txid): Promise<void> {
+async function checkJoined(probe: ServiceProbe, must: CheckRule, txid: Txid): Promise<void> {
   await must(
     'it lists the branch as joined, with the time until the coordinators may end it',
     'List a branch until it has ended, or its locks stay when its application dies. dueInMs is the time left in the ticket plus ten seconds.',
@@ -103,12 +106,12 @@ async function isJoined(probe: ServiceProbe, must: Must, txid: Txid): Promise<vo
   )
 }
 
-async function isCarriedOut(probe: ServiceProbe, txid: Txid): Promise<void> {
+async function assertCallSucceeds(probe: ServiceProbe, txid: Txid): Promise<void> {
   const { status, text } = await probe.call(txid)
   if (status >= 300) throw new Error(`it answered the call with ${status}: ${text}`)
 }
 
-async function isPromised(probe: ServiceProbe, txid: Txid): Promise<void> {
+async function assertPrepared(probe: ServiceProbe, txid: Txid): Promise<void> {
   for (const time of ['', ' when it was asked again']) {
     const vote = await probe.prepare(txid)
     if (vote !== 'commit') throw new Error(`${vote === undefined ? 'it answered 404' : `it voted ${vote}`}${time}`)
@@ -121,27 +124,31 @@ async function isPromised(probe: ServiceProbe, txid: Txid): Promise<void> {
   if (listed.dueInMs !== 0) throw new Error(`it lists the branch with dueInMs ${listed.dueInMs}, not 0`)
 }
 
-async function isOver(probe: ServiceProbe, must: Must, txid: Txid, ended: string): Promise<void> {
-  await must(`once a branch is ${ended}, it is no longer listed, and late calls for it are refused`, LATE, async () => {
-    if ((await probe.listed(txid)) !== undefined) throw new Error('the branch is still in its list')
-    await isTooLate(probe, txid)
-  })
+async function checkEnded(probe: ServiceProbe, must: CheckRule, txid: Txid, ended: string): Promise<void> {
+  await must(
+    `once a branch is ${ended}, it is no longer listed, and late calls for it are refused`,
+    LATE_CALL_ADVICE,
+    async () => {
+      if ((await probe.listed(txid)) !== undefined) throw new Error('the branch is still in its list')
+      await assertLateCallRefused(probe, txid)
+    },
+  )
 }
 
-async function isTooLate(probe: ServiceProbe, txid: Txid): Promise<void> {
+async function assertLateCallRefused(probe: ServiceProbe, txid: Txid): Promise<void> {
   const before = await probe.state()
   const { status } = await probe.call(txid)
   if (status < 400) throw new Error(`it answered the late call with ${status}`)
-  await isState(probe, before)
+  await assertState(probe, before)
 }
 
-async function isState(probe: ServiceProbe, expected: string | undefined): Promise<void> {
+async function assertState(probe: ServiceProbe, expected: string | undefined): Promise<void> {
   const state = await probe.state()
   if (state !== expected) throw new Error(`the users’ view changed from ${expected?.trim()} to ${state?.trim()}`)
 }
 
 /** Asks about branches that the service has never seen. */
-export async function unknownBranches(probe: ServiceProbe, must: Must): Promise<void> {
+export async function unknownBranches(probe: ServiceProbe, must: CheckRule): Promise<void> {
   await must(
     'it does not vote commit for an unknown branch',
     'Vote abort and remember that vote, or answer 404 if another instance may know the branch.',
@@ -158,7 +165,8 @@ export async function unknownBranches(probe: ServiceProbe, must: Must): Promise<
     'on the decision to commit an unknown branch, it does not answer "committed"',
     'The branch’s work is lost, and operators must learn of it. Answer 409 with BRANCH_ENDED_OTHERWISE and outcome "unknown", or 404 if another instance may know the branch. With concordat/http, let `commit` look the branch up, and return "unknown" if it is missing.',
     async () => {
-      if ((await probe.decide(probe.newTxid(), 'commit')) === 'committed') throw new Doubt('it answered "committed"')
+      if ((await probe.decide(probe.newTxid(), 'commit')) === 'committed')
+        throw new InconclusiveResult('it answered "committed"')
     },
   )
   const txid = probe.newTxid()

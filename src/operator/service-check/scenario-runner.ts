@@ -12,29 +12,29 @@ export interface CheckResult {
   readonly advice: string | undefined
 }
 
-/** Checks one rule. A broken rule ends its story, because later rules would fail for the same reason. */
-export type Must = (rule: string, advice: string, check: () => Promise<void>) => Promise<void>
+/** Checks one rule. A broken rule ends its scenario, because later rules would fail for the same reason. */
+export type CheckRule = (rule: string, advice: string, check: () => Promise<void>) => Promise<void>
 
 /** Thrown by a check when the service's behaviour may be correct. */
-export class Doubt extends Error {}
+export class InconclusiveResult extends Error {}
 
-class StoryOver extends Error {}
+class ScenarioEnded extends Error {}
 
-/** Runs stories and collects their results. */
-export class Verdicts {
+/** Runs scenarios and collects their results. */
+export class ScenarioRunner {
   readonly #found: CheckResult[] = []
 
   get found(): readonly CheckResult[] {
     return this.#found
   }
 
-  /** @returns false if a broken rule ended the story */
-  async run(story: (must: Must) => Promise<void>): Promise<boolean> {
+  /** @returns false if a broken rule ended the scenario */
+  async run(scenario: (must: CheckRule) => Promise<void>): Promise<boolean> {
     try {
-      await story((rule, advice, check) => this.#check(rule, advice, check))
+      await scenario((rule, advice, check) => this.#check(rule, advice, check))
       return true
     } catch (thrown) {
-      if (thrown instanceof StoryOver) return false
+      if (thrown instanceof ScenarioEnded) return false
       throw thrown
     }
   }
@@ -43,10 +43,10 @@ export class Verdicts {
     try {
       await check()
     } catch (thrown) {
-      const level = thrown instanceof Doubt ? 'doubtful' : 'wrong'
+      const level = thrown instanceof InconclusiveResult ? 'doubtful' : 'wrong'
       this.#found.push({ rule, level, found: toError(thrown).message, advice })
       if (level === 'doubtful') return
-      throw new StoryOver()
+      throw new ScenarioEnded()
     }
     this.#found.push({ rule, level: 'ok', found: undefined, advice: undefined })
   }

@@ -101,7 +101,7 @@ export class ServiceProbe {
     return { status, text: text.trim().slice(0, 200) }
   }
 
-  /** The text at `stateUrl`; undefined without that URL. */
+  /** The response body of `stateUrl`; undefined without that URL. */
   async state(): Promise<string | undefined> {
     const { stateUrl } = this.options
     if (stateUrl === undefined) return undefined
@@ -112,7 +112,7 @@ export class ServiceProbe {
 
   /** Runs the restart command and waits until the service answers again. */
   async restart(): Promise<void> {
-    // Its output goes to stderr, because stdout is for the verdicts.
+    // Its output goes to stderr, because stdout is for the results.
     const child = spawn(this.options.restart ?? 'true', { shell: true, stdio: ['inherit', 2, 2] })
     const [code] = (await once(child, 'exit')) as [number | null]
     if (code !== 0) throw new Error(`the --restart command failed with exit code ${code}`)
@@ -133,8 +133,8 @@ export class ServiceProbe {
   }
 
   /**
-   * Sends a request as an application's `fetch` would: it follows redirects, and trusts the usual authorities too, because applications
-   * may reach the service at another host than coordinators do.
+   * Sends a request as an application's `fetch` would: it follows redirects, and trusts the default certificate
+   * authorities too, because applications may reach the service at another host than coordinators do.
    */
   async #send(url: string, request: PlainRequest, redirects = 0): ReturnType<typeof sendOnce> {
     const { ca, timeoutMs } = this.options

@@ -15,17 +15,17 @@ const REMOVED =
  */
 export function explainLeaderless(answers: readonly StatusAnswer[]): string {
   if (answers.some(({ denied }) => denied)) return DENIED
-  const heard = answers.flatMap(({ status }) => status ?? [])
+  const statuses = answers.flatMap(({ status }) => status ?? [])
   // A removed node's view of the others is out of date.
-  const seen = heard.filter(({ removed }) => !removed).sort((a, b) => b.term - a.term)
-  if (seen.length === 0 && heard.length > 0) return REMOVED
-  // A learner keeps naming the last leader until it hears from a new one, so a running election overrules it.
-  const isContested = seen.some(({ role, term }) => CAMPAIGNING.has(role) && term >= (seen[0]?.term ?? 0))
-  const named = isContested ? undefined : seen.find(({ leader }) => leader !== undefined)?.leader
-  if (named !== undefined) return explainNamed(named, seen, answers)
-  if (seen.some(({ log }) => log.kind === 'etcd')) return NO_LEADER_ON_ETCD
+  const current = statuses.filter(({ removed }) => !removed).sort((a, b) => b.term - a.term)
+  if (current.length === 0 && statuses.length > 0) return REMOVED
+  // A learner keeps naming the last leader until a new one contacts it, so a running election overrules it.
+  const isContested = current.some(({ role, term }) => CAMPAIGNING.has(role) && term >= (current[0]?.term ?? 0))
+  const named = isContested ? undefined : current.find(({ leader }) => leader !== undefined)?.leader
+  if (named !== undefined) return explainNamed(named, current, answers)
+  if (current.some(({ log }) => log.kind === 'etcd')) return NO_LEADER_ON_ETCD
   // A node that waits to be added knows no members: take the longest list.
-  const voters = seen.map(votersOf).reduce((most, each) => (each.length > most.length ? each : most), [])
+  const voters = current.map(votersOf).reduce((most, each) => (each.length > most.length ? each : most), [])
   const asked = voters.filter(({ node, address }) => isAsked(answers, node, address))
   // An address that did not answer may belong to a voter that the fleet knows under another name.
   const unknown = answers.filter((each) => each.status === undefined && !voters.some((v) => v.address === each.address))
@@ -33,16 +33,16 @@ export function explainLeaderless(answers: readonly StatusAnswer[]): string {
   return `No leader among the given addresses, but only ${asked.length} of ${voters.length} voters were asked. Give all addresses with --coordinators.`
 }
 
-function explainNamed(leader: number, seen: readonly NodeStatus[], answers: readonly StatusAnswer[]): string {
-  if (seen.some(({ node }) => node === leader)) {
+function explainNamed(leader: number, current: readonly NodeStatus[], answers: readonly StatusAnswer[]): string {
+  if (current.some(({ node }) => node === leader)) {
     return `An election has just taken place (node ${leader} is or was the leader). Run this again in a moment.`
   }
-  const address = seen.flatMap(({ members }) => members).find(({ node }) => node === leader)?.address ?? ''
+  const address = current.flatMap(({ members }) => members).find(({ node }) => node === leader)?.address ?? ''
   if (answers.some((each) => each.address === address)) {
     return `The others name node ${leader} as leader, but it did not answer. Run this again: if it has just died, the others elect a new leader within moments.`
   }
-  const place = address === '' ? '' : ` (${address})`
-  return `Node ${leader}${place} is the leader, but it was not asked. Give all addresses with --coordinators.`
+  const location = address === '' ? '' : ` (${address})`
+  return `Node ${leader}${location} is the leader, but it was not asked. Give all addresses with --coordinators.`
 }
 
 function votersOf({ members }: NodeStatus): NodeStatus['members'] {

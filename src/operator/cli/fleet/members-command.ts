@@ -12,7 +12,7 @@ import { parseEndpoint } from '../../../protocol/wire/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from '../connection-options.ts'
 import { ExitCode } from '../exit-code.ts'
 import { wholeNumber } from '../flag-values.ts'
-import { askOnce, insist } from '../leader-requests.ts'
+import { askOnce, askWithRetry } from '../leader-requests.ts'
 import { printTable, report } from '../output.ts'
 import { addForceOptions, aloneOf, type ForceFlags, forceOf } from '../override-options.ts'
 
@@ -45,8 +45,8 @@ export function addMembersCommand(program: Command): void {
     .option('--replacing <node>', 'a voter to remove in the same step', wholeNumber)
     .action(async (node: number, flags: ChangeFlags & { readonly replacing?: number }, command: Command) => {
       const question = { method: 'members.promote', node, replaces: flags.replacing } as const
-      const isPatient = command.getOptionValueSource('wait') !== 'default'
-      await change(question, flags, isPatient ? Number.POSITIVE_INFINITY : NO_ANSWER_MS)
+      const hasExplicitWait = command.getOptionValueSource('wait') !== 'default'
+      await change(question, flags, hasExplicitWait ? Number.POSITIVE_INFINITY : NO_ANSWER_MS)
     })
   addChange(members.command('demote'))
     .description('make a voter a learner')
@@ -69,20 +69,20 @@ function addChange(command: Command): Command {
 
 async function list(flags: CoordinatorFlags): Promise<void> {
   try {
-    report(flags, await insist(flags, { method: 'members.list' }), print)
+    report(flags, await askWithRetry(flags, { method: 'members.list' }), print)
   } catch (error) {
     if (!(error instanceof CoordinatorUnreachableError)) throw error
-    const heard = await anyView(flags)
+    const newest = await newestView(flags)
     // No coordinator answered at all.
-    if (heard === undefined) throw error
+    if (newest === undefined) throw error
     process.exitCode = ExitCode.failed
     printStderr(red('No leader answers, so this is the newest list that a coordinator has. It may be out of date.'))
-    report(flags, heard, print)
+    report(flags, newest, print)
   }
 }
 
 /** The newest list of members among the coordinators that answer. */
-async function anyView(flags: CoordinatorFlags): Promise<Members | undefined> {
+async function newestView(flags: CoordinatorFlags): Promise<Members | undefined> {
   const options = askOptions(flags)
   const views = await Promise.all(
     flags.coordinators.map((address) => askOwnMembers(address, options).catch(() => undefined)),
@@ -91,9 +91,9 @@ async function anyView(flags: CoordinatorFlags): Promise<Members | undefined> {
 }
 
 async function change(question: Change, flags: ChangeFlags, noAnswerMs = Number.POSITIVE_INFINITY): Promise<void> {
-  const order = { ...question, force: await forceOf(flags), ...aloneOf(flags) }
+  const request = { ...question, force: await forceOf(flags), ...aloneOf(flags) }
   const begin = performance.now()
-  const found = await insist(flags, order, {
+  const found = await askWithRetry(flags, request, {
     refusedMs: flags.wait * 1_000,
     onRefused: (refusal) => {
       if (refusal.refusal === 'MEMBERS_NO_ANSWER' && performance.now() - begin > noAnswerMs) throw refusal
@@ -147,7 +147,7 @@ function print({ members, retired, leader, joint, forcedBecause, version, log }:
       member.lag === undefined ? '-' : String(member.lag),
     ]),
   )
-  for (const member of members) printTrouble(member)
+  for (const member of members) printProblems(member)
   if (joint)
     printLine(
       '\nA change of members is in progress: until it is done, decisions need a majority of the old and of the new voters.',
@@ -157,13 +157,13 @@ function print({ members, retired, leader, joint, forcedBecause, version, log }:
 }
 
 function roleOf({ nodeId, role }: Members['members'][number], leader: number | undefined, log: Members['log']): string {
-  // With a log in etcd no coordinator votes, so there is nothing else to tell.
+  // With a log in etcd no coordinator votes, so there are no other roles.
   if (log === 'etcd') return nodeId === leader ? 'leader' : 'follower'
   return nodeId === leader ? `${role}, leader` : role
 }
 
 /** Why a member should not lead and how to fix it, or why the coordinator that answered can't connect to it. */
-function printTrouble(member: Members['members'][number]): void {
+function printProblems(member: Members['members'][number]): void {
   const { nodeId, failure } = member
   const problems = problemsOf(member)
   for (const { message, advice } of problems) printLines([red(`\nNode ${nodeId} ${message}.`), `  ${advice}`])

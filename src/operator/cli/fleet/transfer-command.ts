@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { printLine } from '../../../base/terminal.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from '../connection-options.ts'
 import { wholeNumber } from '../flag-values.ts'
-import { insist } from '../leader-requests.ts'
+import { askWithRetry } from '../leader-requests.ts'
 import { printJson } from '../output.ts'
 
 /** `concordat transfer [NODE]`: makes another coordinator the leader. */
@@ -11,7 +11,7 @@ export function addTransferCommand(program: Command): void {
     .description('hand the leadership to another voter; takes about one round trip')
     .argument('[node]', 'the new leader (default: the most up-to-date voter)', wholeNumber)
     .action(async (node: number | undefined, flags: CoordinatorFlags) => {
-      const found = await insist(flags, { method: 'transfer', node })
+      const found = await askWithRetry(flags, { method: 'transfer', node })
       if (flags.json) printJson(found)
       else printLine(`Node ${found.leader} ${found.already ? 'is already the' : 'is now the'} leader.`)
     })

@@ -21,7 +21,7 @@ interface CheckFlags {
 }
 
 /** `concordat participant check URL`: tests a service, in any language, against the HTTP protocol. */
-export function addCheckCommand(participant: Command): void {
+export function addServiceCheckCommand(participant: Command): void {
   participant
     .command('check')
     .description('test a service over HTTP as coordinators would call it, and report its mistakes')

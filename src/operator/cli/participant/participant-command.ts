@@ -8,8 +8,8 @@ import { addTlsOptions, askOptions, type CoordinatorFlags } from '../connection-
 import { oneAddress, wholeNumber } from '../flag-values.ts'
 import { describeBytes, describeMs, printTable, report } from '../output.ts'
 import { armFromEnvironment } from '../serve/armed-failpoint.ts'
-import { ReloadSignal, stopRequest, supervised, untilStopped } from '../serve/signals.ts'
-import { addCheckCommand } from './check-command.ts'
+import { ReloadSignal, runSupervised, stopRequest, untilStopped } from '../serve/signals.ts'
+import { addServiceCheckCommand } from './check-command.ts'
 
 interface RunFlags {
   readonly config: string
@@ -28,7 +28,7 @@ export function addParticipantCommand(program: Command): void {
     .description('run one key-value store')
     .requiredOption('--config <file>', 'YAML configuration')
     .option('--log-level <level>', 'debug, info, warn, error or silent')
-    .action((flags: RunFlags) => supervised(() => run(flags)))
+    .action((flags: RunFlags) => runSupervised(() => run(flags)))
   const status = participant
     .command('status')
     .description('show open and in-doubt branches of a key-value store, and which transactions wait for them')
@@ -36,7 +36,7 @@ export function addParticipantCommand(program: Command): void {
     .option('--timeout <ms>', 'how long to wait for the answer', wholeNumber, 3_000)
     .option('--json', 'print one line of JSON')
   addTlsOptions(status).action(showStatus)
-  addCheckCommand(participant)
+  addServiceCheckCommand(participant)
 }
 
 /** Runs until SIGTERM or SIGINT, which end it with exit code 0, or until its log or data fail. */

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { bold, printLine, printLines } from '../../../base/terminal.ts'
 import type { LeaderQuestions } from '../../../coordinator/admin-api/index.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from '../connection-options.ts'
-import { askElected, insist } from '../leader-requests.ts'
+import { askAfterElection, askWithRetry } from '../leader-requests.ts'
 import { report } from '../output.ts'
 import { ReasonMissingError } from '../override-options.ts'
 
@@ -15,7 +15,7 @@ export function addGuardCommand(program: Command): void {
     )
   addCoordinatorOptions(guard.command('show', { isDefault: true }))
     .description('show which transactions are guarded, and how to settle them')
-    .action(async (flags: CoordinatorFlags) => report(flags, await askElected(flags, { method: 'guard' }), print))
+    .action(async (flags: CoordinatorFlags) => report(flags, await askAfterElection(flags, { method: 'guard' }), print))
   addCoordinatorOptions(guard.command('lift'))
     .description(
       'lift the guard. Settle the guarded branches first: those that are still prepared stay until `concordat settle` ends them',
@@ -27,7 +27,7 @@ export function addGuardCommand(program: Command): void {
         throw new ReasonMissingError(
           'Lifting the guard needs a reason. Add --reason "…" with what was settled, and on what evidence',
         )
-      report(flags, await insist(flags, { method: 'guard.lift', reason }, { refusedMs: flags.timeout }), print)
+      report(flags, await askWithRetry(flags, { method: 'guard.lift', reason }, { refusedMs: flags.timeout }), print)
     })
 }
 

@@ -36,7 +36,7 @@ async function recover(flags: RecoverFlags): Promise<void> {
   if (flags.forceNewCluster !== true) {
     if (flags.json) printJson(plain(report))
     else printReport(report, flags.data)
-    if (isBad(report)) process.exitCode = ExitCode.failed
+    if (hasProblem(report)) process.exitCode = ExitCode.failed
     return
   }
   checkRecoverable(report)
@@ -50,7 +50,7 @@ async function recover(flags: RecoverFlags): Promise<void> {
   else printDone(forced)
 }
 
-function isBad({ logDamage, lacks, doubtful, begunFrom }: DirectoryReport): boolean {
+function hasProblem({ logDamage, lacks, doubtful, begunFrom }: DirectoryReport): boolean {
   return logDamage !== undefined || lacks !== undefined || doubtful || begunFrom !== undefined
 }
 
@@ -89,8 +89,8 @@ function printDamage(report: DirectoryReport): void {
   const { logDamage, snapshotDamage, lacks, doubtful, begunFrom } = report
   if (logDamage !== undefined) {
     const { file, offset } = logDamage
-    const words = `The log is damaged in ${file}, from byte ${offset} on. Entries before that are readable; everything after it is lost on this node.`
-    printLine(red(`\n${words}`))
+    const message = `The log is damaged in ${file}, from byte ${offset} on. Entries before that are readable; everything after it is lost on this node.`
+    printLine(red(`\n${message}`))
   }
   for (const { message } of snapshotDamage) printLine(red(`\n${message}`))
   if (lacks !== undefined) {
@@ -101,8 +101,8 @@ function printDamage(report: DirectoryReport): void {
     )
   }
   if (doubtful) printLine(red('\nThis node lost part of its log earlier and has not yet fetched it from the others.'))
-  if (begunFrom !== undefined) return printBegun(begunFrom)
-  if (!isBad(report)) return
+  if (begunFrom !== undefined) return printInterrupted(begunFrom)
+  if (!hasProblem(report)) return
   printLines([
     '\nWhat you can do:',
     '  - If a majority of the others runs: start this node. It rejoins without a vote, fetches the missing entries,',
@@ -112,13 +112,13 @@ function printDamage(report: DirectoryReport): void {
   ])
 }
 
-function printBegun(copy: string): void {
-  const words = [
+function printInterrupted(copy: string): void {
+  const message = [
     '\nA recovery of this directory was interrupted. The report above describes the copy that it made first:',
     `  ${copy}`,
     'The node does not start until the recovery is finished. Keep the copy, and run --force-new-cluster again.',
   ]
-  printLines(words.map(red))
+  printLines(message.map(red))
 }
 
 function printRisk({ last, committed, members, nodeId, logDamage, doubtful }: DirectoryReport): void {

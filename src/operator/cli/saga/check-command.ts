@@ -7,8 +7,8 @@ import type { SagaCheck } from '../../../workflows/saga/index.ts'
 import { ExitCode } from '../exit-code.ts'
 import { printTable, report } from '../output.ts'
 
-/** `concordat saga check`: whether the sagas that are open can go on with new code. */
-export function addCheckCommand(saga: Command): void {
+/** `concordat saga check`: checks that the open sagas can continue with new code. */
+export function addSagaCheckCommand(saga: Command): void {
   saga
     .command('check')
     .description(
@@ -22,7 +22,7 @@ export function addCheckCommand(saga: Command): void {
         report(flags, check, printCheck)
         if (check.stopping.length > 0) process.exitCode = ExitCode.failed
       } finally {
-        endSoon()
+        exitAfterFlush()
       }
     })
 }
@@ -35,7 +35,7 @@ async function checkModule(path: string): Promise<SagaCheck> {
     if (checking.misuse !== undefined) return
     throw new SagaCheckError(`${path} can't be loaded: ${toError(cause).message}`, { cause })
   })
-  // Made anew, because the module may have the package in another build, with another class.
+  // Create a new error: the module may use another build of the package, whose error class is a different one.
   if (checking.misuse !== undefined) throw new SagaCheckError(checking.misuse.message)
   const { made } = checking
   if (made.length === 0) {
@@ -63,7 +63,7 @@ function printCheck({ checked, stopping, unknown }: SagaCheck): void {
   )
 }
 
-/** Ends the process when everything is printed: the module may have opened pools and servers, which would keep it alive. */
-function endSoon(): void {
+/** Exits once the output is flushed: the module may have opened pools and servers, which would keep it alive. */
+function exitAfterFlush(): void {
   setImmediate(() => process.stdout.write('', () => process.stderr.write('', () => process.exit())))
 }

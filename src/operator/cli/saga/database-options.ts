@@ -4,7 +4,7 @@ import type { StoredSagas } from '../../../workflows/saga/index.ts'
 import { ExitCode } from '../exit-code.ts'
 import { printJson } from '../output.ts'
 
-/** The flags of all commands about sagas. */
+/** The flags that all saga commands share. */
 export interface SagaFlags {
   readonly database: string
   readonly table?: string
@@ -24,7 +24,7 @@ export function addDatabaseOptions(command: Command): Command {
 }
 
 /** Connects to the database for one command. */
-export async function within(flags: SagaFlags, work: (sagas: StoredSagas) => Promise<void>): Promise<void> {
+export async function withStoredSagas(flags: SagaFlags, work: (sagas: StoredSagas) => Promise<void>): Promise<void> {
   const [{ StoredSagas }, { readDatabaseUrl }] = await Promise.all([
     import('../../../workflows/saga/index.ts'),
     import('../../../coordinator/config/index.ts'),
@@ -37,8 +37,13 @@ export async function within(flags: SagaFlags, work: (sagas: StoredSagas) => Pro
   }
 }
 
-/** Says whether something was done, and if not, why. */
-export function done({ json }: Pick<SagaFlags, 'json'>, isDone: boolean, what: string, otherwise: string): void {
+/** Reports whether the saga was changed, and if not, why. */
+export function reportChange(
+  { json }: Pick<SagaFlags, 'json'>,
+  isDone: boolean,
+  what: string,
+  otherwise: string,
+): void {
   if (!isDone) process.exitCode = ExitCode.failed
   if (json) printJson({ done: isDone, ...(isDone ? {} : { why: otherwise }) })
   else printLine(isDone ? `It ${what}.` : `Nothing was changed: ${otherwise}.`)

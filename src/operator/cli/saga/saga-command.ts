@@ -3,16 +3,16 @@ import { printLine } from '../../../base/terminal.ts'
 import type { SagaState, SagaView, StoredSaga, StoredSagas } from '../../../workflows/saga/index.ts'
 import { wholeNumber } from '../flag-values.ts'
 import { describeMs, printJson, printTable, report } from '../output.ts'
-import { type OperatorFlags, whoIs } from '../override-options.ts'
-import { addCheckCommand } from './check-command.ts'
-import { addDatabaseOptions, done, type SagaFlags, within } from './database-options.ts'
-import { addOverrideCommands, addTellCommand, BY } from './override-commands.ts'
+import { type OperatorFlags, operatorName } from '../override-options.ts'
+import { addSagaCheckCommand } from './check-command.ts'
+import { addDatabaseOptions, reportChange, type SagaFlags, withStoredSagas } from './database-options.ts'
+import { addOverrideCommands, addTellCommand, BY_HELP } from './override-commands.ts'
 
 const STATES = ['running', 'waiting', 'turning', 'stuck', 'done', 'compensated'] as const
-/** Longer problems and results are cut. `show` has the whole problem. */
+/** Longer problems and results are truncated. `show` has the whole problem. */
 const PROBLEM_MAX = 120
 
-/** `concordat saga`: shows and changes sagas in the database where they lie. */
+/** `concordat saga`: shows and changes sagas directly in the database that stores them. */
 export function addSagaCommand(program: Command): void {
   const saga = program.command('saga').description('show sagas, cancel them, and resume stuck ones')
   addDatabaseOptions(saga.command('list'))
@@ -20,7 +20,7 @@ export function addSagaCommand(program: Command): void {
     .addOption(new Option('--state <state>', 'only those in this state').choices(STATES))
     .option('--limit <n>', 'list at most this many', wholeNumber, 50)
     .action((flags: SagaFlags & { readonly state?: SagaState; readonly limit: number }) =>
-      within(flags, async (sagas) => {
+      withStoredSagas(flags, async (sagas) => {
         report(flags, await sagas.list(flags.state, flags.limit), printList)
       }),
     )
@@ -28,17 +28,22 @@ export function addSagaCommand(program: Command): void {
     .description('show a saga with its steps')
     .argument('<name>', 'the name that define() was given')
     .argument('<id>', 'the id that run() or begin() was given')
-    .action((name: string, id: string, flags: SagaFlags) => within(flags, (sagas) => show(sagas, name, id, flags)))
+    .action((name: string, id: string, flags: SagaFlags) =>
+      withStoredSagas(flags, (sagas) => show(sagas, name, id, flags)),
+    )
   addDatabaseOptions(saga.command('retry'))
     .description('resume a stuck saga after its cause is fixed')
     .argument('<name>')
     .argument('<id>')
     .option('--reason <text>', 'why; stored with the saga')
-    .option('--by <name>', BY)
+    .option('--by <name>', BY_HELP)
     .action((name: string, id: string, flags: SagaFlags & OperatorFlags) =>
-      within(flags, async (sagas) => {
-        const wasStuck = await sagas.retry(name, id, { by: whoIs(flags), reason: flags.reason ?? 'no reason given' })
-        done(flags, wasStuck, 'goes on', `${name} ${id} is not stuck`)
+      withStoredSagas(flags, async (sagas) => {
+        const wasStuck = await sagas.retry(name, id, {
+          by: operatorName(flags),
+          reason: flags.reason ?? 'no reason given',
+        })
+        reportChange(flags, wasStuck, 'goes on', `${name} ${id} is not stuck`)
       }),
     )
   addDatabaseOptions(saga.command('cancel'))
@@ -46,34 +51,34 @@ export function addSagaCommand(program: Command): void {
     .argument('<name>')
     .argument('<id>')
     .requiredOption('--reason <text>', 'the saga receives it as a refusal')
-    .option('--by <name>', BY)
+    .option('--by <name>', BY_HELP)
     .action((name: string, id: string, flags: SagaFlags & { readonly reason: string }) =>
-      within(flags, async (sagas) => {
-        const isCancelled = await sagas.cancel(name, id, { by: whoIs(flags), reason: flags.reason })
-        done(flags, isCancelled, 'is compensating', `${name} ${id} is not running, or is already compensating`)
+      withStoredSagas(flags, async (sagas) => {
+        const isCancelled = await sagas.cancel(name, id, { by: operatorName(flags), reason: flags.reason })
+        reportChange(flags, isCancelled, 'is compensating', `${name} ${id} is not running, or is already compensating`)
       }),
     )
   addTellCommand(saga)
   addOverrideCommands(saga)
-  addCheckCommand(saga)
+  addSagaCheckCommand(saga)
 }
 
 function printList(found: readonly SagaView[]): void {
   if (found.length === 0) return printLine('No such sagas.')
   printTable(
     ['NAME', 'ID', 'STATE', 'BEGUN', 'PROBLEM'],
-    found.map(({ name, id, state, begunAt, problem = '' }) => [name, id, state, ago(begunAt), shortened(problem)]),
+    found.map(({ name, id, state, begunAt, problem = '' }) => [name, id, state, ago(begunAt), truncate(problem)]),
   )
 }
 
 async function show(sagas: StoredSagas, name: string, id: string, flags: SagaFlags): Promise<void> {
   const found = await sagas.find(name, id)
-  if (found === undefined) return done(flags, false, '', `there is no saga ${name} ${id}`)
+  if (found === undefined) return reportChange(flags, false, '', `there is no saga ${name} ${id}`)
   if (flags.json) return printJson(found)
   printLine(`${name} ${id} is ${found.state}, begun ${ago(found.begunAt)} (${found.begunAt.toISOString()})`)
   if (found.problem !== undefined) printLine(`problem: ${found.problem}`)
-  printLine(`input:   ${textOf(found.input)}`)
-  if (found.result !== undefined) printLine(`result:  ${textOf(found.result)}`)
+  printLine(`input:   ${toJson(found.input)}`)
+  if (found.result !== undefined) printLine(`result:  ${toJson(found.result)}`)
   printSteps(found)
   for (const { at, by, action, step, reason } of found.overrides) {
     printLine(`\n${by} decided ${ago(at)} to ${action} ${step || 'the saga'}: ${reason}`)
@@ -82,13 +87,13 @@ async function show(sagas: StoredSagas, name: string, id: string, flags: SagaFla
 
 function printSteps({ steps, events }: StoredSaga): void {
   const sections = [
-    { heads: ['STEP', 'STATE', 'RESULT'], rows: steps.map(({ step, state, result }) => [step, state, textOf(result)]) },
+    { heads: ['STEP', 'STATE', 'RESULT'], rows: steps.map(({ step, state, result }) => [step, state, toJson(result)]) },
     {
       heads: ['EVENT', 'STATE', 'DATA'],
       rows: events.map(({ event, state, data, due }) => [
         event,
         due === undefined ? state : `${state} until ${due.toISOString()}`,
-        textOf(data),
+        toJson(data),
       ]),
     },
   ]
@@ -97,13 +102,13 @@ function printSteps({ steps, events }: StoredSaga): void {
     printLine()
     printTable(
       heads,
-      rows.map((row) => row.map(shortened)),
+      rows.map((row) => row.map(truncate)),
     )
   }
 }
 
-/** A value as JSON. A reason stays as it was written. */
-function textOf(value: unknown): string {
+/** A value as JSON; empty for undefined. */
+function toJson(value: unknown): string {
   return JSON.stringify(value) ?? ''
 }
 
@@ -111,7 +116,7 @@ function ago(time: Date): string {
   return `${describeMs(Math.max(0, Date.now() - time.getTime()))} ago`
 }
 
-function shortened(text: string): string {
+function truncate(text: string): string {
   const line = text.replaceAll(/\s+/g, ' ')
   return line.length > PROBLEM_MAX ? `${line.slice(0, PROBLEM_MAX - 1)}…` : line
 }

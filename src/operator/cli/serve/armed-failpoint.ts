@@ -10,17 +10,18 @@ const CONSENT = 'this-process-may-die'
 /** A paused process continues after this time even if the test that paused it is gone. */
 const PAUSE_MS_MAX = 10_000
 
-/** What an armed process does at its crash point; the file `taken` says which point it reached. */
-export type LastAct = (hit: FailpointHit, order: readonly string[], taken: string) => void
+/** What an armed process does at its crash point; the file `taken` records which point it reached. */
+export type FailpointAction = (hit: FailpointHit, instruction: readonly string[], taken: string) => void
 
 /**
- * Kills this process. At a `….sent` point it waits for the end of the turn, because that is when frames are written.
- * With `wait` after the point's name it blocks the whole process instead, until the test deletes `taken`: meanwhile the
- * test can cut its connections or stop a database server.
+ * Kills this process. At a `….sent` point it waits for the end of the event loop turn, because that is when frames are
+ * written. With `wait` after the point's name it blocks the whole process instead, until the test deletes `taken`:
+ * meanwhile the test can cut its connections or stop a database server.
  */
-export const dieOrWait: LastAct = ({ name }, [, more], taken) => {
+export const dieOrWait: FailpointAction = ({ name }, [, more], taken) => {
   const die = (): void => void process.kill(process.pid, 'SIGKILL')
-  // A connection hands its frames to its stream in a microtask, and the stream may hold them until the end of the turn.
+  // A connection hands its frames to its stream in a microtask, and the stream may hold them until the end of the event
+  // loop turn.
   if (more !== 'wait') return name.endsWith('.sent') ? queueMicrotask(() => setImmediate(die)) : die()
   const never = new Int32Array(new SharedArrayBuffer(4))
   for (let waitedMs = 0; existsSync(taken) && waitedMs < PAUSE_MS_MAX; waitedMs++) Atomics.wait(never, 0, 0, 1)
@@ -34,12 +35,12 @@ export const dieOrWait: LastAct = ({ name }, [, more], taken) => {
  * Nothing is armed unless the second variable is set as well. Both cases are logged as warnings.
  *
  * @param warn writes a line of the process's log
- * @param act replaces the kill; gets the words of the file
+ * @param act replaces the kill; receives the whitespace-separated fields of the file
  */
 export function armFromEnvironment(
   env: NodeJS.ProcessEnv,
   warn: (message: string) => void,
-  act: LastAct = dieOrWait,
+  act: FailpointAction = dieOrWait,
 ): void {
   const file = env[FILE_VARIABLE]
   if (file === undefined || file === '') return
@@ -53,13 +54,13 @@ export function armFromEnvironment(
     `${FILE_VARIABLE} and ${CONSENT_VARIABLE} are set: this process kills itself at the crash point named in ${file}`,
   )
   armFailpoints((hit) => {
-    const order = orderIn(file)
-    if (order[0] === hit.name && claim(file, hit)) act(hit, order, `${file}.taken`)
+    const instruction = readInstruction(file)
+    if (instruction[0] === hit.name && claim(file, hit)) act(hit, instruction, `${file}.taken`)
   })
 }
 
-/** The words in the file; empty while the file does not exist. */
-function orderIn(file: string): readonly string[] {
+/** The whitespace-separated fields of the file; empty while the file does not exist. */
+function readInstruction(file: string): readonly string[] {
   try {
     return readFileSync(file, 'utf8').trim().split(/\s+/)
   } catch {

@@ -5,7 +5,7 @@ import type { ServerConfig } from '../../../coordinator/config/index.ts'
 import type { CoordinatorServer } from '../../../coordinator/server/index.ts'
 import { armFromEnvironment } from './armed-failpoint.ts'
 import { addConfigFlags, overridesOf } from './serve-flags.ts'
-import { ReloadSignal, StopRequests, supervised, untilStopped } from './signals.ts'
+import { ReloadSignal, runSupervised, StopRequests, untilStopped } from './signals.ts'
 
 /** Logged at the start, because a resolver without databases would never report anything. */
 const NO_RESOURCES =
@@ -22,7 +22,7 @@ export function addServeCommand(program: Command): void {
     .description('run one coordinator of a fleet')
     .option('--config <file>', 'YAML configuration; flags override it')
   addConfigFlags(command).action(async (flags: ServeFlags) => {
-    await supervised(() => serve(flags))
+    await runSupervised(() => serve(flags))
   })
 }
 
@@ -55,11 +55,11 @@ async function serve(flags: ServeFlags): Promise<void> {
     withTrace: spans?.observer.withTrace,
     ...(metrics && { disk: metrics.disk, logWritten: metrics.logWritten }),
   }
-  // At once, because a coordinator that starts again must not wait for its gateway.
+  // Started concurrently, so that a restarting coordinator does not wait for its gateway.
   const starting = CoordinatorServer.start(config, logger, seams)
   const opening = startGateway?.(config, logger, (requests) => metrics?.gatewayAnswered(requests))
   const [server, gateway] = await Promise.all([starting, opening]).catch(async (error: unknown) => {
-    // Otherwise the coordinator would go on, and the process would end neither on a signal nor on a fatal error.
+    // Otherwise the coordinator would keep running, and neither a signal nor a fatal error would end the process.
     await (await starting).stop()
     throw error
   })
@@ -94,7 +94,7 @@ async function openSpans(collector: NonNullable<ServerConfig['traces']>, config:
   return { exporter, observer: new DecisionSpans(config.node, exporter.write) }
 }
 
-/** A rolling restart must not take a second coordinator away while the first one is still starting. */
+/** A rolling restart must not stop a second coordinator while the first one is still starting. */
 async function waitForOthers(
   server: Pick<CoordinatorServer, 'waitToStop'>,
   waitMs: number,

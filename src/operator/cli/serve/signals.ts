@@ -11,7 +11,7 @@ export function stopRequest(): Promise<string> {
   return requests.first.finally(() => requests.release())
 }
 
-/** The requests to stop this process: a first one, and a second one by a caller who will not wait. */
+/** Shutdown requests: the first asks for a graceful stop, the second for an immediate one. */
 export class StopRequests {
   /** Resolves with the reason when this process should stop. */
   readonly first: Promise<string>
@@ -36,14 +36,17 @@ export class StopRequests {
     if (process.connected === false) supervisorExited()
   }
 
-  /** From now on a signal ends the process in the middle of its work. */
+  /** Restores the default handlers, so the next signal terminates the process immediately. */
   release(): void {
     for (const signal of SIGNALS) process.off(signal, this.#request)
   }
 }
 
-/** Does the work of a process that may have a supervisor. Its open channel would keep the process alive, also after a failed start. */
-export async function supervised(work: () => Promise<void>): Promise<void> {
+/**
+ * Runs `work`, then closes the IPC channel to the supervisor, if any. An open channel would keep the process alive,
+ * even after a failed start.
+ */
+export async function runSupervised(work: () => Promise<void>): Promise<void> {
   try {
     await work()
   } finally {
@@ -66,7 +69,7 @@ export async function untilStopped(
   process.exit(exitCodeOf(ending))
 }
 
-/** Handles SIGHUP, whose default action would end the process without a word. */
+/** Handles SIGHUP, whose default action would terminate the process silently. */
 export class ReloadSignal {
   #reload: (() => void) | undefined
   #isPending = false

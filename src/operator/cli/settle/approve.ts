@@ -1,8 +1,8 @@
 import { printLine, red } from '../../../base/terminal.ts'
 import type { ForceAnswer, PendingApproval } from '../../../coordinator/admin-api/index.ts'
-import { confirmWords } from '../confirmation.ts'
+import { confirmPhrase } from '../confirmation.ts'
 import type { CoordinatorFlags } from '../connection-options.ts'
-import { insist, ORDER_STEPS } from '../leader-requests.ts'
+import { askWithRetry, OVERRIDE_STEPS } from '../leader-requests.ts'
 import { describeMs, printJson } from '../output.ts'
 import { printForced } from './settle-output.ts'
 
@@ -11,39 +11,39 @@ export interface ApproveFlags extends CoordinatorFlags {
 }
 
 /**
- * Lets a second person see an order of another one, type what it does, and have it carried out.
+ * Shows another operator's pending override, asks for confirmation, and approves it.
  *
  * @param show prints the evidence about a transaction
  */
 export async function approve(code: string, flags: ApproveFlags, show: (txid: string) => Promise<void>): Promise<void> {
   const { json, yes } = flags
-  const { orders } = await insist(flags, { method: 'approvals' })
-  const order = orders.find((each) => each.code === code.toUpperCase())
-  // Without it the leader refuses, and says why.
-  if (order !== undefined) {
+  const { orders: approvals } = await askWithRetry(flags, { method: 'approvals' })
+  const pending = approvals.find((each) => each.code === code.toUpperCase())
+  // If the code is unknown, the leader refuses and explains why.
+  if (pending !== undefined) {
     if (!json) {
-      if (order.txid !== undefined) await show(order.txid)
-      printLine(red(`\n${describeOrder(order)}`))
+      if (pending.txid !== undefined) await show(pending.txid)
+      printLine(red(`\n${describeApproval(pending)}`))
     }
-    await confirmWords(order.words, yes === true)
+    await confirmPhrase(pending.words, yes === true)
   }
-  const answer = await insist(flags, { method: 'approve', code }, { steps: ORDER_STEPS })
+  const answer = await askWithRetry(flags, { method: 'approve', code }, { steps: OVERRIDE_STEPS })
   if (json) printJson(answer)
   else if ('settlement' in answer) printForced(answer satisfies ForceAnswer)
-  else printLine(`Done: ${order?.words}. To see the members: concordat members list`)
+  else printLine(`Done: ${pending?.words}. To see the members: concordat members list`)
 }
 
-/** Prints the orders that wait for a second person. */
-export function printWaiting(orders: readonly PendingApproval[]): void {
-  for (const order of orders) {
-    printLine(red(describeOrder(order)))
+/** Prints the overrides that are waiting for approval. */
+export function printPendingApprovals(approvals: readonly PendingApproval[]): void {
+  for (const pending of approvals) {
+    printLine(red(describeApproval(pending)))
     printLine(
-      `  Another operator can allow it for ${describeMs(order.leftMs)}: concordat settle --approve ${order.code}`,
+      `  Another operator can allow it for ${describeMs(pending.leftMs)}: concordat settle --approve ${pending.code}`,
     )
   }
-  if (orders.length > 0) printLine('')
+  if (approvals.length > 0) printLine('')
 }
 
-function describeOrder({ by, words, txid, reason }: PendingApproval): string {
+function describeApproval({ by, words, txid, reason }: PendingApproval): string {
   return `${by} wants to ${words}${txid === undefined ? '' : ` (${txid})`}: ${reason}`
 }

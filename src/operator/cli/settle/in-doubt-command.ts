@@ -3,10 +3,10 @@ import { askOwnInDoubt, type InDoubtAnswer } from '../../../coordinator/admin-ap
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from '../connection-options.ts'
 import { ExitCode } from '../exit-code.ts'
 import { wholeNumber } from '../flag-values.ts'
-import { insist, waitMsOf } from '../leader-requests.ts'
+import { askWithRetry, waitMsOf } from '../leader-requests.ts'
 import { report } from '../output.ts'
 import { printInDoubt } from './in-doubt-output.ts'
-import { databaseOption, listOrphans } from './orphans.ts'
+import { directDatabaseOption, listOrphans } from './orphans.ts'
 
 interface InDoubtFlags extends CoordinatorFlags {
   readonly limit: number
@@ -20,7 +20,7 @@ export function addInDoubtCommand(program: Command): void {
       'list branches in doubt in databases, services and key-value stores: age, decision, and what they block',
     )
     .option('--limit <n>', 'list at most this many branches, oldest first', wholeNumber, 50)
-    .addOption(databaseOption())
+    .addOption(directDatabaseOption())
     .action(async (flags: InDoubtFlags) => {
       const { database } = flags
       if (database !== undefined) return await listOrphans({ ...flags, database }, flags.limit)
@@ -30,11 +30,11 @@ export function addInDoubtCommand(program: Command): void {
     })
 }
 
-/** Asks the leader; without one, any coordinator, which still knows past decisions and can look into the databases. */
+/** Asks the leader; without one, any coordinator, which still knows past decisions and can inspect the databases. */
 async function ask(flags: InDoubtFlags): Promise<InDoubtAnswer> {
   const question = { limit: flags.limit, waitMs: waitMsOf(flags) }
   try {
-    return await insist(flags, { method: 'in-doubt', ...question })
+    return await askWithRetry(flags, { method: 'in-doubt', ...question })
   } catch (error) {
     for (const address of flags.coordinators) {
       const answer = await askOwnInDoubt(address, question, askOptions(flags)).catch(() => undefined)
@@ -44,7 +44,7 @@ async function ask(flags: InDoubtFlags): Promise<InDoubtAnswer> {
   }
 }
 
-/** Whether every place could be read and every decision is current. */
+/** Whether every database and participant could be read and every decision is current. */
 function isComplete({ current, resources }: InDoubtAnswer): boolean {
   return current && resources.length > 0 && resources.every(({ error }) => error === undefined)
 }

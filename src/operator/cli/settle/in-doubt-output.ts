@@ -59,15 +59,15 @@ export function printInDoubt(answer: InDoubtAnswer): void {
     printAttention(answer)
     return
   }
-  printBranchesAndPlaces(answer)
+  printBranchesAndResources(answer)
   if (!answer.resources.some(isDatabase)) printLine(NO_DATABASES)
   printAttention(answer)
 }
 
 type Listing = Pick<InDoubtAnswer, 'branches' | 'branchCount' | 'resources'>
 
-/** @param nothing what to say if there is no branch */
-export function printBranchesAndPlaces(listing: Listing, nothing = nothingIn(listing.resources)): void {
+/** @param nothing the message to print if there is no branch */
+export function printBranchesAndResources(listing: Listing, nothing = nothingIn(listing.resources)): void {
   if (listing.branches.length === 0) printLine(nothing)
   else printBranches(listing)
   printUnattributed(listing.resources)
@@ -83,8 +83,8 @@ function isDatabase({ kind }: InDoubtResource): boolean {
 function printAttention({ attention }: InDoubtAnswer): void {
   if (attention === undefined) return
   const isOpen = ({ standing }: Settlement): boolean => standing === 'ordered'
-  const orders = attention.settlements.filter(isOpen).map(describeOrder)
-  printSection('Ordered by hand, result unknown', 'repeat the command to learn the result', orders)
+  const unconfirmed = attention.settlements.filter(isOpen).map(describeOverride)
+  printSection('Ordered by hand, result unknown', 'repeat the command to learn the result', unconfirmed)
   const forced = new Set(attention.settlements.map(({ txid, branch }) => `${txid}/${branch}`))
   const found = attention.transactions.flatMap(({ txid, heuristics, heuristicMixed }) =>
     heuristics
@@ -93,12 +93,12 @@ function printAttention({ attention }: InDoubtAnswer): void {
         (each) => `${txid} branch ${each.branch}: ${describeFinding(each.found)}${heuristicMixed ? ' (MIXED)' : ''}`,
       ),
   )
-  const ended = attention.settlements.filter((each) => !isOpen(each)).map(describeOrder)
+  const ended = attention.settlements.filter((each) => !isOpen(each)).map(describeOverride)
   const hint = 'concordat settle TXID --acknowledge --reason "…"'
   printSection('Ended otherwise than decided, not acknowledged yet', hint, [...ended, ...found])
 }
 
-function describeOrder(settlement: Settlement): string {
+function describeOverride(settlement: Settlement): string {
   const { txid, branch, by, reason } = settlement
   return `${txid} branch ${branch}: ${describeSettlement(settlement)}, by ${by}: ${reason}`
 }
@@ -128,7 +128,7 @@ function printBranches({ branches, branchCount }: Listing): void {
   printMeanings(branches)
 }
 
-/** For each transaction whose decision is not known, what its other branches tell. */
+/** For each transaction whose decision is not known, prints the evidence from its other branches. */
 export function printSiblings(branches: readonly InDoubtBranch[]): void {
   for (const each of branches) {
     if (each.guarded && each === branches.find(({ txid }) => txid === each.txid)) {
@@ -175,8 +175,8 @@ export function printDetails(title: string, what: Blocked & Partial<Pick<InDoubt
   for (const { id, user, client, waitMs, waitsFor, behind, statement } of what.sessions) {
     const who = [user, client].filter((each) => each !== undefined).join('@')
     const since = waitMs === undefined ? '' : `${describeMs(waitMs)} `
-    const place = behind === undefined ? `for ${waitsFor}` : `behind session ${behind} for ${waitsFor}`
-    printLine(`  waiting   session ${id}${who === '' ? '' : ` (${who})`}: ${since}${place}`)
+    const target = behind === undefined ? `for ${waitsFor}` : `behind session ${behind} for ${waitsFor}`
+    printLine(`  waiting   session ${id}${who === '' ? '' : ` (${who})`}: ${since}${target}`)
     if (statement !== undefined) printLine(dim(`            ${statement}`))
   }
   if (what.sessionCount > what.sessions.length)
@@ -207,11 +207,11 @@ function printUnattributed(resources: readonly InDoubtResource[]): void {
   }
 }
 
-/** Names the places that could not be read, because they may hold branches. */
+/** Names the databases and participants that could not be read, because they may hold branches. */
 function nothingIn(resources: readonly InDoubtResource[]): string {
-  const unseen = resources.filter(({ error }) => error !== undefined).map(({ name }) => name)
-  if (unseen.length === 0) return 'No branch is in doubt.'
-  return `No branch is in doubt in the places that could be read. Could not read: ${unseen.join(', ')}`
+  const unreadable = resources.filter(({ error }) => error !== undefined).map(({ name }) => name)
+  if (unreadable.length === 0) return 'No branch is in doubt.'
+  return `No branch is in doubt in the places that could be read. Could not read: ${unreadable.join(', ')}`
 }
 
 function printResources(resources: readonly InDoubtResource[]): void {

@@ -13,14 +13,14 @@ import {
 } from '../../../coordinator/admin-api/index.ts'
 import type { Decision } from '../../../protocol/index.ts'
 import type { DirectAnswer, DirectDatabases } from '../../direct-databases/index.ts'
-import { confirmWords } from '../confirmation.ts'
+import { confirmPhrase } from '../confirmation.ts'
 import { ExitCode } from '../exit-code.ts'
 import type { Target } from '../flag-values.ts'
 import { describeMs, printJson, report } from '../output.ts'
-import { type OperatorFlags, reasonOf, whoIs } from '../override-options.ts'
+import { type OperatorFlags, operatorName, overrideReason } from '../override-options.ts'
 import { FOUND } from './descriptions.ts'
-import { printBranchesAndPlaces } from './in-doubt-output.ts'
-import { printKnown } from './settle-output.ts'
+import { printBranchesAndResources } from './in-doubt-output.ts'
+import { printTransaction } from './settle-output.ts'
 
 // `in-doubt` and `settle` with `--database`: they ask no coordinator, so no decision is known and nothing is recorded.
 
@@ -32,8 +32,8 @@ export interface DirectFlags extends OperatorFlags {
   readonly yes?: boolean
 }
 
-/** What the operator wants done with a branch. */
-export interface DirectOrder {
+/** How the operator wants a branch settled. */
+export interface DirectOverride {
   readonly branch: BranchId
   readonly action: Decision
   readonly mean: Meant
@@ -43,7 +43,7 @@ const NO_LOG =
   'No coordinator was asked. If the log of these branches still exists, start its coordinator instead: it ends them as decided.'
 
 /** `--database URL`, which may be repeated. */
-export function databaseOption(): Option {
+export function directDatabaseOption(): Option {
   const text = 'look into this database instead of asking coordinators, for orphans; repeat it for each database'
   return new Option('--database <url>', text).argParser((url: string, earlier: readonly string[] = []) => [
     ...earlier,
@@ -52,11 +52,14 @@ export function databaseOption(): Option {
 }
 
 export function listOrphans(flags: DirectFlags, limit: number): Promise<void> {
-  return within(flags, async (databases) => {
-    const answer = await databases.look(limit)
+  return withDatabases(flags, async (databases) => {
+    const answer = await databases.list(limit)
     report(flags, answer, () => {
       printLines([NO_LOG, ''])
-      printBranchesAndPlaces(answer, answer.young.length === 0 ? undefined : 'No branch is old enough to be an orphan.')
+      printBranchesAndResources(
+        answer,
+        answer.young.length === 0 ? undefined : 'No branch is old enough to be an orphan.',
+      )
       if (answer.young.length > 0)
         printLine(`Not listed: ${answer.young.length} that may belong to running transactions.`)
     })
@@ -64,39 +67,39 @@ export function listOrphans(flags: DirectFlags, limit: number): Promise<void> {
   })
 }
 
-/** Shows a transaction's branches, and ends one if there is an order. */
+/** Shows a transaction's branches, and settles one if an override is given. */
 export function settleOrphan(
   flags: DirectFlags,
   { txid, cluster }: Target,
-  order: DirectOrder | undefined,
+  override: DirectOverride | undefined,
 ): Promise<void> {
-  return within(flags, async (databases) => {
-    const answer = await databases.look(BRANCHES_MAX, { txid, cluster })
+  return withDatabases(flags, async (databases) => {
+    const answer = await databases.list(BRANCHES_MAX, { txid, cluster })
     if (answer.young.length > 0) {
       const waitMs = Math.max(...answer.young.map((each) => each.waitMs))
       throw new SettleTooEarlyError(
         `${txid} may still be running, so nothing was changed. Look again in ${describeMs(waitMs)}`,
       )
     }
-    const known = knownOf(txid, answer)
+    const known = transactionStateOf(txid, answer)
     if (!flags.json) {
       printLines([NO_LOG, ''])
-      if (known.prepared.length + known.unseen.length > 0) printKnown(known)
+      if (known.prepared.length + known.unseen.length > 0) printTransaction(known)
       else
         printLine(
           `No branch of ${txid}${cluster === undefined ? '' : ` of cluster ${cluster}`} is prepared in these databases.`,
         )
     }
-    if (order !== undefined) return await carryOut(databases, known, { ...order, txid }, flags)
+    if (override !== undefined) return await applyOverride(databases, known, { ...override, txid }, flags)
     if (flags.json) printJson(known)
     if (known.unseen.length > 0) process.exitCode = ExitCode.failed
   })
 }
 
-async function carryOut(
+async function applyOverride(
   databases: DirectDatabases,
-  known: Known,
-  { txid, branch, action, mean }: DirectOrder & Pick<Target, 'txid'>,
+  known: TransactionState,
+  { txid, branch, action, mean }: DirectOverride & Pick<Target, 'txid'>,
   flags: DirectFlags,
 ): Promise<void> {
   // A database that can't be read may hold the proof of a commit.
@@ -115,19 +118,28 @@ async function carryOut(
       `the witness rows of ${unreadWitnesses.join(', ')} could not be read, and may prove a commit. Nothing was changed. Name a database in the URL, and a user that may read concordat_witness.`,
     )
   assertMeant({ ...known, txid }, action, mean)
-  const reason = await reasonOf(flags, `${action} branch ${branch}`, 'only in the output of this command')
-  await confirmWords(confirmationPhrase(action, found.resource, known.forcing[action]), flags.yes === true)
-  await databases.end(found, action)
+  const reason = await overrideReason(flags, `${action} branch ${branch}`, 'only in the output of this command')
+  await confirmPhrase(confirmationPhrase(action, found.resource, known.forcing[action]), flags.yes === true)
+  await databases.settle(found, action)
   const result = action === 'commit' ? 'committed' : 'aborted'
-  const settlement = { txid, branch, gid: found.gid, action, found: result, by: whoIs(flags), reason, atMs: Date.now() }
+  const settlement = {
+    txid,
+    branch,
+    gid: found.gid,
+    action,
+    found: result,
+    by: operatorName(flags),
+    reason,
+    atMs: Date.now(),
+  }
   if (flags.json) return printJson({ settlement, before: known })
   const line = `${new Date(settlement.atMs).toISOString()} ${found.gid} in ${found.resource}: ${FOUND[result]} by ${settlement.by}: ${reason}`
   printLines([red(`\n${line}`), 'No log records this, so keep this output.'])
 }
 
-type Known = Omit<SettleAnswer, 'node'>
+type TransactionState = Omit<SettleAnswer, 'node'>
 
-function knownOf(txid: Target['txid'], { branches, resources }: DirectAnswer): Known {
+function transactionStateOf(txid: Target['txid'], { branches, resources }: DirectAnswer): TransactionState {
   const isProvenCommitted = branches.some(({ committedSiblings = [] }) => committedSiblings.length > 0)
   const known = {
     decision: { kind: 'unknown' },
@@ -147,7 +159,7 @@ function knownOf(txid: Target['txid'], { branches, resources }: DirectAnswer): K
   }
 }
 
-async function within(flags: DirectFlags, work: (databases: DirectDatabases) => Promise<void>): Promise<void> {
+async function withDatabases(flags: DirectFlags, work: (databases: DirectDatabases) => Promise<void>): Promise<void> {
   const { DirectDatabases } = await import('../../direct-databases/index.ts')
   const databases = await DirectDatabases.open(flags.database, flags.timeout)
   try {

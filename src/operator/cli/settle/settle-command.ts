@@ -10,16 +10,16 @@ import {
   type SettleAnswer,
 } from '../../../coordinator/admin-api/index.ts'
 import type { Decision } from '../../../protocol/index.ts'
-import { confirmWords } from '../confirmation.ts'
+import { confirmPhrase } from '../confirmation.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from '../connection-options.ts'
 import { ExitCode } from '../exit-code.ts'
 import { flagValue, parseTarget, type Target, wholeNumber } from '../flag-values.ts'
-import { askOnce, insist, ORDER_STEPS, waitMsOf } from '../leader-requests.ts'
+import { askOnce, askWithRetry, OVERRIDE_STEPS, waitMsOf } from '../leader-requests.ts'
 import { printJson, report } from '../output.ts'
-import { aloneOf, aloneOption, reasonOf, whoIs } from '../override-options.ts'
-import { approve, printWaiting } from './approve.ts'
-import { databaseOption, settleOrphan } from './orphans.ts'
-import { printForced, printKnown, printSettlements } from './settle-output.ts'
+import { aloneOf, aloneOption, operatorName, overrideReason } from '../override-options.ts'
+import { approve, printPendingApprovals } from './approve.ts'
+import { directDatabaseOption, settleOrphan } from './orphans.ts'
+import { printForced, printSettlements, printTransaction } from './settle-output.ts'
 
 interface SettleFlags extends CoordinatorFlags {
   readonly branch?: BranchId
@@ -44,14 +44,13 @@ export class SettleCallError extends ConcordatError {
 
 const NONE = { orders: [] }
 
-/** Participants ask every five seconds. */
+/** How long to wait for a participant to apply an override. Participants poll every five seconds. */
 const PARTICIPANT_MS = 12_000
 const POLL_MS = 250
 
-/** Where reasons are stored. */
-const PLACE = 'in the replicated log'
+const REASON_STORED_IN = 'in the replicated log'
 
-/** `concordat settle`: shows a transaction, and ends one of its branches by hand. */
+/** `concordat settle`: shows a transaction, or settles one of its branches manually. */
 export function addSettleCommand(program: Command): void {
   addCoordinatorOptions(program.command('settle'))
     .description('show a transaction, or end one of its branches by hand')
@@ -83,10 +82,10 @@ export function addSettleCommand(program: Command): void {
       ]),
     )
     .addOption(aloneOption())
-    .addOption(databaseOption().conflicts(['acknowledge', 'approve', 'alone']))
+    .addOption(directDatabaseOption().conflicts(['acknowledge', 'approve', 'alone']))
     .action(async (text: string | undefined, flags: SettleFlags) => {
-      if (flags.database !== undefined) return await withoutFleet(text, flags, flags.database)
-      if (flags.approve !== undefined) return await allow(flags.approve, text, flags)
+      if (flags.database !== undefined) return await settleDirectly(text, flags, flags.database)
+      if (flags.approve !== undefined) return await approvePending(flags.approve, text, flags)
       if (text === undefined) return await list(flags)
       const target = withBranch(parseTarget(text), flags.branch)
       const action = actionOf(flags)
@@ -96,36 +95,40 @@ export function addSettleCommand(program: Command): void {
     })
 }
 
-async function withoutFleet(text: string | undefined, flags: SettleFlags, database: readonly string[]): Promise<void> {
+async function settleDirectly(
+  text: string | undefined,
+  flags: SettleFlags,
+  database: readonly string[],
+): Promise<void> {
   if (text === undefined)
     throw new SettleCallError(
       'this needs a transaction: give its txid or gid. concordat in-doubt --database URL lists them',
     )
   const target = withBranch(parseTarget(text), flags.branch)
   const action = actionOf(flags)
-  const order = action && { branch: branchOf(target), action, mean: meantBy(flags) }
-  await settleOrphan({ ...flags, database }, target, order)
+  const override = action && { branch: branchOf(target), action, mean: meantBy(flags) }
+  await settleOrphan({ ...flags, database }, target, override)
 }
 
-async function allow(code: string, target: string | undefined, flags: SettleFlags): Promise<void> {
+async function approvePending(code: string, target: string | undefined, flags: SettleFlags): Promise<void> {
   if (target !== undefined) throw new SettleCallError('--approve takes a code and no transaction: leave that out')
-  await approve(code, flags, async (txid) => printKnown(await ask(parseTarget(txid), flags)))
+  await approve(code, flags, async (txid) => printTransaction(await ask(parseTarget(txid), flags)))
 }
 
 async function list(flags: SettleFlags): Promise<void> {
   if (actionOf(flags) !== undefined || flags.acknowledge)
     throw new SettleCallError('this needs a transaction: give its txid or gid')
-  const answer = await insist(flags, { method: 'settle.list', limit: flags.limit })
+  const answer = await askWithRetry(flags, { method: 'settle.list', limit: flags.limit })
   if (flags.json) return printJson(answer.settlements)
-  // An older leader does not know this question, and no order waits there.
+  // An older leader does not support this request, and has no pending approvals.
   const { orders } = await askOnce(flags, { method: 'approvals' }).catch(() => NONE)
-  printWaiting(orders)
+  printPendingApprovals(orders)
   printSettlements(answer.settlements)
 }
 
 async function show(target: Target, flags: SettleFlags): Promise<void> {
   const known = await ask(target, flags)
-  report(flags, known, printKnown)
+  report(flags, known, printTransaction)
   if (known.unseen.length > 0) process.exitCode = ExitCode.failed
 }
 
@@ -133,24 +136,33 @@ async function force(target: Target, action: Decision, flags: SettleFlags): Prom
   const { txid } = target
   const branch = branchOf(target)
   const known = await ask(target, flags)
-  if (!flags.json) printKnown(known)
+  if (!flags.json) printTransaction(known)
   const mean = meantBy(flags)
-  // The leader checks this too; here it avoids asking for a confirmation of an order that will be refused.
+  // The leader checks this too; here it avoids asking for confirmation of an override that will be refused.
   assertMeant({ ...known, txid }, action, mean)
-  const reason = await reasonOf(flags, `${action} branch ${branch}`, PLACE)
-  const place = known.prepared.find((each) => each.branch === branch)?.resource ?? `branch ${branch}`
-  await confirmWords(confirmationPhrase(action, place, known.forcing[action]), flags.yes === true)
-  const order = { txid, branch, action, mean, by: whoIs(flags), reason, waitMs: waitMsOf(flags), ...aloneOf(flags) }
-  const ordered = await insist(flags, { method: 'settle.force', ...order }, { steps: ORDER_STEPS })
+  const reason = await overrideReason(flags, `${action} branch ${branch}`, REASON_STORED_IN)
+  const resource = known.prepared.find((each) => each.branch === branch)?.resource ?? `branch ${branch}`
+  await confirmPhrase(confirmationPhrase(action, resource, known.forcing[action]), flags.yes === true)
+  const override = {
+    txid,
+    branch,
+    action,
+    mean,
+    by: operatorName(flags),
+    reason,
+    waitMs: waitMsOf(flags),
+    ...aloneOf(flags),
+  }
+  const accepted = await askWithRetry(flags, { method: 'settle.force', ...override }, { steps: OVERRIDE_STEPS })
   const isParticipants = known.prepared.some((each) => each.branch === branch && each.endedBy === 'participant')
-  const answer = isParticipants ? await whenCarriedOut(ordered, target, flags) : ordered
+  const answer = isParticipants ? await awaitParticipant(accepted, target, flags) : accepted
   if (flags.json) printJson({ ...answer, before: known })
   else printForced(answer)
-  if (!isAsOrdered(answer)) process.exitCode = ExitCode.failed
+  if (!endedAsRequested(answer)) process.exitCode = ExitCode.failed
 }
 
-/** A service or store gets its order only when it next asks for the outcome, or is next scanned. */
-async function whenCarriedOut(answer: ForceAnswer, target: Target, flags: SettleFlags): Promise<ForceAnswer> {
+/** A service or store receives the override only when it next asks for the outcome, or is next scanned. */
+async function awaitParticipant(answer: ForceAnswer, target: Target, flags: SettleFlags): Promise<ForceAnswer> {
   let { settlement } = answer
   const { branch } = settlement
   if (!flags.json) printLine('\nWaiting for the participant to carry out the order …')
@@ -166,16 +178,21 @@ async function whenCarriedOut(answer: ForceAnswer, target: Target, flags: Settle
 }
 
 async function acknowledge({ txid }: Target, flags: SettleFlags): Promise<void> {
-  const reason = await reasonOf(flags, 'acknowledge', PLACE)
-  const { settlements } = await insist(flags, { method: 'settle.acknowledge', txid, by: whoIs(flags), reason })
+  const reason = await overrideReason(flags, 'acknowledge', REASON_STORED_IN)
+  const { settlements } = await askWithRetry(flags, {
+    method: 'settle.acknowledge',
+    txid,
+    by: operatorName(flags),
+    reason,
+  })
   report(flags, settlements, printSettlements)
 }
 
 function ask({ txid, cluster }: Target, flags: SettleFlags): Promise<SettleAnswer> {
-  return insist(flags, { method: 'settle', txid, cluster, waitMs: waitMsOf(flags) })
+  return askWithRetry(flags, { method: 'settle', txid, cluster, waitMs: waitMsOf(flags) })
 }
 
-function isAsOrdered({ settlement: { action, found } }: ForceAnswer): boolean {
+function endedAsRequested({ settlement: { action, found } }: ForceAnswer): boolean {
   return found === (action === 'commit' ? 'committed' : 'aborted')
 }
 

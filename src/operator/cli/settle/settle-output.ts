@@ -22,11 +22,11 @@ const STANDING: Readonly<Record<ForceStanding, string>> = {
   tooEarly: 'is not possible yet: votes are still missing.',
 }
 
-/** The same with and without a fleet. */
-type Known = Omit<SettleAnswer, 'node'>
+/** What is known about a transaction, with or without a fleet. */
+type TransactionState = Omit<SettleAnswer, 'node'>
 
 /** Prints a transaction's decision and branches, before anything is changed. */
-export function printKnown(known: Known): void {
+export function printTransaction(known: TransactionState): void {
   const unknown = known.prepared.some(({ orphan }) => orphan) ? `an orphan. ${ORPHAN}` : GUARDED
   printLine(bold(known.txid), ': ', known.guarded ? red(unknown) : DECISION[known.decision.kind], cause(known))
   printBranches(known)
@@ -44,7 +44,7 @@ export function printKnown(known: Known): void {
   printSettlements(known.settlements)
 }
 
-/** Prints the orders of operators. */
+/** Prints operators' overrides. */
 export function printSettlements(settlements: readonly Settlement[]): void {
   if (settlements.length === 0) {
     printLine('No branch was settled by hand.')
@@ -76,8 +76,8 @@ export function printForced({ settlement, unasked }: ForceAnswer): void {
     )
 }
 
-/** Prints which branches an operator can end, and which only their participant can. */
-function printOptions({ prepared, forcing, guarded }: Known): void {
+/** Prints which branches an operator can settle, and which only their participant can end. */
+function printOptions({ prepared, forcing, guarded }: TransactionState): void {
   const others = new Set(
     prepared.filter(({ endedBy }) => endedBy === 'participant' && !guarded).map(({ resource }) => resource),
   )
@@ -90,7 +90,7 @@ function printOptions({ prepared, forcing, guarded }: Known): void {
     for (const action of ['commit', 'abort'] as const) printStanding(action, forcing[action])
 }
 
-function cause({ decision }: Known): string {
+function cause({ decision }: TransactionState): string {
   return decision.kind === 'aborted' ? ` (${describeAbort(decision)})` : ''
 }
 
@@ -99,7 +99,7 @@ function printStanding(action: Decision, standing: ForceStanding): void {
   printLine(standing === 'asDecided' ? line : red(line))
 }
 
-function printBranches(known: Known): void {
+function printBranches(known: TransactionState): void {
   const numbers = new Set([
     ...(known.transaction?.branches ?? []).map(({ branch }) => branch as number),
     ...known.prepared.map(({ branch }) => branch),
@@ -115,19 +115,22 @@ function printBranches(known: Known): void {
   )
 }
 
-function row(number: number, { transaction, prepared, ended, settlements, unseen }: Known): readonly string[] {
+function row(
+  number: number,
+  { transaction, prepared, ended, settlements, unseen }: TransactionState,
+): readonly string[] {
   const record = transaction?.branches.find(({ branch }) => branch === number)
   const held = prepared.find(({ branch }) => branch === number)
   const finding = transaction?.heuristics.find(({ branch }) => branch === number)
   const proof = ended.find(({ branch }) => branch === number)?.evidence
   const byHand = settlements.findLast((each) => each.branch === number && each.action !== 'acknowledge')?.found
-  const place = held?.resource ?? record?.participant
+  const location = held?.resource ?? record?.participant
   // A service with several URLs is listed as `NAME at URL`, with the URL that did not answer.
-  const isUnseen = unseen.some(({ resource }) => resource === place || resource.startsWith(`${place} at `))
-  const state = stateOf({ record, held, byHand, found: finding?.found, proof, isUnseen })
+  const isUnreadable = unseen.some(({ resource }) => resource === location || resource.startsWith(`${location} at `))
+  const state = stateOf({ record, held, byHand, found: finding?.found, proof, isUnseen: isUnreadable })
   return [
     String(number),
-    place ?? '?',
+    location ?? '?',
     record === undefined ? '?' : (record.vote ?? 'not in the log'),
     state,
     held === undefined ? '-' : `${held.ageIsBound ? '< ' : ''}${describeMs(held.ageMs)}`,
@@ -145,12 +148,12 @@ interface KnownBranch {
   readonly isUnseen: boolean
 }
 
-function stateOf({ record, held, byHand, found, proof, isUnseen }: KnownBranch): string {
+function stateOf({ record, held, byHand, found, proof, isUnseen: isUnreadable }: KnownBranch): string {
   if (held?.isListed) return held.isPromised === false ? 'no vote: can only be rolled back' : 'prepared'
   if (record?.vote === 'readOnly') return 'read only: nothing to end'
   if (byHand !== undefined && byHand !== 'none') return `${FOUND[byHand]} (by hand)`
   if (found !== undefined) return `${FOUND[found]} (as found)`
-  if (proof === undefined && isUnseen) return 'unknown: could not be read'
+  if (proof === undefined && isUnreadable) return 'unknown: could not be read'
   if (held !== undefined) return 'gone there, but not acknowledged'
   if (proof === undefined)
     return record?.kind === 'local'

@@ -4,18 +4,18 @@ import { gzipSync } from 'node:zlib'
 import { type Txid, toError } from '../../../base/index.ts'
 import { packageFile } from '../../../base/package-files.ts'
 import { askLeader, CoordinatorUnreachableError } from '../../../coordinator/admin-api/index.ts'
-import { type Answer, InvalidRequestError, json } from '../http/response.ts'
-import type { GatewayRequest, Route } from '../http/route.ts'
+import { type GatewayResponse, InvalidRequestError, json } from '../http/response.ts'
+import type { GatewayRequest, GatewayRoute } from '../http/route.ts'
 import { txidSchema } from '../transactions/schemas.ts'
-import { FleetObserver, type FleetObserverParts, type Observation } from './fleet-observer.ts'
+import { type FleetObservation, FleetObserver, type FleetObserverParts } from './fleet-observer.ts'
 import {
   byHandPage,
   type Frame,
   fleetPage,
-  frameOf,
   inDoubtPage,
   nowPage,
   type Page,
+  pageFrameOf,
   transactionPage,
 } from './model/pages.ts'
 import { operatorRoutes } from './operator-routes.ts'
@@ -23,8 +23,8 @@ import { renderPage } from './render.tsx'
 
 /** How long a page about one transaction waits for the leader, and the leader for the databases. */
 const SETTLE_MS_MAX = 5_000
-const LOOK_MS_MAX = 1_500
-/** Orders on the page about what was done by hand. */
+const INSPECT_MS_MAX = 1_500
+/** The maximum number of overrides on the page that lists them. */
 const LISTED_MAX = 200
 
 const TYPES = {
@@ -34,27 +34,27 @@ const TYPES = {
   'icon.svg': 'image/svg+xml',
 } as const
 
-/** The pages for operators. A page asks its own address for JSON to stay current. */
-export function consoleRoutes(parts: FleetObserverParts): readonly Route[] {
+/** The pages for operators. A page polls its own URL for JSON to stay current. */
+export function consoleRoutes(parts: FleetObserverParts): readonly GatewayRoute[] {
   const observer = new FleetObserver(parts)
   const page = (
     path: string,
     home: string,
-    make: (seen: Observation, frame: Frame, request: GatewayRequest) => Page | Promise<Page>,
-  ): Route => ({
+    make: (seen: FleetObservation, frame: Frame, request: GatewayRequest) => Page | Promise<Page>,
+  ): GatewayRoute => ({
     method: 'GET',
     path,
     action: 'in-doubt',
     handle: async (request) => {
-      const seen = await observer.look()
-      const made = await make(seen, frameOf(seen, request.caller), request)
+      const seen = await observer.observe()
+      const made = await make(seen, pageFrameOf(seen, request.caller), request)
       return answerWith(made, home, parts.clock.wallMs(), request)
     },
   })
   const options = { ...parts.ask, timeoutMs: SETTLE_MS_MAX }
   const transaction = page('/transactions/{txid}', '../', async (seen, frame, { parameters }) => {
     const txid = txidIn(parameters.txid ?? '')
-    const question = { method: 'settle', txid, cluster: undefined, waitMs: LOOK_MS_MAX } as const
+    const question = { method: 'settle', txid, cluster: undefined, waitMs: INSPECT_MS_MAX } as const
     const answer = await askLeader(answering(seen.coordinators), question, options).catch(explain)
     return transactionPage(txid, answer, seen, frame)
   })
@@ -74,7 +74,7 @@ export function consoleRoutes(parts: FleetObserverParts): readonly Route[] {
     },
     transaction,
     ...operatorRoutes({
-      addresses: async () => answering((await observer.look()).coordinators),
+      addresses: async () => answering((await observer.observe()).coordinators),
       ask: parts.ask,
       hasRoles: () => parts.access.rules !== undefined,
     }),
@@ -82,7 +82,7 @@ export function consoleRoutes(parts: FleetObserverParts): readonly Route[] {
   ]
 }
 
-function answering(coordinators: Observation['coordinators']): readonly string[] {
+function answering(coordinators: FleetObservation['coordinators']): readonly string[] {
   return coordinators.flatMap(({ address, status }) => (status === undefined ? [] : [address]))
 }
 
@@ -92,8 +92,8 @@ function explain(thrown: unknown): Error {
   return new Error('Only a leader can tell all of this, and none answers. The page Fleet shows why.')
 }
 
-/** HTML for people, JSON for the page's own script. */
-function answerWith(page: Page, home: string, nowMs: number, { headers }: GatewayRequest): Answer {
+/** HTML for navigation, JSON for the page's own script. */
+function answerWith(page: Page, home: string, nowMs: number, { headers }: GatewayRequest): GatewayResponse {
   const shared = { vary: 'accept' }
   if (headers.accept !== 'application/json')
     return { status: 200, type: 'text/html; charset=utf-8', body: renderPage(page, home, nowMs), headers: shared }
@@ -104,7 +104,7 @@ function answerWith(page: Page, home: string, nowMs: number, { headers }: Gatewa
 }
 
 /** Operators find a gid in their database, and a txid in a log. */
-function findTransaction(text: string): Answer {
+function findTransaction(text: string): GatewayResponse {
   const txid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/.exec(text.toLowerCase())?.[0] ?? text.trim()
   return { status: 303, type: 'text/plain', body: '', headers: { location: `transactions/${txidIn(txid)}` } }
 }
@@ -117,14 +117,14 @@ function txidIn(text: string): Txid {
 }
 
 /** The console's files, from the build. Nothing is loaded from elsewhere. */
-export function assetRoutes(): readonly Route[] {
+export function assetRoutes(): readonly GatewayRoute[] {
   return Object.entries(TYPES).map(([name, type]) => {
     const body = readFileSync(packageFile(`bin/gateway/${name}`))
     const packed = gzipSync(body)
     const etag = `"${createHash('sha256').update(body).digest('base64url').slice(0, 16)}"`
-    // Browsers ask again each time, and get nothing while the release is the same.
+    // Browsers revalidate each time, and get a 304 until the release changes.
     const shared = { etag, 'cache-control': 'no-cache', vary: 'accept-encoding' }
-    const handle = ({ headers }: GatewayRequest): Answer => {
+    const handle = ({ headers }: GatewayRequest): GatewayResponse => {
       if (headers['if-none-match'] === etag) return { status: 304, type, body: '', headers: shared }
       if (!String(headers['accept-encoding']).includes('gzip')) return { status: 200, type, body, headers: shared }
       return { status: 200, type, body: packed, headers: { ...shared, 'content-encoding': 'gzip' } }

@@ -13,30 +13,32 @@ import {
 } from '../../../coordinator/admin-api/index.ts'
 import type { ServerConfig } from '../../../coordinator/config/index.ts'
 
-export interface SeenCoordinator extends StatusAnswer {
+export interface ObservedCoordinator extends StatusAnswer {
   readonly node: number
-  /** Of one that does not answer: when it last answered this gateway, which asks only while a page is open. */
+  /**
+   * For a coordinator that does not answer: when it last answered this gateway, which polls only while a page is open.
+   */
   readonly lastSeenMs?: number | undefined
 }
 
-/** What this gateway has seen of the fleet at one moment. Pages are made from it. */
-export interface Observation {
+/** This gateway's snapshot of the fleet. Pages are rendered from it. */
+export interface FleetObservation {
   readonly atMs: number
   readonly cluster: string
   /** The coordinator whose gateway this is. */
   readonly node: number
-  readonly coordinators: readonly SeenCoordinator[]
+  readonly coordinators: readonly ObservedCoordinator[]
   /** The leader's survey; without a leader, that of any coordinator that answers. */
   readonly inDoubt: InDoubtAnswer | undefined
-  /** Orders that wait for a second person. */
+  /** Overrides that are waiting for approval. */
   readonly approvals: readonly PendingApproval[]
 }
 
-/** All viewers share one look at the fleet: it costs queries in every database. */
+/** All viewers share one observation, because each one queries every database. */
 const FRESH_MS = 1_000
 const STATUS_MS_MAX = 1_000
 const SURVEY_MS_MAX = 1_500
-/** Branches on a page: the oldest. */
+/** The maximum number of branches on a page, oldest first. */
 const LISTED_MAX = 200
 
 export interface FleetObserverParts {
@@ -46,10 +48,10 @@ export interface FleetObserverParts {
   readonly clock: Clock
 }
 
-/** Looks at all coordinators, also when most of them are dead. */
+/** Polls all coordinators, even when a majority is down. */
 export class FleetObserver {
   readonly #parts: FleetObserverParts
-  #last: { readonly atMs: number; readonly seen: Promise<Observation> } | undefined
+  #last: { readonly atMs: number; readonly seen: Promise<FleetObservation> } | undefined
   /** The addresses of later members, by node. */
   readonly #addresses: Map<number, string>
   readonly #seenMs = new Map<number, number>()
@@ -59,14 +61,15 @@ export class FleetObserver {
     this.#addresses = new Map(parts.config.members.map(({ id, address }) => [id, address]))
   }
 
-  /** Not older than a second. */
-  look(): Promise<Observation> {
+  /** Returns an observation that is at most a second old. */
+  observe(): Promise<FleetObservation> {
     const nowMs = this.#parts.clock.monotonicMs()
-    if (this.#last === undefined || nowMs - this.#last.atMs > FRESH_MS) this.#last = { atMs: nowMs, seen: this.#look() }
+    if (this.#last === undefined || nowMs - this.#last.atMs > FRESH_MS)
+      this.#last = { atMs: nowMs, seen: this.#observe() }
     return this.#last.seen
   }
 
-  async #look(): Promise<Observation> {
+  async #observe(): Promise<FleetObservation> {
     const { config, access, clock } = this.#parts
     const coordinators = await Promise.all([...this.#addresses].map(([node, address]) => this.#ask(node, address)))
     const leader = leaderOf(coordinators)
@@ -78,14 +81,14 @@ export class FleetObserver {
     return { atMs: clock.wallMs(), cluster: config.cluster, node: config.node, coordinators, inDoubt, approvals }
   }
 
-  async #ask(node: number, address: string): Promise<SeenCoordinator> {
+  async #ask(node: number, address: string): Promise<ObservedCoordinator> {
     const answer = await tryStatus(address, { ...this.#parts.ask, timeoutMs: STATUS_MS_MAX })
     if (answer.status === undefined) return { ...answer, node, lastSeenMs: this.#seenMs.get(node) }
     this.#seenMs.set(node, this.#parts.clock.wallMs())
     return { ...answer, node: answer.status.node }
   }
 
-  /** The members change while the configuration file stays as it was. */
+  /** Membership changes are not reflected in the configuration file. */
   #learn({ members }: NodeStatus): void {
     this.#addresses.clear()
     for (const { node, address } of members) this.#addresses.set(node, address)
@@ -100,7 +103,10 @@ export class FleetObserver {
     )
   }
 
-  async #survey(seen: readonly SeenCoordinator[], leader: NodeStatus | undefined): Promise<InDoubtAnswer | undefined> {
+  async #survey(
+    seen: readonly ObservedCoordinator[],
+    leader: NodeStatus | undefined,
+  ): Promise<InDoubtAnswer | undefined> {
     const question = { limit: LISTED_MAX, waitMs: SURVEY_MS_MAX }
     const options = { ...this.#parts.ask, timeoutMs: 2 * SURVEY_MS_MAX }
     const answering = seen.filter(({ status }) => status !== undefined)

@@ -6,34 +6,34 @@ import {
   type LeaderQuestionName,
   type LeaderQuestions,
 } from '../../../coordinator/admin-api/index.ts'
-import { type Answer, json, problem, read } from '../http/response.ts'
-import type { GatewayRequest, Route } from '../http/route.ts'
+import { type GatewayResponse, json, problemResponse, read } from '../http/response.ts'
+import type { GatewayRequest, GatewayRoute } from '../http/route.ts'
 import { acknowledgeRequest, branchNumberSchema, settleRequest, txidSchema } from '../transactions/schemas.ts'
 import { describeResult } from './model/format.ts'
 
-/** An order takes four steps, each of which waits for a database or the log. */
-const ORDER_MS_MAX = 20_000
+/** An override takes four steps, each of which waits for a database or the log. */
+const OVERRIDE_MS_MAX = 20_000
 const STEP_MS_MAX = 4_000
 
 export interface OperatorRoutesParts {
   /** The coordinators that may lead. */
   readonly addresses: () => Promise<readonly string[]>
   readonly ask: Omit<AskOptions, 'timeoutMs'>
-  /** Whether the fleet has roles: then the leader wants to know on whose behalf a gateway asks. */
+  /** Whether the fleet has roles: then the leader needs to know on whose behalf a gateway asks. */
   readonly hasRoles: () => boolean
 }
 
-/** What operators do by hand, from the console or a program. The leader checks and records each order as those of the command line. */
-export function operatorRoutes(parts: OperatorRoutesParts): readonly Route[] {
+/** Operators' overrides, from the console or a program. The leader checks and records them like those from the CLI. */
+export function operatorRoutes(parts: OperatorRoutesParts): readonly GatewayRoute[] {
   const order =
     <M extends LeaderQuestionName>(
       questionOf: (request: GatewayRequest) => LeaderQuestions[M]['question'] & { readonly method: M },
       describe: (answer: LeaderQuestions[M]['answer']) => string,
-    ): Route['handle'] =>
+    ): GatewayRoute['handle'] =>
     async (request) => {
       const { name = 'a caller without a name', address, credentials } = request.caller
       const onBehalfOf = parts.hasRoles() ? { name, address, credentials } : undefined
-      const options = { ...parts.ask, timeoutMs: ORDER_MS_MAX, ...(onBehalfOf && { onBehalfOf }) }
+      const options = { ...parts.ask, timeoutMs: OVERRIDE_MS_MAX, ...(onBehalfOf && { onBehalfOf }) }
       try {
         const answer = await askLeader<M>(await parts.addresses(), questionOf(request), options)
         return json(200, { message: describe(answer) })
@@ -84,11 +84,11 @@ export function operatorRoutes(parts: OperatorRoutesParts): readonly Route[] {
   ]
 }
 
-function refusalOf(thrown: unknown): Answer {
-  if (thrown instanceof CoordinatorUnreachableError) return problem(503, thrown.code, thrown.message)
+function refusalOf(thrown: unknown): GatewayResponse {
+  if (thrown instanceof CoordinatorUnreachableError) return problemResponse(503, thrown.code, thrown.message)
   if (!(thrown instanceof AdminRefusedError)) throw thrown
   const { refusal, message, retryable } = thrown
-  // The order is kept, and waits for the second person.
+  // The override is stored until a second operator approves it.
   if (refusal === 'APPROVAL_NEEDED') return json(202, { code: refusal, message, retryable })
-  return problem(refusal === 'ACCESS_DENIED' ? 403 : retryable ? 503 : 409, refusal, message)
+  return problemResponse(refusal === 'ACCESS_DENIED' ? 403 : retryable ? 503 : 409, refusal, message)
 }

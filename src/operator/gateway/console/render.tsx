@@ -4,12 +4,13 @@ import { titleOf } from './model/title.ts'
 import { App } from './pages/app.tsx'
 
 /**
- * A whole page with its first answer, so that it says something at once and without a script. Preact escapes every text in it.
+ * Renders a complete page with its initial data, so that it is readable at once and without JavaScript. Preact escapes
+ * every string in it.
  *
- * @param home the way from this page to the console's first one
+ * @param home the relative URL from this page to the console's home page
  */
 export function renderPage(page: Page, home: string, nowMs: number): string {
-  // In a script element only `<` can begin something else.
+  // Inside a script element, only `<` can start markup.
   const start = JSON.stringify({ page, home, nowMs }).replaceAll('<', '\\u003c')
   const body = `<p id="trouble" role="status" hidden></p>
 <div id="app">${renderToString(<App page={page} home={home} nowMs={nowMs} />)}</div>
@@ -18,7 +19,7 @@ export function renderPage(page: Page, home: string, nowMs: number): string {
   return documentOf(titleOf(page), home, body)
 }
 
-/** Why a page can't be shown, and the way on. */
+/** An error page, with a link back to the console. */
 export function renderRefusal(status: number, message: string, home: string): string {
   const title = status === 401 ? 'Sign in' : 'This page can’t be shown'
   const body = (

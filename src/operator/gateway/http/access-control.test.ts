@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { systemClock } from '../../../base/index.ts'
 import { Authorizer } from '../../../coordinator/access/index.ts'
-import { Admission } from './access-control.ts'
-import { SignIns } from './sign-in-store.ts'
+import { HttpAccessControl } from './access-control.ts'
+import { SignInStore } from './sign-in-store.ts'
 
-const admission = new Admission(new Authorizer({}), new SignIns(systemClock), ['Concordat.internal'])
-const codeOf = (headers: Parameters<Admission['refuseForeign']>[1], method = 'POST'): string | undefined => {
-  const answer = admission.refuseForeign(method, headers)
+const accessControl = new HttpAccessControl(new Authorizer({}), new SignInStore(systemClock), ['Concordat.internal'])
+const codeOf = (headers: Parameters<HttpAccessControl['refuseCrossSite']>[1], method = 'POST'): string | undefined => {
+  const answer = accessControl.refuseCrossSite(method, headers)
   return answer === undefined ? undefined : JSON.parse(String(answer.body)).code
 }
 
@@ -25,10 +25,10 @@ test('a host name that only leads here (DNS rebinding) is refused, and addresses
 })
 
 test('a signed-in browser changes something only through the script of the console’s own pages', () => {
-  const signIns = new SignIns(systemClock)
+  const signIns = new SignInStore(systemClock)
   const anna = new Authorizer({}).callerWith('10.0.0.9:1', { certificate: { names: ['anna'], serial: '1' } })
   const [cookie] = signIns.redeem(signIns.issue(anna), true)!.split(';')
-  const signedIn = new Admission(new Authorizer({}), signIns, [])
+  const signedIn = new HttpAccessControl(new Authorizer({}), signIns, [])
   const nameOf = (method: string, headers: object): string | undefined =>
     signedIn.callerOf({ address: '10.0.0.9:2' }, method, { host: 'localhost', cookie, ...headers }).name
   const own = { 'x-concordat': 'console' }

@@ -2,45 +2,46 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { isIP } from 'node:net'
 import type { Authorizer, Caller } from '../../../coordinator/access/index.ts'
 import type { RemoteParty } from '../../../protocol/wire/index.ts'
-import { type Answer, problem } from './response.ts'
-import type { SignIns } from './sign-in-store.ts'
+import { type GatewayResponse, problemResponse } from './response.ts'
+import type { SignInStore } from './sign-in-store.ts'
 
-/** Decides who a caller is and what it may do, by the same rules as connections over the wire. */
-export class Admission {
+/** Authenticates and authorizes HTTP callers, by the same rules as connections of the wire protocol. */
+export class HttpAccessControl {
   readonly #access: Authorizer
-  readonly #signIns: SignIns
+  readonly #signIns: SignInStore
   readonly #names: ReadonlySet<string>
 
   /** @param names the host names of this gateway, besides `localhost` */
-  constructor(access: Authorizer, signIns: SignIns, names: Iterable<string>) {
+  constructor(access: Authorizer, signIns: SignInStore, names: Iterable<string>) {
     this.#access = access
     this.#signIns = signIns
     this.#names = new Set(['localhost', ...[...names].map((name) => name.toLowerCase())])
   }
 
   /**
-   * Refuses what a foreign web page made a browser send.
+   * Refuses requests that another site's page made a browser send.
    *
-   * - DNS rebinding: the page's own host name leads here, so `Host` must be an address or a known name.
-   * - Cross-site requests: the browser adds certificates and passwords by itself. It says where a request comes from in
+   * - DNS rebinding: the page's own host name resolves to this gateway, so `Host` must be an address or a known name.
+   * - Cross-site requests: the browser adds certificates and passwords automatically. It reports a request's origin in
    *   `Sec-Fetch-Site`, or at least in `Origin`.
    */
-  refuseForeign(method: string, headers: IncomingHttpHeaders): Answer | undefined {
+  refuseCrossSite(method: string, headers: IncomingHttpHeaders): GatewayResponse | undefined {
     const name = hostOf(headers.host ?? '')
     if (isIP(name) === 0 && !this.#names.has(name)) {
       const message = `${JSON.stringify(name)} is not a name of this gateway; use its address, or add the name to http.names in the coordinator's configuration`
-      return problem(421, 'HTTP_HOST_UNKNOWN', message)
+      return problemResponse(421, 'HTTP_HOST_UNKNOWN', message)
     }
     const site = siteOf(headers)
     if (site === 'none' || site === 'same-origin') return undefined
-    // A link from elsewhere may open a page, which changes nothing. A form may not send one.
+    // A link on another site may open a page, which changes nothing. Cross-site form submissions are refused.
     if (method === 'GET' && headers['sec-fetch-mode'] === 'navigate') return undefined
-    return problem(403, 'HTTP_CROSS_SITE', 'a page of another site sent this request; nothing was done')
+    return problemResponse(403, 'HTTP_CROSS_SITE', 'a page of another site sent this request; nothing was done')
   }
 
   /**
-   * A browser adds its cookie by itself, whatever page sends a request. So a cookie changes something only for the console's
-   * own script: from this site, and with a header that no form or link can send.
+   * Identifies the caller. A browser attaches its cookie no matter which page sends the request, so a cookie
+   * authenticates a POST only from the console's own script: same-origin, and with a header that no form or link can
+   * set.
    */
   callerOf(remote: RemoteParty, method: string, headers: IncomingHttpHeaders): Caller {
     const { authorization, cookie } = headers
@@ -53,8 +54,8 @@ export class Admission {
     return this.#access.callerOf(remote, secretOf(authorization))
   }
 
-  /** Refuses a caller without the right to do `action`. */
-  refuse(caller: Caller, action: string | undefined, headers: IncomingHttpHeaders): Answer | undefined {
+  /** Refuses a caller without permission for `action`. */
+  refuse(caller: Caller, action: string | undefined, headers: IncomingHttpHeaders): GatewayResponse | undefined {
     const denial = action === undefined ? undefined : this.#access.denialOf(caller, action)
     if (denial === undefined) return undefined
     const { authorization } = headers
@@ -62,23 +63,27 @@ export class Admission {
     const isMistyped = caller.hasWrongToken === true && /^basic /i.test(authorization ?? '')
     if (!isMistyped && (caller.name !== undefined || authorization !== undefined)) {
       const hint = /^\S+$/.test(authorization ?? '') ? '. The header is "authorization: Bearer <token>"' : ''
-      return problem(403, denial.code, denial.message + hint)
+      return problemResponse(403, denial.code, denial.message + hint)
     }
-    // This makes browsers ask for a password, which is the token. Not for a page's script, whose request would wait for it.
+    // The challenge makes browsers prompt for a password, which is the token. It is omitted for scripts, whose request
+    // would block on the prompt.
     const asks = (headers['sec-fetch-mode'] ?? 'navigate') === 'navigate'
     const challenge = 'Basic realm="Concordat: any name, and a token as password", charset="UTF-8"'
-    return problem(401, denial.code, denial.message, asks ? { 'www-authenticate': challenge } : {})
+    return problemResponse(401, denial.code, denial.message, asks ? { 'www-authenticate': challenge } : {})
   }
 }
 
-/** Where a browser's request comes from, in the words of `Sec-Fetch-Site`; `none` also for programs. */
+/** The origin of a request, as a `Sec-Fetch-Site` value; `none` also for clients that are not browsers. */
 function siteOf({ host, origin, ...headers }: IncomingHttpHeaders): unknown {
   if (headers['sec-fetch-site'] !== undefined) return headers['sec-fetch-site']
   if (origin === undefined) return 'none'
   return originHost(origin) === host ? 'same-origin' : 'cross-site'
 }
 
-/** The token in `Bearer <token>`, or in `Basic` as the password. An unreadable value is a wrong token, not none. */
+/**
+ * The token in `Bearer <token>`, or in `Basic` as the password. A malformed value counts as a wrong token, not a
+ * missing one.
+ */
 function secretOf(authorization: string | undefined): string | undefined {
   if (authorization === undefined) return undefined
   const [, scheme = '', value = ''] = /^(\w+) +(.+)$/.exec(authorization) ?? []

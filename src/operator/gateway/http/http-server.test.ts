@@ -8,15 +8,15 @@ import { expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../../../lab/support/base/extent.ts'
 import { deferred, silentLogger, systemClock } from '../../../base/index.ts'
 import { Authorizer } from '../../../coordinator/access/index.ts'
-import { Admission } from './access-control.ts'
+import { HttpAccessControl } from './access-control.ts'
 import { HttpServer } from './http-server.ts'
 import { json } from './response.ts'
-import type { Route } from './route.ts'
-import { SignIns } from './sign-in-store.ts'
+import type { GatewayRoute } from './route.ts'
+import { SignInStore } from './sign-in-store.ts'
 
-async function serve(handle: Route['handle']): Promise<{ server: HttpServer; ask: () => Promise<string> }> {
+async function serve(handle: GatewayRoute['handle']): Promise<{ server: HttpServer; ask: () => Promise<string> }> {
   const server = new HttpServer({
-    admission: new Admission(new Authorizer({}), new SignIns(systemClock, 'cookie'), []),
+    accessControl: new HttpAccessControl(new Authorizer({}), new SignInStore(systemClock, 'cookie'), []),
     routes: [{ method: 'GET', path: '/', action: undefined, handle }],
     renderRefusal: () => '',
     tls: undefined,
@@ -69,7 +69,7 @@ test('a caller that hangs up in the middle of its body is no failure of the gate
   const errors: string[] = []
   const answered = deferred<number>()
   const server = new HttpServer({
-    admission: new Admission(new Authorizer({}), new SignIns(systemClock, 'cookie'), []),
+    accessControl: new HttpAccessControl(new Authorizer({}), new SignInStore(systemClock, 'cookie'), []),
     routes: [{ method: 'POST', path: '/', action: undefined, handle: () => json(200, {}) }],
     renderRefusal: () => '',
     tls: undefined,

@@ -10,12 +10,12 @@ import {
   TlsMaterial,
   type TlsOptions,
 } from '../../../protocol/wire/index.ts'
-import type { Admission } from './access-control.ts'
-import { type Answer, InvalidRequestError, problem } from './response.ts'
-import { findRoute, type Route } from './route.ts'
+import type { HttpAccessControl } from './access-control.ts'
+import { type GatewayResponse, InvalidRequestError, problemResponse } from './response.ts'
+import { findRoute, type GatewayRoute } from './route.ts'
 
-/** The limit of a request's body, in bytes. */
-export const BODY_BYTES_MAX = 64 * 1024
+/** The maximum size of a request body, in bytes. */
+export const GATEWAY_BODY_BYTES_MAX = 64 * 1024
 /** How long a request may take to arrive. */
 const ARRIVAL_MS_MAX = 10_000
 const TIMEOUTS = {
@@ -25,10 +25,10 @@ const TIMEOUTS = {
   connectionsCheckingInterval: ARRIVAL_MS_MAX,
 }
 const CONNECTIONS_MAX = 2_000
-/** How often changed certificate files are looked for. */
+/** How often to check for changed certificate files. */
 const RELOAD_MS = 10_000
 
-/** Nothing foreign in the pages, and the pages in nothing foreign. */
+/** The pages load nothing from other origins, and other origins cannot embed them. */
 const SECURITY_HEADERS = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'",
@@ -38,9 +38,9 @@ const SECURITY_HEADERS = {
 }
 
 export interface HttpServerParts {
-  readonly admission: Admission
-  readonly routes: readonly Route[]
-  /** A refusal as HTML. @param home the way from the refused path to the console's first page */
+  readonly accessControl: HttpAccessControl
+  readonly routes: readonly GatewayRoute[]
+  /** Renders a refusal as HTML. @param home the relative URL from the refused path to the console's home page */
   readonly renderRefusal: (status: number, message: string, home: string) => string
   readonly tls: TlsOptions | undefined
   readonly logger: Logger
@@ -48,16 +48,16 @@ export interface HttpServerParts {
   readonly answered: ((route: string, status: number, durationMs: number) => void) | undefined
 }
 
-/** HTTP or HTTPS on one port: limits what arrives, checks the caller, and calls the route. */
+/** HTTP or HTTPS on one port: enforces request limits, authorizes the caller, and calls the route. */
 export class HttpServer {
   readonly #parts: HttpServerParts
   readonly #server: Server
   readonly #connections: ConnectionLimit
   /**
-   * The signals of the requests under way. Not `AbortSignal.any` with one signal of the server: in Node.js 20 that one
-   * keeps a reference for each request for ever.
+   * The abort controllers of requests in flight. `AbortSignal.any` with one server-wide signal is avoided: in Node.js
+   * 20 that signal leaks a reference per request.
    */
-  readonly #underWay = new Set<AbortController>()
+  readonly #inFlight = new Set<AbortController>()
   #reload: NodeJS.Timeout | undefined
 
   constructor(parts: HttpServerParts) {
@@ -75,10 +75,10 @@ export class HttpServer {
     return (this.#server.address() as AddressInfo).port
   }
 
-  /** Takes no more requests, and resolves when those under way are answered. */
+  /** Stops accepting requests, and resolves when those in flight are answered. */
   async close(): Promise<void> {
     clearInterval(this.#reload)
-    for (const each of this.#underWay) each.abort()
+    for (const each of this.#inFlight) each.abort()
     const closed = new Promise((resolve) => this.#server.close(resolve))
     this.#server.closeIdleConnections()
     await closed
@@ -106,9 +106,13 @@ export class HttpServer {
     const made = await this.#answer(request, response).catch((thrown: unknown) => {
       if (thrown instanceof InvalidRequestError) return thrown.answer
       this.#parts.logger.error({ err: toError(thrown) }, 'the gateway could not answer a request')
-      return problem(500, 'INTERNAL', 'the gateway failed; its log says why. What was asked for may still take effect')
+      return problemResponse(
+        500,
+        'INTERNAL',
+        'the gateway failed; its log says why. What was asked for may still take effect',
+      )
     })
-    const answer = this.#readable(made, request)
+    const answer = this.#asPageForBrowser(made, request)
     answered?.(patternOf(routes, request), answer.status, performance.now() - begunMs)
     if (response.destroyed) return
     const length = Buffer.byteLength(answer.body)
@@ -117,15 +121,15 @@ export class HttpServer {
       'content-type': answer.type,
       'content-length': length,
       'cache-control': 'no-store',
-      // A connection that stays open would keep a server that closes waiting.
+      // A keep-alive connection would delay the server's shutdown.
       ...(!this.#server.listening && { connection: 'close' }),
       ...answer.headers,
     })
     response.end(request.method === 'HEAD' ? undefined : answer.body)
   }
 
-  /** A person at a browser gets a refusal as a page. Some HTTP libraries ask for HTML too, so the API stays JSON. */
-  #readable(answer: Answer, { method, url = '/', headers }: IncomingMessage): Answer {
+  /** Browsers get a refusal as an HTML page. Some HTTP libraries accept HTML too, so the API stays JSON. */
+  #asPageForBrowser(answer: GatewayResponse, { method, url = '/', headers }: IncomingMessage): GatewayResponse {
     const isPage = method === 'GET' && headers.accept?.startsWith('text/html') === true && !url.startsWith('/v1/')
     if (answer.status < 400 || !isPage) return answer
     const home = `./${'../'.repeat(Math.max(0, url.split('?')[0]!.split('/').length - 2))}`
@@ -133,26 +137,27 @@ export class HttpServer {
     return { ...answer, type: 'text/html; charset=utf-8', body }
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<Answer> {
-    const { admission, routes } = this.#parts
+  async #answer(request: IncomingMessage, response: ServerResponse): Promise<GatewayResponse> {
+    const { accessControl, routes } = this.#parts
     const { method = '', url = '/', headers } = request
-    const foreign = admission.refuseForeign(method, headers)
-    if (foreign !== undefined) return foreign
+    const crossSite = accessControl.refuseCrossSite(method, headers)
+    if (crossSite !== undefined) return crossSite
     const [path = '', query = ''] = url.split('?', 2)
     const found = findRoute(routes, method, path)
     if ('allowed' in found) return notFound(path, found.allowed)
     const remote = remoteOf(request.socket)
-    const caller = admission.callerOf(remote, method, headers)
-    const refusal = admission.refuse(caller, found.route.action, headers)
+    const caller = accessControl.callerOf(remote, method, headers)
+    const refusal = accessControl.refuse(caller, found.route.action, headers)
     if (refusal !== undefined) return refusal
     const body = method === 'POST' ? await readJson(request) : {}
     const { route, parameters } = found
-    const over = new AbortController()
-    response.once('close', () => over.abort())
-    if (!this.#server.listening) over.abort()
-    this.#underWay.add(over)
+    const cancellation = new AbortController()
+    response.once('close', () => cancellation.abort())
+    if (!this.#server.listening) cancellation.abort()
+    this.#inFlight.add(cancellation)
     const release = this.#connections.hold(request.socket)
-    // A GET can be repeated. If it kept its hold, a viewer could fill the port with requests that wait.
+    // A GET is safe to retry, so its connection may be evicted. Otherwise a viewer could exhaust the connection limit
+    // with long polls.
     if (method !== 'POST') release()
     try {
       return await route.handle({
@@ -161,42 +166,45 @@ export class HttpServer {
         query: new URLSearchParams(query),
         headers,
         body,
-        signal: over.signal,
+        signal: cancellation.signal,
       })
     } finally {
-      this.#underWay.delete(over)
+      this.#inFlight.delete(cancellation)
       if (method === 'POST') release()
     }
   }
 }
 
-function patternOf(routes: readonly Route[], { method = '', url = '' }: IncomingMessage): string {
+function patternOf(routes: readonly GatewayRoute[], { method = '', url = '' }: IncomingMessage): string {
   const found = findRoute(routes, method, url.split('?')[0]!)
   return 'route' in found ? found.route.path : 'other'
 }
 
-function notFound(path: string, allowed: readonly string[]): Answer {
+function notFound(path: string, allowed: readonly string[]): GatewayResponse {
   const shown = JSON.stringify(path.slice(0, 200))
   if (allowed.length === 0)
-    return problem(404, 'HTTP_NOT_FOUND', `there is nothing at ${shown}; /v1/openapi.json lists what there is`)
+    return problemResponse(404, 'HTTP_NOT_FOUND', `there is nothing at ${shown}; /v1/openapi.json lists what there is`)
   const allow = allowed.join(', ')
-  return problem(405, 'HTTP_NOT_FOUND', `${shown} takes ${allow} only`, { allow })
+  return problemResponse(405, 'HTTP_NOT_FOUND', `${shown} takes ${allow} only`, { allow })
 }
 
-/** The peer, with its certificate if our authority signed that. */
+/** The peer, with its certificate if our certificate authority signed it. */
 function remoteOf(socket: Socket): RemoteParty {
   const address = `${socket.remoteAddress}:${socket.remotePort}`
   const certificate = socket instanceof TLSSocket && socket.authorized ? socket.getPeerX509Certificate() : undefined
   return { address, ...(certificate !== undefined && { certificate }) }
 }
 
-/** Browsers send JSON across sites only after asking, and this gateway never agrees. @throws InvalidRequestError */
+/**
+ * Requires JSON: browsers send it cross-site only after a CORS preflight, which this gateway never approves. @throws
+ * InvalidRequestError
+ */
 async function readJson(request: IncomingMessage): Promise<unknown> {
-  const body = await readAtMost(request, BODY_BYTES_MAX).catch(() => {
+  const body = await readAtMost(request, GATEWAY_BODY_BYTES_MAX).catch(() => {
     throw new InvalidRequestError('the body broke off')
   })
   if (body === undefined)
-    throw new InvalidRequestError(`a body has at most ${BODY_BYTES_MAX} bytes`, 413, { connection: 'close' })
+    throw new InvalidRequestError(`a body has at most ${GATEWAY_BODY_BYTES_MAX} bytes`, 413, { connection: 'close' })
   if (body.length === 0) return {}
   if (!/^application\/json\s*(;|$)/i.test(request.headers['content-type'] ?? ''))
     throw new InvalidRequestError('send JSON, with the header "content-type: application/json"', 415)

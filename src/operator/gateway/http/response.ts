@@ -1,36 +1,40 @@
 import type * as z from 'zod'
 import { ConcordatError } from '../../../base/index.ts'
 
-/** What goes back to the caller. */
-export interface Answer {
+export interface GatewayResponse {
   readonly status: number
   readonly type: string
   readonly body: string | Uint8Array
   readonly headers?: Readonly<Record<string, string>>
 }
 
-export function json(status: number, value: object, headers: Answer['headers'] = {}): Answer {
+export function json(status: number, value: object, headers: GatewayResponse['headers'] = {}): GatewayResponse {
   return { status, type: 'application/json; charset=utf-8', body: `${JSON.stringify(value)}\n`, headers }
 }
 
-/** A refusal. Nothing was done. */
-export function problem(status: number, code: string, message: string, headers: Answer['headers'] = {}): Answer {
+/** An error response. The request had no effect. */
+export function problemResponse(
+  status: number,
+  code: string,
+  message: string,
+  headers: GatewayResponse['headers'] = {},
+): GatewayResponse {
   const retryable = status === 429 || status === 503
   return json(status, { code, message, retryable }, { ...headers, ...(retryable && { 'retry-after': '1' }) })
 }
 
-/** Ends a request whose path, query or body can't be read. */
+/** Ends a request whose path, query or body is invalid. */
 export class InvalidRequestError extends ConcordatError {
   readonly code = 'HTTP_BODY_INVALID'
-  readonly answer: Answer
+  readonly answer: GatewayResponse
 
-  constructor(message: string, status = 400, headers?: Answer['headers']) {
+  constructor(message: string, status = 400, headers?: GatewayResponse['headers']) {
     super(message)
-    this.answer = problem(status, this.code, message, headers)
+    this.answer = problemResponse(status, this.code, message, headers)
   }
 }
 
-/** Checks a part of a request. @throws InvalidRequestError that names the first mistake */
+/** Validates a part of a request. @throws InvalidRequestError that describes the first violation */
 export function read<T>(schema: z.ZodType<T>, given: unknown): T {
   const result = schema.safeParse(given)
   if (result.success) return result.data

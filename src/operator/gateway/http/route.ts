@@ -1,8 +1,8 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Caller } from '../../../coordinator/access/index.ts'
-import type { Answer } from './response.ts'
+import type { GatewayResponse } from './response.ts'
 
-/** A request whose caller may do what it asks for. */
+/** An authorized request. */
 export interface GatewayRequest {
   readonly caller: Caller
   /** The parts of the path that the route's pattern names. */
@@ -11,27 +11,27 @@ export interface GatewayRequest {
   readonly headers: IncomingHttpHeaders
   /** The parsed JSON; an empty object if none was sent. */
   readonly body: unknown
-  /** Aborted when the caller is gone, or the gateway closes: what only waits should answer now. */
+  /** Aborted when the caller disconnects or the gateway closes: a long poll should then respond at once. */
   readonly signal: AbortSignal
 }
 
-export interface Route {
+export interface GatewayRoute {
   readonly method: 'GET' | 'POST'
   /** `/v1/transactions/{txid}`, as OpenAPI writes it. */
   readonly path: string
-  /** The action that the caller needs the right for, as on the wire; undefined: everyone may. */
+  /** The action that the caller needs permission for, as in the wire protocol; undefined for a public route. */
   readonly action: string | undefined
-  handle(request: GatewayRequest): Promise<Answer> | Answer
+  handle(request: GatewayRequest): Promise<GatewayResponse> | GatewayResponse
 }
 
 export interface FoundRoute {
-  readonly route: Route
+  readonly route: GatewayRoute
   readonly parameters: GatewayRequest['parameters']
 }
 
-/** Finds the route of a request; the methods that its path has if there is none. */
+/** Finds the route of a request. If none matches, returns the methods that its path allows. */
 export function findRoute(
-  routes: readonly Route[],
+  routes: readonly GatewayRoute[],
   method: string,
   path: string,
 ): FoundRoute | { readonly allowed: readonly string[] } {

@@ -1,7 +1,7 @@
 import * as z from 'zod'
-import { type Answer, json, problem } from './response.ts'
-import type { Route } from './route.ts'
-import type { SignIns } from './sign-in-store.ts'
+import { type GatewayResponse, json, problemResponse } from './response.ts'
+import type { GatewayRoute } from './route.ts'
+import type { SignInStore } from './sign-in-store.ts'
 
 const redemption = z.object({ code: z.string() })
 
@@ -19,12 +19,12 @@ const PAGE = `<!doctype html>
 `
 
 /**
- * `concordat console` asks for a code and puts it behind the `#` of a link, which browsers send to no one and logs do not keep. The page
- * exchanges it for a cookie.
+ * `concordat console` requests a code and puts it in the fragment of a link, which browsers never send and logs never
+ * record. The page exchanges the code for a cookie.
  *
- * @param isPrivate whether the port has TLS
+ * @param hasTls whether the port uses TLS
  */
-export function signInRoutes(signIns: SignIns, isPrivate: boolean): readonly Route[] {
+export function signInRoutes(signIns: SignInStore, hasTls: boolean): readonly GatewayRoute[] {
   return [
     {
       method: 'POST',
@@ -36,7 +36,7 @@ export function signInRoutes(signIns: SignIns, isPrivate: boolean): readonly Rou
       method: 'GET',
       path: '/sign-in',
       action: undefined,
-      handle: (): Answer => ({ status: 200, type: 'text/html; charset=utf-8', body: PAGE }),
+      handle: (): GatewayResponse => ({ status: 200, type: 'text/html; charset=utf-8', body: PAGE }),
     },
     {
       method: 'POST',
@@ -44,10 +44,10 @@ export function signInRoutes(signIns: SignIns, isPrivate: boolean): readonly Rou
       action: undefined,
       handle: ({ body }) => {
         const { data } = redemption.safeParse(body)
-        const cookie = data && signIns.redeem(data.code, isPrivate)
+        const cookie = data && signIns.redeem(data.code, hasTls)
         if (cookie !== undefined) return json(201, {}, { 'set-cookie': cookie })
         const message = 'this link was used before, or is older than a minute; run concordat console again'
-        return problem(403, 'HTTP_SIGN_IN_OVER', message)
+        return problemResponse(403, 'HTTP_SIGN_IN_OVER', message)
       },
     },
   ]

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Clock } from '../../../base/index.ts'
 import type { Caller } from '../../../coordinator/access/index.ts'
-import { SignIns } from './sign-in-store.ts'
+import { SignInStore } from './sign-in-store.ts'
 
 const anna: Caller = {
   address: '10.0.0.9:1',
@@ -13,7 +13,7 @@ const anna: Caller = {
 
 test('a code works once, for a minute, and its session for a working day', () => {
   let nowMs = 0
-  const signIns = new SignIns({ monotonicMs: () => nowMs } as Clock)
+  const signIns = new SignInStore({ monotonicMs: () => nowMs } as Clock)
   const code = signIns.issue(anna)
   const cookie = signIns.redeem(code, true)!
   expect(cookie).toMatch(/^concordat=[\w-]{43}; Path=\/; Max-Age=28800; HttpOnly; SameSite=Strict; Secure$/)
@@ -33,7 +33,7 @@ test('a code works once, for a minute, and its session for a working day', () =>
 })
 
 test('a browser stays signed in at two gateways of one host', () => {
-  const gateways = ['one', 'two'].map((name) => new SignIns({ monotonicMs: () => 0 } as Clock, name))
+  const gateways = ['one', 'two'].map((name) => new SignInStore({ monotonicMs: () => 0 } as Clock, name))
   const cookies = gateways.map((each) => each.redeem(each.issue(anna), true)!.split(';')[0]).join('; ')
   expect(gateways.map((each) => each.callerOf(cookies))).toEqual([anna, anna])
 })

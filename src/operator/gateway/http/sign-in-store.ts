@@ -2,62 +2,64 @@ import { createHash, randomBytes } from 'node:crypto'
 import { type Clock, RecentMap } from '../../../base/index.ts'
 import type { Caller } from '../../../coordinator/access/index.ts'
 
-/** A code is for the moment between the command and the browser. */
+/** A code only has to last from running the command to opening the link. */
 const CODE_MS = 60_000
 /** A working day. */
 const SESSION_MS = 8 * 3_600_000
-/** Of each kind; the oldest goes first. */
+/** The maximum number of codes, and of sessions. The oldest is evicted first. */
 const KEPT_MAX = 1_000
 
-interface Kept {
+interface Grant {
   readonly caller: Caller
   readonly dueMs: number
 }
 
 /**
- * Lets a browser in with the credentials of the caller that asked for a code. Everything is in this process's memory, so it works
- * while the fleet does not; a restart ends all sessions. Only hashes are kept.
+ * Signs a browser in with the credentials of the caller that requested a code. All state is in this process's memory,
+ * so signing in works while the fleet is unavailable; a restart ends all sessions. Only hashes are stored.
  */
-export class SignIns {
+export class SignInStore {
   readonly #clock: Clock
   readonly #cookie: string
-  readonly #codes = new RecentMap<string, Kept>(KEPT_MAX)
-  readonly #sessions = new RecentMap<string, Kept>(KEPT_MAX)
+  readonly #codes = new RecentMap<string, Grant>(KEPT_MAX)
+  readonly #sessions = new RecentMap<string, Grant>(KEPT_MAX)
 
-  /** @param cookie its name. Browsers share cookies among the ports of a host, so each gateway needs its own */
+  /**
+   * @param cookie the cookie's name. Browsers share cookies among the ports of a host, so each gateway needs its own
+   */
   constructor(clock: Clock, cookie = 'concordat') {
     this.#clock = clock
     this.#cookie = cookie
   }
 
-  /** A code that works once, for a minute. */
+  /** Issues a single-use code that is valid for a minute. */
   issue(caller: Caller): string {
     return this.#keep(this.#codes, caller, CODE_MS)
   }
 
-  /** The cookie for a code; undefined if it was used before or is too old. */
-  redeem(code: string, isPrivate: boolean): string | undefined {
+  /** Exchanges a code for a cookie; undefined if the code was already used or has expired. */
+  redeem(code: string, hasTls: boolean): string | undefined {
     const caller = this.#find(this.#codes, code)
     if (caller === undefined) return undefined
     this.#codes.delete(hash(code))
     const session = this.#keep(this.#sessions, caller, SESSION_MS)
-    const secure = isPrivate ? '; Secure' : ''
+    const secure = hasTls ? '; Secure' : ''
     return `${this.#cookie}=${session}; Path=/; Max-Age=${SESSION_MS / 1_000}; HttpOnly; SameSite=Strict${secure}`
   }
 
-  /** @param cookies the header */
+  /** @param cookies the `Cookie` header */
   callerOf(cookies: string | undefined): Caller | undefined {
     const [, session] = new RegExp(`(?:^|; *)${this.#cookie}=([\\w-]+)`).exec(cookies ?? '') ?? []
     return session === undefined ? undefined : this.#find(this.#sessions, session)
   }
 
-  #keep(kept: Map<string, Kept>, caller: Caller, forMs: number): string {
+  #keep(kept: Map<string, Grant>, caller: Caller, forMs: number): string {
     const secret = randomBytes(32).toString('base64url')
     kept.set(hash(secret), { caller, dueMs: this.#clock.monotonicMs() + forMs })
     return secret
   }
 
-  #find(kept: Map<string, Kept>, secret: string): Caller | undefined {
+  #find(kept: Map<string, Grant>, secret: string): Caller | undefined {
     const found = kept.get(hash(secret))
     if (found === undefined || found.dueMs > this.#clock.monotonicMs()) return found?.caller
     kept.delete(hash(secret))
@@ -65,7 +67,7 @@ export class SignIns {
   }
 }
 
-/** A search by hash takes a time that tells nothing about the secret. */
+/** Lookups go by hash, so their timing reveals nothing about the secret. */
 function hash(secret: string): string {
   return createHash('sha256').update(secret).digest('base64url')
 }

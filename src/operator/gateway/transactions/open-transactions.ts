@@ -1,7 +1,7 @@
 import type { Clock, Timer, Txid } from '../../../base/index.ts'
 import { RUNNING_MAX } from '../../../protocol/wire/index.ts'
 
-/** Open transactions of one caller: a loop that never commits must not take everyone's room. */
+/** The limit per caller: a loop that never commits must not use up the shared capacity. */
 export const CALLER_OPEN_MAX = 1_000
 
 interface Open {
@@ -11,7 +11,7 @@ interface Open {
 
 /**
  * The transactions that HTTP callers began here and have not ended. The gateway reports them to the coordinators as
- * running, or these would take a prepared branch for one that a dead application left.
+ * running, or the resolver would treat their prepared branches as abandoned.
  */
 export class OpenTransactions {
   readonly #clock: Clock

@@ -2,37 +2,37 @@ import type * as z from 'zod'
 import { JSON_DEPTH_MAX } from '../../../base/index.ts'
 import { openApiAnswer as answer, openApiBody, openApiParameter, openApiSchemas } from '../../../protocol/http/index.ts'
 import { RUNNING_MAX } from '../../../protocol/wire/index.ts'
-import { BODY_BYTES_MAX } from '../http/http-server.ts'
+import { GATEWAY_BODY_BYTES_MAX } from '../http/http-server.ts'
 import { CALLER_OPEN_MAX } from './open-transactions.ts'
 import {
-  abortedAnswer,
+  abortedResponse,
   acknowledgeRequest,
   beginRequest,
-  begunAnswer,
+  begunResponse,
   branchesRequest,
   branchNumberSchema,
-  committedAnswer,
-  doneAnswer,
-  problemAnswer,
+  committedResponse,
+  doneResponse,
+  problemSchema,
   settleRequest,
-  stateAnswer,
+  stateResponse,
   txidSchema,
-  unknownAnswer,
+  unknownResponse,
   waitMsSchema,
 } from './schemas.ts'
 
 const SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   Begin: beginRequest,
-  Begun: begunAnswer,
+  Begun: begunResponse,
   Branches: branchesRequest,
-  Committed: committedAnswer,
-  Aborted: abortedAnswer,
-  Unknown: unknownAnswer,
-  State: stateAnswer,
-  Problem: problemAnswer,
+  Committed: committedResponse,
+  Aborted: abortedResponse,
+  Unknown: unknownResponse,
+  State: stateResponse,
+  Problem: problemSchema,
   Settle: settleRequest,
   Acknowledge: acknowledgeRequest,
-  Done: doneAnswer,
+  Done: doneResponse,
 }
 
 const txid = openApiParameter('txid', 'path', txidSchema)
@@ -97,7 +97,7 @@ export function gatewayOpenApi(): object {
       },
       '/v1/transactions/{txid}/branches/{branch}/settle': {
         post: {
-          ...operation('settle', 'Ends a branch by hand. For operators', 'Settle', ORDERED),
+          ...operation('settle', 'Ends a branch by hand. For operators', 'Settle', OVERRIDE_RESPONSES),
           parameters: [txid, openApiParameter('branch', 'path', branchNumberSchema)],
         },
       },
@@ -106,12 +106,12 @@ export function gatewayOpenApi(): object {
           'acknowledge',
           'Says that you have dealt with branches that did not end as decided. For operators',
           'Acknowledge',
-          ORDERED,
+          OVERRIDE_RESPONSES,
         ),
       },
       '/v1/approvals/{code}': {
         post: {
-          ...operation('approve', 'Allows the order of another operator', undefined, ORDERED),
+          ...operation('approve', 'Allows the order of another operator', undefined, OVERRIDE_RESPONSES),
           parameters: [{ name: 'code', in: 'path', required: true, schema: { type: 'string' } }],
         },
       },
@@ -128,7 +128,7 @@ const UNKNOWN = {
   '503': answer('Unknown', 'Not known yet: repeat the request.'),
 }
 
-const ORDERED = {
+const OVERRIDE_RESPONSES = {
   '200': answer('Done', 'The order was carried out.'),
   '202': answer('Problem', 'APPROVAL_NEEDED: the order waits for a second person.'),
   '409': answer('Problem', 'Refused; the message says why.'),
@@ -145,7 +145,7 @@ function operation(operationId: string, summary: string, body: string | undefine
     '401': answer('Problem', 'The token or certificate is missing.'),
     '403': answer('Problem', 'The token or certificate does not allow it, or a page of another site sent it.'),
     ...(operationId !== 'state' && {
-      '413': answer('Problem', `The body has more than ${BODY_BYTES_MAX} bytes.`),
+      '413': answer('Problem', `The body has more than ${GATEWAY_BODY_BYTES_MAX} bytes.`),
       '415': answer('Problem', 'The body is not application/json.'),
     }),
     '421': answer('Problem', 'The header Host is not a name of this gateway: see http.names.'),

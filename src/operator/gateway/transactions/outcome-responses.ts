@@ -1,7 +1,7 @@
 import type { Txid } from '../../../base/index.ts'
 import type { AbortReason, Knowledge, Outcome, Reply } from '../../../protocol/index.ts'
 import { resourceOfJoined } from '../../../protocol/index.ts'
-import { type Answer, json } from '../http/response.ts'
+import { type GatewayResponse, json } from '../http/response.ts'
 
 type Aborted = Extract<Outcome, { kind: 'aborted' }>
 
@@ -13,24 +13,24 @@ const REASONS: Readonly<Record<AbortReason, string>> = {
   unreachable: 'could not be reached: the coordinators do not know it under this name',
 }
 
-/** 2xx to a commit means committed and nothing else, so that a client that looks at the status alone is never wrong. */
-export function answerToCommit(txid: Txid, reply: Reply): Answer {
+/** For a commit, 2xx always means committed, so a client that checks only the status is never wrong. */
+export function commitResponse(txid: Txid, reply: Reply): GatewayResponse {
   const outcome = outcomeOf(reply)
   if (outcome?.kind === 'committed') return json(200, { txid, outcome: 'committed' })
   if (outcome?.kind === 'aborted') return json(409, { code: 'TXN_ABORTED', ...abortedBody(txid, outcome) })
   return unknown(txid, reply)
 }
 
-/** 2xx to an abort means aborted. */
-export function answerToAbort(txid: Txid, reply: Reply): Answer {
+/** For an abort, 2xx always means aborted. */
+export function abortResponse(txid: Txid, reply: Reply): GatewayResponse {
   const outcome = outcomeOf(reply)
   if (outcome?.kind === 'aborted') return json(200, abortedBody(txid, outcome))
   if (outcome?.kind === 'committed') return json(409, { txid, outcome: 'committed' })
   return unknown(txid, reply)
 }
 
-/** To a question about a transaction; it has succeeded whatever the outcome is. */
-export function answerToQuestion(txid: Txid, reply: Reply): Answer {
+/** An inquiry succeeds regardless of the outcome. */
+export function inquiryResponse(txid: Txid, reply: Reply): GatewayResponse {
   return reply.kind === 'refused' ? unknown(txid, reply) : json(200, stateOf(txid, reply.outcome))
 }
 
@@ -48,7 +48,7 @@ function outcomeOf(reply: Reply): Outcome | undefined {
 
 function abortedBody(txid: Txid, { reason, participant }: Aborted): object {
   const name = shown(participant)
-  // The application's own request and a refusal would come again.
+  // A requested abort or a vote to abort would recur on a retry.
   const retryable = reason !== 'votedAbort' && reason !== 'requested'
   const isUnprepared = reason === 'votedAbort' && name !== participant
   const why = isUnprepared
@@ -58,8 +58,8 @@ function abortedBody(txid: Txid, { reason, participant }: Aborted): object {
   return { txid, outcome: 'aborted', reason, ...(name !== undefined && { participant: name }), retryable, message }
 }
 
-/** Committed or not: an earlier try may have been decided, whatever came of this one. */
-function unknown(txid: Txid, reply: Reply): Answer {
+/** The outcome is unknown: an earlier attempt may have been decided, whatever happened to this one. */
+function unknown(txid: Txid, reply: Reply): GatewayResponse {
   const { code, message, retryable } =
     reply.kind === 'refused'
       ? reply

@@ -4,7 +4,7 @@ import { BRANCHES_MAX, PARTICIPANT_NAME_PATTERN, parseTxid, TXID_PATTERN } from 
 /** The coordinators may forget a transaction a minute after it began, so none may take longer. */
 const TIMEOUT_MS_MAX = 60_000
 const TIMEOUT_MS = 30_000
-/** How long GET waits at most. Proxies cut idle requests after a minute. */
+/** The maximum wait of a GET. Proxies close idle requests after a minute. */
 const WAIT_MS_MAX = 30_000
 
 const WAIT_RULE = `waitMs: expected a number from 0 to ${WAIT_MS_MAX}`
@@ -79,7 +79,7 @@ const begunBranch = z.object({
   ticket: z.string().optional().describe('A service: the value of the header `concordat-tx` of calls to it.'),
 })
 
-export const begunAnswer = z
+export const begunResponse = z
   .object({ txid: txidText, branches: z.array(begunBranch) })
   .meta({ description: 'A transaction that has begun, and is not decided yet.' })
 
@@ -87,11 +87,11 @@ const committed = z.literal('committed')
 const aborted = z.literal('aborted')
 const reason = z.enum(['votedAbort', 'deadline', 'requested', 'presumed', 'unreachable'])
 
-export const committedAnswer = z
+export const committedResponse = z
   .object({ txid: txidText, outcome: committed })
   .meta({ description: 'Committed, on a majority of the coordinators’ disks.' })
 
-export const abortedAnswer = z
+export const abortedResponse = z
   .object({
     txid: txidText,
     outcome: aborted,
@@ -103,7 +103,7 @@ export const abortedAnswer = z
   })
   .meta({ description: 'Rolled back, for good.' })
 
-export const unknownAnswer = z
+export const unknownResponse = z
   .object({
     txid: txidText,
     outcome: z.literal('unknown'),
@@ -113,7 +113,7 @@ export const unknownAnswer = z
   })
   .meta({ description: 'Committed or aborted: no coordinator could tell in time. Touch nothing, and ask again.' })
 
-export const stateAnswer = z
+export const stateResponse = z
   .object({
     txid: txidText,
     outcome: z.enum(['committed', 'aborted', 'unknown']),
@@ -154,8 +154,8 @@ export const acknowledgeRequest = z
   .strictObject({ reason: why })
   .meta({ description: 'The operator has dealt with branches that did not end as decided.' })
 
-export const doneAnswer = z.object({ message: z.string() }).meta({ description: 'The order was carried out.' })
+export const doneResponse = z.object({ message: z.string() }).meta({ description: 'The order was carried out.' })
 
-export const problemAnswer = z
+export const problemSchema = z
   .object({ code: z.string(), message: z.string(), retryable: z.boolean() })
   .meta({ description: 'Nothing was done.' })

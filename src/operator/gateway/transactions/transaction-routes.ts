@@ -14,18 +14,18 @@ import { configuredWitnessTable } from '../../../coordinator/config/index.ts'
 import { databaseParticipantName } from '../../../coordinator/participants/index.ts'
 import type { BranchRecord } from '../../../protocol/index.ts'
 import { type CoordinatorClient, formatBranchTicket, type Reply, refusal } from '../../../protocol/index.ts'
-import { type Answer, InvalidRequestError, json, problem, read } from '../http/response.ts'
-import type { GatewayRequest, Route } from '../http/route.ts'
+import { type GatewayResponse, InvalidRequestError, json, problemResponse, read } from '../http/response.ts'
+import type { GatewayRequest, GatewayRoute } from '../http/route.ts'
 import { CALLER_OPEN_MAX, type OpenTransactions } from './open-transactions.ts'
-import { answerToAbort, answerToCommit, answerToQuestion } from './outcome-responses.ts'
+import { abortResponse, commitResponse, inquiryResponse } from './outcome-responses.ts'
 import { beginRequest, branchesRequest, txidSchema, waitMsSchema } from './schemas.ts'
 
 /** How long the coordinators collect votes, and how long a caller waits for the decision. */
 const VOTES_MS_MAX = 30_000
 const ANSWER_MS_MAX = 35_000
-/** How often a long poll looks. */
+/** How often a long poll asks for the outcome. */
 const POLL_MS = 250
-/** How long a question that need not wait looks for a leader. */
+/** The minimum time that an inquiry waits for a leader, even with `waitMs=0`. */
 const ASK_MS_MIN = 5_000
 
 export interface TransactionRoutesParts {
@@ -38,9 +38,9 @@ export interface TransactionRoutesParts {
   readonly clock: Clock
 }
 
-/** Transactions for programs in any language: begin, commit, abort, and what came of it. */
+/** Transactions for programs in any language: begin, commit, abort, and ask for the outcome. */
 export class TransactionRoutes {
-  readonly routes: readonly Route[]
+  readonly routes: readonly GatewayRoute[]
   readonly #parts: TransactionRoutesParts
   readonly #clusterId: ClusterId
 
@@ -49,25 +49,30 @@ export class TransactionRoutes {
     this.#clusterId = parts.config.cluster
     const path = '/v1/transactions/{txid}'
     this.routes = [
-      { method: 'GET', path, action: 'outcome', handle: (request) => this.#look(request) },
+      { method: 'GET', path, action: 'outcome', handle: (request) => this.#poll(request) },
       { method: 'POST', path: '/v1/transactions', action: 'commit', handle: (request) => this.#begin(request) },
       { method: 'POST', path: `${path}/commit`, action: 'commit', handle: (request) => this.#commit(request) },
       { method: 'POST', path: `${path}/abort`, action: 'abort', handle: (request) => this.#abort(request) },
-      { method: 'POST', path: `${path}/outcome`, action: 'outcome with settle', handle: (each) => this.#settle(each) },
+      {
+        method: 'POST',
+        path: `${path}/outcome`,
+        action: 'outcome with settle',
+        handle: (each) => this.#presumeAbort(each),
+      },
     ]
   }
 
-  async #begin({ body, caller }: GatewayRequest): Promise<Answer> {
+  async #begin({ body, caller }: GatewayRequest): Promise<GatewayResponse> {
     const { participants, timeoutMs } = read(beginRequest, body)
     for (const name of participants) this.#checkName(name)
     const { txids, open, begun } = this.#parts
     const { txid, issuer } = txids.next()
-    // P9: the caller prepares its branches by itself, so the txid must be claimed before the caller gets it.
+    // P9: the caller prepares its branches itself, so the txid must be claimed before the caller gets it.
     const refused = await issuer?.claim(txid, ASK_MS_MIN)
-    if (refused !== undefined) return problem(503, refused.code, refused.message)
+    if (refused !== undefined) return problemResponse(503, refused.code, refused.message)
     if (!open.begin(txid, caller.name ?? '', timeoutMs)) {
       const message = `too many transactions are open here: ${CALLER_OPEN_MAX} for one caller, 10,000 for all. End some, or try again`
-      return problem(429, 'HTTP_TOO_MANY_OPEN', message)
+      return problemResponse(429, 'HTTP_TOO_MANY_OPEN', message)
     }
     begun()
     return json(201, {
@@ -83,53 +88,53 @@ export class TransactionRoutes {
     return { branch, participant, ticket: formatBranchTicket({ cluster, txid, branch, participant, timeoutMs }) }
   }
 
-  async #commit({ parameters, body, headers }: GatewayRequest): Promise<Answer> {
+  async #commit({ parameters, body, headers }: GatewayRequest): Promise<GatewayResponse> {
     const txid = read(txidSchema, parameters.txid)
     const branches = this.#branchesIn(body)
     const trace = parseTraceContext(headers.traceparent, headers.tracestate)
     const limits = { timeoutMs: VOTES_MS_MAX, answerMs: ANSWER_MS_MAX }
     const request = { clusterId: this.#clusterId, txid, branches, trace, ...limits }
-    return answerToCommit(txid, this.#noted(txid, await this.#parts.coordinators.commit(request)))
+    return commitResponse(txid, this.#recordReply(txid, await this.#parts.coordinators.commit(request)))
   }
 
-  async #abort({ parameters, body }: GatewayRequest): Promise<Answer> {
+  async #abort({ parameters, body }: GatewayRequest): Promise<GatewayResponse> {
     const txid = read(txidSchema, parameters.txid)
     const branches = this.#branchesIn(body)
     const request = { clusterId: this.#clusterId, txid, participant: undefined, branches }
-    return answerToAbort(txid, this.#noted(txid, await this.#parts.coordinators.abort(request, ANSWER_MS_MAX)))
+    return abortResponse(txid, this.#recordReply(txid, await this.#parts.coordinators.abort(request, ANSWER_MS_MAX)))
   }
 
-  /** The application gave up: what is not decided is aborted. */
-  async #settle({ parameters }: GatewayRequest): Promise<Answer> {
+  /** The application gave up: a transaction that no coordinator has a record of is presumed aborted. */
+  async #presumeAbort({ parameters }: GatewayRequest): Promise<GatewayResponse> {
     const txid = read(txidSchema, parameters.txid)
     this.#parts.open.end(txid)
     const request = { clusterId: this.#clusterId, txid, settle: true }
-    return answerToQuestion(txid, await this.#parts.coordinators.inquire(request, ANSWER_MS_MAX))
+    return inquiryResponse(txid, await this.#parts.coordinators.inquire(request, ANSWER_MS_MAX))
   }
 
   /** Waits for a decision for up to `waitMs`. */
-  async #look({ parameters, query, signal }: GatewayRequest): Promise<Answer> {
+  async #poll({ parameters, query, signal }: GatewayRequest): Promise<GatewayResponse> {
     const txid = read(txidSchema, parameters.txid)
     const waitMs = read(waitMsSchema, query.get('waitMs') ?? 0)
     const { clock, coordinators } = this.#parts
     const untilMs = clock.monotonicMs() + waitMs
     const request = { clusterId: this.#clusterId, txid, settle: false }
-    const over = new Promise<undefined>((resolve) => signal.addEventListener('abort', () => resolve(undefined)))
+    const cancelled = new Promise<undefined>((resolve) => signal.addEventListener('abort', () => resolve(undefined)))
     let last: Reply = refusal('SHUTTING_DOWN')
     while (!signal.aborted) {
       const asked = coordinators.inquire(request, Math.max(ASK_MS_MIN, untilMs - clock.monotonicMs()))
-      const reply = await Promise.race([asked, over])
+      const reply = await Promise.race([asked, cancelled])
       if (reply === undefined) break
       last = reply
       const isOpen = reply.kind === 'outcome' && ['preparing', 'unknown'].includes(reply.outcome.kind)
-      if (!isOpen || clock.monotonicMs() >= untilMs) return answerToQuestion(txid, reply)
-      await Promise.race([sleep(clock, Math.min(POLL_MS, untilMs - clock.monotonicMs())), over])
+      if (!isOpen || clock.monotonicMs() >= untilMs) return inquiryResponse(txid, reply)
+      await Promise.race([sleep(clock, Math.min(POLL_MS, untilMs - clock.monotonicMs())), cancelled])
     }
-    return answerToQuestion(txid, last)
+    return inquiryResponse(txid, last)
   }
 
-  /** A transaction with an outcome no longer runs. */
-  #noted(txid: Txid, reply: Reply): Reply {
+  /** A transaction with an outcome is no longer reported as running. */
+  #recordReply(txid: Txid, reply: Reply): Reply {
     if (reply.kind === 'outcome') this.#parts.open.end(txid)
     else if (reply.code === 'TXN_FOREIGN') this.#parts.txids.refused(txid)
     return reply
@@ -167,7 +172,8 @@ export function statementsFor(
   if (database.kind === 'postgres') return { begin: ['BEGIN'], prepare: [`PREPARE TRANSACTION '${gid}'`] }
   const xid = `'cdt_${cluster}_${txid}','${branch}',1`
   const table = configuredWitnessTable(database)
-  // The row proves later that the branch was committed. Only where it is asked for: a caller may lack the right to write it.
+  // The witness row later proves that the branch committed. It is written only if configured, because a caller may lack
+  // the privilege.
   const witness =
     table === undefined ? [] : [`INSERT INTO ${table} (gid, made_ms) VALUES ('${gid}', ${txidTimeMs(txid)})`]
   return { begin: [`XA START ${xid}`], prepare: [...witness, `XA END ${xid}`, `XA PREPARE ${xid}`] }

@@ -14,7 +14,7 @@ export interface BranchCard {
   readonly branch: number
   readonly where: string
   readonly sinceMs: number
-  /** The database keeps no time, so it may be younger. */
+  /** The age is an upper bound: the database stores no prepare time. */
   readonly isBound: boolean
   /** `unsure`: no leader answers, and this coordinator may have missed the decision. */
   readonly decision: Knowledge['kind'] | 'lost' | 'orphan' | 'unsure'
@@ -23,22 +23,22 @@ export interface BranchCard {
   readonly sessionCount: number
   readonly tables: readonly string[]
   readonly sessions: readonly WaitingSession[]
-  /** What happens to it without anyone's help; and why not yet. */
+  /** What happens to it without intervention; `obstacle` is why that has not happened yet. */
   readonly next: string
   readonly obstacle: Obstacle | undefined
   readonly byHand: ByHand
   /** What an operator can do here. Empty where the page knows too little. */
-  readonly orders: readonly Order[]
+  readonly orders: readonly BranchOverride[]
 }
 
-/** An order for one branch, as an operator gives it in the browser. */
-export interface Order {
+/** An override for one branch, as an operator submits it in the browser. */
+export interface BranchOverride {
   readonly action: Decision
   readonly mean: 'asDecided' | 'againstDecision' | 'withoutDecision'
-  /** What the operator types, so that nothing is ordered by habit. */
+  /** The confirmation phrase, which prevents an override by habit. */
   readonly words: string
   readonly consequence: string
-  /** The same for a terminal. */
+  /** The equivalent CLI command. */
   readonly command: string
 }
 
@@ -49,7 +49,7 @@ export interface WaitingSession {
   readonly statement: string | undefined
 }
 
-/** Whether an operator may end the branch, in words, and how. */
+/** Whether an operator may settle the branch, with an explanation and the command. */
 export interface ByHand {
   readonly isSafe: boolean
   readonly text: string
@@ -57,9 +57,9 @@ export interface ByHand {
 }
 
 /** When a branch was seen, and whether a leader saw it. */
-export interface Sight {
+export interface Viewpoint {
   readonly atMs: number
-  /** A leader told the decision. Only it can end a branch. */
+  /** A leader reported the decision. Only a leader can settle a branch. */
   readonly isCurrent: boolean
   /** Viewers learn how many sessions a branch blocks, but not whose they are. */
   readonly showsSessions: boolean
@@ -70,7 +70,7 @@ export interface Sight {
 export function branchCard(
   branch: InDoubtBranch,
   place: InDoubtResource | undefined,
-  { atMs, isCurrent, showsSessions, all = [] }: Sight,
+  { atMs, isCurrent, showsSessions, all = [] }: Viewpoint,
   forcing?: Forcing,
 ): BranchCard {
   const { txid, branch: number, resource, ageMs, ageIsBound, sessionCount, holds } = branch
@@ -94,7 +94,7 @@ export function branchCard(
     next: isCurrent ? nextOf(branch) : 'Nothing, until the coordinators have a leader again.',
     obstacle: obstacleOf(place),
     byHand: isCurrent ? byHandOf(branch, all) : NO_LEADER,
-    orders: forcing === undefined ? [] : ordersFor(branch, forcing),
+    orders: forcing === undefined ? [] : overridesFor(branch, forcing),
   }
 }
 
@@ -107,15 +107,15 @@ function decisionOf(
   return isCurrent || kind === 'committed' || kind === 'aborted' ? kind : 'unsure'
 }
 
-/** How each of the two orders compares to the decision. */
+/** How each of the two overrides compares to the decision. */
 export type Forcing = Readonly<Record<Decision, ForceStanding>>
 
-function ordersFor(
+function overridesFor(
   { txid, branch, resource, endedBy, isListed, guarded, isPromised }: InDoubtBranch,
   forcing: Forcing,
-): readonly Order[] {
+): readonly BranchOverride[] {
   if ((endedBy === 'participant' && !guarded) || !isListed) return []
-  const orders = (['commit', 'abort'] as const).flatMap((action): Order[] => {
+  const orders = (['commit', 'abort'] as const).flatMap((action): BranchOverride[] => {
     const standing = forcing[action]
     if (standing === 'tooEarly' || (action === 'commit' && isPromised === false)) return []
     const { mean, flag, consequence } = STANDINGS[standing]
@@ -167,7 +167,7 @@ function nextOf({ decision, guarded, orphan, endedBy, resource }: InDoubtBranch)
 function byHandOf(held: InDoubtBranch, all: readonly InDoubtBranch[]): ByHand {
   const { txid, branch, decision, guarded, orphan, endedBy, isListed, resource } = held
   const command = (action: string) => `concordat settle ${txid} --branch ${branch} --${action}`
-  const no = (text: string, look?: string): ByHand => ({ isSafe: false, text, command: look })
+  const no = (text: string, observe?: string): ByHand => ({ isSafe: false, text, command: observe })
   if (orphan)
     return no(
       `Not safe: this log does not know its decision. ${describeSiblingsOf(held, all)}`,

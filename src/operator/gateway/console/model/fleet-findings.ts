@@ -5,16 +5,16 @@ import {
   type NodeStatus,
   problemsOf,
 } from '../../../../coordinator/admin-api/index.ts'
-import type { Observation } from '../fleet-observer.ts'
-import { count, list } from './format.ts'
+import type { FleetObservation } from '../fleet-observer.ts'
+import { formatList, pluralize } from './format.ts'
 import { obstacleOf } from './obstacle.ts'
 
 /** One sentence about the fleet. */
-export interface Finding {
-  /** `bad`: harm is being done, or a promise is at risk. `warn`: the next fault would do harm. */
+export interface FleetFinding {
+  /** `bad`: harm is being done, or a guarantee is at risk. `warn`: the next fault would do harm. */
   readonly level: 'bad' | 'warn' | 'ok'
   readonly text: string
-  /** Since when, at least. */
+  /** The condition has held at least since this time. */
   readonly sinceMs?: number
   /** What to do. */
   readonly advice?: string | undefined
@@ -22,15 +22,15 @@ export interface Finding {
   readonly page?: 'in-doubt' | 'fleet'
 }
 
-/** Under load there are always some younger ones. */
+/** Younger branches are normal under load. */
 const OLD_MS = 5_000
 /** As in the alerts for Prometheus. */
 const VERY_OLD_MS = 60_000
 const SLOTS_SHARE = 0.8
-const LEVELS: readonly Finding['level'][] = ['bad', 'warn', 'ok']
+const LEVELS: readonly FleetFinding['level'][] = ['bad', 'warn', 'ok']
 
-/** How the fleet is, the worst first. Never empty. */
-export function verdict(seen: Observation): readonly Finding[] {
+/** The findings about the fleet, most severe first. Never empty. */
+export function fleetFindings(seen: FleetObservation): readonly FleetFinding[] {
   const leader = leaderOf(seen.coordinators)
   const findings = [
     ...deciding(seen, leader),
@@ -45,7 +45,7 @@ export function verdict(seen: Observation): readonly Finding[] {
   return findings.sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level))
 }
 
-function deciding({ coordinators }: Observation, leader: NodeStatus | undefined): readonly Finding[] {
+function deciding({ coordinators }: FleetObservation, leader: NodeStatus | undefined): readonly FleetFinding[] {
   // A node that runs at a wrong address has a finding of its own, and starting it would not help.
   const misplaced = (leader?.members ?? []).filter((each) =>
     problemsOf(each).some(({ kind }) => kind === 'unreachable'),
@@ -53,7 +53,7 @@ function deciding({ coordinators }: Observation, leader: NodeStatus | undefined)
   const silent = coordinators
     .filter(({ node, status }) => status === undefined && !misplaced.some((each) => each.node === node))
     .map(({ node }) => node)
-  const who = `${silent.length === 1 ? 'Node' : 'Nodes'} ${list(silent)}`
+  const who = `${silent.length === 1 ? 'Node' : 'Nodes'} ${formatList(silent)}`
   const away = silent.length === 1 ? `${who} does not answer` : `${who} do not answer`
   const them = silent.length === 1 ? 'it' : 'them'
   if (leader === undefined) {
@@ -73,7 +73,7 @@ function deciding({ coordinators }: Observation, leader: NodeStatus | undefined)
   return [{ level: 'warn', text, advice: `Start ${them}, or replace ${them} (docs/operating.md).`, page: 'fleet' }]
 }
 
-function isMajorityLeft(coordinators: Observation['coordinators']): boolean {
+function isMajorityLeft(coordinators: FleetObservation['coordinators']): boolean {
   const alive = coordinators.flatMap(({ status }) => status ?? [])
   const voters = alive[0]?.members.filter(({ role }) => role === 'voter') ?? []
   return voters.filter((voter) => alive.some(({ node }) => node === voter.node)).length > voters.length / 2
@@ -86,12 +86,12 @@ function textFor(away: string, silent: readonly number[], leader: NodeStatus): s
   return isLast ? `${away}. The next loss stops all decisions.` : `${away}.`
 }
 
-function doubts({ inDoubt, atMs }: Observation, leader: NodeStatus | undefined): readonly Finding[] {
+function doubts({ inDoubt, atMs }: FleetObservation, leader: NodeStatus | undefined): readonly FleetFinding[] {
   if (inDoubt === undefined) {
     const text = 'The leader did not tell in time which branches are in doubt.'
     return leader === undefined ? [] : [{ level: 'warn', text, advice: 'If this stays, run concordat in-doubt.' }]
   }
-  const guard: readonly Finding[] =
+  const guard: readonly FleetFinding[] =
     inDoubt.guard === null
       ? []
       : [
@@ -117,10 +117,10 @@ function doubts({ inDoubt, atMs }: Observation, leader: NodeStatus | undefined):
   ]
 }
 
-function orphans(old: readonly InDoubtBranch[]): readonly Finding[] {
+function orphans(old: readonly InDoubtBranch[]): readonly FleetFinding[] {
   const { length } = old.filter(({ orphan }) => orphan)
   if (length === 0) return []
-  const text = `${count(length, 'orphaned branch')}: no coordinator here can decide ${length === 1 ? 'it' : 'them'}.`
+  const text = `${pluralize(length, 'orphaned branch')}: no coordinator here can decide ${length === 1 ? 'it' : 'them'}.`
   return [{ level: 'bad', text, advice: 'Follow "Orphaned branches" in docs/incidents.md.', page: 'in-doubt' }]
 }
 
@@ -129,30 +129,30 @@ function doubtIn(
   place: InDoubtResource | undefined,
   branches: readonly InDoubtBranch[],
   atMs: number,
-): Finding {
+): FleetFinding {
   const obstacle = obstacleOf(place)
   const oldestMs = Math.max(...branches.map(({ ageMs }) => ageMs))
   const waiting = branches.reduce((sum, { sessionCount, holds }) => sum + sessionCount + (holds?.waiting ?? 0), 0)
-  const blocked = waiting === 0 ? '' : `, blocking ${count(waiting, 'session')}`
+  const blocked = waiting === 0 ? '' : `, blocking ${pluralize(waiting, 'session')}`
   return {
     level: waiting > 0 || oldestMs >= VERY_OLD_MS ? 'bad' : 'warn',
-    text: `${name}: ${count(branches.length, 'branch')} in doubt${blocked}.`,
+    text: `${name}: ${pluralize(branches.length, 'branch')} in doubt${blocked}.`,
     sinceMs: Math.round((atMs - oldestMs) / 1_000) * 1_000,
     advice: obstacle && `In the way: ${obstacle.reason}`,
     page: 'in-doubt',
   }
 }
 
-function halfDone({ inDoubt }: Observation): readonly Finding[] {
+function halfDone({ inDoubt }: FleetObservation): readonly FleetFinding[] {
   const { transactions = [], settlements = [] } = inDoubt?.attention ?? {}
   const txids = new Set([...transactions, ...settlements].map(({ txid }) => txid))
   if (txids.size === 0) return []
-  const text = `${count(txids.size, 'transaction')} did not end as decided in every database.`
+  const text = `${pluralize(txids.size, 'transaction')} did not end as decided in every database.`
   return [{ level: 'bad', text, advice: 'Correct the data, then acknowledge it.', page: 'in-doubt' }]
 }
 
-function places({ inDoubt }: Observation): readonly Finding[] {
-  return (inDoubt?.resources ?? []).flatMap(({ name, error, resolverError, slots }): Finding[] => {
+function places({ inDoubt }: FleetObservation): readonly FleetFinding[] {
+  return (inDoubt?.resources ?? []).flatMap(({ name, error, resolverError, slots }): FleetFinding[] => {
     const why = error ?? resolverError
     // The finding about its branches names the cause already.
     const isNamed = inDoubt?.branches.some(({ resource, ageMs }) => resource === name && ageMs >= OLD_MS)
@@ -163,18 +163,23 @@ function places({ inDoubt }: Observation): readonly Finding[] {
   })
 }
 
-function members(leader: NodeStatus | undefined): readonly Finding[] {
+function members(leader: NodeStatus | undefined): readonly FleetFinding[] {
   return (leader?.members ?? []).flatMap(({ node, ...member }) =>
     problemsOf(member)
       .filter(({ kind }) => kind !== 'diskFull')
       .map(
-        ({ message, advice }): Finding => ({ level: 'warn', text: `Node ${node} ${message}.`, advice, page: 'fleet' }),
+        ({ message, advice }): FleetFinding => ({
+          level: 'warn',
+          text: `Node ${node} ${message}.`,
+          advice,
+          page: 'fleet',
+        }),
       ),
   )
 }
 
-function disks({ coordinators }: Observation): readonly Finding[] {
-  return coordinators.flatMap(({ status }): Finding[] => {
+function disks({ coordinators }: FleetObservation): readonly FleetFinding[] {
+  return coordinators.flatMap(({ status }): FleetFinding[] => {
     if (status?.log.spaceLow !== true) return []
     if (status.log.kind === 'etcd') {
       const text = 'The store of etcd has reached its quota, so nothing can be decided.'

@@ -1,12 +1,12 @@
 import type { Settlement } from '../../../../protocol/index.ts'
 
 /** `1 session`, `5 sessions`. */
-export function count(n: number, word: string, plural = word.endsWith('ch') ? `${word}es` : `${word}s`): string {
+export function pluralize(n: number, word: string, plural = word.endsWith('ch') ? `${word}es` : `${word}s`): string {
   return n === 1 ? `1 ${word}` : `${n.toLocaleString('en')} ${plural}`
 }
 
-/** A time span in one unit, as people say it: `7 min`. */
-export function span(ms: number): string {
+/** A duration in one unit: `7 min`. */
+export function formatDuration(ms: number): string {
   if (ms < 1_000) return 'less than a second'
   if (ms < 120_000) return `${Math.floor(ms / 1_000)} s`
   if (ms < 7_200_000) return `${Math.floor(ms / 60_000)} min`
@@ -15,19 +15,19 @@ export function span(ms: number): string {
 }
 
 /** `a, b and c`. */
-export function list(words: readonly (string | number)[]): string {
+export function formatList(words: readonly (string | number)[]): string {
   const last = words.at(-1) ?? ''
   return words.length < 2 ? `${last}` : `${words.slice(0, -1).join(', ')} and ${last}`
 }
 
-export function bytes(n: number): string {
+export function formatBytes(n: number): string {
   if (n < 1e6) return `${Math.round(n / 1e3)} kB`
   return n < 1e9 ? `${Math.round(n / 1e6)} MB` : `${(n / 1e9).toFixed(1)} GB`
 }
 
 const FOUND = { committed: 'committed', aborted: 'rolled back', none: 'ended, but nothing shows how' } as const
 
-/** What came of an order for a branch. */
+/** The result of an override. */
 export function describeResult({ branch, found, standing }: Settlement): string {
   if (found === undefined) return `Branch ${branch} was ordered to end; the result is not known yet.`
   const how = standing === 'against' ? ', against the decision' : standing === 'asDecided' ? ', as decided' : ''

@@ -6,13 +6,13 @@ import type {
   InDoubtResource,
   NodeStatus,
 } from '../../../../coordinator/admin-api/index.ts'
-import type { Observation } from '../fleet-observer.ts'
+import type { FleetObservation } from '../fleet-observer.ts'
 import { renderPage } from '../render.tsx'
 import { branchCard, type Forcing } from './branch-card.ts'
-import { verdict } from './fleet-findings.ts'
-import { span } from './format.ts'
+import { fleetFindings } from './fleet-findings.ts'
+import { formatDuration } from './format.ts'
 import { obstacleOf } from './obstacle.ts'
-import { fleetPage, frameOf, inDoubtPage, transactionPage } from './pages.ts'
+import { fleetPage, inDoubtPage, pageFrameOf, transactionPage } from './pages.ts'
 import { timelineOf } from './timeline.ts'
 
 const TXID = '01a1ff9d-b5a2-7a6e-8dc3-a0e3d0eb4c45'
@@ -39,7 +39,7 @@ function branch(given: Partial<InDoubtBranch> = {}): InDoubtBranch {
 }
 
 /** A fleet of three: node 1 leads, unless it is among the dead. */
-function fleet(dead: readonly number[], inDoubt: Partial<InDoubtAnswer> = {}): Observation {
+function fleet(dead: readonly number[], inDoubt: Partial<InDoubtAnswer> = {}): FleetObservation {
   const members = [1, 2, 3].map((node) => ({ node, role: 'voter', address: `${node}:1`, connected: true, lag: 0 }))
   const coordinators = members.map(({ node, address }) => {
     if (dead.includes(node)) return { node, address, status: undefined, error: 'it does not answer' }
@@ -58,7 +58,8 @@ function fleet(dead: readonly number[], inDoubt: Partial<InDoubtAnswer> = {}): O
   return { atMs: AT_MS, cluster: 'trips', node: 1, coordinators, inDoubt: answer, approvals: [] }
 }
 
-const lines = (seen: Observation): readonly string[] => verdict(seen).map(({ level, text }) => `${level}: ${text}`)
+const lines = (seen: FleetObservation): readonly string[] =>
+  fleetFindings(seen).map(({ level, text }) => `${level}: ${text}`)
 
 test('the verdict says what is wrong, the worst first', () => {
   expect(lines(fleet([]))).toEqual(['ok: All is well: node 1 decides, and nothing is in doubt for long.'])
@@ -95,7 +96,7 @@ test('the console calls ending a branch by hand safe only as the decision says, 
   expect(command({ isListed: false })).toBeUndefined()
 
   const alone = fleet([2, 3], { branches: [branch()], current: false })
-  const [card] = inDoubtPage(alone, frameOf(alone, ANNA)).old
+  const [card] = inDoubtPage(alone, pageFrameOf(alone, ANNA)).old
   expect(card?.byHand).toMatchObject({ isSafe: false, command: undefined })
 })
 
@@ -131,14 +132,14 @@ test('an operator is offered both orders, the one that follows the decision firs
 test('branches that block most sessions come first, and young ones are set apart', () => {
   const branches = [branch({ branch: 1 }), branch({ branch: 2, sessionCount: 3 }), branch({ branch: 3, ageMs: 10 })]
   const seen = fleet([], { branches, branchCount: 9 })
-  const page = inDoubtPage(seen, frameOf(seen, ANNA))
+  const page = inDoubtPage(seen, pageFrameOf(seen, ANNA))
   expect(page.old.map((card) => card.branch)).toEqual([2, 1])
   expect(page.young.map((card) => card.branch)).toEqual([3])
   expect(page.more).toBe(6)
 })
 
 test('time spans have one unit', () => {
-  expect([10, 1_999, 119_999, 420_000, 7_300_000, 200_000_000].map(span)).toEqual([
+  expect([10, 1_999, 119_999, 420_000, 7_300_000, 200_000_000].map(formatDuration)).toEqual([
     'less than a second',
     '1 s',
     '119 s',
@@ -151,14 +152,14 @@ test('time spans have one unit', () => {
 test('no page says that a database that can’t be read blocks nothing, or has no limit', () => {
   const resources = [{ name: 'flights', error: 'it is down', notes: [] }] as never
   const seen = fleet([], { branches: [branch({ isListed: false })], resources })
-  expect(renderPage(inDoubtPage(seen, frameOf(seen, ANNA)), './', AT_MS)).not.toContain('no session now')
-  expect(renderPage(fleetPage(seen, frameOf(seen, ANNA)), './', AT_MS)).not.toContain('no limit')
+  expect(renderPage(inDoubtPage(seen, pageFrameOf(seen, ANNA)), './', AT_MS)).not.toContain('no session now')
+  expect(renderPage(fleetPage(seen, pageFrameOf(seen, ANNA)), './', AT_MS)).not.toContain('no limit')
 })
 
 test('a branch whose vote is missing has not ended', () => {
   const transaction = { branches: [{ branch: 0, participant: 'payments' }] }
   const answer = { decision: { kind: 'preparing' }, transaction, prepared: [], ended: [], unseen: [], settlements: [] }
-  const page = transactionPage(TXID, answer as never, fleet([]), frameOf(fleet([]), ANNA))
+  const page = transactionPage(TXID, answer as never, fleet([]), pageFrameOf(fleet([]), ANNA))
   expect(page.branches[0]?.state).toBe('not prepared')
 })
 
@@ -170,30 +171,30 @@ test('the timeline does not say how a branch ended, because that may have been a
 test('no page says that nothing is in doubt when no coordinator told what is', () => {
   const seen = { ...fleet([]), inDoubt: undefined }
   expect(lines(seen)).toEqual([expect.stringMatching(/^warn: The leader did not tell/)])
-  expect(renderPage(inDoubtPage(seen, frameOf(seen, ANNA)), './', AT_MS)).not.toMatch(/None is in|Nothing in doubt/)
+  expect(renderPage(inDoubtPage(seen, pageFrameOf(seen, ANNA)), './', AT_MS)).not.toMatch(/None is in|Nothing in doubt/)
 })
 
 test('the verdict tells an election from a lost majority', () => {
-  expect(verdict(fleet([1]))[0]?.advice).toMatch(/^The others are a majority/)
-  expect(verdict(fleet([1, 2]))[0]?.advice).toContain('The majority is lost')
+  expect(fleetFindings(fleet([1]))[0]?.advice).toMatch(/^The others are a majority/)
+  expect(fleetFindings(fleet([1, 2]))[0]?.advice).toContain('The majority is lost')
 })
 
 test('the verdict names a branch in doubt and its cause in one finding', () => {
   const resources = [{ name: 'flights', error: 'it is not available', notes: [] }] as never
-  expect(verdict(fleet([], { branches: [branch()], resources }))).toMatchObject([
+  expect(fleetFindings(fleet([], { branches: [branch()], resources }))).toMatchObject([
     { text: 'flights: 1 branch in doubt.', advice: 'In the way: it is not available' },
   ])
 })
 
 test('without a leader the page of a transaction shows what this coordinator sees of it', () => {
   const seen = fleet([2, 3], { branches: [branch(), branch({ txid: 'another' as never })], current: false })
-  const page = transactionPage(TXID, new Error('no leader'), seen, frameOf(seen, ANNA))
+  const page = transactionPage(TXID, new Error('no leader'), seen, pageFrameOf(seen, ANNA))
   expect(page).toMatchObject({ decision: 'committed', held: [{ where: 'flights', orders: [] }] })
 })
 
 test('a coordinator without a leader does not claim that no commit was requested', () => {
   const seen = fleet([2, 3], { branches: [branch({ decision: { kind: 'unknown' } })], current: false })
-  expect(renderPage(inDoubtPage(seen, frameOf(seen, ANNA)), './', AT_MS)).not.toContain('no commit was requested')
+  expect(renderPage(inDoubtPage(seen, pageFrameOf(seen, ANNA)), './', AT_MS)).not.toContain('no commit was requested')
 })
 
 test('the verdict tells a node that runs at a wrong address from one that has just died', () => {

@@ -4,10 +4,10 @@ import type { DecisionRates } from '../../../../coordinator/admin-api/index.ts'
 import { leaderOf, type SettleAnswer, type SettlementsAnswer } from '../../../../coordinator/admin-api/index.ts'
 import type { Knowledge, Settlement } from '../../../../protocol/index.ts'
 import { resourceOfJoined } from '../../../../protocol/index.ts'
-import type { Observation } from '../fleet-observer.ts'
+import type { FleetObservation } from '../fleet-observer.ts'
 import { type BranchCard, branchCard } from './branch-card.ts'
-import { type Finding, verdict } from './fleet-findings.ts'
-import { type NodeRow, nodeRows, type PlaceRow, placeRows, YOUNG_MS } from './rows.ts'
+import { type FleetFinding, fleetFindings } from './fleet-findings.ts'
+import { type NodeRow, nodeRows, type ResourceRow, resourceRows, YOUNG_MS } from './rows.ts'
 import { type Timeline, timelineOf } from './timeline.ts'
 
 /** What every page shows at its top and bottom. */
@@ -27,7 +27,7 @@ export interface Approval {
   readonly code: string
   readonly by: string
   readonly txid: string | undefined
-  /** What the order does; the second person types it. */
+  /** What the override does; the approver types it as confirmation. */
   readonly words: string
   readonly reason: string
 }
@@ -35,20 +35,20 @@ export interface Approval {
 export interface NowPage {
   readonly kind: 'now'
   readonly frame: Frame
-  readonly findings: readonly Finding[]
-  /** Orders that wait for a second person. */
+  readonly findings: readonly FleetFinding[]
+  /** Overrides that are waiting for approval. */
   readonly approvals: readonly Approval[]
-  readonly places: readonly PlaceRow[]
+  readonly places: readonly ResourceRow[]
   readonly nodes: readonly NodeRow[]
   readonly transactions: { readonly open: number; readonly committed: number; readonly aborted: number } | undefined
-  /** Of the last minute, as the leader counted. */
+  /** Over the last minute, as counted by the leader. */
   readonly rates: DecisionRates | undefined
 }
 
 export interface InDoubtPage {
   readonly kind: 'in-doubt'
   readonly frame: Frame
-  /** A coordinator told what is in doubt. If none did, empty lists prove nothing. */
+  /** A coordinator reported what is in doubt. If none did, empty lists prove nothing. */
   readonly isKnown: boolean
   readonly old: readonly BranchCard[]
   readonly young: readonly BranchCard[]
@@ -71,7 +71,7 @@ export interface TransactionPage {
   readonly settlements: readonly { readonly atMs: number; readonly text: string; readonly reason: string }[]
   /** What happened when, in order; undefined if the leader does not remember. */
   readonly timeline: Timeline | undefined
-  /** The leader remembers nothing from before, in ms since 1970. */
+  /** The leader has no timings from before this time, in ms since 1970. */
   readonly watchedSinceMs: number | undefined
   /** Why the leader did not answer. `held` is then what another coordinator sees. */
   readonly error: string | undefined
@@ -81,11 +81,11 @@ export interface FleetPage {
   readonly kind: 'fleet'
   readonly frame: Frame
   readonly nodes: readonly NodeRow[]
-  readonly places: readonly PlaceRow[]
-  readonly findings: readonly Finding[]
+  readonly places: readonly ResourceRow[]
+  readonly findings: readonly FleetFinding[]
 }
 
-/** What operators did by hand. */
+/** The history of operators' overrides. */
 export interface ByHandPage {
   readonly kind: 'by-hand'
   readonly frame: Frame
@@ -103,15 +103,15 @@ export interface ByHandPage {
 
 export type Page = NowPage | InDoubtPage | TransactionPage | FleetPage | ByHandPage
 
-export function frameOf(
-  { cluster, node, coordinators }: Observation,
+export function pageFrameOf(
+  { cluster, node, coordinators }: FleetObservation,
   { name, roles }: Pick<Caller, 'name' | 'roles'>,
 ): Frame {
   const isOwnView = leaderOf(coordinators) === undefined
   return { cluster, node, caller: name, mayOperate: roles.has('operator'), isOwnView }
 }
 
-export function nowPage(seen: Observation, frame: Frame): NowPage {
+export function nowPage(seen: FleetObservation, frame: Frame): NowPage {
   const counts = (leaderOf(seen.coordinators) ?? seen.coordinators.find(({ status }) => status)?.status)?.transactions
   const transactions = counts && {
     open: counts.preparing + counts.decided,
@@ -120,11 +120,11 @@ export function nowPage(seen: Observation, frame: Frame): NowPage {
   }
   const rates = roundedRates(leaderOf(seen.coordinators)?.rates)
   const approvals = seen.approvals.map(({ leftMs: _, ...approval }) => approval)
-  const rows = { places: placeRows(seen), nodes: nodeRows(seen) }
-  return { kind: 'now', frame, findings: verdict(seen), approvals, ...rows, transactions, rates }
+  const rows = { places: resourceRows(seen), nodes: nodeRows(seen) }
+  return { kind: 'now', frame, findings: fleetFindings(seen), approvals, ...rows, transactions, rates }
 }
 
-/** As the page shows them, because one that has not changed is not sent again. */
+/** Rounded as displayed, so that a page that looks the same keeps its ETag. */
 function roundedRates(rates: DecisionRates | undefined): DecisionRates | undefined {
   if (rates === undefined) return undefined
   const { perSecond, abortedShare, p99Ms } = rates
@@ -135,9 +135,9 @@ function roundedRates(rates: DecisionRates | undefined): DecisionRates | undefin
   }
 }
 
-export function fleetPage(seen: Observation, frame: Frame): FleetPage {
-  const findings = verdict(seen).filter(({ page }) => page === 'fleet')
-  return { kind: 'fleet', frame, findings, nodes: nodeRows(seen), places: placeRows(seen) }
+export function fleetPage(seen: FleetObservation, frame: Frame): FleetPage {
+  const findings = fleetFindings(seen).filter(({ page }) => page === 'fleet')
+  return { kind: 'fleet', frame, findings, nodes: nodeRows(seen), places: resourceRows(seen) }
 }
 
 export function byHandPage(answer: SettlementsAnswer | Error, frame: Frame): ByHandPage {
@@ -145,13 +145,13 @@ export function byHandPage(answer: SettlementsAnswer | Error, frame: Frame): ByH
   const entries = answer.settlements.map((each) => {
     const { txid, atMs, reason, evidence, action, standing, acknowledged } = each
     const needsAttention = action !== 'acknowledge' && standing !== 'asDecided' && !acknowledged
-    return { txid, atMs, text: orderOf(each), reason, evidence, needsAttention }
+    return { txid, atMs, text: describeOverride(each), reason, evidence, needsAttention }
   })
   entries.sort((a, b) => Number(b.needsAttention) - Number(a.needsAttention) || b.atMs - a.atMs)
   return { kind: 'by-hand', frame, entries, error: undefined }
 }
 
-export function inDoubtPage({ inDoubt, atMs }: Observation, frame: Frame): InDoubtPage {
+export function inDoubtPage({ inDoubt, atMs }: FleetObservation, frame: Frame): InDoubtPage {
   const isCurrent = !frame.isOwnView && inDoubt?.current === true
   const sight = { atMs, isCurrent, showsSessions: frame.mayOperate, all: inDoubt?.branches }
   const { branches = [], branchCount = 0, resources = [], attention } = inDoubt ?? {}
@@ -162,12 +162,12 @@ export function inDoubtPage({ inDoubt, atMs }: Observation, frame: Frame): InDou
   const findings = (attention?.transactions ?? []).flatMap(({ txid, heuristics }) =>
     heuristics.map(({ branch, found }) => ({ txid, text: `branch ${branch} ${FOUND[found]}` })),
   )
-  const orders = (attention?.settlements ?? []).map((each) => ({ txid: each.txid, text: orderOf(each) }))
+  const orders = (attention?.settlements ?? []).map((each) => ({ txid: each.txid, text: describeOverride(each) }))
   return {
     kind: 'in-doubt',
     frame,
     isKnown: inDoubt !== undefined,
-    old: byHarm(cards.filter(({ isOld }) => isOld).map(({ card }) => card)),
+    old: byImpact(cards.filter(({ isOld }) => isOld).map(({ card }) => card)),
     young: cards.filter(({ isOld }) => !isOld).map(({ card }) => card),
     more: branchCount - branches.length,
     unseen: resources.flatMap(({ name, error }) => (error === undefined ? [] : [{ name, error }])),
@@ -178,7 +178,7 @@ export function inDoubtPage({ inDoubt, atMs }: Observation, frame: Frame): InDou
 export function transactionPage(
   txid: string,
   answer: SettleAnswer | Error,
-  { atMs, inDoubt }: Observation,
+  { atMs, inDoubt }: FleetObservation,
   frame: Frame,
 ): TransactionPage {
   const base = {
@@ -223,7 +223,7 @@ export function transactionPage(
     held,
     branches,
     unseen: unseen.map(({ resource, error }) => ({ name: resource, error })),
-    settlements: settlements.map((each) => ({ atMs: each.atMs, text: orderOf(each), reason: each.reason })),
+    settlements: settlements.map((each) => ({ atMs: each.atMs, text: describeOverride(each), reason: each.reason })),
     timeline: answer.times && timelineOf(answer.times, decision.kind),
     watchedSinceMs: answer.watchedSinceMs,
     error: undefined,
@@ -246,13 +246,13 @@ function causeOf({ reason, participant }: Extract<Knowledge, { kind: 'aborted' }
   return `${name}${REASONS[reason]}.`
 }
 
-function orderOf({ branch, action, found, by }: Settlement): string {
+function describeOverride({ branch, action, found, by }: Settlement): string {
   if (action === 'acknowledge') return `acknowledged by ${by}`
   const end = found === undefined ? `was ordered to ${action}, with an unknown result` : FOUND[found]
   return `branch ${branch} ${end}, by ${by}`
 }
 
 /** Most waiting sessions first, then the oldest. */
-function byHarm(cards: readonly BranchCard[]): readonly BranchCard[] {
+function byImpact(cards: readonly BranchCard[]): readonly BranchCard[] {
   return [...cards].sort((a, b) => b.sessionCount - a.sessionCount || a.sinceMs - b.sinceMs)
 }

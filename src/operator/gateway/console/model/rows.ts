@@ -1,17 +1,17 @@
 import { leaderOf } from '../../../../coordinator/admin-api/index.ts'
-import type { Observation, SeenCoordinator } from '../fleet-observer.ts'
+import type { FleetObservation, ObservedCoordinator } from '../fleet-observer.ts'
 
 /** Younger branches are normal: every transaction is prepared for some milliseconds. */
 export const YOUNG_MS = 1_000
 
-export interface PlaceRow {
+export interface ResourceRow {
   readonly name: string
   readonly kind: string
   readonly inDoubt: number | undefined
   readonly oldestSinceMs: number | undefined
   readonly waiting: number
   readonly slots: { readonly max: number; readonly used: number } | undefined
-  /** Of a service or store. */
+  /** Connected instances, for a service or store. */
   readonly instances: number | undefined
   readonly trouble: string | undefined
 }
@@ -29,7 +29,7 @@ export interface NodeRow {
   readonly error: string | undefined
 }
 
-export function placeRows({ inDoubt, atMs, coordinators }: Observation): readonly PlaceRow[] {
+export function resourceRows({ inDoubt, atMs, coordinators }: FleetObservation): readonly ResourceRow[] {
   return (inDoubt?.resources ?? []).map(({ name, kind, inDoubt: found, slots, error, resolverError }) => {
     const cards = (inDoubt?.branches ?? []).filter(({ resource }) => resource === name)
     const oldestMs = Math.max(...cards.map(({ ageMs }) => ageMs))
@@ -46,9 +46,9 @@ export function placeRows({ inDoubt, atMs, coordinators }: Observation): readonl
   })
 }
 
-export function nodeRows({ coordinators, atMs }: Observation): readonly NodeRow[] {
+export function nodeRows({ coordinators, atMs }: FleetObservation): readonly NodeRow[] {
   const leader = leaderOf(coordinators)
-  return coordinators.map(({ node, address, status, error, lastSeenMs }: SeenCoordinator) => ({
+  return coordinators.map(({ node, address, status, error, lastSeenMs }: ObservedCoordinator) => ({
     node,
     address,
     role: status === undefined ? 'no answer' : status === leader ? 'leads' : roleOf(status),
@@ -62,7 +62,7 @@ export function nodeRows({ coordinators, atMs }: Observation): readonly NodeRow[
   }))
 }
 
-function roleOf({ role, removed, node, members }: NonNullable<SeenCoordinator['status']>): string {
+function roleOf({ role, removed, node, members }: NonNullable<ObservedCoordinator['status']>): string {
   if (removed) return 'removed: stop it'
   if (members.find((each) => each.node === node)?.role === 'learner') return 'learns, without a vote'
   return role === 'follower' ? 'follows' : role === 'leader' ? 'starts to lead' : 'seeks votes'

@@ -1,7 +1,7 @@
-import { count } from './format.ts'
+import { pluralize } from './format.ts'
 import type { Page } from './pages.ts'
 
-/** A tab's title: it tells what is wrong while the tab is in the background. */
+/** A tab's title: it shows what is wrong while the tab is in the background. */
 export function titleOf(page: Page): string {
   return `${headlineOf(page)} · ${page.frame.cluster}`
 }
@@ -12,7 +12,7 @@ function headlineOf(page: Page): string {
       return page.findings[0]?.level === 'ok' ? 'All is well' : (page.findings[0]?.text ?? '')
     case 'in-doubt':
       if (!page.isKnown) return 'In doubt'
-      return page.old.length === 0 ? 'Nothing in doubt for long' : `${count(page.old.length, 'branch')} in doubt`
+      return page.old.length === 0 ? 'Nothing in doubt for long' : `${pluralize(page.old.length, 'branch')} in doubt`
     case 'transaction':
       return `Transaction ${page.txid.slice(-6)}`
     case 'by-hand':

@@ -1,8 +1,18 @@
 import type { ComponentChildren } from 'preact'
-import { count, list, span } from '../model/format.ts'
+import { formatDuration, formatList, pluralize } from '../model/format.ts'
 import type { ByHandPage, FleetPage, InDoubtPage, NowPage, Page, TransactionPage } from '../model/pages.ts'
-import { Branch, Command, Findings, Given, Nodes, type Place, Places, Steps, timeOf } from './components.tsx'
-import { Acknowledge, Approvals, Orders } from './override-forms.tsx'
+import {
+  BranchDetails,
+  Command,
+  FindingList,
+  NodeTable,
+  type PageContext,
+  ResourceTable,
+  Steps,
+  timeOf,
+  Untrusted,
+} from './components.tsx'
+import { Acknowledge, ApprovalList, OverrideForms } from './override-forms.tsx'
 
 const PAGES = [
   ['now', '', 'Now'],
@@ -11,8 +21,8 @@ const PAGES = [
   ['by-hand', 'by-hand', 'By hand'],
 ] as const
 
-/** A whole page. The server renders it first, and the browser goes on with the same function. */
-export function App({ page, home, nowMs }: { readonly page: Page } & Place) {
+/** A whole page. The server renders it first, and the browser hydrates and updates it with the same function. */
+export function App({ page, home, nowMs }: { readonly page: Page } & PageContext) {
   const { cluster, node, caller, isOwnView } = page.frame
   return (
     <>
@@ -21,7 +31,7 @@ export function App({ page, home, nowMs }: { readonly page: Page } & Place) {
           Skip to the content
         </a>
         <p class="name">
-          <Given>{cluster}</Given>
+          <Untrusted>{cluster}</Untrusted>
         </p>
         <nav aria-label="Pages">
           {PAGES.map(([kind, path, words]) => (
@@ -49,7 +59,7 @@ export function App({ page, home, nowMs }: { readonly page: Page } & Place) {
         Seen by node {node} at <time>{new Date(nowMs).toISOString().slice(11, 19)}</time> UTC
         {caller !== undefined && (
           <>
-            , shown to <Given>{caller}</Given>
+            , shown to <Untrusted>{caller}</Untrusted>
           </>
         )}
         .
@@ -58,7 +68,7 @@ export function App({ page, home, nowMs }: { readonly page: Page } & Place) {
   )
 }
 
-function Body({ page, ...place }: { readonly page: Page } & Place) {
+function Body({ page, ...place }: { readonly page: Page } & PageContext) {
   switch (page.kind) {
     case 'now':
       return <Now page={page} {...place} />
@@ -73,15 +83,15 @@ function Body({ page, ...place }: { readonly page: Page } & Place) {
   }
 }
 
-function Now({ page, home, nowMs }: { readonly page: NowPage } & Place) {
+function Now({ page, home, nowMs }: { readonly page: NowPage } & PageContext) {
   const { findings, approvals, places, nodes, transactions, rates, frame } = page
   return (
     <>
       <h1>Now</h1>
-      <Findings findings={findings} home={home} nowMs={nowMs} />
-      <Approvals approvals={approvals} home={home} {...frame} />
-      <Places places={places} nowMs={nowMs} />
-      <Nodes nodes={nodes} nowMs={nowMs} />
+      <FindingList findings={findings} home={home} nowMs={nowMs} />
+      <ApprovalList approvals={approvals} home={home} {...frame} />
+      <ResourceTable places={places} nowMs={nowMs} />
+      <NodeTable nodes={nodes} nowMs={nowMs} />
       {rates !== undefined && (
         <p>
           In the last minute: {rates.perSecond.toLocaleString('en')} decisions a second,{' '}
@@ -91,15 +101,15 @@ function Now({ page, home, nowMs }: { readonly page: NowPage } & Place) {
       )}
       {transactions !== undefined && (
         <p>
-          {count(transactions.open, 'transaction')} open; {transactions.committed.toLocaleString('en')} committed and{' '}
-          {transactions.aborted.toLocaleString('en')} aborted so far.
+          {pluralize(transactions.open, 'transaction')} open; {transactions.committed.toLocaleString('en')} committed
+          and {transactions.aborted.toLocaleString('en')} aborted so far.
         </p>
       )}
     </>
   )
 }
 
-function InDoubt({ page, ...place }: { readonly page: InDoubtPage } & Place) {
+function InDoubt({ page, ...place }: { readonly page: InDoubtPage } & PageContext) {
   const { isKnown, old, young, more, unseen, attention } = page
   return (
     <>
@@ -116,7 +126,7 @@ function InDoubt({ page, ...place }: { readonly page: InDoubtPage } & Place) {
           <ul>
             {attention.map(({ txid, text }) => (
               <li key={txid + text}>
-                <a href={`${place.home}transactions/${txid}`}>{txid}</a>: <Given>{text}</Given>
+                <a href={`${place.home}transactions/${txid}`}>{txid}</a>: <Untrusted>{text}</Untrusted>
                 <Command text={`concordat settle ${txid} --acknowledge`} />
                 {page.frame.mayOperate && <Acknowledge txid={txid} home={place.home} />}
               </li>
@@ -125,24 +135,24 @@ function InDoubt({ page, ...place }: { readonly page: InDoubtPage } & Place) {
         </Section>
       )}
       {old.map((card) => (
-        <Branch key={`${card.txid}/${card.branch}`} card={card} {...place}>
+        <BranchDetails key={`${card.txid}/${card.branch}`} card={card} {...place}>
           {page.frame.mayOperate && card.byHand.command !== undefined ? (
             <>
               <Command text={card.byHand.command} />
               <a href={`${place.home}transactions/${card.txid}`}>End it in this browser</a>
             </>
           ) : undefined}
-        </Branch>
+        </BranchDetails>
       ))}
       {young.length > 0 && (
         <details>
-          <summary>{count(young.length, 'branch')} younger than a second: normal under load</summary>
+          <summary>{pluralize(young.length, 'branch')} younger than a second: normal under load</summary>
           {young.map((card) => (
-            <Branch key={`${card.txid}/${card.branch}`} card={card} {...place} />
+            <BranchDetails key={`${card.txid}/${card.branch}`} card={card} {...place} />
           ))}
         </details>
       )}
-      {more > 0 && <p>{count(more, 'younger branch')} more.</p>}
+      {more > 0 && <p>{pluralize(more, 'younger branch')} more.</p>}
       {old.length + attention.length > 0 && <Terminal />}
     </>
   )
@@ -159,7 +169,7 @@ const HEADLINES = {
   unsure: 'Its decision is not known here',
 } as const
 
-function Transaction({ page, ...place }: { readonly page: TransactionPage } & Place) {
+function Transaction({ page, ...place }: { readonly page: TransactionPage } & PageContext) {
   const { txid, begunMs, decision, cause, held, branches, unseen, settlements, error, timeline, watchedSinceMs } = page
   const holders = [...new Set(held.map(({ where }) => where))]
   return (
@@ -168,17 +178,17 @@ function Transaction({ page, ...place }: { readonly page: TransactionPage } & Pl
         {HEADLINES[decision]}
         {holders.length > 0 && (
           <>
-            , and <Given>{list(holders)}</Given> still {holders.length === 1 ? 'keeps' : 'keep'} locks
+            , and <Untrusted>{formatList(holders)}</Untrusted> still {holders.length === 1 ? 'keeps' : 'keep'} locks
           </>
         )}
       </h1>
       <p>
-        Transaction <code>{txid}</code>, begun {span(place.nowMs - begunMs)} ago.{' '}
-        {cause !== undefined && <Given>{cause}</Given>}
+        Transaction <code>{txid}</code>, begun {formatDuration(place.nowMs - begunMs)} ago.{' '}
+        {cause !== undefined && <Untrusted>{cause}</Untrusted>}
       </p>
       {error !== undefined && (
         <p class="notice">
-          <Given>{error}</Given>
+          <Untrusted>{error}</Untrusted>
         </p>
       )}
       <Unseen unseen={unseen} />
@@ -194,23 +204,25 @@ function Transaction({ page, ...place }: { readonly page: TransactionPage } & Pl
           <ol start={0}>
             {branches.map(({ branch, where, state }) => (
               <li key={branch} value={branch}>
-                <Given>{where}</Given>: {state}
+                <Untrusted>{where}</Untrusted>: {state}
               </li>
             ))}
           </ol>
         </Section>
       )}
       {held.map((card) => (
-        <Branch key={card.branch} card={card} {...place}>
-          {page.frame.mayOperate && card.orders.length > 0 ? <Orders card={card} home={place.home} /> : undefined}
-        </Branch>
+        <BranchDetails key={card.branch} card={card} {...place}>
+          {page.frame.mayOperate && card.orders.length > 0 ? (
+            <OverrideForms card={card} home={place.home} />
+          ) : undefined}
+        </BranchDetails>
       ))}
       {settlements.length > 0 && (
         <Section title="Settled by hand">
           <ul>
             {settlements.map(({ atMs, text, reason }) => (
               <li key={`${atMs} ${text}`}>
-                {timeOf(atMs)}: <Given>{text}</Given>: “<Given>{reason}</Given>”
+                {timeOf(atMs)}: <Untrusted>{text}</Untrusted>: “<Untrusted>{reason}</Untrusted>”
               </li>
             ))}
           </ul>
@@ -221,21 +233,21 @@ function Transaction({ page, ...place }: { readonly page: TransactionPage } & Pl
   )
 }
 
-function Fleet({ page: { findings, nodes, places }, home, nowMs }: { readonly page: FleetPage } & Place) {
+function Fleet({ page: { findings, nodes, places }, home, nowMs }: { readonly page: FleetPage } & PageContext) {
   const silent = nodes.flatMap(({ node, error }) => (error === undefined ? [] : [{ node, error }]))
   return (
     <>
       <h1>Fleet</h1>
       {findings.length > 0 && (
-        <Findings findings={findings.map(({ page: _, ...finding }) => finding)} home={home} nowMs={nowMs} />
+        <FindingList findings={findings.map(({ page: _, ...finding }) => finding)} home={home} nowMs={nowMs} />
       )}
-      <Nodes nodes={nodes} nowMs={nowMs} />
+      <NodeTable nodes={nodes} nowMs={nowMs} />
       {silent.map(({ node, error }) => (
         <p key={node}>
-          Node {node}: <Given>{error}</Given>
+          Node {node}: <Untrusted>{error}</Untrusted>
         </p>
       ))}
-      <Places places={places} nowMs={nowMs} />
+      <ResourceTable places={places} nowMs={nowMs} />
       <Section title="Look closer">
         <p>On a coordinator’s machine, this finds what is set up wrong and says what to do:</p>
         <Command text="concordat doctor --config FILE" />
@@ -244,23 +256,24 @@ function Fleet({ page: { findings, nodes, places }, home, nowMs }: { readonly pa
   )
 }
 
-function ByHand({ page: { entries, error, frame }, home }: { readonly page: ByHandPage } & Place) {
+function ByHand({ page: { entries, error, frame }, home }: { readonly page: ByHandPage } & PageContext) {
   return (
     <>
       <h1>Done by hand</h1>
       {error !== undefined && (
         <p class="notice">
-          <Given>{error}</Given>
+          <Untrusted>{error}</Untrusted>
         </p>
       )}
       {error === undefined && entries.length === 0 && <p>No operator has ended a branch by hand.</p>}
       {entries.map(({ txid, atMs, text, reason, evidence, needsAttention }) => (
         <article key={`${atMs} ${txid} ${text}`}>
           <h3 class={needsAttention ? 'sentence bad' : 'sentence'}>
-            <Given>{text}</Given>
+            <Untrusted>{text}</Untrusted>
           </h3>
           <p>
-            {timeOf(atMs)}, transaction <a href={`${home}transactions/${txid}`}>{txid}</a>: “<Given>{reason}</Given>”
+            {timeOf(atMs)}, transaction <a href={`${home}transactions/${txid}`}>{txid}</a>: “
+            <Untrusted>{reason}</Untrusted>”
           </p>
           {evidence !== '' && (
             <details>
@@ -290,7 +303,7 @@ function Unseen({ unseen }: { readonly unseen: readonly { readonly name: string;
     <>
       {unseen.map(({ name, error }) => (
         <p key={name} class="notice">
-          <Given>{name}</Given> could not be read, so it may hold more branches: <Given>{error}</Given>
+          <Untrusted>{name}</Untrusted> could not be read, so it may hold more branches: <Untrusted>{error}</Untrusted>
         </p>
       ))}
     </>

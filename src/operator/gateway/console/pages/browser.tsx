@@ -3,7 +3,7 @@ import type { Page } from '../model/pages.ts'
 import { titleOf } from '../model/title.ts'
 import { App } from './app.tsx'
 
-/** How often the page asks for news, while it can be seen. */
+/** How often the page polls while it is visible. */
 const ASK_MS = 2_000
 
 /** What the server put into the page. */
@@ -23,7 +23,7 @@ let tag = ''
 hydrate(<App page={page} home={start.home} nowMs={start.nowMs} />, root)
 document.documentElement.classList.add('live')
 
-/** Nothing moves while someone uses a part of the page or selects text. */
+/** Updates pause while the user interacts with the page or selects text. */
 function isInUse(): boolean {
   const focused = document.activeElement
   return getSelection()?.isCollapsed === false || (focused !== null && root.querySelector('main')!.contains(focused))
@@ -39,7 +39,7 @@ function show(): void {
 
 function say(words: string): void {
   const line = document.getElementById('trouble')!
-  // A screen reader repeats what is set anew.
+  // A screen reader announces every assignment, even of the same text.
   if (line.textContent !== words) line.textContent = words
   line.hidden = words === ''
 }
@@ -75,10 +75,10 @@ async function loop(): Promise<void> {
   }
 }
 
-/** The last order's result. It stays until the operator does something else. */
+/** The last override's result. It stays until the operator does something else. */
 let result = ''
 
-/** Orders are sent as JSON, with a header that no form of another site can send. */
+/** Overrides are sent as JSON, with a header that no form of another site can send. */
 async function order(form: HTMLFormElement): Promise<void> {
   const button = form.querySelector('button')!
   const { words: _, ...given } = Object.fromEntries(new FormData(form))

@@ -1,38 +1,38 @@
 import type { ComponentChildren } from 'preact'
 import type { BranchCard } from '../model/branch-card.ts'
-import type { Finding } from '../model/fleet-findings.ts'
-import { bytes, count, span } from '../model/format.ts'
-import type { NodeRow, PlaceRow } from '../model/rows.ts'
+import type { FleetFinding } from '../model/fleet-findings.ts'
+import { formatBytes, formatDuration, pluralize } from '../model/format.ts'
+import type { NodeRow, ResourceRow } from '../model/rows.ts'
 import type { Timeline } from '../model/timeline.ts'
 
 /** What the pages need besides their data. */
-export interface Place {
-  /** The way to the console's first page, because it may stand under any path. */
+export interface PageContext {
+  /** The relative URL of the console's home page, because the console may be served under any path. */
   readonly home: string
   readonly nowMs: number
 }
 
 /** Untrusted text. Isolated, so that characters of another writing direction cannot rearrange the words around it. */
-export function Given({ children }: { readonly children: ComponentChildren }) {
+export function Untrusted({ children }: { readonly children: ComponentChildren }) {
   return <bdi>{children}</bdi>
 }
 
 const LEVELS = { bad: 'Act now', warn: 'Look into it', ok: 'Fine' } as const
 
-export function Findings({ findings, home, nowMs }: { readonly findings: readonly Finding[] } & Place) {
+export function FindingList({ findings, home, nowMs }: { readonly findings: readonly FleetFinding[] } & PageContext) {
   return (
     <ul class="findings" aria-live="polite">
       {findings.map(({ level, text, sinceMs, advice, page }) => (
         <li key={text} class={level}>
           <strong>{LEVELS[level]}</strong>
           <p>
-            <Given>{text}</Given>
+            <Untrusted>{text}</Untrusted>
             {/* Screen readers announce what is new, and not each second. */}
-            {sinceMs !== undefined && <span aria-live="off"> Oldest: {span(nowMs - sinceMs)}.</span>}
+            {sinceMs !== undefined && <span aria-live="off"> Oldest: {formatDuration(nowMs - sinceMs)}.</span>}
           </p>
           {advice !== undefined && (
             <p class="quiet">
-              <Given>{advice}</Given>
+              <Untrusted>{advice}</Untrusted>
             </p>
           )}
           {page !== undefined && (
@@ -73,21 +73,26 @@ function Table({
   )
 }
 
-export function Places({ places, nowMs }: { readonly places: readonly PlaceRow[] } & Pick<Place, 'nowMs'>) {
+export function ResourceTable({
+  places,
+  nowMs,
+}: { readonly places: readonly ResourceRow[] } & Pick<PageContext, 'nowMs'>) {
   if (places.length === 0) return <p>No databases or services are configured, or no coordinator could look at them.</p>
   return (
     <Table caption="Databases and services" heads={['Name', 'In doubt', 'Oldest', 'Waiting', 'Slots left', 'State']}>
       {places.map(({ name, inDoubt, oldestSinceMs, waiting, slots, trouble, instances }) => (
         <tr key={name}>
           <th scope="row">
-            <Given>{name}</Given>
+            <Untrusted>{name}</Untrusted>
           </th>
           <td>{inDoubt === undefined ? 'unknown' : inDoubt}</td>
-          <td>{oldestSinceMs === undefined ? '–' : span(nowMs - oldestSinceMs)}</td>
-          <td>{waiting === 0 ? '–' : count(waiting, 'session')}</td>
+          <td>{oldestSinceMs === undefined ? '–' : formatDuration(nowMs - oldestSinceMs)}</td>
+          <td>{waiting === 0 ? '–' : pluralize(waiting, 'session')}</td>
           <td>{slots ? `${slots.max - slots.used} of ${slots.max}` : inDoubt === undefined ? '–' : 'no limit'}</td>
           <td class={trouble === undefined ? '' : 'bad'}>
-            <Given>{trouble ?? (instances === undefined ? 'ok' : `ok, ${count(instances, 'instance')}`)}</Given>
+            <Untrusted>
+              {trouble ?? (instances === undefined ? 'ok' : `ok, ${pluralize(instances, 'instance')}`)}
+            </Untrusted>
           </td>
         </tr>
       ))}
@@ -95,7 +100,7 @@ export function Places({ places, nowMs }: { readonly places: readonly PlaceRow[]
   )
 }
 
-export function Nodes({ nodes, nowMs }: { readonly nodes: readonly NodeRow[] } & Pick<Place, 'nowMs'>) {
+export function NodeTable({ nodes, nowMs }: { readonly nodes: readonly NodeRow[] } & Pick<PageContext, 'nowMs'>) {
   return (
     <Table caption="Coordinators" heads={['Node', 'State', 'Address', 'Behind', 'Release', 'Up', 'Memory', 'Log']}>
       {nodes.map(({ node, address, role, lag, version, upSinceMs, memoryBytes, logBytes, error, lastSeenMs }) => (
@@ -103,16 +108,16 @@ export function Nodes({ nodes, nowMs }: { readonly nodes: readonly NodeRow[] } &
           <th scope="row">{node}</th>
           <td class={error !== undefined ? 'bad' : role === 'leads' ? 'leader' : ''} title={error}>
             {role}
-            {lastSeenMs !== undefined && `, last seen ${span(nowMs - lastSeenMs)} ago`}
+            {lastSeenMs !== undefined && `, last seen ${formatDuration(nowMs - lastSeenMs)} ago`}
           </td>
           <td>
-            <Given>{address}</Given>
+            <Untrusted>{address}</Untrusted>
           </td>
-          <td>{lag === undefined ? '–' : lag === 0 ? 'nothing' : count(lag, 'entry', 'entries')}</td>
+          <td>{lag === undefined ? '–' : lag === 0 ? 'nothing' : pluralize(lag, 'entry', 'entries')}</td>
           <td>{version ?? '–'}</td>
-          <td>{upSinceMs === undefined ? '–' : span(nowMs - upSinceMs)}</td>
-          <td>{memoryBytes === undefined ? '–' : bytes(memoryBytes)}</td>
-          <td>{logBytes === undefined ? '–' : bytes(logBytes)}</td>
+          <td>{upSinceMs === undefined ? '–' : formatDuration(nowMs - upSinceMs)}</td>
+          <td>{memoryBytes === undefined ? '–' : formatBytes(memoryBytes)}</td>
+          <td>{logBytes === undefined ? '–' : formatBytes(logBytes)}</td>
         </tr>
       ))}
     </Table>
@@ -135,19 +140,19 @@ const DECISIONS = {
  *
  * @param children how to end it, instead of a command
  */
-export function Branch({
+export function BranchDetails({
   card,
   home,
   nowMs,
   children,
-}: { readonly card: BranchCard; readonly children?: ComponentChildren } & Place) {
+}: { readonly card: BranchCard; readonly children?: ComponentChildren } & PageContext) {
   const { txid, branch, where, sinceMs, isBound, decision, tables, sessions, sessionCount, next, obstacle, byHand } =
     card
   return (
     <article>
       <h3>
-        <Given>{where}</Given>: in doubt for {isBound && 'at most '}
-        {span(nowMs - sinceMs)}
+        <Untrusted>{where}</Untrusted>: in doubt for {isBound && 'at most '}
+        {formatDuration(nowMs - sinceMs)}
       </h3>
       <dl>
         <dt>Transaction</dt>
@@ -158,19 +163,19 @@ export function Branch({
         <dd>{DECISIONS[decision]}</dd>
         <dt>Blocks</dt>
         <dd>
-          {sessionCount > 0 ? count(sessionCount, 'session') : card.isListed ? 'no session now' : 'not known'}
+          {sessionCount > 0 ? pluralize(sessionCount, 'session') : card.isListed ? 'no session now' : 'not known'}
           {tables.length > 0 && (
             <>
-              ; holds locks in <Given>{tables.join(', ')}</Given>
+              ; holds locks in <Untrusted>{tables.join(', ')}</Untrusted>
             </>
           )}
           {sessions.length > 0 && (
             <ul>
               {sessions.map((session) => (
                 <li key={session.who}>
-                  <Given>{session.who}</Given>
-                  {session.sinceMs === undefined ? ' waits' : ` has waited ${span(nowMs - session.sinceMs)}`} for{' '}
-                  <Given>{session.waitsFor}</Given>
+                  <Untrusted>{session.who}</Untrusted>
+                  {session.sinceMs === undefined ? ' waits' : ` has waited ${formatDuration(nowMs - session.sinceMs)}`}{' '}
+                  for <Untrusted>{session.waitsFor}</Untrusted>
                   {session.statement !== undefined && <code>{session.statement}</code>}
                 </li>
               ))}
@@ -182,7 +187,7 @@ export function Branch({
           {next}
           {obstacle !== undefined && (
             <p class="bad obstacle">
-              In the way: <Given>{obstacle.reason}</Given>
+              In the way: <Untrusted>{obstacle.reason}</Untrusted>
             </p>
           )}
           {obstacle?.remedy !== undefined && <p class="obstacle">To fix it: {obstacle.remedy}</p>}
@@ -216,9 +221,9 @@ export function Steps({ requestedAtMs, steps }: Timeline) {
     <Table caption={`Since the commit was requested at ${timeOf(requestedAtMs)}`} heads={['After', 'Where', 'What']}>
       {steps.map(({ afterMs, where, what }, at) => (
         <tr key={at}>
-          <td>{afterMs < 10_000 ? `${afterMs} ms` : span(afterMs)}</td>
+          <td>{afterMs < 10_000 ? `${afterMs} ms` : formatDuration(afterMs)}</td>
           <td>
-            <Given>{where ?? 'coordinators'}</Given>
+            <Untrusted>{where ?? 'coordinators'}</Untrusted>
           </td>
           <td>{what}</td>
         </tr>

@@ -1,19 +1,21 @@
-import type { BranchCard, Order } from '../model/branch-card.ts'
+import type { BranchCard, BranchOverride } from '../model/branch-card.ts'
 import type { Approval } from '../model/pages.ts'
-import { Command, Given, type Place } from './components.tsx'
+import { Command, type PageContext, Untrusted } from './components.tsx'
 
-interface OrderFormProps {
-  /** Where the order goes, from the console's first page. */
+interface OverrideFormProps {
+  /** The form's target, relative to the console's home page. */
   readonly path: string
   readonly body: object
-  /** What must be typed; undefined: nothing. */
+  /** The confirmation phrase; undefined if none is required. */
   readonly words?: string
   readonly asksWhy: boolean
   readonly button: string
 }
 
-/** A form that the page's script sends. Without a script it is hidden, and the command stands beside it. */
-function OrderForm({ home, path, body, words, asksWhy, button }: OrderFormProps & Pick<Place, 'home'>) {
+/**
+ * A form that the page's script sends. Without a script it is hidden, and the equivalent command is shown next to it.
+ */
+function OverrideForm({ home, path, body, words, asksWhy, button }: OverrideFormProps & Pick<PageContext, 'home'>) {
   return (
     <form class="order" method="post" action={`${home}${path}`} data-body={JSON.stringify(body)}>
       {asksWhy && (
@@ -34,27 +36,27 @@ function OrderForm({ home, path, body, words, asksWhy, button }: OrderFormProps 
   )
 }
 
-/** The browser compares what is typed. */
+/** Escapes the phrase for the `pattern` attribute, so that the browser validates the input. */
 function asPattern(words: string): string {
   return words.replace(/[\\^$.*+?()[\]{}|/-]/g, '\\$&')
 }
 
-/** What an operator can order for a branch, as decided first. */
-export function Orders({
+/** The overrides available for a branch; the one that follows the decision comes first. */
+export function OverrideForms({
   card: { txid, branch, where, orders },
   home,
-}: { readonly card: BranchCard } & Pick<Place, 'home'>) {
+}: { readonly card: BranchCard } & Pick<PageContext, 'home'>) {
   return (
     <>
-      {orders.map(({ action, mean, words, consequence, command }: Order) => (
+      {orders.map(({ action, mean, words, consequence, command }: BranchOverride) => (
         <details key={words} class={mean === 'asDecided' ? 'by-hand' : 'by-hand bad'}>
           <summary>
-            {action === 'commit' ? 'Commit' : 'Roll back'} <Given>{where}</Given>
+            {action === 'commit' ? 'Commit' : 'Roll back'} <Untrusted>{where}</Untrusted>
             {mean === 'againstDecision' && ' against the decision'}
             {mean === 'withoutDecision' && ' without the decision'}
           </summary>
           <p>{consequence}</p>
-          <OrderForm
+          <OverrideForm
             home={home}
             path={`v1/transactions/${txid}/branches/${branch}/settle`}
             body={{ action, mean }}
@@ -70,18 +72,18 @@ export function Orders({
   )
 }
 
-/** Someone has dealt with a branch that did not end as decided. */
-export function Acknowledge({ txid, home }: { readonly txid: string } & Pick<Place, 'home'>) {
+/** The form with which an operator acknowledges a branch that did not end as decided. */
+export function Acknowledge({ txid, home }: { readonly txid: string } & Pick<PageContext, 'home'>) {
   return (
     <details class="by-hand">
       <summary>Acknowledge</summary>
-      <OrderForm home={home} path={`v1/transactions/${txid}/acknowledge`} body={{}} asksWhy button="Acknowledge" />
+      <OverrideForm home={home} path={`v1/transactions/${txid}/acknowledge`} body={{}} asksWhy button="Acknowledge" />
     </details>
   )
 }
 
-/** Orders of other operators that wait for a second person. */
-export function Approvals({
+/** Overrides that are waiting for approval. */
+export function ApprovalList({
   approvals,
   caller,
   mayOperate,
@@ -90,7 +92,7 @@ export function Approvals({
   readonly approvals: readonly Approval[]
   readonly caller: string | undefined
   readonly mayOperate: boolean
-} & Pick<Place, 'home'>) {
+} & Pick<PageContext, 'home'>) {
   if (approvals.length === 0) return null
   return (
     <section>
@@ -98,7 +100,7 @@ export function Approvals({
       {approvals.map(({ code, by, txid, words, reason }) => (
         <article key={code}>
           <h3>
-            <Given>{by}</Given> wants to <Given>{words}</Given>
+            <Untrusted>{by}</Untrusted> wants to <Untrusted>{words}</Untrusted>
           </h3>
           <p>
             {txid !== undefined && (
@@ -106,11 +108,11 @@ export function Approvals({
                 Transaction <a href={`${home}transactions/${txid}`}>{txid}</a>.{' '}
               </>
             )}
-            Reason: “<Given>{reason}</Given>”
+            Reason: “<Untrusted>{reason}</Untrusted>”
           </p>
           {caller === by && <p>You gave this order, so another operator must allow it.</p>}
           {mayOperate && caller !== by && (
-            <OrderForm
+            <OverrideForm
               home={home}
               path={`v1/approvals/${code}`}
               body={{}}

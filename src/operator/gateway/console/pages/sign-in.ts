@@ -1,7 +1,7 @@
 /** Exchanges the code in the link for a cookie, and shows the console. */
 async function signIn(): Promise<void> {
   const code = location.hash.slice(1)
-  // It works only once, but need not stay in the history either.
+  // The code is single-use, but should not stay in the history either.
   history.replaceState(null, '', 'sign-in')
   const headers = { 'content-type': 'application/json' }
   const answer = await fetch('v1/session', { method: 'POST', headers, body: JSON.stringify({ code }) })
@@ -9,6 +9,6 @@ async function signIn(): Promise<void> {
   else document.getElementById('words')!.textContent = (await answer.json()).message
 }
 
-// A second link in the same tab differs only behind the `#`, so the browser does not load the page again.
+// A second link in the same tab differs only in the fragment, so the browser does not load the page again.
 addEventListener('hashchange', signIn)
 void signIn()
