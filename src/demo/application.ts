@@ -10,9 +10,9 @@ import { rollbackReason } from './rollback-reason.ts'
 import { type Bookings, bookings, type Trip } from './trip.ts'
 
 /**
- * One application process of the demo. It makes many bookings at a time until it is stopped or killed.
- * It writes every outcome that it receives to a file at once, so that the audit can compare them with the databases even
- * if this process is killed right after.
+ * One application process of the demo. It makes many bookings at a time until it is stopped or killed. It writes every
+ * outcome that it receives to a file at once, so that the audit can compare them with the databases even if this
+ * process is killed right after.
  */
 class Application {
   readonly #config: ApplicationConfig

@@ -29,8 +29,8 @@ export interface Bookings {
 }
 
 /**
- * Books trips: a seat, a room, a payment, a ticket and an insurance, all or nothing. A user of Concordat writes this function; everything
- * else in this folder runs and checks the demo.
+ * Books trips: a seat, a room, a payment, a ticket and an insurance, all or nothing. A user of Concordat writes this
+ * function; everything else in this folder runs and checks the demo.
  */
 export function bookings(concordat: Concordat, companies: Companies): Bookings {
   const flights = postgres(companies.flights, { name: 'flights' })

@@ -35,7 +35,7 @@ test('S13: a deploy is refused whose code no longer reaches what an open saga mu
   const check = (env: Record<string, string>, ...args: string[]) =>
     command(['saga', 'check', ...args], { env: { DATABASE, ...env } })
   // Before the first deploy there are no tables.
-  expect((await check({ STEPS: 'seat' }, module)).stdout).toBe('All 0 open sagas can go on with this code.\n')
+  expect((await check({ STEPS: 'seat' }, module)).stdout).toBe('All 0 open sagas can continue with this code.\n')
 
   await trips.start()
   await Promise.all([book.begin('one', {}), other.begin('two', {})])
@@ -45,7 +45,7 @@ test('S13: a deploy is refused whose code no longer reaches what an open saga mu
   expect(good).toEqual({
     code: 0,
     stdout:
-      'Not checked, because this module does not define them: other.\nAll 1 open sagas can go on with this code.\n',
+      'Not checked, because this module does not define them: other.\nAll 1 open sagas can continue with this code.\n',
     stderr: '',
   })
   const bad = await check({ STEPS: 'seat car' }, module)

@@ -98,7 +98,7 @@ test.each(here)(
     isMended = true
     expect(await run('retry', 'book', 'one', '--by', 'Ann', '--reason', 'unlocked')).toMatchObject({
       code: 0,
-      stdout: 'It goes on.\n',
+      stdout: 'It continues.\n',
     })
     expect((await run('cancel', 'book', 'two', '--reason', 'the bank stays closed')).stdout).toBe(
       'It is compensating.\n',
@@ -149,7 +149,7 @@ test.each(here)(
     expect(refunds).toEqual([])
 
     const answered = await run('answer', 'book', 'one', 'pay', '--result', '{"charge":9}', ...why, '--yes')
-    expect(answered).toMatchObject({ code: 0, stdout: expect.stringContaining('It goes on.\n') })
+    expect(answered).toMatchObject({ code: 0, stdout: expect.stringContaining('It continues.\n') })
     const problem = async (): Promise<string> => JSON.parse((await run('show', 'book', 'one', '--json')).stdout).problem
     await until('the next step is the problem', async () => (await problem()).endsWith('the seat is locked'))
     expect(refunds).toEqual([{ charge: 9 }])
@@ -183,12 +183,12 @@ test.each(here)('a person gives a saga in $title its event, and hears of a wrong
     code: 2,
     stderr: expect.stringContaining('It is not JSON'),
   })
-  expect(await tell('one', 'approved', '--data', '{"by":"Ann"}')).toMatchObject({ code: 0, stdout: 'It goes on.\n' })
+  expect(await tell('one', 'approved', '--data', '{"by":"Ann"}')).toMatchObject({ code: 0, stdout: 'It continues.\n' })
   expect(await spend.run('one', {})).toEqual({ by: 'Ann' })
   expect(await trips.counts()).toEqual([])
   expect(await tell('one', 'approved', '--data', '{"by":"Bob"}')).toMatchObject({
     code: 1,
-    stdout: 'Nothing was changed: approved has another answer already: {"by":"Ann"}.\n',
+    stdout: 'Nothing was changed: approved already has another answer: {"by":"Ann"}.\n',
   })
   expect((await tell('one', 'paid')).stdout).toContain('spend one waits for nothing, because it is done')
   expect((await tell('two', 'approved')).stdout).toContain('there is no saga spend two')

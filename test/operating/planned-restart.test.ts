@@ -38,7 +38,7 @@ test('a planned restart of each node in turn under load loses no request', async
   await decisions.holdAtLeader(port)
 
   await Promise.all(fleet.ids.map((id) => fleet.end(id, 'SIGTERM')))
-  expect(fleet.logs(), 'told to stop together, they do not wait for each other').not.toContain('still no majority')
+  expect(fleet.logs(), 'told to stop together, they do not wait for each other').not.toContain('still not a majority')
 })
 
 test('a coordinator that is told to stop goes on until the others are a majority without it', async () => {
@@ -49,11 +49,11 @@ test('a coordinator that is told to stop goes on until the others are a majority
   await fleet.whole()
   await fleet.kill(1)
   const ended = fleet.end(2, 'SIGTERM')
-  await until('it says that it waits', () => fleet.logOf(2).includes('the others are no majority without this'))
+  await until('it says that it waits', () => fleet.logOf(2).includes('the others are not a majority without this'))
   const ready = await fetch(`http://127.0.0.1:${port}/readyz`)
   expect({ code: ready.status, text: await ready.text() }).toMatchObject({
     code: 503,
-    text: expect.stringContaining('[-] draining: it was told to stop'),
+    text: expect.stringContaining('[-] draining: shutdown was requested'),
   })
   const decisions = new Decisions(fleet)
   expect((await decisions.decide(fleet.port(), 60_000)).kind).toBe('outcome')
@@ -63,7 +63,7 @@ test('a coordinator that is told to stop goes on until the others are a majority
   expect(fleet.running).toEqual([1, 3])
 
   const urgent = fleet.end(3, 'SIGTERM')
-  await until('it says that it waits', () => fleet.logOf(3).includes('the others are no majority without this'))
+  await until('it says that it waits', () => fleet.logOf(3).includes('the others are not a majority without this'))
   fleet.end(3, 'SIGTERM')
   expect(await urgent).toEqual({ code: 0, signal: null })
 })

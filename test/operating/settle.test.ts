@@ -186,7 +186,7 @@ test('P1, P2: against its decision a branch is ended only when that is meant; it
   await fleet.kill(old)
   const { transactions } = await fleet.steadyLeader()
   expect(transactions).toMatchObject({ heuristics: 2, settlements: 2 })
-  expect(await operate(fleet, 'status')).toMatch(/2 orders by hand went against the decision/)
+  expect(await operate(fleet, 'status')).toMatch(/2 manual overrides went against the decision/)
   const human = await operate(fleet, 'in-doubt')
   expect(human).toMatch(
     new RegExp(`${committed} branch 0: rolled back, AGAINST the decision, by ann .*: the night shift`),
@@ -326,9 +326,9 @@ test('an order that its database refused is no longer shown once the coordinator
   expect((await settle(fleet, txid, '--branch', '0', '--commit')).stderr).toContain('SETTLE_UNFINISHED')
   const shown = await operate(fleet, 'in-doubt')
   expect(shown).toMatch(
-    new RegExp(`^Ordered by hand, result unknown .*\\n +${txid} branch 0: ordered to commit, result unknown`, 'm'),
+    new RegExp(`^Manual overrides, result unknown .*\\n +${txid} branch 0: requested to commit, result unknown`, 'm'),
   )
-  expect(shown, 'it is as decided').not.toContain('Ended otherwise')
+  expect(shown, 'it is as decided').not.toContain('Did not end as decided')
   await sql('alter role settler superuser')
   await until('nothing is left to be seen to', async () => (await inDoubt(fleet)).attention?.settlements.length === 0)
   expect(await book(fleet)).toMatchObject([{ txid, found: 'committed', standing: 'asDecided' }])
@@ -427,7 +427,7 @@ test.skipIf(noScript)('at a terminal it shows what is known, and wants the words
   const call = ['settle', txid, '--branch', '0', '--abort', '--against-decision', '--reason', 'why']
   const wrong = await atTerminal(fleet, call, 'abort flights')
   expect(wrong).toMatchObject({ code: 2 })
-  expect(wrong.words).toMatch(/prepared[\s\S]*Type "abort flights against the decision" to go on/)
+  expect(wrong.words).toMatch(/prepared[\s\S]*Type "abort flights against the decision" to continue/)
   expect(await book(fleet)).toEqual([])
   const right = await atTerminal(fleet, call, 'abort flights against the decision')
   expect(right).toMatchObject({ code: 0 })
@@ -445,7 +445,7 @@ async function atTerminal(fleet: Fleet, args: readonly string[], line: string) {
   let typed = false
   child.stdout!.setEncoding('utf8').on('data', (chunk: string) => {
     seen += chunk
-    if (typed || !seen.includes('to go on: ')) return
+    if (typed || !seen.includes('to continue: ')) return
     typed = true
     child.stdin!.write(`${line}\r`)
   })

@@ -31,7 +31,7 @@ test('more certificates come from the same authority, and none is replaced by mi
   expect(read('shop.crt').verify(authority.publicKey)).toBe(true)
 
   const again = await concordat(['certificates', directory, 'bob', 'anna'])
-  expect(again).toMatchObject({ code: 2, stderr: expect.stringContaining('anna.crt is there already; add --renew') })
+  expect(again).toMatchObject({ code: 2, stderr: expect.stringContaining('anna.crt already exists; add --renew') })
   expect(read('anna.crt').serialNumber).toBe(first.serialNumber)
   expect((await concordat(['certificates', directory, 'anna', '--renew'])).code).toBe(0)
   expect(read('anna.crt').serialNumber).not.toBe(first.serialNumber)
@@ -39,9 +39,7 @@ test('more certificates come from the same authority, and none is replaced by mi
   const wrong = await concordat(['certificates', directory, 'node1=10.0.0.1:7400'])
   expect(wrong.stderr).toContain('"10.0.0.1:7400" is not a host; give addresses or host names without a port')
   rmSync(join(directory, 'fleet-ca.key'))
-  expect((await concordat(['certificates', directory, 'carl'])).stderr).toMatch(
-    /fleet-ca\.key is missing; bring it back/,
-  )
+  expect((await concordat(['certificates', directory, 'carl'])).stderr).toMatch(/fleet-ca\.key is missing; restore it/)
 })
 
 test('a coordinator’s certificate that is renewed by its name alone keeps its hosts', async () => {

@@ -94,7 +94,7 @@ export class DatabaseProcess {
     if (outcome === 'ready') return this.#unref()
     await this.kill()
     throw new LocalServerFailedError(
-      `${this.#command.program} ${outcome === 'ended' ? 'ended' : `said nothing for ${READY_MS_MAX} ms`} before it was ready. Its last words:\n${this.#output}`,
+      `${this.#command.program} ${outcome === 'ended' ? 'exited' : `timed out after ${READY_MS_MAX} ms`} before it was ready. Its last output:\n${this.#output}`,
     )
   }
 
@@ -129,7 +129,7 @@ export async function runOnce(program: string, args: readonly string[], cwd: str
   } catch (error) {
     const { stdout = '', stderr = '' } = error as { stdout?: string; stderr?: string }
     const output = `${stdout}\n${stderr}`.slice(-OUTPUT_CHARS_MAX)
-    throw new LocalServerFailedError(`${program} failed. Its last words:\n${output}`, { cause: error })
+    throw new LocalServerFailedError(`${program} failed. Its last output:\n${output}`, { cause: error })
   }
 }
 

@@ -29,7 +29,8 @@ export function findMariadb(): MariadbPrograms | undefined {
 }
 
 /**
- * Starts a private MariaDB on a free port of 127.0.0.1, with an empty database `app` and a user `root` without password.
+ * Starts a private MariaDB on a free port of 127.0.0.1, with an empty database `app` and a user `root` without
+ * password.
  *
  * @throws LocalServerMissingError when MariaDB is not installed
  * @throws LocalServerFailedError when the server does not come up

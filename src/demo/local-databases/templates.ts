@@ -10,8 +10,8 @@ type Initialise = (folder: string, data: string) => Promise<void>
 const templates = new Map<string, { readonly root: string; readonly made: Promise<string> }>()
 
 /**
- * A new server folder with a data directory `data` in it. The first of its kind is made by `initialise` (0.6 s and more);
- * the others are copies (0.1 s). The folder counts as a user of the workspace until it is removed.
+ * A new server folder with a data directory `data` in it. The first of its kind is made by `initialise` (0.6 s and
+ * more); the others are copies (0.1 s). The folder counts as a user of the workspace until it is removed.
  */
 export async function folderFromTemplate(kind: string, initialise: Initialise): Promise<string> {
   const space = enterWorkspace()

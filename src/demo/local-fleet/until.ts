@@ -17,7 +17,7 @@ export async function until<T>(
   for (;;) {
     const found = await check()
     if (found !== undefined && found !== false) return found
-    if (performance.now() > giveUpMs) throw new Error(`waited ${timeoutMs} ms in vain until ${what}`)
+    if (performance.now() > giveUpMs) throw new Error(`timed out after ${timeoutMs} ms waiting until ${what}`)
     await pause(20)
   }
 }

@@ -77,7 +77,7 @@ export async function restoreDataIntoEtcd({ file, config, reason }: RestoreIntoE
   const backup = await verifyBackup(file)
   if (backup.cluster !== cluster)
     throw new ConfigError(
-      `the backup is one of cluster ${backup.cluster}, and the configuration says ${cluster}. Nothing was changed; correct cluster`,
+      `the backup belongs to cluster ${backup.cluster}, and the configuration says ${cluster}. Nothing was changed; correct cluster`,
     )
   const { restoreIntoEtcd } = await import('../../consensus/etcd/index.ts')
   const descriptor = openSync(resolve(file), 'r')

@@ -38,7 +38,7 @@ export async function takeBackup(
   onProgress: (bytes: number) => void = () => {},
 ): Promise<TakenBackup> {
   const path = resolve(file)
-  if (existsSync(path)) throw new FileExistsError(`${path} exists already and is not overwritten; choose another name`)
+  if (existsSync(path)) throw new FileExistsError(`${path} already exists and is not overwritten; choose another name`)
   const failures: string[] = []
   for (const address of addresses) {
     try {

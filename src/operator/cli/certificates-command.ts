@@ -31,7 +31,7 @@ export function addCertificatesCommand(program: Command): void {
     .argument('<directory>', 'where the files are, or will be')
     .argument('<names...>', 'a coordinator with its hosts, node1=10.0.0.1,node1.internal, or any other caller: anna')
     .option('--days <n>', 'how long the certificates are valid', wholeNumber, 365)
-    .option('--renew', 'replace certificates that are there, with new keys; a name alone keeps its hosts')
+    .option('--renew', 'replace existing certificates, with new keys; a name alone keeps its hosts')
     .action(make)
 }
 
@@ -41,9 +41,7 @@ async function make(directory: string, names: readonly string[], { days, renew =
   const subjects = names.map(parseSubject).map((subject) => withExistingHosts(subject, directory))
   const taken = subjects.find(({ name }) => existsSync(join(directory, `${name}.crt`)))
   if (taken !== undefined && !renew)
-    throw new CertificatesCallError(
-      `${taken.name}.crt is there already; add --renew to replace it. Nothing was written`,
-    )
+    throw new CertificatesCallError(`${taken.name}.crt already exists; add --renew to replace it. Nothing was written`)
   const { CertificateAuthority } = await import('./certificate-authority.ts')
   mkdirSync(directory, { recursive: true })
   const nowMs = Date.now()
@@ -119,9 +117,7 @@ function readAuthority(directory: string): KeyPair | undefined {
   if (!existsSync(cert) && !existsSync(key)) return undefined
   const missing = [cert, key].find((file) => !existsSync(file))
   if (missing === undefined) return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') }
-  throw new CertificatesCallError(
-    `${missing} is missing; bring it back, or name an empty directory for a new authority`,
-  )
+  throw new CertificatesCallError(`${missing} is missing; restore it, or name an empty directory for a new authority`)
 }
 
 /** Coordinators reload changed files automatically, so each file is replaced atomically. */

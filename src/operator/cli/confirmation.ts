@@ -62,12 +62,12 @@ export async function confirmPhrase(phrase: string, yes: boolean): Promise<void>
     throw new NotConfirmedError(
       'This needs a confirmation, and there is no terminal. In a script, add --yes. Nothing was changed.',
     )
-  const typed = await askTerminal(stderrColors.red(`Type "${printable(phrase)}" to go on: `))
+  const typed = await askTerminal(stderrColors.red(`Type "${printable(phrase)}" to continue: `))
   if (typed.trim() === phrase) return
   throw new NotConfirmedError(`${JSON.stringify(typed)} is not "${phrase}". Nothing was changed.`)
 }
 
 async function ask(cluster: string): Promise<string> {
   if (!isAtTerminal()) return ''
-  return await askTerminal(stderrColors.red(`Type the name of the cluster (${printable(cluster)}) to go on: `))
+  return await askTerminal(stderrColors.red(`Type the name of the cluster (${printable(cluster)}) to continue: `))
 }

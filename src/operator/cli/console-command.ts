@@ -25,7 +25,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 export function addConsoleCommand(program: Command): void {
   const command = program
     .command('console')
-    .description('print a link to the console for a browser; it works once, for a minute, with your rights')
+    .description('print a link to the console for a browser; it works once, for a minute, with your permissions')
     .argument('[url]', "a coordinator's HTTP gateway", gatewayUrl, new URL('http://127.0.0.1:7480/'))
     .option('--timeout <ms>', 'how long to wait for the answer', wholeNumber, 3_000)
     .addOption(new Option('--token <text>', 'access token, instead of a certificate').env('CONCORDAT_TOKEN'))
@@ -46,7 +46,7 @@ async function askForCode(url: URL, { tls, token, timeoutMs }: AskOptions): Prom
   })
   const answer = parse(text)
   if (status === 201 && answer.code !== undefined) return answer.code
-  throw new SignInRefusedError(answer.message ?? `${url.origin} answered ${status}, and is no gateway of a coordinator`)
+  throw new SignInRefusedError(answer.message ?? `${url.origin} answered ${status}, and is not a coordinator's gateway`)
 }
 
 function parse(body: string): { readonly code?: string; readonly message?: string } {

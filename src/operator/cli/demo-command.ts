@@ -30,7 +30,7 @@ export function addDemoCommand(program: Command): void {
     .option('--yes', 'install drivers and a database server for the demo, if they are missing, without a question')
     .option('--seconds <n>', 'how long a --once run books (default: 30; with --kills no limit)', positive)
     .option('--applications <n>', 'application processes', positive, 2)
-    .option('--concurrency <n>', 'bookings under way at a time in each', positive, 8)
+    .option('--concurrency <n>', 'concurrent bookings in each application', positive, 8)
     .option('--leader-kill-every <seconds>', 'kill -9 the leader this often', positive, 10)
     .option('--application-kill-every <seconds>', 'kill -9 an application this often', positive, 7)
     .option('--participant-kill-every <seconds>', 'kill -9 the key-value store or a service this often', positive, 8)
@@ -43,7 +43,7 @@ export function addDemoCommand(program: Command): void {
     )
     .option('--kill-every <seconds>', 'kill -9 any one process this often, instead of those above', positive)
     .option('--kills <n>', 'end a --once run after n kills', positive)
-    .option('--seed <n>', 'chooses who is killed', positive, 1)
+    .option('--seed <n>', 'seed for the choice of processes to kill', positive, 1)
     .action(async (flags: DemoFlags) => {
       const missing = missingParts()
       if (missing.length > 0) return await runInstalledDemo(missing, flags.yes === true)

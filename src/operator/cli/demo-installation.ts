@@ -150,7 +150,7 @@ async function runNpm(cwd: string): Promise<void> {
   if (stoppedBy !== undefined) throw new DemoInstallStoppedError(`stopped by ${stoppedBy}. Nothing was installed.`)
   if (code === 0) return
   const isOffline = UNREACHABLE.test(stderr)
-  const why = isOffline ? 'npm can not reach its registry; is this machine offline?' : 'npm reported an error:'
+  const why = isOffline ? 'npm cannot reach its registry; is this machine offline?' : 'npm reported an error:'
   throw new DemoInstallFailedError(`the parts of the demo were not installed: ${why}\n${stderr.trim()}`, {
     retryable: isOffline,
   })

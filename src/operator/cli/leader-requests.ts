@@ -27,7 +27,9 @@ interface RetryOptions {
   readonly needsAnswer?: boolean
 }
 
-/** Asks the leader among the coordinators that the flags name. @throws CoordinatorUnreachableError, AdminRefusedError */
+/**
+ * Asks the leader among the coordinators that the flags name. @throws CoordinatorUnreachableError, AdminRefusedError
+ */
 export function askOnce<M extends LeaderQuestionName>(
   flags: CoordinatorFlags,
   question: Question<M>,

@@ -28,7 +28,7 @@ export function addForceOptions(command: Command): Command {
 export function aloneOption(): Option {
   return new Option(
     '--alone',
-    'no second person is there (access.approvals): give the order with --tls-cert and --tls-key of a coordinator',
+    'no second operator is available (access.approvals): run the command with --tls-cert and --tls-key of a coordinator',
   )
 }
 

@@ -87,7 +87,7 @@ function checkStatus(endpoint: string, status: NonNullable<EtcdMember['status']>
   if (bytes > quota * NEARLY_FULL)
     findings.warning(
       'etcdNearlyFull',
-      `The store of ${endpoint} has ${(bytes / 1e9).toFixed(1)} GB. At its quota (${(quota / 1e9).toFixed(1)} GB${quotaBytes > 0 ? '' : ' by default'}) etcd takes no more writes.`,
+      `The store of ${endpoint} has ${(bytes / 1e9).toFixed(1)} GB. At its quota (${(quota / 1e9).toFixed(1)} GB${quotaBytes > 0 ? '' : ' by default'}) etcd rejects writes.`,
       'Defragment it, or raise --quota-backend-bytes.',
     )
 }
@@ -103,7 +103,7 @@ function checkSpeed({ endpoint, status, readMs }: Working, findings: Findings): 
     findings.warning(
       'etcdSlow',
       `${endpoint} took ${Math.round(readMs)} ms for a read that a majority confirms.`,
-      'Every decision waits for etcd: give its members fast disks of their own, and a short way between them.',
+      'Every decision waits for etcd: give its members fast disks of their own, and a low-latency network between them.',
     )
   else if (status !== undefined)
     findings.ok('etcdAnswers', `${endpoint} answers: etcd ${status.version}, ${(status.bytes / 1e6).toFixed(0)} MB.`)

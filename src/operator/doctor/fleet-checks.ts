@@ -200,7 +200,7 @@ function checkOperatorAttention({ transactions, guard }: NodeStatus, findings: F
   if (settlements > 0)
     findings.warning(
       'settlements',
-      `${settlements === 1 ? 'An order' : `${settlements} orders`} to end a branch by hand went against the decision, or the result is unknown, and no operator has acknowledged that.`,
+      `${settlements === 1 ? 'A manual override' : `${settlements} manual overrides`} went against the decision, or the result is unknown, and no operator has acknowledged that.`,
       'To list them: concordat in-doubt. How to handle them: docs/incidents.md.',
     )
   if (guard !== undefined)

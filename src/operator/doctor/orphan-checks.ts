@@ -13,7 +13,9 @@ const NAMED_MAX = 5
 const ADVICE =
   'If the log that it was begun against still exists, start its coordinator. Otherwise follow "Orphaned branches" in docs/incidents.md.'
 
-/** Looks for prepared branches that no reachable log owns. It reads the databases itself, so it works without a fleet. */
+/**
+ * Looks for prepared branches that no reachable log owns. It reads the databases itself, so it works without a fleet.
+ */
 export async function checkOrphans(
   config: ServerConfig,
   answers: readonly CoordinatorAnswer[],

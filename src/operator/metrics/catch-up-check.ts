@@ -14,8 +14,8 @@ interface CheckedLog {
 }
 
 /**
- * Finds out whether this coordinator has caught up, with one linearizable read per second. Such a read succeeds only if a
- * majority (of the coordinators, or of etcd) answers, and only after this coordinator has applied everything that was
+ * Finds out whether this coordinator has caught up, with one linearizable read per second. Such a read succeeds only if
+ * a majority (of the coordinators, or of etcd) answers, and only after this coordinator has applied everything that was
  * decided before it. A follower's own commit index proves neither: it covers only the entries that have arrived.
  */
 export class CatchUpCheck {

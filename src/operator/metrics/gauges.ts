@@ -78,7 +78,7 @@ export const GAUGES: readonly GaugeDefinition[] = [
   },
   {
     name: 'in_doubt_branches',
-    help: 'Prepared branches at the last look into a database; late acknowledgements of a service or store',
+    help: 'Prepared branches at the last scan of a database; late acknowledgements of a service or store',
     isLeaderOnly: true,
     read: (status) => perParticipant(knownParticipants(status).map(({ name, inDoubt }) => [name, inDoubt])),
   },
@@ -94,7 +94,7 @@ export const GAUGES: readonly GaugeDefinition[] = [
   },
   {
     name: 'orphaned_branches',
-    help: 'Prepared branches that this log can not decide, so that they keep their locks until an operator ends them',
+    help: 'Prepared branches that this log cannot decide, so that they keep their locks until an operator ends them',
     isLeaderOnly: true,
     read: (status) => {
       const counts = new Map(knownParticipants(status).map(({ name }) => [name, 0]))
@@ -104,7 +104,7 @@ export const GAUGES: readonly GaugeDefinition[] = [
   },
   {
     name: 'participant_up',
-    help: '0 while the leader can not look into a database, or its settings make transactions fail',
+    help: '0 while the leader cannot inspect a database, or its settings make transactions fail',
     isLeaderOnly: true,
     read: ({ resources }) =>
       perParticipant(
@@ -114,7 +114,7 @@ export const GAUGES: readonly GaugeDefinition[] = [
   },
   {
     name: 'participant_looked_timestamp_seconds',
-    help: 'When a database last told which sessions wait',
+    help: 'When a database last reported its blocked sessions',
     isLeaderOnly: true,
     read: (_status, { sampledAtMs }) =>
       perParticipant(
@@ -159,9 +159,9 @@ export const GAUGES: readonly GaugeDefinition[] = [
 ]
 
 /**
- * The participants whose branches the leader knows. A database is left out before its first scan and after a failed one:
- * zero would claim that it holds no branch. The resolver does not scan stores and connected services, so their overdue
- * acknowledgements count instead.
+ * The participants whose branches the leader knows. A database is left out before its first scan and after a failed
+ * one: zero would claim that it holds no branch. The resolver does not scan stores and connected services, so their
+ * overdue acknowledgements count instead.
  */
 function knownParticipants({ resources, participants = [] }: NodeStatus) {
   const others = participants

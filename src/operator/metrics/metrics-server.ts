@@ -58,7 +58,7 @@ export class MetricsServer {
       const answer = await this.#read(path).catch(({ message }: Error) => ({ code: 500, text: `${message}\n` }))
       reply({ path, ...answer })
     }
-    const names = { name: 'the server of metrics', key: 'metrics', listen }
+    const names = { name: 'the metrics server', key: 'metrics', listen }
     this.#thread = await HttpThread.start({ ...names, program, workerData: parseEndpoint(listen), onMessage }, logger)
   }
 
@@ -107,7 +107,7 @@ export class MetricsServer {
       ['hears from a leader', leader !== undefined],
       ['has caught up', this.#catchUp?.hasCaughtUp === true],
       ['is a member', !removed],
-      [this.#isStopping ? 'draining: it was told to stop' : 'goes on', !this.#isStopping],
+      [this.#isStopping ? 'draining: shutdown was requested' : 'is not draining', !this.#isStopping],
     ] as const
     const isReady = checks.every(([, isFine]) => isFine)
     const lines = checks.map(([what, isFine]) => `[${isFine ? '+' : '-'}] ${what}`)

@@ -18,8 +18,8 @@ const answers = new Map<string, Promise<ProbeResponse>>()
 const asked = new Map<string, (answer: ProbeResponse) => void>()
 
 function read(method: string | undefined, path: string): ProbeResponse | Promise<ProbeResponse> {
-  if (method !== 'GET' && method !== 'HEAD') return { code: 405, text: 'only GET is answered here\n' }
-  if (!PATHS.includes(path)) return { code: 404, text: 'here are /livez, /readyz and /metrics\n' }
+  if (method !== 'GET' && method !== 'HEAD') return { code: 405, text: 'only GET and HEAD are allowed\n' }
+  if (!PATHS.includes(path)) return { code: 404, text: 'not found; the paths are /livez, /readyz and /metrics\n' }
   if (!answers.has(path)) {
     const answer = new Promise<ProbeResponse>((resolve) => asked.set(path, resolve))
     answers.set(path, Promise.race([answer, sleep(WAIT_MS_MAX, STALLED)]))

@@ -118,7 +118,7 @@ function printTransactions({ cluster, logId, transactions }: NodeStatus): void {
   if (settlements > 0)
     printLine(
       red(
-        `  ${settlements} orders by hand went against the decision, or their result is unknown. See: concordat in-doubt`,
+        `  ${settlements} manual overrides went against the decision, or their result is unknown. See: concordat in-doubt`,
       ),
     )
 }

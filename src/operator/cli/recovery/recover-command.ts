@@ -113,19 +113,19 @@ function printDamage(report: DirectoryReport): void {
 }
 
 function printInterrupted(copy: string): void {
-  const message = [
+  const lines = [
     '\nA recovery of this directory was interrupted. The report above describes the copy that it made first:',
     `  ${copy}`,
     'The node does not start until the recovery is finished. Keep the copy, and run --force-new-cluster again.',
   ]
-  printLines(message.map(red))
+  printLines(lines.map(red))
 }
 
 function printRisk({ last, committed, members, nodeId, logDamage, doubtful }: DirectoryReport): void {
   const others = members.nodeIds.filter((each) => each !== nodeId)
   const uncertain = last.index - committed
   const lines = [
-    `Continue only if ${others.length > 0 ? `the others (${others.join(', ')})` : 'all others'}, or so many that no majority is left, are lost for good.`,
+    `Continue only if ${others.length > 0 ? `the others (${others.join(', ')})` : 'all others'}, or enough of them that no majority is left, are lost for good.`,
     `  - Entries after ${last.index} that only they had are lost, perhaps with decisions that applications have seen.`,
     ...(uncertain > 0
       ? [

@@ -39,7 +39,7 @@ async function checkModule(path: string): Promise<SagaCheck> {
   if (checking.misuse !== undefined) throw new SagaCheckError(checking.misuse.message)
   const { made } = checking
   if (made.length === 0) {
-    throw new SagaCheckError(`${path} makes no sagas; name the module that calls sagas() and define()`)
+    throw new SagaCheckError(`${path} defines no sagas; name the module that calls sagas() and define()`)
   }
   const checks = await Promise.all(made.map((sagas) => sagas.check())).catch((cause: unknown) => {
     throw new SagaCheckError(`the sagas of ${path} can't be read: ${toError(cause).message}`, { cause })
@@ -55,7 +55,7 @@ function printCheck({ checked, stopping, unknown }: SagaCheck): void {
   if (unknown.length > 0) {
     printLine(`Not checked, because this module does not define them: ${unknown.join(', ')}.`)
   }
-  if (stopping.length === 0) return printLine(`All ${checked} open sagas can go on with this code.`)
+  if (stopping.length === 0) return printLine(`All ${checked} open sagas can continue with this code.`)
   printLines([`${stopping.length} of ${checked} open sagas would stop with this code:`, ''])
   printTable(
     ['NAME', 'ID', 'PROBLEM'],

@@ -40,13 +40,13 @@ function addOverrideOptions(command: Command): Command {
 async function applyOverride(name: string, id: string, override: StepOverride, flags: OverrideFlags): Promise<void> {
   await withStoredSagas(flags, async (sagas) => {
     const effect = await sagas.preview(name, id, override)
-    if (!flags.json) printLine(`${name} ${id} is stuck. If you go on, ${effect}. Then the saga goes on.`)
+    if (!flags.json) printLine(`${name} ${id} is stuck. If you confirm, ${effect}. Then the saga continues.`)
     const phrase = `${override.action} ${override.step}`
     const reason = await overrideReason(flags, phrase, 'with the saga')
     await confirmPhrase(phrase, flags.yes === true)
     await sagas.override(name, id, override, { by: operatorName(flags), reason })
     if (flags.json) printJson({ done: true, effect })
-    else printLine('It goes on.')
+    else printLine('It continues.')
   })
 }
 
@@ -77,7 +77,12 @@ export function addTellCommand(saga: Command): void {
         const isDelivered = await sagas.tell(name, id, event, flags.data ?? '')
         const after = isDelivered ? before : await sagas.find(name, id)
         const otherwise = after === undefined ? `there is no saga ${name} ${id}` : describeRejection(after, event)
-        reportChange(flags, isDelivered, before === undefined ? 'is told' : describeDelivery(before, event), otherwise)
+        reportChange(
+          flags,
+          isDelivered,
+          before === undefined ? 'has received the event' : describeDelivery(before, event),
+          otherwise,
+        )
       }),
     )
 }
@@ -87,15 +92,15 @@ export function addTellCommand(saga: Command): void {
  */
 function describeDelivery({ events }: StoredSaga, event: string): string {
   const awaited = events.filter(({ state }) => state === 'awaited').map((row) => row.event)
-  if (awaited.includes(event)) return 'goes on'
+  if (awaited.includes(event)) return 'continues'
   const others = awaited.filter((name) => !name.startsWith('#'))
-  const phrase = `does not wait for ${event} yet, and will hear this answer when it does`
+  const phrase = `does not wait for ${event} yet, and will receive this event when it does`
   return others.length === 0 ? phrase : `${phrase}. It waits for ${others.join(', ')}`
 }
 
 function describeRejection({ name, id, state, events }: StoredSaga, event: string): string {
   const row = events.find((each) => each.event === event)
-  if (row?.state === 'told') return `${event} has another answer already: ${JSON.stringify(row.data)}`
+  if (row?.state === 'told') return `${event} already has another answer: ${JSON.stringify(row.data)}`
   if (row !== undefined && row.state !== 'awaited') return `the answer to ${event} comes too late`
   return `${name} ${id} waits for nothing, because it is ${state}`
 }

@@ -43,11 +43,11 @@ export function addSagaCommand(program: Command): void {
           by: operatorName(flags),
           reason: flags.reason ?? 'no reason given',
         })
-        reportChange(flags, wasStuck, 'goes on', `${name} ${id} is not stuck`)
+        reportChange(flags, wasStuck, 'continues', `${name} ${id} is not stuck`)
       }),
     )
   addDatabaseOptions(saga.command('cancel'))
-    .description('turn a running saga back: what it did is compensated')
+    .description('cancel a running saga: its completed steps are compensated')
     .argument('<name>')
     .argument('<id>')
     .requiredOption('--reason <text>', 'the saga receives it as a refusal')

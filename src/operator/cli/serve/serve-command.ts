@@ -103,11 +103,11 @@ async function waitForOthers(
 ): Promise<void> {
   if (waitMs === 0) return requests.release()
   const note = setTimeout(() => {
-    const what = `told to stop, but the others are no majority without this coordinator: it goes on until they are, for at most ${waitMs / 1_000} s. A second signal stops it at once`
+    const what = `shutdown requested, but the others are not a majority without this coordinator: it keeps running until they are, for at most ${waitMs / 1_000} s. A second signal stops it at once`
     logger.warn({ waitMs }, what)
   }, 500)
   const reason = await Promise.race([server.waitToStop(waitMs), requests.urgent])
   clearTimeout(note)
   requests.release()
-  if (reason === 'timeout') logger.warn('the others are still no majority: this coordinator stops nevertheless')
+  if (reason === 'timeout') logger.warn('the others are still not a majority: this coordinator stops anyway')
 }

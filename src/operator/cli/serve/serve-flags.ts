@@ -46,7 +46,7 @@ const CONFIG_FLAGS: readonly (readonly [flag: string, key: string, help: string]
   [
     '--stop-wait-ms <ms>',
     'stop.waitMs',
-    'how long a coordinator that is told to stop waits until the others are a majority without it',
+    'how long a stopping coordinator waits until the others are a majority without it',
   ],
   ['--log-kind <kind>', 'log.kind', 'where decisions are kept: raft or etcd'],
   ['--log-endpoints <url,…>', 'log.endpoints', 'client ports of etcd, with --log-kind etcd'],

@@ -10,7 +10,7 @@ export function describeFinding(found: keyof typeof FOUND): string {
 
 /** A summary of one settlement. */
 export function describeSettlement({ action, found, standing, acknowledged }: Settlement): string {
-  if (action === 'acknowledge') return `acknowledged: ${found === undefined ? 'an order' : FOUND[found]}`
+  if (action === 'acknowledge') return `acknowledged: ${found === undefined ? 'an override' : FOUND[found]}`
   const seen = acknowledged ? ' (acknowledged)' : ''
   switch (standing) {
     case 'asDecided':
@@ -22,7 +22,7 @@ export function describeSettlement({ action, found, standing, acknowledged }: Se
     case 'unclear':
       return `${FOUND.none}${seen}`
     default:
-      return `ordered to ${action}, result unknown${seen}`
+      return `requested to ${action}, result unknown${seen}`
   }
 }
 

@@ -84,7 +84,7 @@ function printAttention({ attention }: InDoubtAnswer): void {
   if (attention === undefined) return
   const isOpen = ({ standing }: Settlement): boolean => standing === 'ordered'
   const unconfirmed = attention.settlements.filter(isOpen).map(describeOverride)
-  printSection('Ordered by hand, result unknown', 'repeat the command to learn the result', unconfirmed)
+  printSection('Manual overrides, result unknown', 'repeat the command to learn the result', unconfirmed)
   const forced = new Set(attention.settlements.map(({ txid, branch }) => `${txid}/${branch}`))
   const found = attention.transactions.flatMap(({ txid, heuristics, heuristicMixed }) =>
     heuristics
@@ -95,7 +95,7 @@ function printAttention({ attention }: InDoubtAnswer): void {
   )
   const ended = attention.settlements.filter((each) => !isOpen(each)).map(describeOverride)
   const hint = 'concordat settle TXID --acknowledge --reason "…"'
-  printSection('Ended otherwise than decided, not acknowledged yet', hint, [...ended, ...found])
+  printSection('Did not end as decided, not acknowledged yet', hint, [...ended, ...found])
 }
 
 function describeOverride(settlement: Settlement): string {

@@ -44,7 +44,7 @@ const NO_LOG =
 
 /** `--database URL`, which may be repeated. */
 export function directDatabaseOption(): Option {
-  const text = 'look into this database instead of asking coordinators, for orphans; repeat it for each database'
+  const text = 'inspect this database instead of asking coordinators, for orphans; repeat it for each database'
   return new Option('--database <url>', text).argParser((url: string, earlier: readonly string[] = []) => [
     ...earlier,
     url,
@@ -78,7 +78,7 @@ export function settleOrphan(
     if (answer.young.length > 0) {
       const waitMs = Math.max(...answer.young.map((each) => each.waitMs))
       throw new SettleTooEarlyError(
-        `${txid} may still be running, so nothing was changed. Look again in ${describeMs(waitMs)}`,
+        `${txid} may still be running, so nothing was changed. Try again in ${describeMs(waitMs)}`,
       )
     }
     const known = transactionStateOf(txid, answer)

@@ -75,7 +75,7 @@ export function addSettleCommand(program: Command): void {
       'allow it although the decision is not known; use it only if you know the decision from elsewhere',
     )
     .addOption(
-      new Option('--approve <code>', "allow another operator's order that waits for a second person").conflicts([
+      new Option('--approve <code>', "approve another operator's pending override").conflicts([
         'commit',
         'abort',
         'acknowledge',
@@ -165,7 +165,7 @@ async function force(target: Target, action: Decision, flags: SettleFlags): Prom
 async function awaitParticipant(answer: ForceAnswer, target: Target, flags: SettleFlags): Promise<ForceAnswer> {
   let { settlement } = answer
   const { branch } = settlement
-  if (!flags.json) printLine('\nWaiting for the participant to carry out the order …')
+  if (!flags.json) printLine('\nWaiting for the participant to apply the override …')
   for (
     const untilMs = performance.now() + PARTICIPANT_MS;
     settlement.found === undefined && performance.now() < untilMs;

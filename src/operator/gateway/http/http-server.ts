@@ -201,7 +201,7 @@ function remoteOf(socket: Socket): RemoteParty {
  */
 async function readJson(request: IncomingMessage): Promise<unknown> {
   const body = await readAtMost(request, GATEWAY_BODY_BYTES_MAX).catch(() => {
-    throw new InvalidRequestError('the body broke off')
+    throw new InvalidRequestError('the body is incomplete')
   })
   if (body === undefined)
     throw new InvalidRequestError(`a body has at most ${GATEWAY_BODY_BYTES_MAX} bytes`, 413, { connection: 'close' })

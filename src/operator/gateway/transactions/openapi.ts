@@ -111,7 +111,7 @@ export function gatewayOpenApi(): object {
       },
       '/v1/approvals/{code}': {
         post: {
-          ...operation('approve', 'Allows the order of another operator', undefined, OVERRIDE_RESPONSES),
+          ...operation('approve', 'Approves another operator’s override', undefined, OVERRIDE_RESPONSES),
           parameters: [{ name: 'code', in: 'path', required: true, schema: { type: 'string' } }],
         },
       },
@@ -129,10 +129,10 @@ const UNKNOWN = {
 }
 
 const OVERRIDE_RESPONSES = {
-  '200': answer('Done', 'The order was carried out.'),
-  '202': answer('Problem', 'APPROVAL_NEEDED: the order waits for a second person.'),
+  '200': answer('Done', 'The override was applied.'),
+  '202': answer('Problem', 'APPROVAL_NEEDED: the override awaits a second operator’s approval.'),
   '409': answer('Problem', 'Refused; the message says why.'),
-  '503': answer('Problem', 'Not now, or not confirmed: look at the transaction, then repeat the request.'),
+  '503': answer('Problem', 'Temporarily refused, or not confirmed: check the transaction, then repeat the request.'),
 }
 
 function operation(operationId: string, summary: string, body: string | undefined, responses: object): object {

@@ -9,7 +9,7 @@ const REASONS: Readonly<Record<AbortReason, string>> = {
   votedAbort: 'voted to abort',
   deadline: 'did not vote in time',
   requested: 'the application asked for it',
-  presumed: 'no commit came in time, so the coordinators took the application for dead',
+  presumed: 'no commit came in time, so the coordinators presumed that the application had failed',
   unreachable: 'could not be reached: the coordinators do not know it under this name',
 }
 

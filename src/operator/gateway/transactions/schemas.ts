@@ -127,7 +127,9 @@ export const stateResponse = z
   })
   .meta({ description: 'What the coordinators know of a transaction.' })
 
-/** Control characters would reach other operators' terminals. Without `\p`, which the patterns of some languages lack. */
+/**
+ * Control characters would reach other operators' terminals. Without `\p`, which the patterns of some languages lack.
+ */
 const CONTROL = String.raw`\x00-\x1f\x7f-\x9f`
 const ONE_LINE = new RegExp(String.raw`^\s*[^\s${CONTROL}]([^${CONTROL}]*[^\s${CONTROL}])?\s*$`)
 
@@ -145,7 +147,7 @@ export const settleRequest = z
     mean: z
       .enum(['asDecided', 'againstDecision', 'withoutDecision'])
       .default('asDecided')
-      .describe('Allows an order against the transaction’s decision, or without one.'),
+      .describe('Allows an override against the transaction’s decision, or without one.'),
     reason: why,
   })
   .meta({ description: 'How to end a branch.' })
@@ -154,7 +156,7 @@ export const acknowledgeRequest = z
   .strictObject({ reason: why })
   .meta({ description: 'The operator has dealt with branches that did not end as decided.' })
 
-export const doneResponse = z.object({ message: z.string() }).meta({ description: 'The order was carried out.' })
+export const doneResponse = z.object({ message: z.string() }).meta({ description: 'The override was applied.' })
 
 export const problemSchema = z
   .object({ code: z.string(), message: z.string(), retryable: z.boolean() })
