@@ -60,7 +60,7 @@ export class TerminalView implements View {
     this.#drawn = true
     const width = Math.max(40, this.#output.columns ?? 80)
     const height = Math.max(10, this.#output.rows ?? 24)
-    const lines = renderPage(state, this.#events, width, height).map((line) => `${clip(line, width)}\x1b[K`)
+    const lines = renderScreen(state, this.#events, width, height).map((line) => `${clip(line, width)}\x1b[K`)
     this.#output.write(`\x1b[H${lines.slice(0, height).join('\n')}\x1b[J`)
   }
 
@@ -97,7 +97,7 @@ export class LineView implements View {
 }
 
 /** The whole page in at most `height` lines. If it does not fit, older events are left out. */
-export function renderPage(
+export function renderScreen(
   state: DemoState,
   events: readonly string[],
   width: number,

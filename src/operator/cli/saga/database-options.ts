@@ -20,7 +20,7 @@ export function addDatabaseOptions(command: Command): Command {
         .env('CONCORDAT_SAGA_DATABASE')
         .makeOptionMandatory(),
     )
-    .option('--table <name>', 'name of the journal's first table, if not the default')
+    .option('--table <name>', "name of the journal's first table, if not the default")
 }
 
 /** Connects to the database for one command. */
