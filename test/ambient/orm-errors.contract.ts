@@ -3,7 +3,7 @@ import pg from 'pg'
 import { describe, expect, test } from 'vitest'
 import type { Bookings } from '../../examples/orm/bookings.ts'
 import type { Concordat } from '../../src/client/index.ts'
-import { refusalReasonOf } from '../../src/workflows/saga/execution/refusal.ts'
+import { refusalMessageOf } from '../../src/workflows/saga/execution/refusal.ts'
 import type { AmbientWorld } from './ambient.support.ts'
 
 /** The guests whose booking fails, with PostgreSQL's SQLSTATE, and MySQL's SQLSTATE and number. */
@@ -55,7 +55,7 @@ export function testOrmErrors(setting: () => Setting): void {
       const thrown = await concordat.transaction(() => orm[method](id, who)).catch((error: unknown) => error)
       return {
         who,
-        isRefusal: refusalReasonOf(thrown) !== undefined,
+        isRefusal: refusalMessageOf(thrown) !== undefined,
         retryable: (thrown as { retryable?: unknown }).retryable,
       }
     }

@@ -7,7 +7,7 @@ import { mysqlJournal, postgresJournal } from '../../src/participant/sql-journal
 import type { ServiceJournal } from '../../src/participant/sql-journal/service-journal.ts'
 import { inbox, outbox, type WaitingMessage } from '../../src/workflows/messages/index.ts'
 import { Refused, sagas } from '../../src/workflows/saga/index.ts'
-import { sendIn } from '../../src/workflows/sql-tables/send.ts'
+import { sendIn } from '../../src/workflows/sql-tables/table-sessions.ts'
 import { HOSTILE_SETTINGS, type HostileSetting } from './hostile-settings.support.ts'
 import { type Driver, isMysql, migrate, type TableServers, type TestPool } from './servers.support.ts'
 

@@ -3,7 +3,7 @@ import { useApplication } from '../../../lab/support/saga/application.ts'
 import { overPg } from '../../../lab/support/saga/ledgers.ts'
 import { type Clock, sleep, systemClock } from '../../base/index.ts'
 import { BEAT_MS } from '../sql-tables/index.ts'
-import { sendIn } from '../sql-tables/send.ts'
+import { sendIn } from '../sql-tables/table-sessions.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import { Signal } from './signal.ts'
 

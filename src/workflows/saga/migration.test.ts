@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { quiet, useApplication } from '../../../lab/support/saga/application.ts'
 import { drivers } from '../../../lab/support/saga/ledgers.ts'
-import { sendIn } from '../sql-tables/send.ts'
+import { sendIn } from '../sql-tables/table-sessions.ts'
 import { Sagas } from './index.ts'
 
 const [name, long, end] = [

@@ -13,13 +13,13 @@ import {
   SagaTablesError,
 } from './errors.ts'
 import { isHeaderValue, plainKey } from './execution/idempotency-keys.ts'
-import { MISSING } from './journal/missing-table.ts'
 import { FUNCTION, KEYS_NOTE, type Note, rowOf, stepNoteIn, VERSION_NOTE } from './journal/notes.ts'
 import { assertSameId, type SagaJournal } from './journal/saga-journal.ts'
 import type { SagaEnd, SagaHistory } from './journal/saga-rows.ts'
+import { MISSING_TABLE_CODES } from './journal/tables.ts'
 import { checkId, checkName, fromStoredJson, type Stored, toStoredJson, wellFormed } from './json-values.ts'
 import type { OverrideAuthor, StepOverride } from './operator-tools/step-override.ts'
-import { override } from './override.ts'
+import { applyOverride } from './operator-tools/step-override.ts'
 import { restoreRefusal } from './replay/stored-error.ts'
 import type { SagaRunner } from './runner/saga-runner.ts'
 import type { SagaOptions } from './saga.ts'
@@ -153,7 +153,7 @@ export class SagaDefinition<Input, Result> {
 
   async #override(id: string, decision: StepOverride, author: OverrideAuthor): Promise<void> {
     this.#checkId(id)
-    await override(this.#parts.journal, this.name, id, decision, author)
+    await applyOverride(this.#parts.journal, this.name, id, decision, author)
     this.#parts.runner.look()
   }
 
@@ -274,7 +274,7 @@ export class SagaDefinition<Input, Result> {
 }
 
 function explainMissing(cause: Error & { readonly code?: unknown }): never {
-  if (!MISSING.has(cause.code)) throw cause
+  if (!MISSING_TABLE_CODES.has(cause.code)) throw cause
   throw new SagaTablesError(`the tables of the sagas are missing: ${cause.message}. Call start() first`, { cause })
 }
 

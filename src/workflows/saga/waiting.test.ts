@@ -5,7 +5,7 @@ import { isLongRun } from '../../../lab/support/base/extent.ts'
 import { useApplication } from '../../../lab/support/saga/application.ts'
 import { drivers } from '../../../lab/support/saga/ledgers.ts'
 import { sleep, systemClock } from '../../base/index.ts'
-import { sendIn } from '../sql-tables/send.ts'
+import { sendIn } from '../sql-tables/table-sessions.ts'
 import { Refused, type Sagas } from './index.ts'
 import { EventTable } from './journal/event-table.ts'
 

@@ -2,10 +2,10 @@ import { type Clock, InvalidOptionsError, systemClock, toError, withinTime } fro
 import { type Concordat, commitLast, type Transaction } from '../../client/index.ts'
 import type { IsolationLevel, Resource, Send } from '../../databases/sql/index.ts'
 import { findSession, outside } from '../../databases/sql/index.ts'
-import type { JoinedCall } from './join.ts'
 import { TableSessions } from './table-sessions.ts'
 import { TableSetup, type TablesPlan } from './table-setup.ts'
-import { Joiner } from './transaction-joiner.ts'
+import type { JoinedCall } from './transaction-joiner.ts'
+import { TransactionJoiner } from './transaction-joiner.ts'
 
 /** How often a process writes a heartbeat, which includes its session number. */
 export const BEAT_MS = 250
@@ -25,7 +25,7 @@ export class ApplicationTables {
   readonly #resource: Resource<unknown>
   readonly #sessions: TableSessions
   readonly #setup: TableSetup
-  readonly #joiner: Joiner
+  readonly #joiner: TransactionJoiner
   /** Transactions that run no application code. Needed only until the tables are located. */
   readonly #own = new WeakSet<Transaction>()
 
@@ -41,7 +41,7 @@ export class ApplicationTables {
       run: (work) =>
         untilKnown(() => this.#transact(undefined, async (tx) => work(sessions.over(await tx.enlist(resource))))),
     })
-    this.#joiner = new Joiner({
+    this.#joiner = new TransactionJoiner({
       resource,
       sessions,
       table: plan.meta,

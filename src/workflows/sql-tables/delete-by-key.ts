@@ -4,7 +4,7 @@ import type { Send, SqlKind, Value } from '../../databases/sql/index.ts'
 /** The maximum number of keys in one statement. */
 const KEYS_MAX = 500
 
-export interface KeyedRows {
+interface KeyedRows {
   /** As `quoted` returns it. */
   readonly table: string
   /** The columns of the primary key, or its first ones. String columns must have a type from `columnsOf`. */

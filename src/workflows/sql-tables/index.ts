@@ -7,7 +7,6 @@ export {
   isOutcomeUnknown,
   MISSED_MS,
 } from './application-tables.ts'
-export { deleteByKey, type KeyedRows } from './delete-by-key.ts'
-export type { JoinedCall, JoinOptions } from './join.ts'
-export { Retention, type RetentionParts, retentionOption } from './retention.ts'
-export type { TablesPlan } from './table-setup.ts'
+export { deleteByKey } from './delete-by-key.ts'
+export { Retention, retentionOption } from './retention.ts'
+export type { JoinOptions } from './transaction-joiner.ts'

@@ -1,5 +1,5 @@
 import { systemClock, waitAtMost } from '../../base/index.ts'
-import type { Send } from '../../databases/sql/index.ts'
+import type { Send, SqlKind } from '../../databases/sql/index.ts'
 import {
   type Ask,
   ambientTransaction,
@@ -12,14 +12,15 @@ import {
   type SessionFacts,
   TableLocation,
 } from '../../databases/sql/index.ts'
-import { mysqlPoolSend } from './mysql-send.ts'
+import { mysqlPoolSend, mysqlSend } from './mysql-send.ts'
 import { type PostgresQuirks, postgresSend } from './postgres-send.ts'
-import { sendIn } from './send.ts'
 
 /**
  * How long a transaction waits for a second session. All of them may be held by transactions that wait in the same way.
  */
 export const SECOND_SESSION_MS = 1_000
+
+const NO_QUIRKS: PostgresQuirks = { mayRecode: () => false, transformsRows: false }
 
 interface AnyPool {
   readonly options?: { readonly transform?: { readonly row?: { readonly from?: unknown } } }
@@ -162,4 +163,9 @@ export class TableSessions {
     poolFacts.set(this.watch ?? this.#resource, facts)
     return facts
   }
+}
+
+/** Sends through a connection of any supported driver. Does not qualify table names. */
+export function sendIn(kind: SqlKind, client: unknown, quirks: PostgresQuirks = NO_QUIRKS): Send {
+  return kind === 'mysql' ? mysqlSend(client) : postgresSend(client, quirks)
 }

@@ -3,7 +3,6 @@ import { type Clock, toError, withinTime } from '../../../base/index.ts'
 import type { WaitingMessage } from '../message.ts'
 import type { RowHead, WaitingRow } from '../storage/rows.ts'
 import type { Backlog } from './backlog.ts'
-import { BatchSize } from './batch-size.ts'
 import type { PublisherLease } from './publisher-lease.ts'
 import type { Retries } from './retries.ts'
 
@@ -111,4 +110,50 @@ export class Delivery {
       `the outbox could not publish message ${id} to ${topic}; ${effect}. If the broker will never accept it, call setAside('${id}')`,
     )
   }
+}
+
+const MESSAGES_MAX = 200
+/** Half of what Kafka and NATS accept by default. */
+const BYTES_MAX = 512 * 1024
+/**
+ * The number of successful batches after a failure before the size grows. Otherwise every second batch would exceed a
+ * broker's limit.
+ */
+const SUCCESSES_BEFORE_GROWTH = 4
+
+/** The size limit of the next batch. It halves after a failure and doubles after successes. */
+class BatchSize {
+  #limit = MESSAGES_MAX
+  #successesToGrow = 0
+
+  get limit(): number {
+    return this.#limit
+  }
+
+  /** The first rows that fit into a batch, at least one. */
+  cut(rows: readonly WaitingRow[]): readonly WaitingRow[] {
+    let bytes = 0
+    const excess = rows.findIndex((row, index) => {
+      bytes += bytesOf(row)
+      return index > 0 && bytes > BYTES_MAX
+    })
+    if (excess === -1) return rows
+    // Avoid reading rows that won't fit into the next batch either.
+    this.#limit = excess
+    return rows.slice(0, excess)
+  }
+
+  succeeded(): void {
+    if (this.#successesToGrow > 0) this.#successesToGrow -= 1
+    if (this.#successesToGrow === 0) this.#limit = Math.min(MESSAGES_MAX, this.#limit * 2)
+  }
+
+  failed(messages: number): void {
+    this.#limit = Math.ceil(messages / 2)
+    this.#successesToGrow = SUCCESSES_BEFORE_GROWTH
+  }
+}
+
+function bytesOf({ message: { id, topic, key = '', body, headers } }: WaitingRow): number {
+  return Buffer.byteLength(body) + Buffer.byteLength(id + topic + key + JSON.stringify(headers))
 }

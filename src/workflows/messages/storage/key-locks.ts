@@ -1,7 +1,7 @@
 import type { SqlKind } from '../../../databases/sql/index.ts'
 import { type Frequent, frequent, type Send } from '../../../databases/sql/index.ts'
 import { deleteByKey } from '../../sql-tables/index.ts'
-import { placeholders } from './placeholders.ts'
+import { placeholders } from './rows.ts'
 
 /** The maximum number of rows that one clean-up deletes. */
 export const KEYS_MAX = 1_000

@@ -1,7 +1,7 @@
 import type { Send } from '../../../databases/sql/index.ts'
 import { insertNew, type SqlKind } from '../../../databases/sql/index.ts'
 import { deleteByKey } from '../../sql-tables/index.ts'
-import { placeholders } from './placeholders.ts'
+import { placeholders } from './rows.ts'
 
 // A mark is a row in the table of keys. Keys of messages have no control characters, so the two can't collide.
 //

@@ -7,8 +7,8 @@ import type { WaitingMessage } from '../message.ts'
 import { KEYS_MAX, KeyLocks } from './key-locks.ts'
 import { MessageMarks } from './message-marks.ts'
 import { OutboxMeta } from './outbox-meta.ts'
-import { placeholders } from './placeholders.ts'
 import type { RowHead, Selection, WaitingRow } from './rows.ts'
+import { placeholders } from './rows.ts'
 
 const VERSION = 1
 /**

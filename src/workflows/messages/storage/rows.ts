@@ -35,3 +35,8 @@ export interface Selection {
 export function headOf({ number, id, topic, key }: RowHead): RowHead {
   return { number, id, topic, key }
 }
+
+/** `?, ?, ?` for three values. */
+export function placeholders(values: readonly unknown[], each = '?', separator = ', '): string {
+  return values.map(() => each).join(separator)
+}

@@ -1,7 +1,7 @@
 import { type Clock, sleep, toError } from '../../../base/index.ts'
 import { supervised } from '../../../databases/sql/index.ts'
 import { Refused } from '../errors.ts'
-import { refusalReasonOf } from '../execution/refusal.ts'
+import { refusalMessageOf } from '../execution/refusal.ts'
 import { stepNoteIn } from '../journal/notes.ts'
 import type { EventRow, SagaHistory, SagaRow } from '../journal/saga-rows.ts'
 import { fromStoredJson, type Stored, wellFormed } from '../json-values.ts'
@@ -96,7 +96,8 @@ class DryRun implements Saga {
       .then(() => supervised(ignored, () => this.#code.run(this, fromStoredJson(this.#row.input))))
       .then(
         () => 'ends',
-        (error: unknown) => (refusalReasonOf(error) === undefined ? `throws ${String(toError(error))}` : 'compensates'),
+        (error: unknown) =>
+          refusalMessageOf(error) === undefined ? `throws ${String(toError(error))}` : 'compensates',
       )
     const end = await Promise.race([ended, this.#succeeded.fired.then(() => undefined), this.#idle()])
     // Steps that the function did not await may follow.

@@ -1,8 +1,8 @@
 import type { Clock } from '../../../base/index.ts'
-import { unlessMissing } from '../journal/missing-table.ts'
 import { VERSION_NOTE } from '../journal/notes.ts'
 import type { SagaJournal } from '../journal/saga-journal.ts'
 import type { SagaRow } from '../journal/saga-rows.ts'
+import { unlessMissing } from '../journal/tables.ts'
 import type { SagaCode } from '../saga.ts'
 import { dryRun } from './dry-run.ts'
 

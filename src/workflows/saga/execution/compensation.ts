@@ -5,7 +5,7 @@ import type { StepRow } from '../journal/saga-rows.ts'
 import { isDueAfterReturn, mustBeUndone } from '../replay/receipts.ts'
 import { truncated } from '../replay/stored-error.ts'
 import type { OwnedSaga } from './owned-saga.ts'
-import { refusalReasonOf } from './refusal.ts'
+import { refusalMessageOf } from './refusal.ts'
 
 /** Compensates or confirms one step, and records that in its receipt. */
 export type FollowUp = (receipt: StepRow) => Promise<unknown>
@@ -109,7 +109,7 @@ export class Compensator {
         if (thrown instanceof NotWritten) await saga.refresh()
         else await saga.resolveUnknown(thrown)
         if (saga.receipts.find(row.step)?.state === end) return undefined
-        const reason = refusalReasonOf(thrown)
+        const reason = refusalMessageOf(thrown)
         if (reason !== undefined) return reason
         const counts = !(await saga.isOutage(thrown))
         if (counts && followUps >= FAILURES_MAX) return toError(thrown).message

@@ -24,7 +24,7 @@ import { never, Signal } from '../signal.ts'
 import type { Compensator, FollowUp } from './compensation.ts'
 import type { EventWaits } from './event-waits.ts'
 import type { OwnedSaga } from './owned-saga.ts'
-import { refusalReasonOf } from './refusal.ts'
+import { refusalMessageOf } from './refusal.ts'
 import type { StepRunner } from './step-runner.ts'
 import type { UnhandledRejections } from './unhandled-rejections.ts'
 
@@ -99,7 +99,7 @@ export class FunctionRun implements Saga {
         await this.#divergence.beforeEnd('returns').then(() => this.#untilStepsEnd())
       return result
     } catch (thrown) {
-      const reason = saga.reason ?? functionRefusalReasonOf(thrown)
+      const reason = saga.reason ?? functionRefusalMessageOf(thrown)
       // Before waiting for the other steps, which might otherwise be retried forever.
       if (reason !== undefined) await this.#beginCompensation(reason, thrown)
       await this.#untilStepsEnd()
@@ -332,8 +332,8 @@ export class FunctionRun implements Saga {
   }
 }
 
-/** Like `refusalReasonOf`, but also accepts the `AggregateError` of `Promise.any` if all of its errors are refusals. */
-function functionRefusalReasonOf(thrown: unknown): string | undefined {
-  const reasons = thrown instanceof AggregateError ? thrown.errors.map(refusalReasonOf) : []
-  return reasons.length > 0 && !reasons.includes(undefined) ? reasons.join('; ') : refusalReasonOf(thrown)
+/** Like `refusalMessageOf`, but also accepts the `AggregateError` of `Promise.any` if all of its errors are refusals. */
+function functionRefusalMessageOf(thrown: unknown): string | undefined {
+  const reasons = thrown instanceof AggregateError ? thrown.errors.map(refusalMessageOf) : []
+  return reasons.length > 0 && !reasons.includes(undefined) ? reasons.join('; ') : refusalMessageOf(thrown)
 }

@@ -19,7 +19,6 @@ import { truncated } from '../replay/stored-error.ts'
 import type { SagaRunParts } from '../runner/runner-parts.ts'
 import type { CodeChanges } from '../saga.ts'
 import { never } from '../signal.ts'
-import { withObstacle, withoutObstacle } from '../stuck-reason.ts'
 import { CommitBarrier } from './commit-barrier.ts'
 import type { RetryPacer } from './retry-pacer.ts'
 
@@ -331,4 +330,17 @@ function isWritten(write: Promise<void>): Promise<boolean> {
       throw thrown
     },
   )
+}
+
+const SEPARATOR = '; but '
+const OBSTACLE = /; but (?:step .+? can't be compensated: |its code no longer reaches )[\s\S]*$/
+
+/** The `problem` of a stuck saga: why it is compensating, and why compensation can't proceed. */
+function withObstacle(reason: string, obstacle: string): string {
+  return `${reason}${SEPARATOR}${obstacle}`
+}
+
+/** The inverse of `withObstacle`: only the reason why the saga is compensating. */
+function withoutObstacle(problem: string | undefined): string | undefined {
+  return problem?.replace(OBSTACLE, '')
 }

@@ -12,7 +12,7 @@ const CONSTRAINTS = new Set([1022, 1048, 1062, 1169, 1216, 1217, 1451, 1452, 155
  *
  * @returns the reason for the refusal; undefined if the error is transient
  */
-export function refusalReasonOf(thrown: unknown): string | undefined {
+export function refusalMessageOf(thrown: unknown): string | undefined {
   for (const error of withCauses(thrown)) {
     if (error instanceof Refused || isVote(error)) return error.message
     if (isConstraint(error)) return messageOf(error)

@@ -11,7 +11,7 @@ import type { SagaRunParts } from '../runner/runner-parts.ts'
 import type { CallContext, CompensationContext, StepLimits } from '../saga.ts'
 import { compensationKeyOf, encodeKey, isHeaderValue, plainKey } from './idempotency-keys.ts'
 import type { OwnedSaga } from './owned-saga.ts'
-import { refusalReasonOf } from './refusal.ts'
+import { refusalMessageOf } from './refusal.ts'
 
 const ATTEMPT_MS = 30_000
 
@@ -183,7 +183,7 @@ export class StepRunner {
           if (saga.reason !== undefined) throw new Refused(saga.reason)
           continue
         }
-        const reason = refusalReasonOf(thrown)
+        const reason = refusalMessageOf(thrown)
         if (reason !== undefined) return refuse(reason, attempt === 1, thrown)
         const counts = !(Number.isFinite(limit) && (await attempts.isOutage?.(thrown)))
         if (counts && attempt >= limit)

@@ -1,7 +1,7 @@
 import type { Logger } from '../../../base/index.ts'
 import { toError } from '../../../base/index.ts'
 import { Refused } from '../errors.ts'
-import { refusalReasonOf } from './refusal.ts'
+import { refusalMessageOf } from './refusal.ts'
 
 /** The log fields that identify a saga. */
 interface Named {
@@ -72,6 +72,6 @@ export class UnhandledRejections {
     const cause = toError(reason)
     const source = this.#sources.get(cause) ?? 'a promise'
     const message = `${source} failed, and the function did not await it: ${cause.message}. Write await before each step`
-    return refusalReasonOf(cause) === undefined ? new Error(message, { cause }) : new Refused(message, { cause })
+    return refusalMessageOf(cause) === undefined ? new Error(message, { cause }) : new Refused(message, { cause })
   }
 }

@@ -1,5 +1,6 @@
+import type { Clock, Logger } from '../../../base/index.ts'
 import type { Send, SqlKind } from '../../../databases/sql/index.ts'
-import { type ApplicationTables, deleteByKey } from '../../sql-tables/index.ts'
+import { type ApplicationTables, deleteByKey, Retention } from '../../sql-tables/index.ts'
 import type { SagaTables } from './tables.ts'
 
 /**
@@ -8,6 +9,9 @@ import type { SagaTables } from './tables.ts'
  */
 const FOUND_MAX = 50_000
 const BATCH = 500
+
+/** The maximum interval between passes. Each pass scans the saga table. */
+const PASS_MS_MAX = 10 * 60_000
 
 type Key = readonly string[]
 
@@ -81,3 +85,19 @@ export class CleanUp {
 
 /** Rolls a batch back, so that its halves can be tried. */
 class PartlyGone extends Error {}
+
+/** Deletes sagas in the background, `retentionMs` after their end. */
+export function sagaRetention(cleanUp: CleanUp, retentionMs: number, clock: Clock, logger: Logger): Retention {
+  let pass: AsyncGenerator<number> | undefined
+  let nextPassMs = 0
+  const deleteBatch = async (): Promise<boolean> => {
+    if (pass === undefined) {
+      if (clock.monotonicMs() < nextPassMs) return false
+      nextPassMs = clock.monotonicMs() + Math.min(PASS_MS_MAX, retentionMs / 10)
+      pass = cleanUp.batches((await cleanUp.nowMs()) - retentionMs)
+    }
+    if ((await pass.next()).done === true) pass = undefined
+    return pass !== undefined
+  }
+  return new Retention({ what: 'ended sagas', retentionMs, deleteBatch, clock, logger })
+}

@@ -1,4 +1,7 @@
+import { InvalidOptionsError } from '../../../base/index.ts'
+import type { Send } from '../../../databases/sql/index.ts'
 import { SagaOverrideError } from '../errors.ts'
+import type { SagaJournal } from '../journal/saga-journal.ts'
 import type { SagaRow, StepRow } from '../journal/saga-rows.ts'
 import { confirmationOf, isDueAfterReturn, mustBeUndone } from '../replay/receipts.ts'
 
@@ -59,4 +62,39 @@ export function planOverride(
   }
   if (row.state === 'due') return { after: { ...row, state: 'done' }, effect: `${row.step} does not run` }
   return { after: { ...row, hasUndo: false }, effect: `${row.step} is not compensated, and its effects remain` }
+}
+
+/** Reads a saga and plans an override. @throws SagaOverrideError */
+export async function previewOverride(
+  journal: SagaJournal,
+  send: Send,
+  name: string,
+  id: string,
+  override: StepOverride,
+): Promise<PlannedOverride> {
+  const row = await journal.find(send, name, id)
+  if (row === undefined) throw new SagaOverrideError(`there is no saga ${name} ${id}`)
+  return planOverride(row, await journal.steps(send, row), override)
+}
+
+/** Applies an override, records its author and resumes the saga, all in one transaction. @throws SagaOverrideError */
+export async function applyOverride(
+  journal: SagaJournal,
+  name: string,
+  id: string,
+  override: StepOverride,
+  author: OverrideAuthor,
+): Promise<PlannedOverride> {
+  for (const key of ['by', 'reason'] as const) {
+    const text: unknown = author?.[key]
+    if (typeof text !== 'string' || text.trim() === '') throw new InvalidOptionsError(key, 'a string', text)
+  }
+  return journal.runOnce(async (send) => {
+    await journal.operations.lock(send, name, id)
+    const planned = await previewOverride(journal, send, name, id, override)
+    await journal.operations.replaceStep(send, name, id, planned.after)
+    await journal.overrides.add(send, name, id, { step: override.step, action: override.action, ...author })
+    await journal.operations.retry(send, name, id)
+    return planned
+  })
 }

@@ -1,15 +1,14 @@
 import type { Transaction } from '../../../client/index.ts'
 import type { Send } from '../../../databases/sql/index.ts'
 import { SagaOverrideError, SagaTablesError } from '../errors.ts'
-import { unlessMissing } from '../journal/missing-table.ts'
 import { SagaJournal } from '../journal/saga-journal.ts'
 import type { EventRow, EventState, SagaState, StepRow, StepState } from '../journal/saga-rows.ts'
-import { DEFAULT_SAGA_TABLE } from '../journal/tables.ts'
+import { DEFAULT_SAGA_TABLE, unlessMissing } from '../journal/tables.ts'
 import { checkName, fromStoredJson, isValue, toStoredJson } from '../json-values.ts'
-import { override, previewOverride } from '../override.ts'
 import { type SagaView, sagaViewOf } from '../saga-view.ts'
 import { openDatabaseUrl, type UrlDatabase } from './database-url.ts'
 import type { OverrideAuthor, StepOverride } from './step-override.ts'
+import { applyOverride, previewOverride } from './step-override.ts'
 
 export interface StoredStep {
   readonly step: string
@@ -123,7 +122,7 @@ export class StoredSagas {
 
   /** Overrides a step of a stuck saga, and resumes the saga. @throws SagaOverrideError */
   async override(name: string, id: string, decision: StepOverride, author: OverrideAuthor): Promise<void> {
-    await this.#withTableErrors(() => override(this.#journal, name, id, decision, author))
+    await this.#withTableErrors(() => applyOverride(this.#journal, name, id, decision, author))
   }
 
   async close(): Promise<void> {

@@ -2,7 +2,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { quiet, useApplication } from '../../../../lab/support/saga/application.ts'
 import { drivers } from '../../../../lab/support/saga/ledgers.ts'
 import { sleep, systemClock } from '../../../base/index.ts'
-import { sendIn } from '../../sql-tables/send.ts'
+import { sendIn } from '../../sql-tables/table-sessions.ts'
 import { Refused, type Saga, type SagaOptions, Sagas } from '../index.ts'
 
 class Declined extends Refused {

@@ -1,4 +1,0 @@
-/** `?, ?, ?` for three values. */
-export function placeholders(values: readonly unknown[], each = '?', separator = ', '): string {
-  return values.map(() => each).join(separator)
-}
