@@ -10,7 +10,10 @@ import { MISSED_MS } from '../../../src/workflows/sql-tables/index.ts'
 import type { SimSession } from '../databases/index.ts'
 import type { SimApplication } from '../sql-tables/world.ts'
 
-/** The tables of outbox and inbox in a simulated database, which knows no SQL. Each method does to rows what its statement does. */
+/**
+ * The tables of outbox and inbox in a simulated database, which knows no SQL. Each method does to rows what its
+ * statement does.
+ */
 export function simTables({ concordat, resources }: SimApplication, nowMs: () => number, nextNumber: () => number) {
   const plainly = async <T>(work: (session: SimSession) => Promise<T>): Promise<T> => {
     const tx = currentTransaction()
@@ -50,7 +53,7 @@ export function simTables({ concordat, resources }: SimApplication, nowMs: () =>
       return value
     }
 
-    /** The worst case: each session seems to have ended, so living publishers are replaced too. */
+    /** The worst case: every session appears to have ended, so live publishers are replaced too. */
     override lease(_: Send, publisher: string) {
       return plainly(async (session) => {
         const row = await session.lock('lease', 1)

@@ -16,9 +16,12 @@ export class ShopWorld extends ApplicationWorld {
   onPoint: (point: ShopPoint, process: Process) => Promise<void> | void = () => {}
   /** How many deliveries the inbox dropped. */
   dropped = 0
-  /** Whether a message that the broker always rejects precedes the sales, with their key. An operator sets it aside after some time. */
+  /**
+   * Whether a message that the broker always rejects precedes the sales, with their key. An operator sets it aside
+   * after some time.
+   */
   hasRejectedMessage = false
-  /** All that the broker took. It delivers a message again each second until a consumer acknowledges it. */
+  /** The messages that the broker accepted. It redelivers each one every second until a consumer acknowledges it. */
   readonly #queue: (WaitingMessage & { dueMs: number })[] = []
   #lastNumber = 0
 

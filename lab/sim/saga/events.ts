@@ -7,7 +7,7 @@ import { sagaTables, WAKE } from '../../../src/workflows/saga/journal/tables.ts'
 import type { Row } from '../databases/index.ts'
 import { type Carrier, keyOf } from './journal.ts'
 
-/** What sagas in a simulated database wait for, and what they were told. */
+/** The event table in a simulated database. */
 export class SimEvents extends EventTable {
   readonly #nowMs: () => number
 

@@ -28,7 +28,7 @@ interface Call {
 const STATES: readonly SagaState[] = ['running', 'turning', 'turning', 'stuck', 'compensated', 'done']
 const STEP_STATES: readonly StepState[] = ['begun', 'done', 'refused', 'undone', 'due']
 
-/** Draws a call of the journal: two sagas, two runners, and epochs that are often outdated. */
+/** Generates a random journal call: two sagas, two runners, and epochs that are often stale. */
 function drawCall(prng: Prng, epochs: ReadonlyMap<string, number>): Call {
   const [id, runner, step, event] = [
     prng.pick(['1', '2']),
@@ -40,7 +40,7 @@ function drawCall(prng: Prng, epochs: ReadonlyMap<string, number>): Call {
   const owned = { name: 'saga', id, epoch }
   const [state, stepState, place] = [prng.pick(STATES), prng.pick(STEP_STATES), prng.between(1, 9)]
   const problem = prng.chance(0.5) ? 'no' : undefined
-  // Either it is late at once, or it never is.
+  // The event times out either immediately or never.
   const withinMs = prng.pick([undefined, 0, 10_000_000])
   const row = { step, place, state: stepState, hasUndo: prng.chance(0.5), result: '7' }
   const wanted = [{ name: 'saga', version: place % 2 }]
@@ -71,7 +71,7 @@ function drawCall(prng: Prng, epochs: ReadonlyMap<string, number>): Call {
   return { words: `${name} ${JSON.stringify({ ...owned, runner, event, withinMs, state, problem, row })}`, run }
 }
 
-/** What the call answers, and what the tables say afterwards. Times differ. */
+/** The call's result, and the contents of the tables afterwards. Timestamps differ. */
 async function answerOf(journal: SagaJournal, { run }: Call): Promise<unknown> {
   const answer = await journal
     .run(async (send) => run(journal, send))

@@ -31,8 +31,9 @@ const isOpen = (row: Row): boolean =>
 export const keyOf = (...parts: readonly string[]): string => parts.join('\n')
 
 /**
- * The sagas' tables in a simulated database. Each method does to rows what the statement of `SagaJournal` does, with the same locks, and
- * `journal.test.ts` compares both. Everything else is the production code: runner, steps, transactions, takeover.
+ * The sagas' tables in a simulated database. Each method does to rows what the statement of `SagaJournal` does, with
+ * the same locks, and `journal.test.ts` compares both. Everything else is the production code: runner, steps,
+ * transactions, takeover.
  */
 export class SimJournal extends SagaJournal {
   override readonly events: SimEvents
@@ -240,7 +241,7 @@ export class SimJournal extends SagaJournal {
     }))
   }
 
-  /** The hint at its worst: it calls living runners dead too. */
+  /** The worst case for this hint: it also reports live runners as dead. */
   override async hasEnded(): Promise<boolean> {
     return true
   }

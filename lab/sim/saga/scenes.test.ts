@@ -18,7 +18,7 @@ interface Scene {
   readonly scene: string
   /** Default: every second time. */
   readonly refuses?: boolean
-  /** Prepares the accident. @returns whether it has happened */
+  /** Sets up the fault. @returns whether it has occurred */
   readonly prepare: (played: SagaWorld) => () => boolean
 }
 
@@ -40,7 +40,7 @@ const diesAt =
 
 type Process = Parameters<SagaWorld['onPoint']>[1]
 
-/** Something happens when an application first passes a point of the saga. */
+/** Injects a fault when an application first passes a point of the saga. */
 const at =
   (step: string, when: string, act: (played: SagaWorld, process: Process) => Promise<void> | void): Scene['prepare'] =>
   (played) => {
@@ -53,14 +53,18 @@ const at =
     return () => happened
   }
 
-/** The process does nothing more until another one has taken its saga and ended it. */
+/** Pauses the process until another one has taken over its saga and finished it. */
 const standStill = (played: SagaWorld, process: Process): Promise<void> => {
   process.pause()
   played.world.after(10_000, () => process.resume())
   return sleep(process.clock, 1)
 }
 
-/** A person finds the saga stuck, mends the cause and lets it go on. @returns whether no step had been undone until then */
+/**
+ * An operator finds the saga stuck, fixes the cause and retries it.
+ *
+ * @returns whether no step had been compensated until then
+ */
 function mended(played: SagaWorld, problem: string, mend: () => void): () => boolean {
   let hasWaited = false
   played.onStuck = () => {
@@ -72,7 +76,7 @@ function mended(played: SagaWorld, problem: string, mend: () => void): () => boo
   return () => hasWaited
 }
 
-/** A standby takes over that lacks the commit of this step. The runner lives on, and remembers the step as done. */
+/** Promotes a standby that lacks the commit of this step. The runner survives, and remembers the step as done. */
 const losesCommit =
   (lost: string): Scene['prepare'] =>
   (played) => {

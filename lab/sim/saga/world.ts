@@ -19,9 +19,9 @@ export interface SagaWorldOptions extends WorldOptions {
 
 /** Two simulated applications that run one saga. */
 export class SagaWorld extends ApplicationWorld {
-  /** Called again and again while the saga is stuck. */
+  /** Called repeatedly while the saga is stuck. */
   onStuck = (): void => {}
-  /** What `begin` answered to the applications. */
+  /** The results of the applications' `begin` calls. */
   readonly begun: boolean[] = []
   /** Called at each point of a saga that an application passes. */
   onPoint: (point: SagaPoint, process: Process) => Promise<void> | void = () => {}
@@ -68,7 +68,7 @@ export class SagaWorld extends ApplicationWorld {
     return this.databases[0]!.store.committedRows('saga')[0]
   }
 
-  /** A person does something with the saga, through an application. */
+  /** Runs an operator's action on the saga, through an application. */
   operate(act: (saga: SagaDefinition<unknown, unknown>) => Promise<unknown>): void {
     const saga = this.#definitions.find(({ process }) => process.alive)
     if (saga === undefined) return
@@ -89,7 +89,7 @@ export class SagaWorld extends ApplicationWorld {
     })
     this.#definitions.unshift({ process, definition: saga })
     await insist(process, () => sagas.start())
-    // Both begin the same saga, and tell it everything, at about the same time.
+    // Both begin the same saga and send all of its events, at about the same time.
     await this.#begin(process, saga)
   }
 

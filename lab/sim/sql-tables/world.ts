@@ -10,13 +10,13 @@ import { type Note, SimWorld } from '../kernel/world.ts'
 /** The first one has Concordat's tables. */
 const DATABASES = ['flights', 'hotels']
 const APPLICATIONS = ['app-1', 'app-2']
-/** The shortest and the longest pause between two accidents. A saga takes less than 100 ms when nothing happens. */
+/** The shortest and the longest interval between two faults. Without faults, a saga takes less than 100 ms. */
 const PAUSES_MS: readonly (readonly [number, number])[] = [
   [0, 80],
   [0, 80],
   [500, 5_000],
 ]
-/** How long accidents go on. */
+/** How long faults are injected. */
 const HARASSED_MS = 15_000
 /** A copy, because a client with the silent logger itself warns on stderr. */
 const logger = { ...silentLogger }
@@ -57,18 +57,18 @@ export abstract class ApplicationWorld {
   }
 
   protected abstract run(application: SimApplication): Promise<void>
-  /** What has not ended yet. */
+  /** The unfinished work. */
   protected abstract unfinished(): string | undefined
   protected abstract problems(): readonly string[]
 
-  /** Runs the applications until their work has ended. @returns what is wrong then */
+  /** Runs the applications until their work has ended. @returns the violated invariants */
   async play(): Promise<readonly string[]> {
     for (const name of DATABASES) this.restart(name)
     this.fleet.start({ resources: (process) => DATABASES.map((name) => resourceOf(process, name)) })
     for (const name of APPLICATIONS) this.restart(name)
     const look = (): void => {
       const unfinished = this.unfinished() ?? APPLICATIONS.find((name) => this.world.process(name)?.paused)
-      // What a replaced process still does must be there.
+      // Include the late effects of a replaced process.
       if (unfinished === undefined) this.world.after(isLongRun ? 10_000 : 3_500, () => this.world.stop())
       else if (this.world.nowMs < END_MS) this.world.after(LOOK_MS, look)
       else this.world.fail('liveness', unfinished)
@@ -78,7 +78,7 @@ export abstract class ApplicationWorld {
     return this.world.failure === undefined ? this.problems() : [this.world.failure.what]
   }
 
-  /** Starts a database or an application, unless it runs. */
+  /** Starts a database or an application, unless it is already running. */
   restart(name: string): void {
     if (this.world.process(name) !== undefined) return
     const database = this.databases.find((each) => each.name === name)
@@ -149,7 +149,7 @@ function resourceOf(process: Process, name: string) {
   return simResource(process, { name, engine: 'postgres', sessions: SESSIONS, witness: false })
 }
 
-/** Repeats what a database refused while it was away. */
+/** Retries an operation that failed while a database was down. */
 export async function insist<T>(process: Process, work: () => Promise<T>): Promise<T> {
   for (;;) {
     try {

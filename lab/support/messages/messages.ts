@@ -12,10 +12,10 @@ export interface Words {
   count(table: string): Promise<number>
 }
 
-/** A broker that keeps what it is given. */
+/** A broker that records the messages that it receives. */
 export class Broker {
   readonly messages: WaitingMessage[] = []
-  /** Called with each batch before it is taken. */
+  /** Called with each batch before it is accepted. */
   onBatch: (messages: readonly WaitingMessage[]) => Promise<unknown> | undefined = () => undefined
 
   readonly publish = async (messages: readonly WaitingMessage[]): Promise<void> => {

@@ -66,7 +66,7 @@ export class Publishing {
     this.rows = this.rows.filter(({ number }) => !numbers.includes(number))
   }
 
-  /** Starts the publisher, unless it runs, and lets `ms` pass. */
+  /** Starts the publisher if necessary, and advances the clock by `ms`. */
   run(ms = 0): Promise<void> {
     this.publisher.start()
     return this.clock.advance(ms)

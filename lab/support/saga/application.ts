@@ -15,9 +15,9 @@ export interface TestApplication {
   readonly servers: LocalServers
   readonly ledger: Ledger
   readonly concordat: Concordat
-  /** The application in one more process. It is closed when the test ends. */
+  /** Another process of the application. It is closed when the test ends. */
   start(seams?: SagaSeams): Sagas
-  /** The words in its database that begin so. */
+  /** The words in its database that have this prefix. */
   found(beginning: string): Promise<readonly string[]>
 }
 

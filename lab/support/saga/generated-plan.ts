@@ -3,33 +3,33 @@ import type { CrashedSaga } from '../../../src/workflows/saga/index.ts'
 
 /**
  * - `step`: in a transaction. Without `undo` it has no compensation.
- * - `call`: outside of transactions, to a service that tells repetitions by the key.
+ * - `call`: outside transactions, to a service that deduplicates by the key.
  * - `reservation`: tried, then confirmed or cancelled.
- * - `declined`: is refused when it is asked first, and the function then does something else instead.
- * - `event`: waits for an answer.
- * - `pause`: waits for a time.
+ * - `declined`: refused at the first attempt, after which the function runs a fallback.
+ * - `event`: waits for an event.
+ * - `pause`: sleeps.
  */
 export interface Part {
   readonly kind: 'step' | 'call' | 'reservation' | 'declined' | 'event' | 'pause'
   readonly name: string
   readonly undo: boolean
-  /** Each thing that it does fails when it is tried first. */
+  /** Whether each of its actions fails at the first attempt. */
   readonly stumbles: boolean
   /** The databases in which it works. The first one has the saga's tables. */
   readonly places: readonly number[]
 }
 
-/** A small saga. Parts in one list run side by side. */
+/** A small saga. Parts in the same list run in parallel. */
 export interface Plan {
   readonly parts: readonly (readonly Part[])[]
-  /** Whether the function says no at its end. */
+  /** Whether the function throws a refusal at its end. */
   readonly refuses: boolean
 }
 
 const KINDS: readonly Part['kind'][] = ['step', 'step', 'step', 'call', 'call', 'reservation', 'declined', 'event']
 const PLACES: readonly Part['places'][] = [[0], [0], [0], [1], [0, 1]]
 
-/** Draws a saga of one to three parts. */
+/** Generates a random saga of one to three parts. */
 export function drawPlan(prng: Prng): Plan {
   const draw = (kind: Part['kind'], name: string, undo: boolean): Part => {
     return { kind, name, undo, stumbles: prng.chance(0.1), places: kind === 'call' ? [0] : prng.pick(PLACES) }
@@ -44,7 +44,7 @@ export function drawPlan(prng: Prng): Plan {
   return { parts, refuses: prng.chance(0.5) }
 }
 
-/** What the events of a plan are told. */
+/** The data to send for the events of a plan. */
 export function eventsOf({ parts }: Plan): Readonly<Record<string, number>> {
   const events = parts.flat().filter(({ kind }) => kind === 'event')
   return Object.fromEntries(events.map(({ name }, index) => [name, index]))
@@ -58,7 +58,7 @@ export interface Effect {
 }
 
 /**
- * What is wrong after a saga has ended.
+ * The invariants that an ended saga violates.
  *
  * @param effects in their order
  * @param paid the steps whose calls have taken money

@@ -6,7 +6,7 @@ import type { Effect, Part, Plan } from './generated-plan.ts'
 export interface Effects {
   /** Adds a row to a database, in the running transaction. */
   add(saga: Saga, place: number, row: EffectRow, tx: Transaction): Promise<unknown>
-  /** Takes money, once for a key. */
+  /** Charges at most once for each key. */
   pay(saga: Saga, key: string): Promise<unknown>
   refund(saga: Saga, key: string): Promise<unknown>
 }
@@ -22,7 +22,7 @@ export interface EffectRow {
 /** Runs the sagas that plans describe. */
 export class GeneratedSagas {
   readonly #effects: Effects
-  /** What was tried before. It fails or is refused only then. */
+  /** The actions that were already attempted. An action fails or is refused only at its first attempt. */
   readonly #tried = new Set<string>()
   #count = 0
 
@@ -70,7 +70,7 @@ export class GeneratedSagas {
   #pay(saga: Saga, { name, undo, stumbles }: Part): Promise<unknown> {
     const send = async (what: 'pay' | 'refund', key: string): Promise<void> => {
       await this.#effects[what](saga, key)
-      // The money has moved, and the answer is lost.
+      // The money has moved, but the response is lost.
       if (stumbles && this.#isFirst(`${key} ${what}`)) throw new Error('the answer was lost')
     }
     const refund = undo ? { compensate: (_: unknown, { key }: { key: string }) => send('refund', key) } : {}

@@ -33,7 +33,7 @@ export class GeneratedWorld {
     }
   }
 
-  /** What is wrong after a saga has ended. */
+  /** The invariants that an ended saga violates. */
   async problems(plan: Plan, { id, end }: Pick<CrashedSaga, 'id' | 'end'>): Promise<readonly string[]> {
     const found = this.#databases.map(async (database, place) => {
       const { rows } = await database.query('SELECT at, step, what FROM effects WHERE saga = $1', [id])

@@ -11,7 +11,7 @@ import { isLongRun } from '../base/extent.ts'
 /** A database with a table of what was done, over one driver. */
 export interface Ledger {
   readonly resource: Resource<unknown>
-  /** Notes a word in the running transaction; a word can't be there twice. */
+  /** Inserts a word in the current transaction. Words are unique. */
   add(word: string): Promise<unknown>
   remove(word: string): Promise<unknown>
   words(): Promise<string[]>
