@@ -1,7 +1,6 @@
 import type { NodeId } from '../../src/base/index.ts'
 import { simpleConfiguration } from '../../src/consensus/raft/membership/configuration.ts'
 import { Raft } from '../../src/consensus/raft/raft.ts'
-import { emptyRecoveredState } from '../../src/consensus/raft/recovered.ts'
 import type {
   RaftEffect,
   RaftEvent,
@@ -26,6 +25,7 @@ import {
   type SnapshotPosition,
   type Term,
 } from '../../src/protocol/raft-messages.ts'
+import { emptyRecoveredState } from './recovered-state.ts'
 
 export const id = (value: number) => value as NodeId
 export const term = (value: number) => value as Term

@@ -1,10 +1,10 @@
 import { assert, type Clock, type NodeId, toError, withPoints } from '../../base/index.ts'
 import { type Entry, EntryKind, type LogIndex, type SnapshotPosition, type Term } from '../../protocol/index.ts'
 import { type ConfigurationData, decodeConfiguration, entryBytes } from '../raft/index.ts'
+import { APPLY_POINTS } from './crash-points.ts'
 import type { DecisionLogHandler, FrozenState, StateRestore } from './decision-log.ts'
 import { ApplyFailedError } from './errors.ts'
 import type { MemberList } from './member-list.ts'
-import { APPLY_POINTS } from './raft-points.ts'
 
 /**
  * The time limit for applying entries in one turn of the event loop, so that a long replay does not delay heartbeats.

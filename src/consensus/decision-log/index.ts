@@ -1,6 +1,7 @@
 /** The interface of the replicated log, and what its two implementations (replica, etcd) share. */
 export type { FrozenAt } from './applier.ts'
 export { Applier } from './applier.ts'
+export { hitWrites, MESSAGE_POINTS } from './crash-points.ts'
 export type {
   DecisionLog,
   DecisionLogHandler,
@@ -38,13 +39,12 @@ export { formatEndpoint, isSameEndpoint, MemberList } from './member-list.ts'
 export type { ChangeOptions, MembersPlan, MembersRequest } from './members-request.ts'
 export { planMembers } from './members-request.ts'
 export type { MemberProblem, MemberRole, MembersView, MemberView } from './members-view.ts'
-export { hitWrites, MESSAGE_POINTS } from './raft-points.ts'
 export { randomBytes, randomId } from './randomness.ts'
 export { ReadBarriers } from './read-barriers.ts'
-export { TimeSlicer } from './slices.ts'
 export type { SnapshotHeader } from './snapshot-format.ts'
 export { decodeFooter, EMPTY_POSITION, FOOTER_BYTES, snapshotIdOf } from './snapshot-format.ts'
 export { SnapshotParser } from './snapshot-parser.ts'
 export { SnapshotStream } from './snapshot-stream.ts'
 export type { PieceSource } from './snapshot-writer.ts'
 export { encodeSnapshot } from './snapshot-writer.ts'
+export { TimeSlicer } from './time-slicer.ts'

@@ -1,9 +1,9 @@
 import { type Clock, type ClusterId, toError } from '../../base/index.ts'
 import type { FrozenAt } from './applier.ts'
 import type { FrozenState } from './decision-log.ts'
-import { TimeSlicer } from './slices.ts'
 import type { SnapshotHeader } from './snapshot-format.ts'
 import { encodeSnapshot } from './snapshot-writer.ts'
+import { TimeSlicer } from './time-slicer.ts'
 
 interface SnapshotStreamOptions {
   readonly clusterId: ClusterId

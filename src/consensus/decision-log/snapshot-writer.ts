@@ -1,5 +1,4 @@
 import { crc32 } from 'node:zlib'
-import type { TimeSlicer } from './slices.ts'
 import {
   CHUNK_BYTES_MAX,
   CHUNK_HEAD_BYTES,
@@ -9,6 +8,7 @@ import {
   encodeHeader,
   type SnapshotHeader,
 } from './snapshot-format.ts'
+import type { TimeSlicer } from './time-slicer.ts'
 
 /** The chunks collected for one write: about 256 KiB. */
 const CHUNKS_PER_WRITE = 4

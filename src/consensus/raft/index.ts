@@ -15,5 +15,4 @@ export { type ConfigurationData, decodeConfiguration, encodeConfiguration } from
 export { isConfirmation } from './membership/configuration-in-force.ts'
 export { hasQuorum } from './membership/quorum.ts'
 export { Raft } from './raft.ts'
-export { emptyRecoveredState } from './recovered.ts'
 export * from './types.ts'

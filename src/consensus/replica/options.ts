@@ -5,7 +5,7 @@ import type { Disk } from '../../wal/index.ts'
 import type { Member } from '../decision-log/index.ts'
 import { randomId } from '../decision-log/index.ts'
 import type { Configuration, Raft, RaftEffect, RaftOptions, RecoveredState } from '../raft/index.ts'
-import type { HealthFacts } from './health/index.ts'
+import type { HealthFacts } from './health/rules/index.ts'
 
 /** Timing and limits. Each has a default that suits a LAN. */
 export interface ReplicaTuning {

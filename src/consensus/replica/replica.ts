@@ -25,12 +25,12 @@ import {
 import { Raft, type RaftEffect } from '../raft/index.ts'
 import { DiskMonitor } from './health/disk-monitor.ts'
 import { FleetHealth } from './health/fleet-health.ts'
-import type { HealthFacts } from './health/index.ts'
+import type { HealthFacts } from './health/rules/index.ts'
 import { SafeStop } from './health/safe-stop.ts'
 import { LeadershipTransfer } from './leadership-transfer.ts'
-import { viewMembers } from './members/members-view.ts'
 import { bootstrapMembers, Membership } from './members/membership.ts'
 import type { PeerLinks } from './members/peer-links.ts'
+import { viewMembers } from './members/view-members.ts'
 import type { NodeContext } from './node-context.ts'
 import {
   completeTuning,

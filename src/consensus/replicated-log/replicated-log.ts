@@ -13,7 +13,7 @@ import {
   memberOf,
 } from './options.ts'
 import { type InspectedLog, inspectLog, type RecoveredLog, type RecoverOptions, recoverLog } from './recover.ts'
-import { encodeLogValue, UnstorableValueError } from './value.ts'
+import { encodeLogValue, UnstorableValueError } from './value-codec.ts'
 import type { Verification } from './verifier.ts'
 
 /** Larger data should be stored elsewhere, with only a key in the log. */

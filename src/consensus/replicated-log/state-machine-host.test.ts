@@ -4,7 +4,7 @@ import { CheckedMachine } from './checked-machine.ts'
 import { encodeEntry, type LogEntry } from './proposals/index.ts'
 import type { StateMachine } from './state-machine.ts'
 import { StateMachineHost } from './state-machine-host.ts'
-import { encodeLogValue } from './value.ts'
+import { encodeLogValue } from './value-codec.ts'
 
 const entry = (command: unknown, term: number) =>
   encodeEntry({ kind: 'command', run: 1, number: 1, term }, encodeLogValue(command, 'it'))

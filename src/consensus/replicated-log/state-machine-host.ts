@@ -7,7 +7,7 @@ import {
 } from '../decision-log/index.ts'
 import type { CheckedMachine } from './checked-machine.ts'
 import { decodeEntry, type LogEntry } from './proposals/index.ts'
-import { decodeLogValue } from './value.ts'
+import { decodeLogValue } from './value-codec.ts'
 
 /** The size of a snapshot's pieces. */
 const PIECE_BYTES = 64 * 1024

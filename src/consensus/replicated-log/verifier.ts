@@ -1,6 +1,6 @@
 import { type Clock, deferred, type Logger, type Timer, toError } from '../../base/index.ts'
 import { LogDivergedError, LogUnavailableError, StateMachineError } from './errors.ts'
-import { decodeLogValue, encodeLogValue } from './value.ts'
+import { decodeLogValue, encodeLogValue } from './value-codec.ts'
 
 // Nodes compare their states through the log, in the values of markers, which earlier releases ignore:
 //

@@ -12,7 +12,7 @@ import {
   sentOf,
   term,
 } from '../../../../lab/raft/one-node.ts'
-import { emptyRecoveredState } from '../recovered.ts'
+import { emptyRecoveredState } from '../../../../lab/raft/recovered-state.ts'
 import { Durability } from './durability.ts'
 import { Log } from './log.ts'
 

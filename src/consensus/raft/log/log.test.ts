@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { at, entriesOf, recoveredLog, term } from '../../../../lab/raft/one-node.ts'
-import { emptyRecoveredState } from '../recovered.ts'
+import { emptyRecoveredState } from '../../../../lab/raft/recovered-state.ts'
 import { ENTRY_MEMORY_BYTES } from './entry-cache.ts'
 import { Log } from './log.ts'
 import { ENTRY_OVERHEAD_BYTES } from './positions.ts'

@@ -3,19 +3,19 @@ import type { MemberProblem } from '../../decision-log/index.ts'
 import type { RaftStatus } from '../../raft/index.ts'
 import type { PeerLinks } from '../members/peer-links.ts'
 import type { NodeContext } from '../node-context.ts'
+import { describeProblem } from './describe-problem.ts'
 import {
   betterLeader,
   compareHealth,
   type Diagnosis,
   decodeFacts,
-  describeProblem,
   diagnose,
   encodeFacts,
   type HealthFacts,
   type HealthReport,
   NO_HISTORY,
   reviewLeader,
-} from './index.ts'
+} from './rules/index.ts'
 
 /** The interval at which members report their health to each other. */
 const REPORT_EVERY_MS = 1_000

@@ -4,7 +4,7 @@ import { hasQuorum, type RaftStatus } from '../../raft/index.ts'
 import type { PeerLinks } from '../members/peer-links.ts'
 import type { NodeContext } from '../node-context.ts'
 import type { FleetHealth } from './fleet-health.ts'
-import { reviewStop, type StopFacts, stampOf } from './index.ts'
+import { reviewStop, type StopFacts, stampOf } from './rules/index.ts'
 
 /** How long a member may take to acknowledge this node's stop request. Normally one round trip. */
 const ANSWER_MS = 1_500

@@ -6,9 +6,9 @@ import type { RecoveredState } from '../../raft/index.ts'
 import { openSnapshots, type StoredSnapshot } from '../snapshots/snapshot-store.ts'
 import { LoggedConfigurations } from '../storage/logged-configurations.ts'
 import { RecoveredRaftLog } from '../storage/recovered-log.ts'
-import { begunFrom } from './begun-recovery.ts'
 import { RecoveryRefusedError } from './errors.ts'
 import { readOnlyDisk } from './read-only-disk.ts'
+import { begunFrom } from './recovery-copy.ts'
 
 /** The content of a stopped node's directory. */
 export interface DirectoryReport {

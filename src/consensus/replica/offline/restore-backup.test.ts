@@ -6,7 +6,7 @@ import { crashEverywhere } from '../../../../lab/support/replica/crash-everywher
 import { ReplicaGroup, type TestNode } from '../../../../lab/support/replica/replica-group.ts'
 import { parseNodeId } from '../../../base/index.ts'
 import { WalNotEmptyError } from '../../../wal/index.ts'
-import { BackupReader } from './backup-file.ts'
+import { BackupReader } from './backup-reader.ts'
 import { type RestoreOptions, restoreBackup } from './restore-backup.ts'
 
 const NEW = parseNodeId(11)

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual, types } from 'node:util'
-import { describeType, isObjectPrototype, stepTo, UnstorableValueError } from '../value.ts'
+import { describeType, isObjectPrototype, stepTo, UnstorableValueError } from '../value-codec.ts'
 
 /**
  * A value as JSON. A JSON primitive represents itself; `[n]` is the object in row n; the rest is `['undefined']`,

@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { CodecError } from '../../../base/index.ts'
-import { decodeLogValue } from '../value.ts'
+import { decodeLogValue } from '../value-codec.ts'
 import { decodeState, encodeState, stateDigest } from './index.ts'
 
 const copyOf = <T>(state: T): T => decodeState(encodeState(state)) as T

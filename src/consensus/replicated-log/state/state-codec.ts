@@ -1,5 +1,5 @@
 import { CodecError } from '../../../base/index.ts'
-import { decodeLogValue, encodeLogValue, JSON_KIND, withKind } from '../value.ts'
+import { decodeLogValue, encodeLogValue, JSON_KIND, withKind } from '../value-codec.ts'
 import { type Cell, type Graph, type GraphRow, graphOf, type Integrity, isReference } from './graph.ts'
 
 // A state, as bytes. Nodes that restore it must behave like those that kept the original, so nothing may be lost.

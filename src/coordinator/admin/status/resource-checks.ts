@@ -3,7 +3,7 @@ import type { Resource, SetupProblem } from '../../../databases/sql/index.ts'
 
 /**
  * One small query for each database, so that changed settings are noticed soon. The members compare when each database
- * last answered; their limit (consensus/replica/health/diagnosis.ts) must stay above this.
+ * last answered; their limit (consensus/replica/health/rules/diagnosis.ts) must stay above this.
  */
 const CHECK_EVERY_MS = 3_000
 

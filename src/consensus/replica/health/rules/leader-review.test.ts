@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { type NodeId, parseNodeId } from '../../../base/index.ts'
+import { type NodeId, parseNodeId } from '../../../../base/index.ts'
 import type { HealthProblem } from './diagnosis.ts'
-import { type LeaderHistory, NO_HISTORY, reviewLeader } from './hand-over.ts'
+import { type LeaderHistory, NO_HISTORY, reviewLeader } from './leader-review.ts'
 
 const [ONE, TWO, THREE] = [1, 2, 3].map(parseNodeId) as [NodeId, NodeId, NodeId]
 const FULL: readonly HealthProblem[] = [{ kind: 'diskFull' }]

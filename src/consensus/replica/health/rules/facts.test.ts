@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { parseNodeId } from '../../../base/index.ts'
+import { parseNodeId } from '../../../../base/index.ts'
 import { decodeFacts, encodeFacts } from './facts.ts'
 
 test('decoded facts equal the encoded ones, also with fields of a later release', () => {

@@ -9,7 +9,7 @@ import {
   type Network,
   type TlsOptions,
 } from '../../protocol/wire/index.ts'
-import { LOG_NODE_PREFIX } from './log-port.ts'
+import { LOG_NODE_PREFIX } from './log-listener.ts'
 import type { LeaderRoute } from './proposer.ts'
 
 /** The polling interval while the leader's address is unknown. */

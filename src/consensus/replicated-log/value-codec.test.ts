@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { CodecError } from '../../base/index.ts'
-import { decodeLogValue, encodeLogValue } from './value.ts'
+import { decodeLogValue, encodeLogValue } from './value-codec.ts'
 
 test.each([
   null,

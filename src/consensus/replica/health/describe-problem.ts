@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../base/index.ts'
 import type { MemberProblem } from '../../decision-log/index.ts'
-import type { HealthProblem } from './diagnosis.ts'
+import type { HealthProblem } from './rules/diagnosis.ts'
 
 export function describeProblem(problem: HealthProblem, address: string | undefined): MemberProblem {
   const { kind } = problem

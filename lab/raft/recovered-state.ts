@@ -1,5 +1,5 @@
-import { NO_INDEX, NO_TERM } from '../../protocol/raft-messages.ts'
-import type { RecoveredState } from './types.ts'
+import type { RecoveredState } from '../../src/consensus/raft/types.ts'
+import { NO_INDEX, NO_TERM } from '../../src/protocol/raft-messages.ts'
 
 /** The state of a node with a new, empty disk. */
 export function emptyRecoveredState(): RecoveredState {

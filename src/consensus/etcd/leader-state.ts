@@ -1,7 +1,7 @@
 import type { Applier } from '../decision-log/index.ts'
 import type { EtcdClient } from './client/client.ts'
+import type { FencedLeadership } from './fenced-leadership.ts'
 import type { Keys } from './keys.ts'
-import type { FencedLeadership } from './leadership.ts'
 import type { EtcdLogReader, LogView } from './log-reader.ts'
 import { EtcdLogWriter } from './log-writer.ts'
 import type { EtcdLogOptions } from './options.ts'

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../base/index.ts'
+import type { NodeId } from '../../../../base/index.ts'
 import type { HealthFacts } from './facts.ts'
 
 /** A larger clock skew is a problem: from an hour on, transactions are refused as too old or too new. */

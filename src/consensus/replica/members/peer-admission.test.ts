@@ -7,7 +7,7 @@ import type { LogIndex } from '../../../protocol/index.ts'
 import { type Hello, type NodeIdentity, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../../protocol/wire/index.ts'
 import { MemberList } from '../../decision-log/member-list.ts'
 import { simpleConfiguration } from '../../raft/index.ts'
-import { PeerAdmission } from './admission.ts'
+import { PeerAdmission } from './peer-admission.ts'
 import { PeerIdentities } from './peer-identities.ts'
 
 const US = parseNodeId(1)

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../base/index.ts'
+import type { NodeId } from '../../../../base/index.ts'
 
 /** What a member reports so that planned shutdowns do not cost the fleet its majority. Sent as JSON. */
 export interface StopFacts {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../../../lab/support/base/extent.ts'
-import { type NodeId, Prng, parseNodeId } from '../../../base/index.ts'
-import { reviewStop, type StopFacts, stampOf } from './stopping.ts'
+import { isLongRun } from '../../../../../lab/support/base/extent.ts'
+import { type NodeId, Prng, parseNodeId } from '../../../../base/index.ts'
+import { reviewStop, type StopFacts, stampOf } from './stop-review.ts'
 
 const SEEDS = isLongRun ? 3_000 : 100
 

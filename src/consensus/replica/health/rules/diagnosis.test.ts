@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type NodeId, parseNodeId } from '../../../base/index.ts'
+import { type NodeId, parseNodeId } from '../../../../base/index.ts'
 import { compareHealth, diagnose, type HealthReport } from './diagnosis.ts'
 
 const HOUR_MS = 3_600_000

@@ -1,5 +1,5 @@
-import { type NodeId, parseJson, parseNodeId } from '../../../base/index.ts'
-import type { StopFacts } from './stopping.ts'
+import { type NodeId, parseJson, parseNodeId } from '../../../../base/index.ts'
+import type { StopFacts } from './stop-review.ts'
 
 /** The facts that a member reports about itself, about once a second. diagnosis.ts interprets them. */
 export interface HealthFacts {

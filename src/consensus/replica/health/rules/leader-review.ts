@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../base/index.ts'
+import type { NodeId } from '../../../../base/index.ts'
 import { compareHealth, type Diagnosis } from './diagnosis.ts'
 
 /**
