@@ -1,12 +1,12 @@
+import type { ClusterId } from '../../base/index.ts'
 import type { EtcdClient } from './client/client.ts'
 import type { KeyValue, Operation, OperationResult } from './client/messages.ts'
 import { EtcdLogForeignError, EtcdLogRolledBackError } from './errors.ts'
-import { identify } from './identity.ts'
 import type { Keys } from './keys.ts'
 import { agreesWith, type History, readHistory } from './leadership-history.ts'
 import type { EtcdLogOptions } from './options.ts'
 import { markRollback, type Rollback, readRollbackMark } from './rollback-mark.ts'
-import { readHead, readIdentity } from './values.ts'
+import { LOG_FORMAT, newIdentity, readHead, readIdentity } from './values.ts'
 
 /** The last entry that this coordinator passed on to its state machine. */
 export interface AppliedPosition {
@@ -69,7 +69,7 @@ export class Continuity {
    */
   async identify(): Promise<void> {
     if (this.#storeId !== '') return
-    const found = await identify(this.#parts.client, this.#parts.keys, this.#parts)
+    const found = await claimPrefix(this.#parts.client, this.#parts.keys, this.#parts)
     this.#storeId ||= found
   }
 
@@ -154,4 +154,38 @@ function findRollback(state: LogState, { index, leadership }: AppliedPosition, r
   if (!agreesWith(state.history, index, leadership)) return `its entry ${index} was replaced`
   if (state.revision < revision) return `etcd's revision went back from ${revision} to ${state.revision}`
   return undefined
+}
+
+interface IdentityOptions {
+  readonly clusterId: ClusterId
+  readonly randomFill: (bytes: Uint8Array) => void
+}
+
+/**
+ * Checks that the prefix belongs to this fleet, or claims it if it is unused.
+ *
+ * @returns the log's id
+ * @throws EtcdLogForeignError, GrpcError
+ */
+async function claimPrefix(client: EtcdClient, keys: Keys, options: IdentityOptions): Promise<string> {
+  const { clusterId } = options
+  const own = newIdentity(clusterId, options)
+  const { succeeded, results } = await client.transact({
+    compare: [{ key: keys.identity, target: 'createRevision', equals: 0 }],
+    success: [{ kind: 'put', key: keys.identity, value: JSON.stringify(own) }],
+    failure: [{ kind: 'range', key: keys.identity }],
+  })
+  if (succeeded) return own.storeId
+  const found = readIdentity(results[0]!.keyValues[0]!.value)
+  if (found.cluster !== clusterId) {
+    throw new EtcdLogForeignError(
+      `the keys under ${keys.prefix} in etcd belong to the cluster ${found.cluster}, and this coordinator is one of ${clusterId}. Nothing was changed; correct cluster or log.prefix`,
+    )
+  }
+  if (found.format > LOG_FORMAT) {
+    throw new EtcdLogForeignError(
+      `a newer release wrote the keys under ${keys.prefix} in etcd, in format ${found.format}. Nothing was changed; start that release`,
+    )
+  }
+  return found.storeId
 }

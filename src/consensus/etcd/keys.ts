@@ -3,7 +3,7 @@
  *
  *     identity              which fleet the log belongs to, and its format
  *     head                  the last entry of the log; every append compares and rewrites it
- *     history               the leaderships that appended to the log; see history.ts
+ *     history               the leaderships that appended to the log; see leadership-history.ts
  *     leader                the leading coordinator; attached to its lease
  *     log/<last index>      a batch of entries; the key names the last one
  *     nodes/<node id>       a running coordinator and its address; attached to its lease

@@ -7,10 +7,10 @@ import type { KeyValue, WatchResponse } from './client/messages.ts'
 import type { Continuity, LogState } from './continuity.ts'
 import type { Keys } from './keys.ts'
 import { type History, leadershipAt } from './leadership-history.ts'
-import { LiveBatches } from './live-log.ts'
 import { type RollbackMark, readRollbackMark } from './rollback-mark.ts'
 import type { ReadPage } from './snapshot-reader.ts'
 import type { NewestSnapshot } from './snapshot-taker.ts'
+import { LiveBatches } from './snapshot-taker.ts'
 import {
   checksumOf,
   decodeBatch,

@@ -3,8 +3,7 @@ import { settle, VirtualClock } from '../../../lab/support/base/virtual-clock.ts
 import { deferred, silentLogger } from '../../base/index.ts'
 import { MemberList } from '../decision-log/member-list.ts'
 import { Keys } from './keys.ts'
-import { LiveBatches } from './live-log.ts'
-import { EtcdSnapshotTaker } from './snapshot-taker.ts'
+import { EtcdSnapshotTaker, LiveBatches } from './snapshot-taker.ts'
 
 test('a snapshot that falls due while another one is written follows it, even if nothing more is applied', async () => {
   const live = new LiveBatches()

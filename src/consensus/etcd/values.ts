@@ -38,7 +38,7 @@ export interface Leader {
 
 /** The value of the leader's key. */
 export interface Candidate extends Leader {
-  /** A random id; see history.ts. */
+  /** A random id; see leadership-history.ts. */
   readonly leadership: number
 }
 

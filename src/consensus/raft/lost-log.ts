@@ -7,7 +7,7 @@ import type { Configuration } from './types.ts'
 // A node D lost a part of its log, or its votes, to damage. It records that in a durable *lost-log mark*, which
 // messages and status report as `doubtful`. D must not contradict acknowledgements and votes that it gave and no longer
 // remembers. (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, show what happens
-// when such a node takes part as if nothing had happened.)
+// when such a node takes part as if nothing had happened.) Below, "the loss" is the moment at which the mark is set.
 //
 // While D has the mark, it neither votes nor campaigns, and no leader counts its answers: to the others it is a crashed
 // node. Raft is safe with crashed nodes. Whatever D acknowledged was held by a majority, and every majority of voters

@@ -15,7 +15,8 @@ import {
 import { onAppendEntries, onFollowerDurable } from './following.ts'
 import { onCompact } from './log/compaction.ts'
 import { onLostLogCleared, tickLostLog } from './lost-log.ts'
-import { advanceConfiguration, onChangeConfiguration } from './membership/configuration-change.ts'
+import { advanceConfiguration, isChangePending, onChangeConfiguration } from './membership/configuration-change.ts'
+import type { Progress } from './progress.ts'
 import { onPropose } from './proposing.ts'
 import { quietTicksOf } from './quiet-ticks.ts'
 import { onReadIndexResponse, tickForwardedReads } from './reads/read-forwarding.ts'
@@ -31,7 +32,6 @@ import {
 import { onRest } from './resting.ts'
 import { onChunkStored, onInstallSnapshot, onSnapshotInstalled, onSnapshotRejected } from './snapshot-receiving.ts'
 import { onInstallSnapshotResponse, onSnapshotFailed, tickSnapshots } from './snapshot-sending.ts'
-import { statusOf } from './status.ts'
 import { onTransferLeadership, tickTransfer } from './transfer.ts'
 import type { RaftEffect, RaftEvent, RaftOptions, RaftStatus, RecoveredState, WriteId } from './types.ts'
 import { validate } from './validate.ts'
@@ -222,4 +222,40 @@ export class Raft {
     onFollowerDurable(core)
     onLeaderDurable(core)
   }
+}
+
+/** Returns an independent copy of the state. */
+function statusOf(core: Core): RaftStatus {
+  const { nodeId, role, currentTerm, votedFor, leader, commitIndex, lastApplied, leading } = core
+  return {
+    nodeId,
+    role,
+    currentTerm,
+    votedFor,
+    leader,
+    commitIndex,
+    lastApplied,
+    lastIndex: core.log.lastIndex,
+    durableIndex: core.durability.durableIndex,
+    serving: leading?.serving ?? false,
+    uncommittedBytes: leading?.uncommittedBytes ?? 0,
+    baseIndex: core.log.baseIndex,
+    configuration: core.configuration,
+    changePending: leading !== undefined && isChangePending(core, leading),
+    doubtful: core.hasLostLog,
+    transferTarget: leading?.transfer?.target,
+    followers: [...(leading?.followers ?? [])].map(([follower, progress]) => ({
+      nodeId: follower,
+      matchIndex: progress.matchIndex,
+      nextIndex: progress.nextIndex,
+      state: stateOf(progress),
+      // Just after a check of the quorum no follower has answered in the new period yet.
+      recentlyActive: progress.recentlyActive || progress.wasActive,
+      doubtful: progress.hasLostLog,
+    })),
+  }
+}
+
+function stateOf(progress: Progress): 'probe' | 'replicate' | 'loading' | 'snapshot' {
+  return progress.load === undefined ? progress.state : 'loading'
 }

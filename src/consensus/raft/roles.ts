@@ -3,8 +3,7 @@ import { type Entry, EntryKind, type Term } from '../../protocol/raft-messages.t
 import type { Core } from './core.ts'
 import { Leadership } from './leadership.ts'
 import { offset } from './log/positions.ts'
-import { refuseForwardedReads } from './reads/read-forwarding.ts'
-import { refuseReads } from './reads/refusing-reads.ts'
+import { refuseForwardedReads, refuseReads } from './reads/read-forwarding.ts'
 import type { Role } from './types.ts'
 
 // The four roles and their transitions (Figure 4, with the pre-candidate of thesis §9.6):

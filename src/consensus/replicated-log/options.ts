@@ -1,6 +1,7 @@
 import {
   type Address,
   type ClusterId,
+  ConcordatError,
   InvalidOptionsError,
   isLoopback,
   type Logger,
@@ -11,7 +12,6 @@ import {
 } from '../../base/index.ts'
 import { logReloads, TlsMaterial, type TlsOptions } from '../../protocol/wire/index.ts'
 import type { Member } from '../decision-log/index.ts'
-import { consoleLogger } from './console-log.ts'
 import type { StateMachine } from './state-machine.ts'
 
 /** Options of a `ReplicatedLog`. Times are in milliseconds. */
@@ -70,6 +70,17 @@ const DAY_MS = 86_400_000
 const timeout = option.whole(1, DAY_MS)
 const hostAndPort = option.parsed(ADDRESS_FORM, parseAddress)
 export const checkNode = option.rule<NodeId>(`a whole number from 1 to ${NODE_MAX}`, isNodeId)
+
+/**
+ * The default logger, so that a node's problems are never silent. It omits the fields, because each message is
+ * self-contained.
+ */
+const consoleLogger: Logger = {
+  debug: () => {},
+  info: () => {},
+  warn: (_, message) => console.warn(`concordat: ${message}`),
+  error: (details, message) => console.error(`concordat: ${message}${stackOf((details as { err?: unknown }).err)}`),
+}
 
 const logOptions = option.object({
   node: option.passedOn<NodeId>(),
@@ -160,4 +171,10 @@ function checkTls(tls: AnyLogOptions['tls'], { host }: Address, logger: Logger):
   // Reads the files, so that a mistake is found before the log is opened.
   TlsMaterial.of(options)
   return options
+}
+
+/** The stack of the application's own error, for example in `apply`. */
+function stackOf(error: unknown): string {
+  if (error instanceof ConcordatError) return stackOf(error.cause)
+  return error instanceof Error && error.stack !== undefined ? `\n${error.stack}` : ''
 }

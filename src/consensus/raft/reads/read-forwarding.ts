@@ -1,7 +1,10 @@
+import type { NodeId } from '../../../base/index.ts'
 import type { ReadIndexResponse } from '../../../protocol/raft-messages.ts'
+import { type LogIndex, NO_INDEX, type ReadKey } from '../../../protocol/raft-messages.ts'
 import type { Core } from '../core.ts'
 import { noteLostLogFloor } from '../lost-log.ts'
 import type { ReadId } from '../types.ts'
+import type { Reads } from './reads.ts'
 
 /** Asks the leader for the index at which a read may be served. This node's own commitIndex may be too low. */
 export function forwardRead(core: Core, readId: ReadId): void {
@@ -40,5 +43,20 @@ export function tickForwardedReads(core: Core): void {
 export function refuseForwardedReads(core: Core): void {
   for (const readId of core.forwardedReads.takeAll()) {
     core.effects.emit({ kind: 'readRefused', readId, reason: 'leadershipLost', leader: core.leader })
+  }
+}
+
+/** Answers a forwarded read with the index at which it may be served; `undefined` refuses the read. */
+export function answerForwarded(core: Core, to: NodeId, readKey: ReadKey, index: LogIndex | undefined): void {
+  const { nodeId: from, currentTerm: term } = core
+  const granted = index !== undefined
+  core.effects.respond({ kind: 'readIndexResponse', from, to, term, readKey, granted, index: index ?? NO_INDEX })
+}
+
+/** Refuses all reads that are not confirmed, because this node stopped leading. */
+export function refuseReads(core: Core, lost: Reads): void {
+  for (const read of lost.takeAll()) {
+    if (read.kind === 'forwarded') answerForwarded(core, read.from, read.readKey, undefined)
+    else core.effects.emit({ kind: 'readRefused', readId: read.readId, reason: 'leadershipLost', leader: core.leader })
   }
 }

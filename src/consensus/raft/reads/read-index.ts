@@ -4,8 +4,7 @@ import type { Core } from '../core.ts'
 import { hasQuorum } from '../membership/quorum.ts'
 import { broadcastHeartbeat } from '../sending.ts'
 import type { ReadId } from '../types.ts'
-import { forwardRead } from './read-forwarding.ts'
-import { answerForwarded } from './refusing-reads.ts'
+import { answerForwarded, forwardRead } from './read-forwarding.ts'
 
 /**
  * Starts a linearizable read for a caller of this node (thesis §6.4). Only a leader knows the index at which it may be

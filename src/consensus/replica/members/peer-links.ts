@@ -42,7 +42,7 @@ export interface PeerState {
  * The connections between the members. Each node dials every other one, and sends on the connection that it dialled. If
  * it cannot reach a node, or does not know its address yet, it answers on the connection that the other node dialled.
  *
- * The nodes to dial change with the members. admission.ts decides which nodes to accept.
+ * The nodes to dial change with the members. peer-admission.ts decides which nodes to accept.
  */
 export class PeerLinks {
   /** The minor version of the protocol that this node speaks. */

@@ -8,12 +8,11 @@ import type { EntryIndex } from '../storage/entry-index.ts'
 import { EntryLoad } from '../storage/entry-load.ts'
 import { RaftStorage } from '../storage/raft-storage.ts'
 import { lostLogRecords, type PeerRecord } from '../storage/records.ts'
-import { copyBeside } from './copy-directory.ts'
 import { RecoveryRefusedError } from './errors.ts'
 import { aloneConfiguration, forcedWrite, usedNodeIds } from './forced-entries.ts'
 import { type DirectoryReport, type Inspection, inspect } from './inspect.ts'
 import { lockedDisk } from './read-only-disk.ts'
-import { beginRecovery, begunFrom, endRecovery } from './recovery-copy.ts'
+import { beginRecovery, begunFrom, copyBeside, endRecovery } from './recovery-copy.ts'
 
 export interface ForceOptions {
   readonly disk: Disk

@@ -1,5 +1,15 @@
 import { basename, dirname } from 'node:path'
-import { type Disk, listFiles, readWhole, removeDurably, UNFINISHED, writeWhole } from '../../../wal/index.ts'
+import {
+  type Disk,
+  listFiles,
+  readPieces,
+  readWhole,
+  removeDurably,
+  segmentPlaces,
+  UNFINISHED,
+  writeDrafted,
+  writeWhole,
+} from '../../../wal/index.ts'
 import { RecoveryRefusedError } from './errors.ts'
 
 // A damaged log is replaced in several steps, and in between its directory contains less than was readable. So the
@@ -7,6 +17,9 @@ import { RecoveryRefusedError } from './errors.ts'
 // another run begins again from the copy.
 
 const NAME_BYTES_MAX = 4096
+
+/** The files of a node's state. Locks and logs that were set aside earlier are left out. */
+const STATE_FILES = /\.(wal|aside|snap)$/
 
 /** Durably records that from now on only `copy`, beside the directory, contains all readable entries. */
 export function beginRecovery(disk: Disk, directory: string, copy: string): Promise<void> {
@@ -32,4 +45,39 @@ export async function begunFrom(disk: Disk, directory: string): Promise<string |
   throw new RecoveryRefusedError(
     `A recovery of ${directory} was begun and has not ended, and the copy that it made first (${name}, beside it) is gone. Put that copy back, use another node's directory, or restore a backup.`,
   )
+}
+
+/**
+ * Durably copies a data directory to one beside it, before something changes it. If setting a damaged log aside was
+ * interrupted, the copy has the moved files at their original paths.
+ *
+ * @returns the path of the copy
+ */
+export async function copyBeside(disk: Disk, directory: string, suffix: string): Promise<string> {
+  const target = await freeName(disk, directory, suffix)
+  for (const folder of ['', '/snapshots']) {
+    const places = await stateFilesIn(disk, `${directory}${folder}`)
+    if (folder !== '' && places.size === 0) continue
+    await disk.makeDirectory(`${target}${folder}`)
+    for (const [name, from] of places) await copyFile(disk, from, `${target}${folder}/${name}`)
+  }
+  return target
+}
+
+async function stateFilesIn(disk: Disk, folder: string): Promise<ReadonlyMap<string, string>> {
+  const files = (await listFiles(disk, folder)).files.filter((name) => STATE_FILES.test(name))
+  const places = new Map(files.map((name) => [name, `${folder}/${name}`]))
+  if (files.length === 0) return places
+  return new Map([...places, ...(await segmentPlaces(disk, folder))])
+}
+
+async function freeName(disk: Disk, directory: string, suffix: string): Promise<string> {
+  const taken = new Set(await disk.list(dirname(directory)))
+  let number = 1
+  while (taken.has(`${basename(directory)}.${suffix}-${number}`)) number++
+  return `${directory}.${suffix}-${number}`
+}
+
+async function copyFile(disk: Disk, from: string, to: string): Promise<void> {
+  await writeDrafted(disk, to, (draft) => readPieces(disk, from, (piece) => draft.append(piece)))
 }

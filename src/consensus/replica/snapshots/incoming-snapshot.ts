@@ -1,8 +1,8 @@
 import type { InstallSnapshot } from '../../../protocol/index.ts'
 import { FileDraft } from '../../../wal/index.ts'
 import { SnapshotParser } from '../../decision-log/index.ts'
-import { receivedName } from './snapshot-names.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
+import { receivedName } from './snapshot-store.ts'
 
 type Wanted = Pick<InstallSnapshot, 'snapshot' | 'snapshotId' | 'totalBytes'>
 

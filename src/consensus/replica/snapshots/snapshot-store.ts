@@ -1,5 +1,5 @@
 import { assert, type Clock, type ClusterId, hit } from '../../../base/index.ts'
-import type { SnapshotPosition } from '../../../protocol/index.ts'
+import type { LogIndex, SnapshotPosition, Term } from '../../../protocol/index.ts'
 import { type Disk, listFiles, readPieces, removeDraft, removeDurably, writeDrafted } from '../../../wal/index.ts'
 import type { SnapshotHeader } from '../../decision-log/index.ts'
 import {
@@ -14,7 +14,8 @@ import {
   snapshotIdOf,
   TimeSlicer,
 } from '../../decision-log/index.ts'
-import { parseSnapshotName, receivedName, takenName } from './snapshot-names.ts'
+
+const FILE_NAME = /^snapshot-(\d{1,16})-(\d{1,16})(?:-([0-9a-f]{1,14}))?\.snap$/
 
 /** A complete snapshot on disk, checked at least once since this node started. */
 export interface StoredSnapshot {
@@ -254,4 +255,27 @@ export class SnapshotStore {
 /** Opens the snapshots of a node's data directory. */
 export function openSnapshots(options: SnapshotStoreOptions): Promise<SnapshotStore> {
   return SnapshotStore.open({ ...options, directory: `${options.directory}/snapshots` })
+}
+
+/** The file name of a snapshot that this node took: `snapshot-<index>-<term>.snap`. */
+export function takenName({ index, term }: SnapshotPosition): string {
+  return `snapshot-${index}-${term}.snap`
+}
+
+/**
+ * The file name of a snapshot that a leader sent. It contains the snapshot's id, because each node takes its own
+ * snapshots.
+ */
+export function receivedName({ index, term }: SnapshotPosition, snapshotId: number): string {
+  return `snapshot-${index}-${term}-${snapshotId.toString(16)}.snap`
+}
+
+/** Parses a snapshot's file name. Returns undefined for other files. */
+function parseSnapshotName(
+  name: string,
+): { readonly position: SnapshotPosition; readonly snapshotId: number | undefined } | undefined {
+  const match = FILE_NAME.exec(name)
+  if (match === null) return undefined
+  const position = { index: Number(match[1]) as LogIndex, term: Number(match[2]) as Term }
+  return { position, snapshotId: match[3] === undefined ? undefined : Number.parseInt(match[3], 16) }
 }

@@ -13,10 +13,10 @@ import type { NodeContext } from '../node-context.ts'
 import type { ReplicaTuning } from '../options.ts'
 import type { RaftStorage } from '../storage/raft-storage.ts'
 import { compactionPoint } from './compaction.ts'
-import { receivedName } from './snapshot-names.ts'
 import { SnapshotReceiver } from './snapshot-receiver.ts'
 import { SnapshotSender } from './snapshot-sender.ts'
 import type { StoredSnapshot } from './snapshot-store.ts'
+import { receivedName } from './snapshot-store.ts'
 import { SnapshotTaker } from './snapshot-taker.ts'
 
 /** The core's effects about snapshots. */

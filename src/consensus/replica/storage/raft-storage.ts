@@ -12,7 +12,7 @@ import type { SnapshotStore } from '../snapshots/snapshot-store.ts'
 import type { EntryIndex } from './entry-index.ts'
 import { EntryLoad } from './entry-load.ts'
 import { encodeEntries, encodeRaftRecord, type PeerRecord, RaftRecordType, recordEnd } from './records.ts'
-import type { RaftStorageOptions } from './storage-options.ts'
+import type { RaftStorageOptions } from './storage-recovery.ts'
 import { type RecoveredStorage, recoverStorage } from './storage-recovery.ts'
 
 /** The size limit of one record: limits how much a load must read for one entry, and how much is encoded at once. */

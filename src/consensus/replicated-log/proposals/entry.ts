@@ -7,7 +7,7 @@ import { ByteReader, ByteWriter, CodecError } from '../../../base/index.ts'
 //   u64  run: the process that proposed it
 //   u64  number: its sequence number among the proposals of that process
 //   u64  term: the only one in which the entry counts
-//   …    the command (value.ts); in a marker nothing, or a note of verifier.ts
+//   …    the command (value-codec.ts); in a marker nothing, or a note of verifier.ts
 
 const FORMAT = 1
 const KINDS = ['command', 'marker'] as const

@@ -35,7 +35,7 @@ interface Sent<P> {
  * 1. An entry counts only in the term that it names (state-machine-host.ts), and along a log the terms never decrease
  *    (Raft §5.3). So after an entry of a later term, no entry of an earlier one counts.
  * 2. A term has one leader, in one process. It reads the entries of a route in order, and none of a route after it has
- *    accepted the next one of the same node (log-port.ts).
+ *    accepted the next one of the same node (log-listener.ts).
  * 3. So each new route begins with a marker. When the marker is applied here, the entries of earlier routes that have
  *    not been applied never will be, and their commands are sent again.
  *

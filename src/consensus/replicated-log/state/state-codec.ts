@@ -4,7 +4,7 @@ import { type Cell, type Graph, type GraphRow, graphOf, type Integrity, isRefere
 
 // A state, as bytes. Nodes that restore it must behave like those that kept the original, so nothing may be lost.
 //
-//   u8   0 JSON, 1 bytes (both as in value.ts), 2 graph
+//   u8   0 JSON, 1 bytes (both as in value-codec.ts), 2 graph
 //   …    for a graph: the JSON of `{ root, rows }` (graph.ts)
 //
 // JSON is used whenever it is exact, because it is smaller, and earlier releases read it.
