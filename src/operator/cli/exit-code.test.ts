@@ -1,9 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { ConcordatError } from '../../base/index.ts'
+import { ConcordatError, ConfigError } from '../../base/index.ts'
 import { CoordinatorUnreachableError } from '../../coordinator/admin-api/index.ts'
-import { ConfigError } from '../../base/index.ts'
 import { ConnectFailedError, TlsFailedError } from '../../protocol/wire/index.ts'
 import { exitCodeOf } from './exit-code.ts'
 
