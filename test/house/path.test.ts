@@ -14,7 +14,7 @@ const FILES_MAX = 42
 /** These send the transfer's statements and its commit request. A slow transfer also causes reports, which are not on its way. */
 const SENDERS = [
   'databases/postgres/pg/driver.ts',
-  'databases/postgres/pg/session.ts',
+  'databases/postgres/pg/guarded-client.ts',
   'client/connection/request-table.ts',
 ]
 

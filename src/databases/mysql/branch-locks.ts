@@ -1,8 +1,8 @@
 import type { IsolationLevel, UnpreparedLocks } from '../sql/index.ts'
 import { LEADING } from '../sql/index.ts'
-import { isMariadb } from './check.ts'
 import type { MysqlPooledSession, Run } from './driver.ts'
 import { SHOW_SETTINGS } from './session-overrides.ts'
+import { isMariadb } from './setup-check.ts'
 
 // XA PREPARE releases locks, as measured with MariaDB 10.11 and MySQL 9.7:
 //

@@ -23,8 +23,8 @@ import {
 import type { BranchLocks } from './branch-locks.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { isRecoverable } from './errors.ts'
-import { settlePrepared, xaRecover } from './settle.ts'
 import type { WitnessRow } from './witness.ts'
+import { settlePrepared, xaRecover } from './xa.ts'
 import { isListed, xidLiteral } from './xid.ts'
 
 export const MYSQL_STATEMENTS: StatementRules = {

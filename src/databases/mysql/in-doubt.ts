@@ -9,8 +9,8 @@ import type {
 } from '../sql/index.ts'
 import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
 import type { MysqlPooledSession, Run } from './driver.ts'
-import { settlePrepared, xaRecover } from './settle.ts'
 import type { Witness } from './witness.ts'
+import { settlePrepared, xaRecover } from './xa.ts'
 import { isListed, ownBranches } from './xid.ts'
 
 /** PreparedBranches over XA RECOVER and the witness table. */

@@ -1,7 +1,6 @@
 /** `concordat/mysql`: MariaDB and MySQL databases as participants. */
 
 export { NO_GUARD } from './branch-locks.ts'
-export { isMariadb } from './check.ts'
 export type { MysqlDriver, MysqlPooledSession } from './driver.ts'
 export { mysqlDriver } from './driver.ts'
 export { errnoOf, MYSQL_ERRORS, provesNoCommit } from './errors.ts'
@@ -10,3 +9,4 @@ export { type MysqlDatabase, type MysqlOptions, type MysqlPool, type MysqlSessio
 export { ownValue } from './reading.ts'
 export type { SessionOverrides } from './session-overrides.ts'
 export { NO_LIMIT, overridesFor, SHOW_SETTINGS, WITHOUT_SAFE_UPDATES } from './session-overrides.ts'
+export { isMariadb } from './setup-check.ts'

@@ -1,7 +1,7 @@
 import { type LockWait, sessionNumbers } from '../sql/index.ts'
-import { isMariadb } from './check.ts'
 import type { Run } from './driver.ts'
-import { MARIADB_WAITS, mariadbWaitsIn } from './mariadb-waits.ts'
+import { MARIADB_WAITS, mariadbWaitsIn } from './mariadb-lock-waits.ts'
+import { isMariadb } from './setup-check.ts'
 
 /** A wait appears a moment before InnoDB has noted its start. It has no name until then. */
 const MYSQL = `SELECT r.trx_mysql_thread_id AS session, b.trx_mysql_thread_id AS blocker,

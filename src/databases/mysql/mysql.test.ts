@@ -14,11 +14,11 @@ import { parseBranchId, parseClusterId, systemClock } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { ResourceMisconfiguredError, ResourceUnavailableError } from '../sql/errors.ts'
 import type { Resource } from '../sql/resource.ts'
-import { versionFindings } from './check.ts'
 import { mysqlDriver } from './driver.ts'
 import { MYSQL_ERRORS } from './errors.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
 import { mysql, mysqlInDoubtFromUrl } from './index.ts'
+import { versionFindings } from './setup-check.ts'
 
 eachProduct((product) => {
   const servers = new LocalServers()

@@ -34,21 +34,21 @@ import {
   watchRawPool,
   withSession,
 } from '../sql/index.ts'
-import { ambientMysqlPool } from './ambient.ts'
+import { ambientMysqlPool } from './ambient-pool.ts'
 import { MYSQL_STATEMENTS, mysqlBranch } from './branch.ts'
 import { BranchLocks, ServerLocks } from './branch-locks.ts'
-import { surveyMysql } from './check.ts'
+import { examineMysql } from './doctor-checks.ts'
 import { type MysqlPooledSession as HeldSession, isPromisePool, type MysqlDriver, mysqlDriver } from './driver.ts'
 import { MYSQL_ERRORS } from './errors.ts'
-import { examineMysql } from './examine.ts'
 import { examineWitness } from './examine-witness.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
-import { inspectMysql } from './inspect.ts'
+import { inspectMysql } from './in-doubt-report.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './lock-waits.ts'
 import { observeMysqlPool } from './observe.ts'
-import { xaRecover } from './settle.ts'
+import { surveyMysql } from './setup-check.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { Witness } from './witness.ts'
+import { xaRecover } from './xa.ts'
 import { xidLiteral } from './xid.ts'
 
 /** What `mysql` takes besides the pool. */

@@ -24,9 +24,9 @@ import {
 import type { DriverSession, PostgresDriver, PostgresResult } from './driver.ts'
 import { explainPrepare } from './errors.ts'
 import type { FirstLook } from './first-look.ts'
-import { KEEP_PLACE, UNKNOWN_PLACE, WITH_KEPT_PLACE, WITH_PLACE } from './history.ts'
 import { evidenceToken, findPrepared } from './in-doubt.ts'
-import { literal, settlePrepared } from './settle.ts'
+import { literal, settlePrepared } from './phase-two.ts'
+import { KEEP_PLACE, UNKNOWN_PLACE, WITH_KEPT_PLACE, WITH_PLACE } from './wal-position.ts'
 import type { PostgresWitness } from './witness.ts'
 
 export const POSTGRES_STATEMENTS: StatementRules = {

@@ -1,7 +1,7 @@
 import { hasServerSessionId } from '../sql/index.ts'
 import type { DriverSession } from './driver.ts'
-import { tellsPlace, WITH_PLACE, WITH_RUN } from './history.ts'
 import { powerlessCoordinators } from './privileges.ts'
+import { tellsPlace, WITH_PLACE, WITH_RUN } from './wal-position.ts'
 
 /** What the first branch learns about the server and the pool's sessions, for all later ones. */
 export interface FirstLook {

@@ -12,9 +12,9 @@ import type {
 import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
 import type { DriverSession, Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
-import { isOfThisServer, WITH_PLACE, WITH_RUN } from './history.ts'
+import { settlePrepared } from './phase-two.ts'
 import { firstRowIfAllowed } from './privileges.ts'
-import { settlePrepared } from './settle.ts'
+import { isOfThisServer, WITH_PLACE, WITH_RUN } from './wal-position.ts'
 import type { PostgresWitness } from './witness.ts'
 
 /** PreparedBranches over PostgreSQL's pg_prepared_xacts and pg_xact_status. */

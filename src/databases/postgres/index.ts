@@ -12,4 +12,4 @@ export {
   postgres,
   postgresDriver,
 } from './postgres.ts'
-export { OWN_TYPES, postgresValue } from './reading.ts'
+export { OWN_TYPES, postgresValue } from './result-values.ts'

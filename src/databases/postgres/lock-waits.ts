@@ -1,6 +1,6 @@
 import { type LockWait, sessionNumbers } from '../sql/index.ts'
 import type { Run } from './driver.ts'
-import { literal } from './settle.ts'
+import { literal } from './phase-two.ts'
 
 /**
  * A wait's name: the transaction in its session (a virtual id is unique between two starts of the server), what it

@@ -2,8 +2,8 @@ import type { StatementQueue } from '../../sql/index.ts'
 import type { DriverSession, PostgresDriver, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
-import { OWN_TYPES } from '../reading.ts'
-import { guardPgClient } from './session.ts'
+import { OWN_TYPES } from '../result-values.ts'
+import { guardPgClient } from './guarded-client.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './shapes.ts'
 
 /** These need no parsers, so they go as a string: `pg` copies a configuration property by property, which is slow. */

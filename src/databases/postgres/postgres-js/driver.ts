@@ -3,9 +3,9 @@ import { DriverMissingError, unsupportedPool } from '../../sql/index.ts'
 import type { DriverSession, PostgresDriver, PostgresResult, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
-import { type JsListResult, namedRows } from '../reading.ts'
+import { type JsListResult, namedRows } from '../result-values.ts'
+import { guardSql } from './guarded-sql.ts'
 import { JsReservations } from './reservations.ts'
-import { guardSql } from './session.ts'
 import {
   isVersion3,
   type JsConnectionShape,

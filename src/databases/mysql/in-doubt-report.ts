@@ -1,10 +1,10 @@
 import type { ClusterId } from '../../base/index.ts'
 import type { PreparedBranch } from '../sql/index.ts'
 import { type Blocked, type InDoubtReport, NOTHING_BLOCKED } from '../sql/index.ts'
-import { type InnodbBlocking, innodbBlocking, metadataWaiters } from './blocking.ts'
-import { isMariadb } from './check.ts'
+import { type InnodbBlocking, innodbBlocking, metadataWaiters } from './blocked-sessions.ts'
 import type { Run } from './driver.ts'
-import { xaRecover } from './settle.ts'
+import { isMariadb } from './setup-check.ts'
+import { xaRecover } from './xa.ts'
 import { ownBranches } from './xid.ts'
 
 /**

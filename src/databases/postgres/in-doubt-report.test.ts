@@ -5,8 +5,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { makeGid, makeTxid, parseBranchId, parseClusterId } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import type { BranchInDoubt, InDoubtReport } from '../sql/inspection.ts'
+import { inspectPostgres } from './in-doubt-report.ts'
 import { postgres, postgresFromUrl } from './index.ts'
-import { inspectPostgres } from './inspect.ts'
 
 const CLUSTER = parseClusterId('looks')
 const servers = new LocalServers()

@@ -17,7 +17,7 @@ import { sqlStateOf } from '../errors.ts'
 import { isInCursor, onlyReads } from './cursor.ts'
 import { commandsOf, relay, textOf } from './query.ts'
 import type { JsHandler, JsQueryShape, JsReservedShape } from './shapes.ts'
-import { type HandlerOf, type Sender, tagged } from './tag.ts'
+import { type HandlerOf, type Sender, tagged } from './tag-function.ts'
 
 type Lease = BorrowedConnection<JsReservedShape>
 

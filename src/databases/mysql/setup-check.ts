@@ -1,7 +1,7 @@
 import type { SetupProblem } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { Errno, errnoOf, RECOVER_REFUSED } from './errors.ts'
-import { xaRecover } from './settle.ts'
+import { xaRecover } from './xa.ts'
 
 /**
  * In older versions, prepared branches roll back on disconnect (MariaDB) or can't be ended by other sessions (MySQL).

@@ -11,7 +11,7 @@ import {
   type Method,
   runBorrowed,
 } from '../../sql/index.ts'
-import { answered, clientMembers, commandsOf, pgCall } from './session.ts'
+import { answered, clientMembers, commandsOf, pgCall } from './guarded-client.ts'
 import type { PgClientShape } from './shapes.ts'
 
 /**

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isInPast, type LogPlace, parsePlace, type ServerPast } from './history.ts'
+import { isInPast, type LogPlace, parsePlace, type ServerPast } from './wal-position.ts'
 
 const HISTORY = '1\t0/5000\tno recovery target specified\n2\t0/9000\tno recovery target specified\n'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { blockedBy, type PreparedLock, type Waiter } from './blocking.ts'
+import { blockedBy, type PreparedLock, type Waiter } from './blocked-sessions.ts'
 
 const lock = (xid: string, tag: string, mode: string, table?: string): PreparedLock => ({ xid, tag, mode, table })
 const waiter = (id: number, tag: string, mode: string, blockers: readonly number[]): Waiter => ({

@@ -1,8 +1,8 @@
 import { type ClusterId, type Gid, parseGid } from '../../base/index.ts'
 import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, statementHead } from '../sql/index.ts'
-import { blockedBy, type PreparedLock, type Waiter } from './blocking.ts'
+import { blockedBy, type PreparedLock, type Waiter } from './blocked-sessions.ts'
 import type { Row, Run } from './driver.ts'
-import { elementsOf } from './reading.ts'
+import { elementsOf } from './result-values.ts'
 
 const SLOTS = `SELECT current_setting('max_prepared_transactions')::int AS max,
   pg_has_role(current_user, 'pg_read_all_stats', 'USAGE') AS sees_all`

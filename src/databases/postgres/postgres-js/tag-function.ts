@@ -1,7 +1,7 @@
 import type { Own } from '../../sql/index.ts'
 import { ambience } from '../../sql/index.ts'
 import { isQuery, keepOrigin, leadRejectionToCall, redirect } from './query.ts'
-import { leaveOut } from './raw.ts'
+import { leaveOut } from './raw-pool.ts'
 import type { JsHandler, JsQueryShape, JsReservedShape } from './shapes.ts'
 
 /** How a session sends a query: its handler, which for `file` knows the path. */

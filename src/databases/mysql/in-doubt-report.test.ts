@@ -5,9 +5,9 @@ import { eachProduct } from '../../../lab/support/databases/products.ts'
 import { type Gid, makeGid, makeTxid, parseBranchId, parseClusterId } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import type { InDoubtReport } from '../sql/inspection.ts'
-import { innodbBlocking, preparedInStatus } from './blocking.ts'
+import { innodbBlocking, preparedInStatus } from './blocked-sessions.ts'
+import { inspectMysql } from './in-doubt-report.ts'
 import { mysqlFromUrl } from './index.ts'
-import { inspectMysql } from './inspect.ts'
 import { xidLiteral } from './xid.ts'
 
 const CLUSTER = parseClusterId('looks')

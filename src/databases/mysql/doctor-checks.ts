@@ -1,9 +1,9 @@
 import type { Clock } from '../../base/index.ts'
 import type { Observation } from '../sql/index.ts'
 import { clockObservation, error, ok, warning } from '../sql/index.ts'
-import { surveyMysql } from './check.ts'
 import type { Row, Run } from './driver.ts'
 import { errnoOf, isDenied } from './errors.ts'
+import { surveyMysql } from './setup-check.ts'
 
 /** The limit of tables that a message names. */
 const NAMED_MAX = 5

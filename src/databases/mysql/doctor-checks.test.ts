@@ -4,7 +4,7 @@ import { eachProduct } from '../../../lab/support/databases/products.ts'
 import { systemClock } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import type { Observation } from '../sql/inspection.ts'
-import { examineMysql } from './examine.ts'
+import { examineMysql } from './doctor-checks.ts'
 import { mysqlFromUrl } from './index.ts'
 
 const worse = (found: readonly Observation[]) =>

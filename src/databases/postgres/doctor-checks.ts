@@ -1,10 +1,10 @@
 import type { Clock } from '../../base/index.ts'
 import type { Observation } from '../sql/index.ts'
 import { clockObservation, error, ok, warning } from '../sql/index.ts'
-import { surveyPostgres } from './check.ts'
 import type { Row, Run } from './driver.ts'
 import { mayActAs } from './privileges.ts'
-import { elementsOf } from './reading.ts'
+import { elementsOf } from './result-values.ts'
+import { surveyPostgres } from './setup-check.ts'
 
 const SERVER = `SELECT current_setting('server_version') AS version,
   current_setting('max_prepared_transactions')::int AS slots, current_setting('max_connections')::int AS connections,

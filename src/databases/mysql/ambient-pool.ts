@@ -21,7 +21,7 @@ import {
 } from '../sql/index.ts'
 import { answered, type MysqlResult, mysqlCall, type QueryMethod } from './commands.ts'
 import { isPromisePool } from './driver.ts'
-import { connectionView } from './session.ts'
+import { connectionView } from './guarded-connection.ts'
 import type { CoreConnectionShape, PromisePoolShape } from './shapes.ts'
 import { commandsOf } from './statement-text.ts'
 
