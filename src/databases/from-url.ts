@@ -3,7 +3,6 @@ import { postgresFromUrl } from './postgres/index.ts'
 import type { Resource } from './sql/index.ts'
 import { ResourceMisconfiguredError } from './sql/index.ts'
 
-/** The configuration of a database. */
 export interface ResourceFromUrlOptions {
   readonly name: string
   /** See MysqlOptions and PostgresOptions. */

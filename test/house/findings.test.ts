@@ -9,9 +9,7 @@ const SOURCES = [
   'src/databases/sql/pooled-session.ts',
   'src/databases/sql/inspection.ts',
   'src/databases/postgres/doctor-checks.ts',
-  'src/databases/postgres/examine-witness.ts',
   'src/databases/mysql/doctor-checks.ts',
-  'src/databases/mysql/examine-witness.ts',
   ...readdirSync(join(root, 'src/operator/doctor'))
     .filter((name) => name.endsWith('-checks.ts'))
     .map((name) => `src/operator/doctor/${name}`),

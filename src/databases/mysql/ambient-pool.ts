@@ -1,25 +1,29 @@
-import type { Resource } from '../sql/index.ts'
+import type { EventEmitter } from 'node:events'
+import type { PoolWatch, Resource } from '../sql/index.ts'
 import {
   type AmbientTransaction,
   ambientTransaction,
+  announceUse,
+  attachCallSite,
   BorrowedConnection,
+  bindCallback,
   borrow,
   callbackOf,
-  calling,
   callSite,
   facade,
   inBranch,
-  inContext,
   LENDABLE,
   type Lender,
   type Loan,
-  leadToCall,
   lending,
   type Method,
   runBorrowed,
+  track,
+  trackerOf,
   view,
+  withCallback,
 } from '../sql/index.ts'
-import { answered, type MysqlResult, mysqlCall, type QueryMethod } from './commands.ts'
+import { type MysqlResult, mysqlCall, mysqlQuery, type QueryMethod } from './commands.ts'
 import { isPromisePool } from './driver.ts'
 import { connectionView } from './guarded-connection.ts'
 import type { CoreConnectionShape, PromisePoolShape } from './shapes.ts'
@@ -40,7 +44,7 @@ interface CorePool extends Record<QueryMethod | 'getConnection' | 'releaseConnec
 export function ambientMysqlPool<Pool extends object>(pool: Pool, resource: Resource<unknown>): Pool {
   const lender: MysqlLender = {
     resource,
-    send: (core, sql) => answered(core, 'query', [sql]),
+    send: (core, sql) => mysqlQuery(core, 'query', [sql]),
     commandsOf,
     answer: (): MysqlResult => [{ fieldCount: 0, affectedRows: 0, insertId: 0, warningStatus: 0 }, undefined],
   }
@@ -73,18 +77,18 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
   const own = {
     query: (...args: unknown[]): unknown => {
       const tx = ambientTransaction()
-      return tx === undefined ? pool.query(...inContext(args)) : queryInBranch(pool, tx, lender, args)
+      return tx === undefined ? pool.query(...bindCallback(args)) : queryInBranch(pool, tx, lender, args)
     },
     execute: (...args: unknown[]): unknown => {
       const tx = ambientTransaction()
-      if (tx === undefined) return pool.execute(...inContext(args))
+      if (tx === undefined) return pool.execute(...bindCallback(args))
       const run = (): Promise<unknown> => runBorrowed(tx, lender, mysqlCall('execute', args))
-      return calling(callbackOf(args), run, (result) => result as MysqlResult)
+      return withCallback(callbackOf(args), run, (result) => result as MysqlResult)
     },
     getConnection: (...args: unknown[]): unknown => {
       const tx = ambientTransaction()
-      if (tx === undefined) return pool.getConnection(...inContext(args))
-      return calling(callbackOf(args), async () => lend(await borrow(tx, lender)))
+      if (tx === undefined) return pool.getConnection(...bindCallback(args))
+      return withCallback(callbackOf(args), async () => lend(await borrow(tx, lender)))
     },
     // The pool would list a branch's connection as free, and give it to another caller.
     releaseConnection: (connection: CoreConnectionShape & { readonly [LENDABLE]?: unknown }): unknown =>
@@ -100,7 +104,10 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
   return self
 }
 
-/** The driver's own `query`, which returns its command before it has a connection, over a pool that hands out the branch's. */
+/**
+ * The driver's own `query`, which returns its command before it has a connection, over a pool that hands out the
+ * branch's.
+ */
 function queryInBranch(pool: CorePool, tx: AmbientTransaction, lender: MysqlLender, args: readonly unknown[]): unknown {
   const site = callSite()
   const getConnection = (take: Method): void => {
@@ -115,11 +122,11 @@ function queryInBranch(pool: CorePool, tx: AmbientTransaction, lender: MysqlLend
     taking.catch(take)
   }
   const callback = callbackOf(args)
-  function led(this: unknown, error: unknown, ...results: unknown[]): void {
-    leadToCall(error, site)
+  function withCallSite(this: unknown, error: unknown, ...results: unknown[]): void {
+    attachCallSite(error, site)
     callback?.call(this, error, ...results)
   }
-  const ownArgs = args.map((arg) => (arg === callback && arg !== undefined ? led : arg))
+  const ownArgs = args.map((arg) => (arg === callback && arg !== undefined ? withCallSite : arg))
   return pool.query.apply(Object.create(pool, { getConnection: { value: getConnection } }), ownArgs)
 }
 
@@ -131,7 +138,7 @@ function lentConnection(loan: Loan<CoreConnectionShape, CoreConnectionShape>): C
       const result = loan.lease[verb]()
       // A caller need not wait for the result. The next statement, or the transaction's end, reports the error.
       result.catch(() => {})
-      return calling(
+      return withCallback(
         callbackOf(args),
         () => result,
         (answer) => answer as MysqlResult,
@@ -146,5 +153,16 @@ function lentConnection(loan: Loan<CoreConnectionShape, CoreConnectionShape>): C
     destroy: () => loan.release(true),
     [Symbol.dispose]: release,
     [Symbol.asyncDispose]: release,
+  })
+}
+
+/** Reports the transactions in the sessions of mysql2's callback pool. */
+export function observeMysqlPool(pool: object, watch: PoolWatch): void {
+  announceUse(pool, 'getConnection', watch)
+  ;(pool as Partial<EventEmitter>).on?.('acquire', (connection: { readonly stream?: EventEmitter }) => {
+    if (trackerOf(connection)?.pool !== undefined) return
+    const tracker = track(connection)
+    tracker.pool = watch.open
+    connection.stream?.once('close', () => tracker.end())
   })
 }

@@ -21,7 +21,10 @@ const SESSIONS = `SELECT t.trx_id AS trx_id, t.trx_requested_lock_id AS requeste
   FROM information_schema.innodb_trx t
   JOIN information_schema.processlist p ON p.id = t.trx_mysql_thread_id WHERE t.trx_state = 'LOCK WAIT'`
 
-/** MariaDB shows a lock only while a session waits for it. All its readers have the id 0, so the requested lock identifies a waiter. */
+/**
+ * MariaDB shows a lock only while a session waits for it. All its readers have the id 0, so the requested lock
+ * identifies a waiter.
+ */
 const MARIADB_WAITS = `SELECT w.requested_lock_id AS waiter, w.blocking_trx_id AS holder, l.lock_type AS type,
   h.lock_mode AS mode, REPLACE(l.lock_table, '\`', '') AS name
   FROM information_schema.innodb_lock_waits w
@@ -37,7 +40,7 @@ const MYSQL_WAITS = `SELECT w.REQUESTING_ENGINE_TRANSACTION_ID AS waiter, w.BLOC
 const MYSQL_TABLES = `SELECT ENGINE_TRANSACTION_ID AS holder, LOCK_MODE AS mode,
   CONCAT(OBJECT_SCHEMA, '.', OBJECT_NAME) AS name FROM performance_schema.data_locks WHERE LOCK_TYPE = 'TABLE'`
 
-/** What InnoDB's prepared transactions block; undefined when the user lacks the rights. */
+/** What InnoDB's prepared transactions block; undefined when the user lacks the privileges. */
 export async function innodbBlocking(run: Run, isMariadb: boolean): Promise<InnodbBlocking | undefined> {
   try {
     const prepared = await preparedTransactions(run)
@@ -83,7 +86,7 @@ async function preparedTransactions(run: Run): Promise<ReadonlyMap<string, { thr
 }
 
 /**
- * Only this text distinguishes a prepared transaction with a live session from a running one. Exported for its test.
+ * Only this output distinguishes a prepared transaction with a live session from a running one. Exported for its test.
  */
 export function preparedInStatus(status: string): ReadonlySet<string> {
   return new Set([...status.matchAll(/^---TRANSACTION (\d+), ACTIVE \(PREPARED\)/gm)].map(([, id]) => id ?? ''))

@@ -6,11 +6,12 @@ import { isMariadb } from './setup-check.ts'
 
 // XA PREPARE releases locks, as measured with MariaDB 10.11 and MySQL 9.7:
 //
-//            the branch changed a row (its witness row counts)         it changed none
-//   MariaDB  share locks and gap locks, except at SERIALIZABLE         none, until its session ends
-//   MySQL    none                                                      all
+//            the branch changed a row (its witness row counts)         it changed none MariaDB  share locks and gap
+// locks, except at SERIALIZABLE         none, until its session ends MySQL    none
+// all
 //
-// A lock that guards rows of another database would be free before those rows are visible. So a branch that only locked stays unprepared.
+// A lock that guards rows of another database would be free before those rows are visible. So a branch that only locked
+// stays unprepared.
 
 /** Marks a statement of Concordat's own that locks only to read the latest version of a row. */
 export const NO_GUARD = '/* no guard */'
@@ -19,11 +20,14 @@ const WRITE = new RegExp(`${LEADING}(?:insert|update|delete|replace)\\b`, 'i')
 const SHARE_LOCK = /\bin\s+share\s+mode\b|\bfor\s+share\b/i
 const LOCK = new RegExp(`${SHARE_LOCK.source}|\\bfor\\s+update\\b`, 'i')
 
-/** The session's counts of written rows, including those of functions. FLUSH STATUS would reset `Com_xa_start` with them. */
+/**
+ * The session's counts of written rows, including those of functions. FLUSH STATUS would reset `Com_xa_start` with
+ * them.
+ */
 const COUNTERS = ['Handler_write', 'Handler_update', 'Handler_delete', 'Com_xa_start']
 const SHOW_COUNTERS = `SHOW SESSION STATUS WHERE Variable_name IN ('${COUNTERS.join("', '")}')`
 
-/** What decides which locks the prepared branches of a database keep. */
+/** The server properties that determine which locks a prepared branch keeps. */
 export class ServerLocks {
   readonly isMariadb: boolean
   readonly #resource: string
@@ -89,7 +93,10 @@ export class BranchLocks implements UnpreparedLocks {
     return this.#held.lost
   }
 
-  /** Call it before the driver gets the statement. The driver keeps the order, so the counters are read before the first one runs. */
+  /**
+   * Call it before the driver gets the statement. The driver keeps the order, so the counters are read before the first
+   * one runs.
+   */
   observe(text: string | undefined): void {
     if (!this.#isAtRisk) return
     if (text !== undefined && !text.includes(NO_GUARD)) {

@@ -24,15 +24,14 @@ import type { BranchLocks } from './branch-locks.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { isRecoverable } from './errors.ts'
 import type { WitnessRow } from './witness.ts'
-import { settlePrepared, xaRecover } from './xa.ts'
-import { isListed, xidLiteral } from './xid.ts'
+import { endPrepared, isListed, xaRecover, xidLiteral } from './xa.ts'
 
 export const MYSQL_STATEMENTS: StatementRules = {
   // The server refuses most of them by itself (1399). ROLLBACK TO SAVEPOINT is fine.
   refused: new RegExp(`${LEADING}(commit|rollback(?!\\s+(?:work\\s+)?to\\b)|begin|start\\s+transaction|xa)\\b`, 'i'),
   // SELECTs that lock what they read.
   binding: /\bfor\s+(?:update|share)\b|\bin\s+share\s+mode\b/i,
-  // LOCAL is another word for SESSION here. The other forms may contain any statement or assignment.
+  // LOCAL is a synonym of SESSION here. The other forms may contain any statement or assignment.
   changing: new RegExp(
     String.raw`${START}(?:set${BLANK}(?:local\b|(?:global|persist)\b[^;]*,|statement\b[^;]*\bfor\s+(?:set|use)\b)|execute\s+immediate\b|handler\b)`,
     'i',
@@ -44,9 +43,9 @@ interface Own<Client> {
   readonly gid: Gid
   readonly identity: BranchIdentity
   readonly queue: StatementQueue
-  /** Where the branch leaves its witness row; undefined: it leaves none. */
+  /** Where the branch writes its witness row; undefined if it writes none. */
   readonly witness: WitnessRow | undefined
-  /** The row could not be written. */
+  /** Called when the witness row could not be written. */
   readonly onNoWitness: () => void
   readonly access: Access<MysqlPooledSession<Client>>
   readonly locks: BranchLocks
@@ -57,8 +56,8 @@ interface Parts<Client> extends Own<Client> {
   readonly hasServerSessionId: boolean
   readonly slots?: PreparedSlotGate | undefined
   /**
-   * Whether to write the witness row at once. MariaDB tells who holds a share lock only for transactions that have written, and at
-   * SERIALIZABLE every read takes one.
+   * Whether to write the witness row at once. MariaDB identifies the holder of a share lock only for transactions that
+   * have written, and at SERIALIZABLE every read takes one.
    */
   readonly writesRowFirst: boolean
 }
@@ -68,14 +67,15 @@ export async function mysqlBranch<Client>(parts: Parts<Client>): Promise<BranchS
   const { gid, queue, access, held, hasServerSessionId, slots } = parts
   const [client, steps] = [held.guarded(queue), new MysqlSteps(parts)]
   // After a failure the row is tried again at the commit.
-  if (parts.writesRowFirst) await steps.leaveRow(held)
-  const life = new BranchLifecycle({ gid, queue, access, held, hasServerSessionId, slots, client, steps })
-  return Object.assign(life, { unpreparedLocks: parts.locks })
+  if (parts.writesRowFirst) await steps.writeWitness(held)
+  const lifecycle = new BranchLifecycle({ gid, queue, access, held, hasServerSessionId, slots, client, steps })
+  return Object.assign(lifecycle, { unpreparedLocks: parts.locks })
 }
 
 /**
- * The preparing session is held until phase two: MariaDB accepts XA COMMIT from no other while it lives.
- * A branch that sent statements never votes readOnly, even when all were SELECTs: a function in them may have written.
+ * The preparing session is held until phase two: MariaDB accepts XA COMMIT from no other session while that one is
+ * open. A branch that sent statements never votes readOnly, even when all were SELECTs: a function in them may have
+ * written.
  */
 class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   /** A session that found the branch, or was answered `busy`, is not the preparing one. */
@@ -92,8 +92,8 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   async prepare(held: MysqlPooledSession<unknown>): Promise<PrepareResult> {
-    const failure = await this.leaveRow(held)
-    // Nothing was prepared, so this is no doubt: whatever was written goes with the session.
+    const failure = await this.writeWitness(held)
+    // Nothing was prepared, so the branch is not in doubt: its writes are rolled back with the session.
     if (failure !== undefined) return { kind: 'abort', cause: failure }
     await this.#endThen('prepare', held, `XA PREPARE ${this.#xid}`)
     this.#own.locks.warnIfReleased()
@@ -105,7 +105,7 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   async commitOnePhase(held: MysqlPooledSession<unknown>): Promise<undefined> {
-    const cause = this.#own.queue.work.mayHaveWritten ? await this.leaveRow(held) : undefined
+    const cause = this.#own.queue.work.mayHaveWritten ? await this.writeWitness(held) : undefined
     if (cause !== undefined) throw new BranchAbortedError(this.#own.gid, { cause })
     await this.#endThen('one-phase', held, `XA COMMIT ${this.#xid} ONE PHASE`)
   }
@@ -121,7 +121,7 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   finish(session: MysqlPooledSession<unknown>, verb: PhaseTwoVerb): Promise<SettleResult> {
-    return settlePrepared(session.run, verb, this.#own.identity, this.#own.access.resource)
+    return endPrepared(session.run, verb, this.#own.identity, this.#own.access.resource)
   }
 
   async rollBack(held: MysqlPooledSession<unknown>): Promise<void> {
@@ -131,7 +131,7 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   /** @returns why the row could not be written */
-  async leaveRow(held: MysqlPooledSession<unknown>): Promise<Error | undefined> {
+  async writeWitness(held: MysqlPooledSession<unknown>): Promise<Error | undefined> {
     if (this.#hasRow) return undefined
     const { gid, identity, witness, onNoWitness } = this.#own
     try {
@@ -148,11 +148,11 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     return { kind: 'commit', evidence: this.#own.witness?.token }
   }
 
-  /** XA END and the statement behind it, in one round trip where the connection allows several statements in a string. */
+  /** XA END and the next statement, in one round trip where the connection allows several statements in a string. */
   async #endThen(step: CrashPointStep, held: MysqlPooledSession<unknown>, statement: string): Promise<void> {
     const end = `XA END ${this.#xid}`
-    if (!held.takesMany) await held.run(end)
-    const text = held.takesMany ? `${end}; ${statement}` : statement
+    if (!held.allowsMultipleStatements) await held.run(end)
+    const text = held.allowsMultipleStatements ? `${end}; ${statement}` : statement
     await withCrashPoints(step, this.#own.identity.txid, this.#own.access.resource, () => held.run(text))
   }
 }

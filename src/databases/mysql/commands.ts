@@ -1,9 +1,9 @@
 import type { EventEmitter } from 'node:events'
 import { deferred } from '../../base/index.ts'
 import type { Call, StatementGate, StatementQueue } from '../sql/index.ts'
-import { callbackOf, calling, keepContext, type Method, snapshot } from '../sql/index.ts'
+import { callbackOf, keepContext, type Method, snapshot, withCallback } from '../sql/index.ts'
 import type { CoreConnectionShape } from './shapes.ts'
-import { textOf } from './statement-text.ts'
+import { statementText } from './statement-text.ts'
 import { followStream } from './streams.ts'
 
 export type MysqlGate = StatementGate<CoreConnectionShape>
@@ -24,10 +24,10 @@ type Create = (connection: CoreConnectionShape, args: readonly unknown[]) => unk
 /** A call of a promise method. */
 export function mysqlCall(method: QueryMethod, [sql, values]: readonly unknown[]): Call<CoreConnectionShape> {
   const args = values === undefined || typeof values === 'function' ? [snapshot(sql)] : [sql, values].map(snapshot)
-  return { text: textOf(sql), send: (core) => answered(core, method, args) }
+  return { text: statementText(sql), send: (core) => mysqlQuery(core, method, args) }
 }
 
-export function answered(connection: object, method: QueryMethod, args: readonly unknown[]): Promise<MysqlResult> {
+export function mysqlQuery(connection: object, method: QueryMethod, args: readonly unknown[]): Promise<MysqlResult> {
   return new Promise((resolve, reject) =>
     (connection as Record<QueryMethod, Method>)[method](...args, (error: unknown, result: unknown, fields: unknown) =>
       error ? reject(error) : resolve([result, fields]),
@@ -36,8 +36,8 @@ export function answered(connection: object, method: QueryMethod, args: readonly
 }
 
 /**
- * A call of a callback method. As with the driver alone, it checks its arguments and returns its command at once. The command
- * enters the driver's queue only when it has its turn in the branch.
+ * A call of a callback method. As with the driver alone, it checks its arguments and returns its command at once. The
+ * command enters the driver's queue only when it has its turn in the branch.
  *
  * @param args with a callback, with a Query object that has one, or without
  */
@@ -66,7 +66,7 @@ export function sendInTurn(
   const run = async (): Promise<unknown> => {
     try {
       const result = await gate.run({ text, send, isStream: callback === undefined })
-      // A BEGIN or the like, in whose place the branch has sent something else.
+      // A BEGIN or the like, which the branch replaced with a savepoint statement.
       if (!isSent && callback === undefined) command.emit('result', (result as MysqlResult)[0], 0)
       return result
     } catch (error) {
@@ -77,7 +77,7 @@ export function sendInTurn(
       if (!isSent) command.emit('end')
     }
   }
-  void calling(callback?.bind(command), run, (results) => results as unknown[])
+  void withCallback(callback?.bind(command), run, (results) => results as unknown[])
   return command
 }
 
@@ -98,7 +98,7 @@ function held(
   try {
     return { command: create(Object.create(client, { addCommand: { value: addCommand } })) as Command, add }
   } catch (error) {
-    // The driver throws at values that it can't bind.
+    // The driver throws for values that it can't bind.
     queue.work.poison(error)
     throw error
   }

@@ -1,11 +1,13 @@
 import type { Clock } from '../../base/index.ts'
+import { toError } from '../../base/index.ts'
 import type { Observation } from '../sql/index.ts'
 import { clockObservation, error, ok, warning } from '../sql/index.ts'
 import type { Row, Run } from './driver.ts'
 import { errnoOf, isDenied } from './errors.ts'
 import { surveyMysql } from './setup-check.ts'
+import { WITHOUT_ROWS, type Witness } from './witness.ts'
 
-/** The limit of tables that a message names. */
+/** The maximum number of tables that a message names. */
 const NAMED_MAX = 5
 
 const SERVER = `SELECT VERSION() AS version, @@log_bin AS binlog, @@sync_binlog AS sync_binlog,
@@ -28,15 +30,15 @@ const OTHER_USERS = `SELECT DISTINCT user AS name FROM information_schema.proces
   WHERE db = DATABASE() AND user <> SUBSTRING_INDEX(USER(), '@', 1) ORDER BY user`
 
 /**
- * The right to end other users' statements. Rights through a role are not visible here, so a user with a role counts as
- * having it.
+ * The privilege to kill other users' statements. Privileges of roles are not visible here, so a user with a role is
+ * assumed to have it.
  */
 const ENDS_OTHERS = `SELECT 1 FROM information_schema.user_privileges
   WHERE privilege_type IN ('SUPER', 'CONNECTION ADMIN', 'CONNECTION_ADMIN')
     AND grantee = CONCAT('''', REPLACE(CURRENT_USER(), '@', '''@'''), '''')
   UNION SELECT 1 FROM DUAL WHERE COALESCE(CURRENT_ROLE(), 'NONE') <> 'NONE'`
 
-/** Whether a MySQL or MariaDB server can keep its promises. */
+/** Checks that a MySQL or MariaDB server supports Concordat's guarantees. */
 export async function examineMysql(run: Run, clock: Clock): Promise<readonly Observation[]> {
   const askedMs = clock.wallMs()
   const row = (await run(SERVER))[0] ?? {}
@@ -59,7 +61,7 @@ export async function examineMysql(run: Run, clock: Clock): Promise<readonly Obs
           error(
             'readOnly',
             'The server is read-only (read_only is on): it is a replica.',
-            'Put the primary into the URL.',
+            'Use the URL of the primary.',
           ),
         ]
       : []),
@@ -141,8 +143,7 @@ const UNSEEN_WAITS =
   "deadlocks over this and other databases are not found, and concordat in-doubt can't show what prepared branches block."
 
 /**
- * A transaction that dies in a deadlock over several databases waits in one of them, where the coordinators end its
- * statement.
+ * The victim of a distributed deadlock waits in one of the databases, where the coordinators must cancel its statement.
  */
 async function deadlockVictims(run: Run, { username }: Row): Promise<readonly Observation[]> {
   const others = (await run(OTHER_USERS)).map(({ name }) => String(name))
@@ -150,7 +151,7 @@ async function deadlockVictims(run: Run, { username }: Row): Promise<readonly Ob
   return [
     warning(
       'victimsLinger',
-      `User ${username} may not end statements of ${others.join(', ')}: what dies in a deadlock over this and other databases keeps its locks here until its wait ends by itself.`,
+      `User ${username} may not end statements of ${others.join(', ')}: the victim of a deadlock over this and other databases keeps its locks here until its wait ends by itself.`,
       "GRANT CONNECTION ADMIN (MariaDB) or CONNECTION_ADMIN (MySQL) ON *.* TO that user, or use the applications' user in the configuration.",
     ),
   ]
@@ -179,7 +180,7 @@ function keys(tables: readonly Row[]): readonly Observation[] {
   return [
     warning(
       'noPrimaryKey',
-      `${tables.length === 1 ? '1 table has' : `${tables.length} tables have`} no primary key: ${named.join(', ')}${tables.length > NAMED_MAX ? ' …' : ''}. A replica can stop for good when branches change their rows.`,
+      `${tables.length === 1 ? '1 table has' : `${tables.length} tables have`} no primary key: ${named.join(', ')}${tables.length > NAMED_MAX ? ' …' : ''}. A replica can stop permanently when branches change their rows.`,
       'ALTER TABLE … ADD PRIMARY KEY, or keep them out of branches. Without replicas it does no harm.',
     ),
   ]
@@ -242,12 +243,14 @@ async function filters(run: Run): Promise<readonly Observation[]> {
     warning(
       'replicationFilters',
       `The binary log is filtered (${set.map((name) => `${name} ${status?.[name]}`).join(', ')}): replicas get parts of a branch only, and XA on them breaks.`,
-      'Take the filters away.',
+      'Remove the filters.',
     ),
   ]
 }
 
-/** Undefined when the user lacks the right. Then the filters are not checked. MySQL 8.4 knows only the second name. */
+/**
+ * Undefined when the user lacks the privilege. Then the filters are not checked. MySQL 8.4 knows only the second name.
+ */
 async function binlogStatus(run: Run): Promise<Row | undefined> {
   for (const statement of ['SHOW MASTER STATUS', 'SHOW BINARY LOG STATUS']) {
     try {
@@ -257,4 +260,56 @@ async function binlogStatus(run: Run): Promise<Row | undefined> {
     }
   }
   return undefined
+}
+
+const GRANTEE = `CONCAT('''', REPLACE(CURRENT_USER(), '@', '''@'''), '''')`
+/**
+ * Whether the user may create tables in its default database. Privileges of roles are not visible here, so they count
+ * as granted.
+ */
+const MAY_CREATE = `SELECT 1 FROM information_schema.user_privileges WHERE privilege_type = 'CREATE' AND grantee = ${GRANTEE}
+  UNION SELECT 1 FROM information_schema.schema_privileges
+    WHERE privilege_type = 'CREATE' AND grantee = ${GRANTEE} AND DATABASE() LIKE table_schema
+  UNION SELECT 1 FROM DUAL WHERE COALESCE(CURRENT_ROLE(), 'NONE') <> 'NONE'`
+
+const RIGHTS = 'SELECT, INSERT, UPDATE, DELETE and CREATE'
+
+/** Whether it can be proven later how a branch ended, because XA itself does not record that. Changes nothing. */
+export async function examineWitness(run: Run, witness: Witness | undefined): Promise<Observation> {
+  if (witness === undefined)
+    return warning(
+      'witnessOff',
+      `Witness rows are off (witness: false). ${WITHOUT_ROWS}`,
+      'Omit the option witness, here and in the applications: docs/reference/configuration.md.',
+    )
+  const { name } = witness.table
+  try {
+    if (await witness.table.exists(run)) {
+      await witness.table.tryAll(run)
+      return ok('witness', `Witness rows are on; their table ${name} exists.`)
+    }
+    if (witness.isRequired || (await run(MAY_CREATE)).length > 0)
+      return ok(
+        'witness',
+        `Witness rows are on; their table ${name} does not exist yet, and is created when it is needed.`,
+      )
+    return warning(
+      'witnessOff',
+      `There is no table ${name} for witness rows, and this user may not create it. ${WITHOUT_ROWS}`,
+      `Grant ${RIGHTS} on it to this user and to those of the applications.`,
+    )
+  } catch (refusal) {
+    if (errnoOf(refusal) === undefined) throw refusal
+    if (!witness.isRequired)
+      return warning(
+        'witnessOff',
+        `This user can't use a table ${name} for witness rows (${toError(refusal).message}). ${WITHOUT_ROWS}`,
+        `Grant ${RIGHTS} on it to this user and to those of the applications.`,
+      )
+    return error(
+      'witnessUnusable',
+      `Witness rows are on, and this user can't use their table ${name} (${toError(refusal).message}): the coordinators can't tell how branches ended, and old rows stay.`,
+      `Grant ${RIGHTS} on it to this user.`,
+    )
+  }
 }

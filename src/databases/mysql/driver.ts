@@ -3,9 +3,14 @@ import type { PooledSession, StatementQueue } from '../sql/index.ts'
 import { assertPool, CALL_MS_MAX } from '../sql/index.ts'
 import { errnoOf, isDenied, isReadOnly } from './errors.ts'
 import { guardConnection } from './guarded-connection.ts'
-import { ownValue } from './reading.ts'
 import { overridesFor, type SessionOverrides, SHOW_SETTINGS } from './session-overrides.ts'
-import type { CoreConnectionShape, CorePoolShape, PromiseConnectionShape, PromisePoolShape } from './shapes.ts'
+import type {
+  CoreConnectionShape,
+  CorePoolShape,
+  FieldShape,
+  PromiseConnectionShape,
+  PromisePoolShape,
+} from './shapes.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 
@@ -14,8 +19,8 @@ export type Run = (sql: string) => Promise<readonly Row[]>
 
 /** One session from a pool. `Client` is what the application uses in a branch. */
 export interface MysqlPooledSession<Client> extends PooledSession {
-  /** Whether one text may hold several statements (the pool's option `multipleStatements`). */
-  readonly takesMany: boolean
+  /** Whether the pool has the option `multipleStatements`. */
+  readonly allowsMultipleStatements: boolean
   /** The application's client in a branch. Its statements pass through `queue`. */
   guarded(queue: StatementQueue): Client
   readonly run: Run
@@ -71,8 +76,8 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   readonly #onError: (error: Error) => void
   #lost: Error | undefined
   #queue: StatementQueue | undefined
-  /** Whether a right was missing. */
-  #isPoor = false
+  /** Whether a privilege was missing. The session is then closed, because only a new one sees a later GRANT. */
+  #wasDenied = false
   #restore: readonly string[] = []
 
   constructor(given: PromiseConnectionShape | CoreConnectionShape) {
@@ -93,7 +98,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     return this.#lost
   }
 
-  get takesMany(): boolean {
+  get allowsMultipleStatements(): boolean {
     return this.#core.config?.multipleStatements === true
   }
 
@@ -113,19 +118,19 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       )
     } catch (error) {
       if (errnoOf(error) === undefined || isReadOnly(error)) this.#lose(error as Error)
-      this.#isPoor ||= isDenied(error)
+      this.#wasDenied ||= isDenied(error)
       throw error
     }
   }
 
-  /** Until `release`. */
+  /** Applies the overrides until `release`. */
   async override({ apply, restore }: SessionOverrides): Promise<void> {
     this.#restore = restore
     for (const statement of apply) await this.run(statement)
   }
 
   release(): void {
-    if (this.#isPoor) return this.discard()
+    if (this.#wasDenied) return this.discard()
     if (this.#restore.length > 0) {
       const restoring = this.#restore.map((statement) => this.run(statement))
       this.#restore = []
@@ -147,4 +152,18 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   #lose(error: Error): void {
     this.#lost ??= error
   }
+}
+
+const NUMBERS: ReadonlySet<string> = new Set('TINY SHORT INT24 LONG LONGLONG YEAR FLOAT DOUBLE'.split(' '))
+
+/**
+ * Parses a value that one of Concordat's own statements returned, into a number or a string. Works on the raw bytes,
+ * because the application may have configured its pool to convert values (`typeCast`, `bigNumberStrings`,
+ * `dateStrings`).
+ */
+export function ownValue(field: FieldShape): unknown {
+  const bytes = field.buffer()
+  if (bytes === null) return null
+  const text = Buffer.from(bytes).toString()
+  return NUMBERS.has(field.type) ? Number(text) : text
 }

@@ -10,7 +10,7 @@ export const Errno = {
   rolledBack: 1402,
   /** XAER_DUPID. */
   duplicateXid: 1440,
-  /** XAER_RMFAIL: not in this state of the branch; the message names the state. */
+  /** XAER_RMFAIL: not allowed in the branch's current state; the message names the state. */
   wrongState: 1399,
   /** XA_RBTIMEOUT, XA_RBDEADLOCK: it was rolled back before. */
   rolledBackByTimeout: 1613,
@@ -22,17 +22,15 @@ export const Errno = {
 
 /** Errors at login: user, password, host or database are refused. */
 const REFUSED = new Set([1044, 1045, 1049, 1130, 1698, 3118])
-/**
- * The server ends the connection: it shuts down, or killed the session. The last statement may have been carried out.
- */
-const FAREWELLS = new Set([1053, 1077, 1079, 1152, 1159, 1161, 1184, 1317, 1927, 3169, 4031])
+/** The server ends the connection: it shuts down, or killed the session. The last statement may have taken effect. */
+const CONNECTION_ENDED = new Set([1053, 1077, 1079, 1152, 1159, 1161, 1184, 1317, 1927, 3169, 4031])
 
 /**
- * The server is read-only. After a switch-over the former primary is, and it keeps its connections while its address
- * leads to the new primary: ER_OPTION_PREVENTS_STATEMENT, ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION, ER_READ_ONLY_MODE.
+ * The server is read-only: ER_OPTION_PREVENTS_STATEMENT, ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION, ER_READ_ONLY_MODE.
+ * After a switchover the former primary keeps its connections, while its address resolves to the new primary.
  */
 const READ_ONLY: ReadonlySet<number> = new Set([1290, 1792, 1836])
-/** A right is missing: for a database, a table, a column, the whole server, or XA RECOVER. */
+/** A privilege is missing: for a database, a table, a column, the whole server, or XA RECOVER. */
 const DENIED: ReadonlySet<number> = new Set([1044, 1142, 1143, 1227, Errno.recoverRefused])
 /** The table or database does not exist, or none is selected. */
 const MISSING: ReadonlySet<number> = new Set([Errno.noSuchTable, 1049, 1046])
@@ -57,11 +55,11 @@ export function errnoOf(error: unknown): number | undefined {
 /** Whether the error proves that the statement had no effect. */
 export function isRefusal(error: unknown): boolean {
   const errno = errnoOf(error)
-  return errno !== undefined && !FAREWELLS.has(errno)
+  return errno !== undefined && !CONNECTION_ENDED.has(errno)
 }
 
 /**
- * Whether a return to a savepoint undoes everything that an error did. Not so for deadlocks and lock timeouts:
+ * Whether rolling back to a savepoint undoes everything that an error did. Not so for deadlocks and lock timeouts:
  * depending on its settings, the server has rolled back one statement or everything.
  */
 export function isRecoverable(error: Error): boolean {
@@ -81,22 +79,21 @@ export function isReadOnly(error: unknown): boolean {
 }
 
 /**
- * Whether a right is missing. A session reads most rights when it opens, so a right that is granted later needs a new
- * session.
+ * Whether a privilege is missing. A session reads most privileges when it opens, so a later GRANT needs a new session.
  */
 export function isDenied(error: unknown): boolean {
   return DENIED.has(errnoOf(error) ?? 0)
 }
 
 /** Whether the table does not exist for this user: it is missing, or hidden. */
-export function isOutOfReach(error: unknown): boolean {
+export function isInaccessible(error: unknown): boolean {
   return isDenied(error) || MISSING.has(errnoOf(error) ?? 0)
 }
 
 export const RECOVER_REFUSED =
   'the user may not run XA RECOVER, so branches left behind can\'t be found. Run "GRANT XA_RECOVER_ADMIN ON *.* TO …".'
 
-/** Why there is no session, or why a statement outside a branch failed. */
+/** See `ErrorClassifier.explainAccess`. */
 export function explainAccess(resource: string, thrown: unknown): Error {
   const cause = toError(thrown)
   const { errno } = thrown as { errno?: unknown }
@@ -111,5 +108,4 @@ export function explainAccess(resource: string, thrown: unknown): Error {
   return new ResourceUnavailableError(resource, cause.message, { cause })
 }
 
-/** How shared code interprets errors of MySQL and MariaDB. */
 export const MYSQL_ERRORS: ErrorClassifier = { isRefusal, provesNoCommit, explainAccess }

@@ -1,10 +1,10 @@
 import type { StatementQueue } from '../sql/index.ts'
-import { inContext, LENDABLE, type Method, type Own, refuseCall, sessionGate, view } from '../sql/index.ts'
+import { bindCallback, LENDABLE, type Method, type Own, refuseCall, sessionGate, view } from '../sql/index.ts'
 import { type MysqlGate, mysqlCall, type QueryMethod, sendInTurn } from './commands.ts'
 import type { CoreConnectionShape } from './shapes.ts'
-import { commandsOf, textOf } from './statement-text.ts'
+import { commandsOf, statementText } from './statement-text.ts'
 
-/** Methods that would end the branch, release its session, or send past its queue. */
+/** Methods that would end the branch, release its session, or bypass its queue. */
 const OWNED =
   'beginTransaction commit rollback release end close destroy changeUser reset connect addCommand createBinlogStream'.split(
     ' ',
@@ -39,7 +39,7 @@ export function connectionView(wrap: typeof view, gate: () => MysqlGate, ends: O
     OWNED.map((key) => [key, (...args: unknown[]) => refuseCall(gate(), 'connection', key, args)]),
   )
   const send = (method: QueryMethod | 'prepare', args: readonly unknown[]): unknown =>
-    sendInTurn(gate(), textOf(args[0]), args, (connection, given) => core[method].apply(connection, [...given]))
+    sendInTurn(gate(), statementText(args[0]), args, (connection, given) => core[method].apply(connection, [...given]))
   const unprepare = (sql: unknown): unknown => prepared(gate, core.unprepare(sql))
   const own = {
     ...refused,
@@ -49,11 +49,11 @@ export function connectionView(wrap: typeof view, gate: () => MysqlGate, ends: O
     prepare: (options: unknown, callback?: Method) =>
       send('prepare', [options, (error: unknown, made?: PreparedStatement) => callback?.(error, prepared(gate, made))]),
     unprepare,
-    ping: (...args: unknown[]) => core.ping(...inContext(args)),
+    ping: (...args: unknown[]) => core.ping(...bindCallback(args)),
     promise: (...args: unknown[]) =>
       withPromises(core.promise.apply(self, args), gate, { ...refused, ...ends, unprepare }),
     get config(): unknown {
-      // It names the pool, which would lead out of the transaction.
+      // The configuration refers to the unwrapped pool, whose queries would escape the transaction.
       return client.config && view(client.config, { pool: undefined })
     },
     get [LENDABLE]() {
@@ -65,7 +65,8 @@ export function connectionView(wrap: typeof view, gate: () => MysqlGate, ends: O
 }
 
 /**
- * The driver's promise wrapper around a view. Its own methods would replace the branch's errors with copies, or close the socket.
+ * The driver's promise wrapper around a view. Its own methods would replace the branch's errors with copies, or close
+ * the socket.
  */
 function withPromises(wrapper: object, gate: () => MysqlGate, own: Own): object {
   const statement =
@@ -84,12 +85,12 @@ function prepared(gate: () => MysqlGate, statement: PreparedStatement | undefine
     )
   const close = (): unknown => {
     if (!gate().lendable.queue.isBusy) return statement.close()
-    // Behind the calls of `execute` that still wait.
+    // Queued behind the pending calls of `execute`.
     const closing = gate().run({ text: '', send: () => void statement.close(), isStream: true })
     return void closing.catch(() => {})
   }
   return view(statement, {
-    execute: (...args: unknown[]) => send(textOf(statement.query), statement.execute, args),
+    execute: (...args: unknown[]) => send(statementText(statement.query), statement.execute, args),
     close,
   })
 }

@@ -8,7 +8,7 @@ import type { InDoubtReport } from '../sql/inspection.ts'
 import { innodbBlocking, preparedInStatus } from './blocked-sessions.ts'
 import { inspectMysql } from './in-doubt-report.ts'
 import { mysqlFromUrl } from './index.ts'
-import { xidLiteral } from './xid.ts'
+import { xidLiteral } from './xa.ts'
 
 const CLUSTER = parseClusterId('looks')
 /** InnoDB's views show one moment until no session has read them for a tenth of a second. */

@@ -4,14 +4,13 @@ import { type Blocked, type InDoubtReport, NOTHING_BLOCKED } from '../sql/index.
 import { type InnodbBlocking, innodbBlocking, metadataWaiters } from './blocked-sessions.ts'
 import type { Run } from './driver.ts'
 import { isMariadb } from './setup-check.ts'
-import { xaRecover } from './xa.ts'
-import { ownBranches } from './xid.ts'
+import { ownBranches, xaRecover } from './xa.ts'
 
 /**
  * The prepared branches of `cluster` on this server, and what they block.
  *
- * InnoDB does not tell which of its transactions has which xid, so what is blocked belongs to a branch for certain only
- * when one single branch is prepared.
+ * InnoDB does not map its transactions to xids, so blocked sessions can be attributed to a branch only when exactly one
+ * is prepared.
  */
 export async function inspectMysql(run: Run, cluster: ClusterId | undefined): Promise<InDoubtReport> {
   const rows = await xaRecover(run)
@@ -39,14 +38,14 @@ function notesOf(blocking: InnodbBlocking | undefined, onMariadb: boolean, waite
   const notes: string[] = []
   if (blocking === undefined)
     notes.push(
-      `what is blocked can't be seen: the coordinators' user lacks rights; GRANT PROCESS ON *.* ${onMariadb ? 'shows' : 'and GRANT SELECT ON performance_schema.* show'} it`,
+      `what is blocked can't be seen: the coordinators' user lacks privileges; GRANT PROCESS ON *.* ${onMariadb ? 'shows' : 'and GRANT SELECT ON performance_schema.* show'} it`,
     )
   else if (onMariadb && blocking.tableCount > blocking.tables.length)
     notes.push('MariaDB names a locked table only while a session waits for it')
   const owners = onMariadb ? (blocking?.owners ?? []) : []
   if (owners.length > 0)
     notes.push(
-      `prepared by ${sessions(owners.toSorted((a, b) => a - b))}, still connected: as a rule the application is about to end these branches, and meanwhile MariaDB lets no other session do it; where it hangs, KILL CONNECTION frees its branch`,
+      `prepared by ${sessions(owners.toSorted((a, b) => a - b))}, still connected: usually the application is about to end these branches, and meanwhile MariaDB lets no other session do it; if it hangs, KILL CONNECTION frees its branch`,
     )
   if (waiters.length > 0) {
     notes.push(

@@ -10,8 +10,7 @@ import type {
 import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
 import type { MysqlPooledSession, Run } from './driver.ts'
 import type { Witness } from './witness.ts'
-import { settlePrepared, xaRecover } from './xa.ts'
-import { isListed, ownBranches } from './xid.ts'
+import { endPrepared, isListed, ownBranches, xaRecover } from './xa.ts'
 
 /** PreparedBranches over XA RECOVER and the witness table. */
 export class MysqlInDoubt implements PreparedBranches {
@@ -21,7 +20,7 @@ export class MysqlInDoubt implements PreparedBranches {
   readonly #close: () => Promise<void>
   readonly #callMs: number
 
-  /** @param callMs after this long without an answer a session is taken for lost */
+  /** @param callMs timeout, after which a session counts as lost */
   constructor(
     access: Access<MysqlPooledSession<unknown>>,
     witness: Witness | undefined,
@@ -40,35 +39,35 @@ export class MysqlInDoubt implements PreparedBranches {
   }
 
   commit(identity: BranchIdentity): Promise<SettleResult> {
-    return this.#run((run) => settlePrepared(run, 'COMMIT', identity, this.#access.resource))
+    return this.#run((run) => endPrepared(run, 'COMMIT', identity, this.#access.resource))
   }
 
   abort(identity: BranchIdentity): Promise<SettleResult> {
-    return this.#run((run) => settlePrepared(run, 'ROLLBACK', identity, this.#access.resource))
+    return this.#run((run) => endPrepared(run, 'ROLLBACK', identity, this.#access.resource))
   }
 
   /**
-   * A visible witness row proves a commit. A missing one proves an abort only when `token` says where the branch wrote one
-   * and the branch is not prepared any more; the list is read first, since a branch may leave it and commit in between. What is
-   * so old that its row was forgotten has no proof.
+   * A visible witness row proves a commit. A missing one proves an abort only when `token` says where the branch wrote
+   * one and the branch is not prepared any more; the list is read first, since a branch may leave it and commit in
+   * between. There is no evidence for a branch whose row was deleted as old.
    */
   async evidence(identity: BranchIdentity, token: string | undefined): Promise<Evidence> {
     const witness = this.#witness
     if (witness === undefined) return 'none'
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
-    const look = async (run: Run): Promise<Evidence> => {
+    const read = async (run: Run): Promise<Evidence> => {
       const isPrepared = token !== undefined && isListed(await xaRecover(run), gid)
-      const wasCommitted = await witness.saw(run, gid, identity, token)
+      const wasCommitted = await witness.provesCommit(run, gid, identity, token)
       if (wasCommitted === true) return 'committed'
       return wasCommitted === false && !isPrepared ? 'aborted' : 'none'
     }
-    return withCrashPoints('evidence', identity.txid, this.#access.resource, () => this.#run(look))
+    return withCrashPoints('evidence', identity.txid, this.#access.resource, () => this.#run(read))
   }
 
   async witnessed(gids: readonly Gid[]): Promise<readonly Gid[]> {
     const table = this.#witness?.table
     if (table === undefined) return []
-    return await this.#run(async (run) => ((await table.isThere(run)) ? table.present(run, gids) : []))
+    return await this.#run(async (run) => ((await table.exists(run)) ? table.present(run, gids) : []))
   }
 
   async forgetEvidence(cluster: ClusterId, beforeMs: number): Promise<void> {

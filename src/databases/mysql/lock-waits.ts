@@ -3,7 +3,7 @@ import type { Run } from './driver.ts'
 import { MARIADB_WAITS, mariadbWaitsIn } from './mariadb-lock-waits.ts'
 import { isMariadb } from './setup-check.ts'
 
-/** A wait appears a moment before InnoDB has noted its start. It has no name until then. */
+/** A wait appears just before InnoDB records its start time, and can't be identified until then. */
 const MYSQL = `SELECT r.trx_mysql_thread_id AS session, b.trx_mysql_thread_id AS blocker,
   CONCAT_WS('/', r.trx_id, r.trx_wait_started, w.REQUESTING_ENGINE_LOCK_ID) AS wait
   FROM performance_schema.data_lock_waits w
@@ -33,8 +33,8 @@ export async function mysqlLockWaits(run: Run, sessions: readonly string[]): Pro
 }
 
 /**
- * Ends the statement, unless its wait is over. MariaDB kills by the statement's own number, because its list of waits
- * may be a tenth of a second old. MySQL has no such number. See `LockWaitSource.cancel`.
+ * Cancels the statement, unless its wait is over. On MariaDB it is killed by query id, because the list of waits may be
+ * 100 ms old. MySQL has no such id. See `LockWaitSource.cancel`.
  */
 export async function cancelMysqlWait(run: Run, { session, wait }: LockWait): Promise<boolean> {
   const [id] = sessionNumbers([session])
@@ -49,7 +49,7 @@ export async function cancelMysqlWait(run: Run, { session, wait }: LockWait): Pr
   return true
 }
 
-/** Read before the wait is checked again, so it is the number of the waiting statement, or of one that has ended. */
+/** Read before the wait is checked again, so it is the id of the waiting statement, or of one that has ended. */
 async function statementOf(run: Run, id: number): Promise<number | undefined> {
   const rows = await run(`SELECT query_id AS statement FROM information_schema.processlist WHERE id = ${id}`)
   const statement = Number(rows[0]?.statement)

@@ -2,13 +2,13 @@ import type { LockWait } from '../sql/index.ts'
 import type { Row } from './driver.ts'
 import { NO_LIMIT } from './session-overrides.ts'
 
-// MariaDB gives a transaction its id at its first write or exclusive lock. Until then it is a **reader**, and all readers have the id 0,
-// also in `innodb_lock_waits`. This file names a reader only where the counts of locks prove that it is the one: a missed blocker ends
-// in a timeout, but a wrong one aborts a transaction that is in no deadlock.
+// MariaDB gives a transaction its id at its first write or exclusive lock. Until then it is a **reader**, and all
+// readers have the id 0, also in `innodb_lock_waits`. This file names a reader only where the counts of locks prove
+// that it is the one: a missed blocker ends in a timeout, but a wrong one aborts a transaction that is in no deadlock.
 
 /**
- * One statement, so that both tables come from one copy of InnoDB's state. MariaDB refreshes that copy only when no session has read it
- * for a tenth of a second, so a client that reads it more often always sees the same state.
+ * One statement, so that both tables come from one copy of InnoDB's state. MariaDB refreshes that copy only when no
+ * session has read it for a tenth of a second, so a client that reads it more often always sees the same state.
  */
 export const MARIADB_WAITS = `SELECT 'transaction' AS kind, trx_id AS id, trx_requested_lock_id AS requested, trx_mysql_thread_id AS session,
     CONCAT_WS('/', trx_id, trx_wait_started, trx_requested_lock_id) AS wait, trx_lock_structs AS locks, trx_tables_locked AS table_locks
@@ -63,7 +63,7 @@ class LockState {
     }
   }
 
-  /** A writer that queues between two readers of one row blocks only the later one, and nothing tells which that is. */
+  /** A writer that queues between two readers of one row blocks only the later one, and nothing shows which that is. */
   writersBlocking(requested: string): readonly InnodbTransaction[] {
     const blockers = [...(this.#conflicts.get(requested) ?? [])]
     return blockers.flatMap(([id]) => (this.#blocksAll(id, requested) ? (this.#writers.get(id) ?? []) : []))
@@ -83,7 +83,7 @@ class LockState {
     if (isTableLock(requested)) return reader.tableLocks
     const own = reader.requested
     if (own === undefined || isTableLock(own)) return reader.rowLocks
-    const mayQueueAhead = placeOf(own) === placeOf(requested) && !this.#blocksAll(writer, own)
+    const mayQueueAhead = targetOf(own) === targetOf(requested) && !this.#blocksAll(writer, own)
     return mayQueueAhead ? reader.rowLocks : reader.rowLocks - 1
   }
 
@@ -114,10 +114,10 @@ function conflictsOf(rows: readonly Row[]): Conflicts {
 }
 
 /** A lock's id without its transaction. */
-function placeOf(lock: string): string {
+function targetOf(lock: string): string {
   return lock.slice(lock.indexOf(':') + 1)
 }
 
 function isTableLock(lock: string): boolean {
-  return !placeOf(lock).includes(':')
+  return !targetOf(lock).includes(':')
 }

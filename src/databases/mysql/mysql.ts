@@ -19,7 +19,7 @@ import {
   hasServerSessionId,
   isSequelize,
   LazyBeginOptions,
-  LOOK_MS_MAX,
+  LOCK_QUERY_MS_MAX,
   type LockWaitSource,
   once,
   overSequelize,
@@ -34,39 +34,39 @@ import {
   watchRawPool,
   withSession,
 } from '../sql/index.ts'
-import { ambientMysqlPool } from './ambient-pool.ts'
+import { ambientMysqlPool, observeMysqlPool } from './ambient-pool.ts'
 import { MYSQL_STATEMENTS, mysqlBranch } from './branch.ts'
 import { BranchLocks, ServerLocks } from './branch-locks.ts'
-import { examineMysql } from './doctor-checks.ts'
+import { examineMysql, examineWitness } from './doctor-checks.ts'
 import { type MysqlPooledSession as HeldSession, isPromisePool, type MysqlDriver, mysqlDriver } from './driver.ts'
 import { MYSQL_ERRORS } from './errors.ts'
-import { examineWitness } from './examine-witness.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
 import { inspectMysql } from './in-doubt-report.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './lock-waits.ts'
-import { observeMysqlPool } from './observe.ts'
 import { surveyMysql } from './setup-check.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { Witness } from './witness.ts'
-import { xaRecover } from './xa.ts'
-import { xidLiteral } from './xid.ts'
+import { xaRecover, xidLiteral } from './xa.ts'
 
-/** What `mysql` takes besides the pool. */
+/** Options of `mysql()`. */
 export interface MysqlOptions {
   /** The name under which coordinators know this database. */
   readonly name: string
   /**
-   * Every branch that writes leaves a row in a table, so that its outcome can be proven later; one more statement a branch. Left out:
-   * in `concordat_witness`, where that table is there or can be made. `true` or a name: a table that can't be used is an error.
-   * `false`: no rows, and no evidence.
+   * Every branch that writes also inserts a row into a table, so that its outcome can be proven later. Costs one
+   * statement per branch.
+   *
+   * - Default: uses `concordat_witness` if that table exists or can be created.
+   * - `true` or a table name: an unusable table is an error.
+   * - `false`: no rows, and no evidence.
    */
   readonly witness?: boolean | string
   /**
-   * Refuses branches (RESOURCE_EXHAUSTED, retryable) when the server has this number of prepared ones. It has no limit of its own;
-   * without this one none is kept. Needs the right to `XA RECOVER`, which is asked once a second.
+   * Refuses branches (RESOURCE_EXHAUSTED, retryable) when the server has this many prepared ones. Default: no limit, as
+   * the server has none of its own. Needs the privilege for `XA RECOVER`, which runs once a second.
    */
   readonly preparedMax?: number
-  /** For what must not wait for ever. Tests may have their own. */
+  /** The clock for timeouts. Tests may replace it. */
   readonly clock?: Clock
 }
 
@@ -87,8 +87,8 @@ export type MysqlSession<Pool> = Pool extends { getConnection(): Promise<infer S
     : never
 
 /**
- * A MariaDB or MySQL database as `mysql` returns it: a participant, and its pool for plain calls. Within `transaction()` these
- * run in the database's branch; outside of one they are the pool's own.
+ * A MariaDB or MySQL database as `mysql` returns it: a participant, and its pool for plain calls. Within
+ * `transaction()` these run in the database's branch; outside of one they are the pool's own.
  */
 export type MysqlDatabase<Pool> = Resource<MysqlSession<Pool>> & {
   /** The pool, for code that takes one (an ORM). Its own BEGIN and COMMIT are savepoints within a transaction. */
@@ -107,7 +107,7 @@ export type MysqlDatabase<Pool> = Resource<MysqlSession<Pool>> & {
  *
  * With the pool's option `multipleStatements: true` a branch saves a round trip. The pool stays the application's.
  *
- * @throws DriverMissingError when `pool` is no mysql2 pool
+ * @throws DriverMissingError when `pool` is not a mysql2 pool
  * @example
  * const hotels = mysql(mysql2.createPool({ uri }), { name: 'hotels' })
  * await concordat.transaction(() => hotels.query('delete from nights')) // in the transaction; elsewhere ordinary
@@ -191,8 +191,8 @@ export class MysqlResource<Client> implements Resource<Client> {
         ]),
     }
     this.lockWaits = {
-      list: (sessions) => withSession(access, LOOK_MS_MAX, ({ run }) => mysqlLockWaits(run, sessions)),
-      cancel: (wait) => withSession(access, LOOK_MS_MAX, ({ run }) => cancelMysqlWait(run, wait)),
+      list: (sessions) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => mysqlLockWaits(run, sessions)),
+      cancel: (wait) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => cancelMysqlWait(run, wait)),
     }
   }
 
@@ -218,7 +218,7 @@ export class MysqlResource<Client> implements Resource<Client> {
       const witness = await this.#witness?.rowFor(held.run)
       if (this.#gate !== undefined) await this.#gate.admit(() => this.#slots(held), signal)
       const { isolation } = options
-      // For the next transaction only: the session goes back as it was.
+      // For the next transaction only: the session returns to its pool unchanged.
       if (isolation !== undefined) await held.run(`SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`)
       await held.run(`XA START ${xidLiteral(identity)}`)
       const { resource, clock } = this.#access
@@ -234,7 +234,7 @@ export class MysqlResource<Client> implements Resource<Client> {
         held,
         hasServerSessionId,
         witness,
-        onNoWitness: () => this.#witness?.lookAgain(),
+        onNoWitness: () => this.#witness?.invalidate(),
         slots: this.#gate,
         locks,
         writesRowFirst: server.isMariadb && isSerializable,

@@ -34,5 +34,8 @@ export function overridesFor(settings: readonly (readonly unknown[])[]): Session
 /** Ends a SELECT that must return all its rows, whatever `sql_select_limit` is. */
 export const NO_LIMIT = 'LIMIT 18446744073709551615'
 
-/** Precedes a DELETE that joins a list of keys. With `sql_safe_updates`, MariaDB refuses it because the list has no index. */
+/**
+ * Precedes a DELETE that joins a list of keys. With `sql_safe_updates`, MariaDB refuses it because the list has no
+ * index.
+ */
 export const WITHOUT_SAFE_UPDATES = '/*M! SET STATEMENT sql_safe_updates = 0 FOR */'

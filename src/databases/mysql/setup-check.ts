@@ -38,7 +38,7 @@ export async function surveyMysql(run: Run): Promise<readonly SetupProblem[]> {
   return findings
 }
 
-/** Exported for its tests, because a machine has few versions. */
+/** Exported for its tests, because few server versions are installed on any one machine. */
 export function versionFindings(version: string, hasBinlog: boolean): readonly SetupProblem[] {
   const onMariadb = /mariadb/i.test(version)
   // Some MariaDB servers prepend "5.5.5-" for old replicas.

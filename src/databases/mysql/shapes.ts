@@ -28,7 +28,7 @@ export interface CoreConnectionShape {
   on(event: 'error', listener: (error: Error) => void): unknown
   removeListener(event: 'error', listener: (error: Error) => void): unknown
   promise(): object
-  /** The server's number of the connection. */
+  /** The server's connection id. */
   readonly threadId?: number | null
   readonly config?: { readonly multipleStatements?: boolean }
 }
@@ -44,7 +44,7 @@ export interface QueryOptions {
 
 /** A value as the server sent it. */
 export interface FieldShape {
-  /** The column's type in mysql2's words: `LONGLONG`. */
+  /** The column's type as mysql2 names it, such as `LONGLONG`. */
   readonly type: string
   buffer(): Uint8Array | null
 }

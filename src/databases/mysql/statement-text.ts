@@ -14,10 +14,10 @@ export function commandsOf(_result: unknown, text: string | undefined): readonly
 }
 
 /**
- * The text by which a branch judges a statement; it is never sent. The server's version decides which executable comments count. So
- * the text is read twice: with their content in its place, and with each as a statement of its own.
+ * The string by which a branch classifies a statement; it is never sent. Which executable comments run depends on the
+ * server's version. So the SQL appears twice: with their content inlined, and with each as a separate statement.
  */
-export function textOf(given: unknown): string | undefined {
+export function statementText(given: unknown): string | undefined {
   const sql = typeof given === 'string' ? given : (given as { sql?: unknown } | null)?.sql
   if (typeof sql !== 'string') return undefined
   const executed = sql.includes('/*') ? sql.replace(EXECUTABLE_COMMENT, ' $1 ') : sql

@@ -12,8 +12,9 @@ interface Running {
 const runningOf = new WeakMap<CoreConnectionShape, Running>()
 
 /**
- * Follows a command without a callback to its end, which also comes after its error. A failed statement does not end MySQL's transaction,
- * so the branch must not commit before it knows. Only a SELECT whose reader has left no longer counts.
+ * Tracks a command without a callback until its `end` event, which also follows an error. A failed statement does not
+ * abort MySQL's transaction, so the branch must not commit before the result is known. The exception is a SELECT whose
+ * reader has gone.
  */
 export function followStream(
   command: EventEmitter,

@@ -2,26 +2,25 @@ import { type ClusterId, GID_PREFIX, type Gid, parseGid, txidTimeMs } from '../.
 import type { BranchIdentity } from '../sql/index.ts'
 import { ResourceMisconfiguredError } from '../sql/index.ts'
 import type { Run } from './driver.ts'
-import { Errno, errnoOf, isDenied, isOutOfReach } from './errors.ts'
+import { Errno, errnoOf, isDenied, isInaccessible } from './errors.ts'
 import { NO_LIMIT, WITHOUT_SAFE_UPDATES } from './session-overrides.ts'
 
-/** The table that is used unless another one is named. */
-export const DEFAULT_TABLE = 'concordat_witness'
-/** Rows deleted by one statement. Larger ones hold locks for long and swell the binary log. */
+export const DEFAULT_WITNESS_TABLE = 'concordat_witness'
+/** Rows deleted by one statement. Larger batches hold locks for long and swell the binary log. */
 const FORGET_ROWS_MAX = 500
 /** How long CREATE TABLE may wait for a backup, seconds. */
 const CREATE_S_MAX = 2
 
 /**
- * Rows written inside branches, named by their gid. A row that can be seen proves that its branch was committed: XA itself
- * keeps no memory of outcomes. Gids and cluster names are made of plain characters, so they stand in the statements as they are.
+ * Rows written inside branches, keyed by gid. A visible row proves that its branch committed; XA itself keeps no record
+ * of outcomes. Gids and cluster names contain no special characters, so they need no escaping.
  */
 export class WitnessTable {
   /** With or without its database, as it was given. */
   readonly name: string
   readonly #quoted: string
 
-  /** @param name plain, or behind a database and a dot */
+  /** @param name `table` or `database.table` */
   constructor(name: string) {
     this.name = name
     const dot = name.lastIndexOf('.')
@@ -29,22 +28,22 @@ export class WitnessTable {
     this.#quoted = parts.map((part) => `\`${part.replaceAll('`', '``')}\``).join('.')
   }
 
-  /** The table of the option `witness`. @throws ResourceMisconfiguredError unless the name is a plain one */
+  /** The table of the option `witness`. @throws ResourceMisconfiguredError unless the name is a plain identifier */
   static named(resource: string, option: true | string): WitnessTable {
-    const name = option === true ? DEFAULT_TABLE : option
+    const name = option === true ? DEFAULT_WITNESS_TABLE : option
     if (/^\w{1,64}(\.\w{1,64})?$/.test(name)) return new WitnessTable(name)
     throw new ResourceMisconfiguredError(
       resource,
-      `the witness table's name ${JSON.stringify(name)} is not a plain one such as app.witness.`,
+      `the witness table's name ${JSON.stringify(name)} is not a plain identifier such as app.witness.`,
     )
   }
 
   /**
-   * Makes the table where there is none. It looks first: while a backup runs, CREATE TABLE waits for its end, also where there is a
-   * table. DDL commits implicitly, so never inside a branch.
+   * Creates the table if it is missing. Checks first, because CREATE TABLE waits for a running backup even if the table
+   * exists. DDL commits implicitly, so never call this inside a branch.
    */
   async ensure(run: Run): Promise<void> {
-    if (await this.isThere(run)) return
+    if (await this.exists(run)) return
     await run(`SET @concordat_wait = @@SESSION.lock_wait_timeout, SESSION lock_wait_timeout = ${CREATE_S_MAX}`)
     try {
       await run(
@@ -56,7 +55,7 @@ export class WitnessTable {
   }
 
   /** @throws what the server refuses */
-  async isThere(run: Run): Promise<boolean> {
+  async exists(run: Run): Promise<boolean> {
     try {
       await run(`SELECT gid, made_ms FROM ${this.#quoted} LIMIT 0`)
       return true
@@ -66,12 +65,12 @@ export class WitnessTable {
     }
   }
 
-  /** To explain a statement takes the rights that it takes to run it. @throws what the server refuses */
+  /** EXPLAIN needs the same privileges as the statement. @throws what the server refuses */
   async tryInsert(run: Run): Promise<void> {
     await run(`EXPLAIN INSERT INTO ${this.#quoted} (gid, made_ms) VALUES ('', 0)`)
   }
 
-  /** Tries whether coordinators can use it, and changes nothing. @throws what the server refuses */
+  /** Checks that coordinators can use the table. Changes nothing. @throws what the server refuses */
   async tryAll(run: Run): Promise<void> {
     await this.tryInsert(run)
     await run(`EXPLAIN UPDATE ${this.#quoted} SET made_ms = 0 WHERE gid = ''`)
@@ -83,9 +82,9 @@ export class WitnessTable {
     await run(`INSERT INTO ${this.#quoted} (gid, made_ms) VALUES ('${gid}', ${txidTimeMs(txid)})`)
   }
 
-  /** Undefined: there is no row, and it may have been forgotten. */
-  async saw(run: Run, gid: Gid, { cluster, txid }: BranchIdentity): Promise<boolean | undefined> {
-    // In one statement, so that a row can't be forgotten between two.
+  /** Whether the branch has a row. Undefined if it has none, but the row may have been deleted as old. */
+  async provesCommit(run: Run, gid: Gid, { cluster, txid }: BranchIdentity): Promise<boolean | undefined> {
+    // One statement, so that the row can't be deleted between reading it and reading the horizon.
     const rows = await run(
       `SELECT gid, made_ms FROM ${this.#quoted} WHERE gid IN ('${gid}', '${horizonOf(cluster)}') LIMIT 2`,
     )
@@ -94,8 +93,8 @@ export class WitnessTable {
   }
 
   /**
-   * Those of `gids` that have no row, and were not forgotten: all of them when the table is gone, since it can be gone with its
-   * database's past. None when this user may not look.
+   * Those of `gids` whose rows are missing and were not deleted as old. All of them if the table is gone, since a
+   * failover can lose the table too. None if this user may not read it.
    */
   async missing(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
     try {
@@ -108,7 +107,7 @@ export class WitnessTable {
       return missing.filter((gid) => txidTimeMs(parseGid(gid)!.txid) >= Number(horizon?.made_ms ?? 0))
     } catch (refusal) {
       if (isDenied(refusal)) return []
-      if (isOutOfReach(refusal)) return gids
+      if (isInaccessible(refusal)) return gids
       throw refusal
     }
   }
@@ -121,12 +120,15 @@ export class WitnessTable {
     )
   }
 
-  /** Whether the branch that has written its row was committed. Waits for the branch's end: until then the row is locked. */
+  /**
+   * Whether the branch that has written its row was committed. Waits for the branch's end: until then the row is
+   * locked.
+   */
   async awaitEnd(run: Run, gid: Gid): Promise<boolean> {
     return (await run(`SELECT gid FROM ${this.#quoted} WHERE gid = '${gid}' LOCK IN SHARE MODE`)).length > 0
   }
 
-  /** Deletes the rows of `cluster` made before `beforeMs`, a batch at a time, and keeps a row that says so. */
+  /** Deletes the rows of `cluster` made before `beforeMs`, a batch at a time, and records that in the horizon row. */
   async forget(run: Run, cluster: ClusterId, beforeMs: number): Promise<void> {
     const prefix = `${GID_PREFIX}${cluster}_`
     for (;;) {
@@ -135,8 +137,9 @@ export class WitnessTable {
       )
       const newest = rows.at(-1)
       if (newest === undefined) return
-      // First: a reader that misses a row must find out that it may have been there. No further than the rows go: `beforeMs` comes
-      // from a clock, and were that ahead, later branches would have no proof.
+      // Raise the horizon first, so that a reader that misses a row learns that it may have been deleted. Raise it only
+      // to the newest deleted row: `beforeMs` comes from a clock, and if that were ahead, later branches would have no
+      // proof.
       await this.#raiseHorizon(run, cluster, Number(newest.made_ms) + 1)
       await this.#delete(run, rows)
       if (rows.length < FORGET_ROWS_MAX) return
@@ -144,8 +147,8 @@ export class WitnessTable {
   }
 
   /**
-   * The join looks each row up by its key. For `IN (…)` the optimizer scans a small table, and then waits for the row of any prepared
-   * branch, which the resolver can't end meanwhile.
+   * The join looks each row up by its key. For `IN (…)` the optimizer scans a small table, and then waits for the row
+   * of any prepared branch, which the resolver can't end meanwhile.
    */
   async #delete(run: Run, rows: Awaited<ReturnType<Run>>): Promise<void> {
     const table = this.#quoted
@@ -165,7 +168,7 @@ export class WitnessTable {
   }
 }
 
-/** The name of the row that tells how far a cluster's rows are forgotten. No gid begins so. */
+/** The key of the row that records up to which time a cluster's rows were deleted. No gid has this prefix. */
 function horizonOf(cluster: ClusterId): string {
   return `forgotten_${cluster}`
 }

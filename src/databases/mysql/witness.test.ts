@@ -56,14 +56,14 @@ eachProduct(
       return { identity, branch, token: vote.kind === 'commit' ? vote.evidence : undefined }
     }
 
-    test('a user that may not make the table goes without rows, and is told once what that costs', async () => {
+    test('a user that may not create the table goes without rows, and is told once what that costs', async () => {
       const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
       onTestFinished(() => warn.mockRestore())
       const { branch, token } = await prepared(poolOf({}, 'poor'))
       await branch.commit()
       expect(token).toBeUndefined()
       expect(warn.mock.calls).toEqual([
-        [expect.stringMatching(/Without witness rows no trace tells/), expect.anything()],
+        [expect.stringMatching(/Without witness rows nothing records/), expect.anything()],
       ])
       const resource = await coordinators('poor')
       expect(await resource.check()).toMatchObject([{ severity: 'warning', what: 'witnessOff' }])

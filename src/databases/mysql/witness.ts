@@ -2,24 +2,23 @@ import type { Clock, ClusterId, Gid } from '../../base/index.ts'
 import { withoutWitnessMark, withWitnessMark } from '../../protocol/index.ts'
 import type { BranchIdentity, SetupProblem, WitnessRows } from '../sql/index.ts'
 import type { Run } from './driver.ts'
-import { isOutOfReach, isReadOnly, isRefusal } from './errors.ts'
-import { serverRun } from './server-run.ts'
+import { isInaccessible, isReadOnly, isRefusal } from './errors.ts'
 import { NO_LIMIT } from './session-overrides.ts'
-import { DEFAULT_TABLE, WitnessTable } from './witness-table.ts'
+import { DEFAULT_WITNESS_TABLE, WitnessTable } from './witness-table.ts'
 
-/** The evidence of earlier releases, which does not tell the table. */
+/** The evidence of earlier releases, which does not name the table. */
 const OLD_TOKEN = 'witness'
 const TOKEN = /^witness:(.{1,64}\.\w{1,64})$/
-/** Leaves the table's usual name out of the mark: the coordinators keep the marks of finished transactions. */
-const USUAL = new RegExp(`(?<=\\.)${DEFAULT_TABLE}$`)
-/** How long branches go without rows before the table is tried again, milliseconds. */
+/** Omits the default table name from the mark, because the coordinators keep the marks of finished transactions. */
+const DEFAULT_NAME = new RegExp(`(?<=\\.)${DEFAULT_WITNESS_TABLE}$`)
+/** How long branches go without rows before the table is tried again. */
 const RETRY_MS = 60_000
 
-/** What it costs to have none. */
+/** Explains the consequence of having no witness rows. */
 export const WITHOUT_ROWS =
-  'Without witness rows no trace tells how a branch ended when its application dies between the commit and its acknowledgement: an operator must find out.'
+  'Without witness rows nothing records how a branch ended when its application dies between the commit and its acknowledgement: an operator must find out.'
 
-/** The table in which a branch has left its row, and the evidence that names it. */
+/** The table in which a branch wrote its row, and the evidence that names it. */
 export interface WitnessRow {
   readonly table: WitnessTable
   readonly token: string
@@ -28,12 +27,12 @@ export interface WitnessRow {
 /**
  * Witness rows of one database: written by applications, read and removed by coordinators.
  *
- * Left out, the option means: rows wherever the table is there or can be made. Asked for (`true` or a name), a table that can't be
- * used is an error.
+ * By default, rows are written if the table exists or can be created. If the option is set (`true` or a name), an
+ * unusable table is an error.
  */
 export class Witness {
   readonly table: WitnessTable
-  readonly isAskedFor: boolean
+  readonly isRequired: boolean
   readonly #resource: string
   readonly #clock: Clock
   #row: WitnessRow | undefined
@@ -43,83 +42,96 @@ export class Witness {
   /** @throws ResourceMisconfiguredError */
   constructor(resource: string, option: true | string | undefined, clock: Clock) {
     this.table = WitnessTable.named(resource, option ?? true)
-    this.isAskedFor = option !== undefined
+    this.isRequired = option !== undefined
     this.#resource = resource
     this.#clock = clock
   }
 
-  /** Where branches of this process leave their rows; undefined where they can't. Makes the table when there is none. */
+  /** The table for this process's witness rows, or undefined if it is unusable. Creates the table if it is missing. */
   async rowFor(run: Run): Promise<WitnessRow | undefined> {
     if (this.#row !== undefined || this.#clock.monotonicMs() < this.#offUntilMs) return this.#row
     try {
       await this.table.ensure(run)
-      if (!this.isAskedFor) await this.table.tryInsert(run)
+      if (!this.isRequired) await this.table.tryInsert(run)
       const name = await this.#fullName(run)
       // With its database, because the application may send USE in the branch.
-      this.#row = { table: new WitnessTable(name), token: withWitnessMark(`witness:${name}`, name.replace(USUAL, '')) }
+      this.#row = {
+        table: new WitnessTable(name),
+        token: withWitnessMark(`witness:${name}`, name.replace(DEFAULT_NAME, '')),
+      }
     } catch (refusal) {
-      if (this.isAskedFor || !isRefusal(refusal) || isReadOnly(refusal)) throw refusal
+      if (this.isRequired || !isRefusal(refusal) || isReadOnly(refusal)) throw refusal
       this.#offUntilMs = this.#clock.monotonicMs() + RETRY_MS
       this.#warn(refusal)
     }
     return this.#row
   }
 
-  /** Makes the table when there is none, for applications that may not. */
+  /** Creates a missing table, because applications may lack the privilege. */
   async check(run: Run): Promise<readonly SetupProblem[]> {
     try {
       await this.table.ensure(run)
-      if (!this.isAskedFor) await this.table.tryAll(run)
+      if (!this.isRequired) await this.table.tryAll(run)
       return []
     } catch (refusal) {
-      if (this.isAskedFor || !isRefusal(refusal)) throw refusal
+      if (this.isRequired || !isRefusal(refusal)) throw refusal
       return [{ severity: 'warning', what: 'witnessOff', message: this.#explain(refusal) }]
     }
   }
 
-  /** The table is gone, or a right to it: the next branch looks again. */
-  lookAgain(): void {
+  /** Makes the next branch check the table again, after it was dropped or a privilege was revoked. */
+  invalidate(): void {
     this.#row = undefined
   }
 
   /**
-   * Whether the branch was committed; undefined when nothing proves it. A missing row is proof only where the branch is known to
-   * have written one.
+   * Whether the branch was committed; undefined when nothing proves it. A missing row is proof only where the branch is
+   * known to have written one.
    */
-  async saw(run: Run, gid: Gid, identity: BranchIdentity, token: string | undefined): Promise<boolean | undefined> {
+  async provesCommit(
+    run: Run,
+    gid: Gid,
+    identity: BranchIdentity,
+    token: string | undefined,
+  ): Promise<boolean | undefined> {
     const named = TOKEN.exec(withoutWitnessMark(token) ?? token ?? '')?.[1]
     try {
-      const found = await (named === undefined ? this.table : new WitnessTable(named)).saw(run, gid, identity)
-      const hasWritten = named !== undefined || (this.isAskedFor && token === OLD_TOKEN)
+      const found = await (named === undefined ? this.table : new WitnessTable(named)).provesCommit(run, gid, identity)
+      const hasWritten = named !== undefined || (this.isRequired && token === OLD_TOKEN)
       return found === true || hasWritten ? found : undefined
     } catch (refusal) {
-      if (this.isAskedFor || !isOutOfReach(refusal)) throw refusal
+      if (this.isRequired || !isInaccessible(refusal)) throw refusal
       return undefined
     }
   }
 
-  /** The rows as the coordinators compare them with their log. @param call does something in a session */
+  /** The rows as the coordinators compare them with their log. @param call runs work in a session */
   rows(call: <T>(work: (run: Run) => Promise<T>) => Promise<T>): WitnessRows {
     return {
       serverRun: () => call(serverRun),
       missing: (gids, table) =>
-        call((run) => new WitnessTable(table.replace(/\.$/, `.${DEFAULT_TABLE}`)).missing(run, gids)),
+        call((run) => new WitnessTable(table.replace(/\.$/, `.${DEFAULT_WITNESS_TABLE}`)).missing(run, gids)),
     }
   }
 
-  /** Removes old rows. Left to choose, applications use the table of their own default database: so each of these is looked at. */
+  /**
+   * Removes old rows. By default each application uses the table in its own default database, so all of those are
+   * swept.
+   */
   async forget(run: Run, cluster: ClusterId, beforeMs: number): Promise<void> {
-    if (this.isAskedFor) {
-      if (await this.table.isThere(run)) await this.table.forget(run, cluster, beforeMs)
+    if (this.isRequired) {
+      if (await this.table.exists(run)) await this.table.forget(run, cluster, beforeMs)
       return
     }
     const rows = await run(
-      `SELECT table_schema AS place FROM information_schema.tables WHERE table_name = '${DEFAULT_TABLE}' ${NO_LIMIT}`,
+      `SELECT table_schema AS place FROM information_schema.tables WHERE table_name = '${DEFAULT_WITNESS_TABLE}' ${NO_LIMIT}`,
     )
     for (const { place } of rows) {
-      await new WitnessTable(`${String(place)}.${DEFAULT_TABLE}`).forget(run, cluster, beforeMs).catch((refusal) => {
-        if (!isOutOfReach(refusal)) throw refusal
-      })
+      await new WitnessTable(`${String(place)}.${DEFAULT_WITNESS_TABLE}`)
+        .forget(run, cluster, beforeMs)
+        .catch((refusal) => {
+          if (!isInaccessible(refusal)) throw refusal
+        })
     }
   }
 
@@ -138,4 +150,21 @@ export class Witness {
   #explain(refusal: unknown): string {
     return `the table ${this.table.name} can't be used (${(refusal as Error).message}). ${WITHOUT_ROWS} Grant SELECT, INSERT, UPDATE, DELETE and CREATE on it to this user, or set witness: false.`
   }
+}
+
+/** Both values refer to the start of the statement, so their difference is exact, and the same in every session. */
+const startedIn = (schema: string): string =>
+  `SELECT UNIX_TIMESTAMP() - variable_value AS started, @@hostname AS host, @@port AS port FROM ${schema}.global_status WHERE variable_name = 'UPTIME'`
+
+/**
+ * Identifies one run of a server, unless two began within the same second. MariaDB and MySQL keep the uptime in
+ * different schemas.
+ */
+export async function serverRun(run: Run): Promise<string> {
+  const rows = await run(startedIn('information_schema')).catch((refusal) => {
+    if (!isRefusal(refusal)) throw refusal
+    return run(startedIn('performance_schema'))
+  })
+  const { started, host, port } = rows[0] ?? {}
+  return `${String(host)}:${String(port)} since ${String(started)}`
 }

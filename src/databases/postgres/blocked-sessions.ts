@@ -60,7 +60,7 @@ export function blockedBy(held: readonly PreparedLock[], waiters: readonly Waite
 function sessionsBehind(held: readonly PreparedLock[], waiters: readonly Waiter[]): readonly BlockedSession[] {
   const found = new Map<number, BlockedSession>()
   for (const waiter of waiters) {
-    if (waiter.blockers.includes(0) && held.some((lock) => isInTheWay(lock, waiter)))
+    if (waiter.blockers.includes(0) && held.some((lock) => blocks(lock, waiter)))
       found.set(waiter.id, toSession(waiter, undefined))
   }
   // A loop over a map also visits the elements that are added meanwhile, in their order.
@@ -72,7 +72,7 @@ function sessionsBehind(held: readonly PreparedLock[], waiters: readonly Waiter[
   return [...found.values()]
 }
 
-function isInTheWay(lock: PreparedLock, waiter: Waiter): boolean {
+function blocks(lock: PreparedLock, waiter: Waiter): boolean {
   return lock.tag === waiter.tag && conflicts(lock.mode, waiter.mode)
 }
 

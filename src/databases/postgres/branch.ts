@@ -23,10 +23,10 @@ import {
 } from '../sql/index.ts'
 import type { DriverSession, PostgresDriver, PostgresResult } from './driver.ts'
 import { explainPrepare } from './errors.ts'
-import type { FirstLook } from './first-look.ts'
 import { evidenceToken, findPrepared } from './in-doubt.ts'
-import { literal, settlePrepared } from './phase-two.ts'
-import { KEEP_PLACE, UNKNOWN_PLACE, WITH_KEPT_PLACE, WITH_PLACE } from './wal-position.ts'
+import { endPrepared, literal } from './phase-two.ts'
+import type { ServerProfile } from './setup-check.ts'
+import { CACHE_POSITION, UNKNOWN_POSITION, WITH_CACHED_POSITION, WITH_POSITION } from './wal-position.ts'
 import type { PostgresWitness } from './witness.ts'
 
 export const POSTGRES_STATEMENTS: StatementRules = {
@@ -35,16 +35,17 @@ export const POSTGRES_STATEMENTS: StatementRules = {
     `${LEADING}(commit|end|abort|rollback(?!\\s+(?:(?:work|transaction)\\s+)?to\\b)|begin|start\\s+transaction|prepare\\s+transaction)\\b`,
     'i',
   ),
-  // Locks that are asked for keep others out. A plain COMMIT would send notifications although the transaction may abort.
+  // Explicit locks block other sessions. A plain COMMIT would send notifications although the transaction may abort.
   binding: /\block\b|advisory|notify|\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b/i,
 }
 
 /**
- * What begins a branch. SET LOCAL ends with the transaction, so at PREPARE the setting tells whether this is still the
- * transaction that we began: a COMMIT that slipped through, in whatever disguise, can't pass for the branch.
+ * The statements that begin a branch. SET LOCAL ends with the transaction, so at PREPARE the setting shows whether this
+ * is still the transaction that we began. This detects any COMMIT that the statement filter missed.
  *
- * It is awaited before the application's first statement is sent. Drivers end every query with a Sync of its own: if this
- * one failed (a cancel that came late), a statement already behind it would commit by itself, and no abort could undo it (P1).
+ * They are awaited before the application's first statement is sent. Drivers end every query with its own Sync: if this
+ * one failed (because of a late cancel request), a statement pipelined behind it would autocommit, and no abort could
+ * undo it (P1).
  */
 export function openingStatements(gid: Gid, isolation: IsolationLevel | undefined): string {
   const level = isolation === undefined ? '' : ` ISOLATION LEVEL ${isolation.toUpperCase()}`
@@ -53,17 +54,17 @@ export function openingStatements(gid: Gid, isolation: IsolationLevel | undefine
 
 const BRANCH = `current_setting('concordat.branch', true) AS branch`
 const IDENTIFY = `SELECT pg_current_xact_id_if_assigned()::text AS xid, ${BRANCH}`
-/** Gives a branch that wrote nothing an xid: then it can be prepared, and its outcome be told later. */
+/** Assigns an xid to a branch that wrote nothing, so that it can be prepared and its outcome determined later. */
 const IDENTIFY_ASSIGNED = `SELECT pg_current_xact_id()::text AS xid, ${BRANCH}`
 
-/** All databases of the server share its places for prepared branches. */
+/** All databases of the server share its slots for prepared transactions. */
 export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
   (SELECT count(*) FROM pg_prepared_xacts)::int AS used`
 
 const READ_ONLY: PrepareResult = { kind: 'readOnly' }
 
 interface Parts<Client> {
-  readonly look: FirstLook
+  readonly profile: ServerProfile
   readonly gid: Gid
   readonly queue: StatementQueue
   readonly access: Access<DriverSession<Client>>
@@ -73,13 +74,13 @@ interface Parts<Client> {
   /** Reads what `SLOTS` selects. */
   readonly slotsOf: (row: Readonly<Record<string, unknown>>) => PreparedSlots
   readonly phaseTwo: PostgresDriver<Client> | undefined
-  /** Undefined: the branch leaves no row. */
+  /** Undefined if the branch writes no witness row. */
   readonly witness: PostgresWitness | undefined
 }
 
 /** A branch in PostgreSQL: BEGIN … PREPARE TRANSACTION … COMMIT PREPARED. */
 export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Client> {
-  const { gid, client, queue, access, held, look, slots, phaseTwo } = parts
+  const { gid, client, queue, access, held, profile, slots, phaseTwo } = parts
   const steps = new PostgresSteps(parts)
   return new BranchLifecycle({
     gid,
@@ -88,7 +89,7 @@ export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Clie
     access,
     held,
     steps,
-    hasServerSessionId: look.hasServerSessionId,
+    hasServerSessionId: profile.hasServerSessionId,
     slots,
     phaseTwo,
   })
@@ -105,15 +106,15 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly #gid: Gid
   readonly #queue: StatementQueue
   readonly #disown: string
-  readonly #withPlace: string
-  /** Behind a proxy a session may be another one of the server for each transaction, or of another server. */
-  readonly #keepsPlace: boolean
-  readonly #leavesRow: boolean
+  readonly #withPosition: string
+  /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
+  readonly #cachesPosition: boolean
+  readonly #writesWitness: boolean
   readonly #gate: PreparedSlotGate | undefined
   readonly #slotsOf: Parts<unknown>['slotsOf']
 
-  constructor({ access, gid, queue, look, witness, slots, slotsOf }: Parts<unknown>) {
-    const { role, hasServerSessionId, withPlace } = look
+  constructor({ access, gid, queue, profile, witness, slots, slotsOf }: Parts<unknown>) {
+    const { role, hasServerSessionId, withPosition } = profile
     this.#gate = slots
     this.#slotsOf = slotsOf
     this.#resource = access.resource
@@ -122,9 +123,9 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const disown = `SET CONSTRAINTS ALL IMMEDIATE; SET LOCAL role = ${literal(role)}`
     // The application's own role may not write the row.
     this.#disown = witness === undefined ? disown : `${disown}; ${witness.insertion(gid)}`
-    this.#withPlace = withPlace
-    this.#keepsPlace = hasServerSessionId && withPlace === WITH_PLACE
-    this.#leavesRow = witness !== undefined
+    this.#withPosition = withPosition
+    this.#cachesPosition = hasServerSessionId && withPosition === WITH_POSITION
+    this.#writesWitness = witness !== undefined
   }
 
   prepare(held: DriverSession<unknown>): Promise<PrepareResult> {
@@ -152,12 +153,12 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   async find(session: DriverSession<unknown>): Promise<PrepareResult | undefined> {
     const found = await findPrepared(session.run, this.#gid)
     if (found === undefined) return undefined
-    const place = (await session.run(`SELECT 1${this.#withPlace}`)).rows[0]?.place
+    const place = (await session.run(`SELECT 1${this.#withPosition}`)).rows[0]?.place
     return this.#voteCommit(found.xid, place)
   }
 
   finish(session: DriverSession<unknown>, verb: PhaseTwoVerb): Promise<SettleResult> {
-    return settlePrepared(session.run, verb, this.#gid, this.#resource)
+    return endPrepared(session.run, verb, this.#gid, this.#resource)
   }
 
   async rollBack(held: DriverSession<unknown>): Promise<void> {
@@ -165,18 +166,18 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   /**
-   * One round trip for the xid and PREPARE. The role that is current at PREPARE owns the branch, and only it may end it. So one
-   * that the application took for its work (SET LOCAL ROLE) is given up first, and deferred triggers run before that: until
-   * PostgreSQL 18 they run as the role that is current then.
+   * Reads the xid and prepares in one round trip. The role that is current at PREPARE owns the branch, and only it may
+   * end it. So a role that the application set (SET LOCAL ROLE) is reset first. Deferred triggers fire before that,
+   * because until PostgreSQL 18 they run as the role that is current when they fire.
    */
   async #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
     const identify = this.#queue.work.affectsOthers ? IDENTIFY_ASSIGNED : IDENTIFY
-    const withPlace = this.#keepsPlace ? WITH_KEPT_PLACE : this.#withPlace
-    const isLook = this.#gate?.isDue === true
-    const text = `${identify}${isLook ? `, ${SLOTS}` : ''}${withPlace}; ${this.#disown}; PREPARE TRANSACTION '${this.#gid}'`
+    const withPosition = this.#cachesPosition ? WITH_CACHED_POSITION : this.#withPosition
+    const countsSlots = this.#gate?.isDue === true
+    const text = `${identify}${countsSlots ? `, ${SLOTS}` : ''}${withPosition}; ${this.#disown}; PREPARE TRANSACTION '${this.#gid}'`
     const reply = await withCrashPoints('prepare', this.#gid, this.#resource, () => held.run(text))
-    if (isLook && reply.rows[0] !== undefined) this.#gate?.saw(this.#slotsOf(reply.rows[0]))
-    const { xid, isOurs, place: told } = this.#identify(reply)
+    if (countsSlots && reply.rows[0] !== undefined) this.#gate?.update(this.#slotsOf(reply.rows[0]))
+    const { xid, isOurs, place: reported } = this.#identify(reply)
     const isPrepared = reply.command.startsWith('PREPARE')
     if (!isOurs) {
       if (isPrepared) await this.#dropPrepared(held)
@@ -185,9 +186,9 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     // In a failed transaction PREPARE raises no error: it answers ROLLBACK.
     if (!isPrepared) return aborted(new BranchAbortedError(this.#gid))
     if (xid !== undefined) {
-      return this.#voteCommit(xid, this.#keepsPlace && told === null ? await keepPlace(held) : told)
+      return this.#voteCommit(xid, this.#cachesPosition && reported === null ? await cachePosition(held) : reported)
     }
-    // No xid: nothing was written (an UPDATE of no rows), so the empty prepared transaction can go.
+    // No xid: nothing was written (an UPDATE of no rows), so the empty prepared transaction can be rolled back.
     return (await this.#dropPrepared(held)) ? READ_ONLY : { kind: 'commit', evidence: undefined }
   }
 
@@ -202,7 +203,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   #voteCommit(xid: string, place: unknown): PrepareResult {
     const evidence = evidenceToken(xid, place)
-    return { kind: 'commit', evidence: this.#leavesRow ? withWitnessMark(evidence) : evidence }
+    return { kind: 'commit', evidence: this.#writesWitness ? withWitnessMark(evidence) : evidence }
   }
 
   #identify(reply: PostgresResult): {
@@ -215,15 +216,15 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   async #dropPrepared(held: DriverSession<unknown>): Promise<boolean> {
-    const result = await settlePrepared(held.run, 'ROLLBACK', this.#gid, this.#resource).catch(() => undefined)
+    const result = await endPrepared(held.run, 'ROLLBACK', this.#gid, this.#resource).catch(() => undefined)
     return result?.kind === 'done'
   }
 }
 
-/** The first branch of a session. It is prepared already, so an error here is no refusal of it. */
-async function keepPlace(held: DriverSession<unknown>): Promise<unknown> {
-  const reply = await held.run(KEEP_PLACE).catch(() => undefined)
-  return reply?.rows[0]?.place ?? UNKNOWN_PLACE
+/** Runs for the first branch of a session. The branch is already prepared, so an error here must not abort it. */
+async function cachePosition(held: DriverSession<unknown>): Promise<unknown> {
+  const reply = await held.run(CACHE_POSITION).catch(() => undefined)
+  return reply?.rows[0]?.place ?? UNKNOWN_POSITION
 }
 
 function aborted(cause: Error): PrepareResult {

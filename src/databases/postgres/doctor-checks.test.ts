@@ -76,7 +76,9 @@ test('a server as it comes, tuned for speed, is told what each setting loses', a
   expect(worse(found)).toEqual(['error preparedTransactionsOff', 'error fsyncOff', 'warning synchronousCommit'])
   for (const { level, advice } of found) if (level !== 'ok') expect(advice).toMatch(/^[A-Z].*\.$/)
   expect(found.find(({ what }) => what === 'preparedTransactionsOff')?.advice).toMatch(/restart PostgreSQL/)
-  expect(found.find(({ what }) => what === 'synchronousCommit')?.message).toMatch(/told committed before it is on disk/)
+  expect(found.find(({ what }) => what === 'synchronousCommit')?.message).toMatch(
+    /reported as committed before it is on disk/,
+  )
 })
 
 test.each(['off', "'False'", 'no', '0'])(

@@ -1,10 +1,13 @@
 import type { Clock } from '../../base/index.ts'
+import { toError } from '../../base/index.ts'
 import type { Observation } from '../sql/index.ts'
 import { clockObservation, error, ok, warning } from '../sql/index.ts'
 import type { Row, Run } from './driver.ts'
+import { sqlStateOf } from './errors.ts'
 import { mayActAs } from './privileges.ts'
 import { elementsOf } from './result-values.ts'
 import { surveyPostgres } from './setup-check.ts'
+import type { PostgresWitness } from './witness.ts'
 
 const SERVER = `SELECT current_setting('server_version') AS version,
   current_setting('max_prepared_transactions')::int AS slots, current_setting('max_connections')::int AS connections,
@@ -32,9 +35,9 @@ const CONNECTED = `SELECT DISTINCT usename::text FROM pg_stat_activity JOIN pg_r
       AND coalesce(backend_type, 'client backend') = 'client backend'`
 
 /**
- * Users who prepared what is there now, and users who are connected: they may prepare branches. Superusers that are
- * connected are people, mostly. A user without rights does not see `backend_type`. `others` are those whose statements only
- * pg_signal_backend lets us end.
+ * The owners of prepared branches, and the connected users, who may prepare some. Connected superusers are ignored,
+ * because they are usually people. An unprivileged user does not see `backend_type`. `others` are the users whose
+ * statements can be cancelled only with pg_signal_backend.
  */
 const OTHER_USERS = `SELECT
   ARRAY(SELECT DISTINCT owner::text FROM pg_prepared_xacts
@@ -42,10 +45,10 @@ const OTHER_USERS = `SELECT
   ARRAY(${CONNECTED} AND NOT ${mayActAs('current_user', 'usename')} ORDER BY 1) AS users,
   ARRAY(${CONNECTED} AND NOT pg_has_role(current_user, usename, 'USAGE') ORDER BY 1) AS others`
 
-/** More of the slots in use than this: soon PREPARE fails. */
+/** Above this fraction of used slots, PREPARE will soon fail. */
 const SLOTS_FULL_SHARE = 0.9
 
-/** Whether a PostgreSQL server keeps its part of the promises. */
+/** Checks that a PostgreSQL server supports Concordat's guarantees. */
 export async function examinePostgres(run: Run, clock: Clock): Promise<readonly Observation[]> {
   const askedMs = clock.wallMs()
   const row = (await run(SERVER)).rows[0] ?? {}
@@ -63,7 +66,7 @@ export async function examinePostgres(run: Run, clock: Clock): Promise<readonly 
           error(
             'standby',
             'It is a read-only standby: no branch can be prepared or ended here.',
-            'Put the primary into the URL.',
+            'Use the URL of the primary.',
           ),
         ]
       : []),
@@ -130,8 +133,7 @@ function ownership({ username, superuser }: Row, users: Row): readonly Observati
 }
 
 /**
- * A transaction that dies in a deadlock over several databases waits in one of them: the coordinators have its
- * statement ended there.
+ * The victim of a distributed deadlock waits in one of the databases, where the coordinators must cancel its statement.
  */
 function deadlockVictims({ username, superuser, signals_all }: Row, users: Row): readonly Observation[] {
   const others = elementsOf(users.others)
@@ -139,7 +141,7 @@ function deadlockVictims({ username, superuser, signals_all }: Row, users: Row):
   return [
     warning(
       'victimsLinger',
-      `User ${username} may not end statements of ${others.join(', ')}: what dies in a deadlock over this and other databases keeps its locks here until its wait ends by itself.`,
+      `User ${username} may not end statements of ${others.join(', ')}: the victim of a deadlock over this and other databases keeps its locks here until its wait ends by itself.`,
       `GRANT pg_signal_backend TO ${username}; or use the applications' user in the configuration.`,
     ),
   ]
@@ -162,8 +164,8 @@ function durability({ fsync, full_page_writes }: Row): Observation {
 }
 
 /**
- * PREPARE and COMMIT PREPARED are flushed whatever synchronous_commit says; whether they wait for a standby follows it,
- * and so does the plain COMMIT of a lone branch.
+ * PREPARE and COMMIT PREPARED are flushed regardless of synchronous_commit. The setting does decide whether they wait
+ * for a standby, and whether the plain COMMIT of a single branch is flushed.
  */
 function synchronousCommit(
   { synchronous_commit: value, standby_names }: Row,
@@ -177,7 +179,9 @@ function synchronousCommit(
   if (found.length === 0) return [ok('synchronousCommit', `synchronous_commit is ${value}.`)]
   return found.map((each) => {
     const losses = [
-      ...(each.value === 'off' ? ['a transaction with one branch only is told committed before it is on disk'] : []),
+      ...(each.value === 'off'
+        ? ['a transaction with one branch only is reported as committed before it is on disk']
+        : []),
       ...(hasStandbys ? ['votes do not wait for the synchronous standbys, so a failover loses them'] : []),
     ]
     return warning('synchronousCommit', `${each.where} ${each.value}: ${losses.join(', and ')}.`, 'Set it to on.')
@@ -194,4 +198,27 @@ function replicas({ replicas: count, standby_names }: Row): readonly Observation
       'Set synchronous_standby_names, or never fail over to a replica that lacks a part of the log.',
     ),
   ]
+}
+
+/** Whether the coordinators can compare and remove witness rows. Changes nothing. */
+export async function examineWitness(run: Run, witness: PostgresWitness | undefined): Promise<readonly Observation[]> {
+  // Off by default: the server itself proves how branches ended.
+  if (witness === undefined) return []
+  const { name } = witness
+  const advice = `Create it as a privileged user, and GRANT SELECT, DELETE ON ${name} to this user, INSERT to those of the applications.`
+  try {
+    if (await witness.exists(run)) {
+      await witness.tryDeletion(run)
+      return [ok('witness', `Witness rows are on; their table ${name} exists.`)]
+    }
+    if (await witness.mayCreate(run))
+      return [
+        ok('witness', `Witness rows are on; their table ${name} does not exist yet, and is created when it is needed.`),
+      ]
+    return [error('witnessUnusable', `Witness rows are on, and this user may not create their table ${name}.`, advice)]
+  } catch (refusal) {
+    if (sqlStateOf(refusal) === undefined) throw refusal
+    const why = `Witness rows are on, and this user can't use their table ${name} (${toError(refusal).message}): branches that a failover loses are not found, and old rows stay.`
+    return [error('witnessUnusable', why, advice)]
+  }
 }

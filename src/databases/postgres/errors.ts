@@ -38,7 +38,7 @@ export function isReadOnly(error: unknown): boolean {
   return error !== undefined && sqlStateOf(error) === '25006'
 }
 
-/** Why PREPARE TRANSACTION failed, in plain words. */
+/** Converts a failure of PREPARE TRANSACTION into an error that explains it. */
 export function explainPrepare(resource: string, gid: Gid, thrown: unknown): Error {
   const cause = toError(thrown)
   switch (sqlStateOf(thrown)) {
@@ -46,7 +46,7 @@ export function explainPrepare(resource: string, gid: Gid, thrown: unknown): Err
       return new ResourceMisconfiguredError(resource, PREPARED_OFF, { cause })
     case '53200':
       return new ResourceExhaustedError(
-        `database "${resource}" has no place left for a prepared branch (max_prepared_transactions); the branch was rolled back. Raise the setting, or look for prepared transactions that are never ended: SELECT * FROM pg_prepared_xacts.`,
+        `database "${resource}" has no free slot for a prepared branch (max_prepared_transactions); the branch was rolled back. Raise the setting, or look for prepared transactions that are never ended: SELECT * FROM pg_prepared_xacts.`,
         { cause },
       )
     case '42710':
@@ -66,7 +66,7 @@ export const PREPARED_OFF =
   'its setting max_prepared_transactions is 0, which is the default. Set it to the number of concurrent transactions ' +
   '(64 for example) in postgresql.conf and restart PostgreSQL; standbys need at least the same value.'
 
-/** Why there is no session, or why a statement outside a branch failed. */
+/** See `ErrorClassifier.explainAccess`. */
 export function explainAccess(resource: string, thrown: unknown): Error {
   const cause = toError(thrown)
   const state = sqlStateOf(thrown) ?? ''
@@ -92,5 +92,4 @@ export function explainAccess(resource: string, thrown: unknown): Error {
   return new ResourceUnavailableError(resource, cause.message, { cause })
 }
 
-/** How shared code interprets errors of PostgreSQL. */
 export const POSTGRES_ERRORS: ErrorClassifier = { isRefusal, provesNoCommit: isRefusal, explainAccess }

@@ -10,7 +10,6 @@ import { APPLICATION_NAME } from './privileges.ts'
 
 /** Enough for a resolver. Applications can't use up its sessions, because the pool is its own. */
 const SESSIONS_MAX = 2
-/** A server that does not answer for this long counts as unreachable, in ms. */
 const CONNECT_MS_MAX = 5_000
 
 /**

@@ -23,10 +23,10 @@ const TAG = `concat_ws('/', l.locktype, coalesce(l.database::text, '-'), coalesc
 const TABLE_NAME = `c.relnamespace::regnamespace || '.' || quote_ident(c.relname)`
 
 /**
- * Locks without a pid are those of prepared transactions. Which one is told by the lock that each transaction has
- * on its own xid: `virtualtransaction` is `-1/<xid>` only after a restart of the server; before, it is that of the
- * session which prepared. They are matched here (`ownersOf`): the server takes each of these views for a short one, and
- * compares every lock with every branch.
+ * Locks without a pid belong to prepared transactions. The lock that each transaction holds on its own xid identifies
+ * the owner: `virtualtransaction` is `-1/<xid>` only after a server restart; before that, it is that of the preparing
+ * session. Locks are matched to branches in `heldBy`, because the planner assumes that these views are small and would
+ * compare every lock with every branch.
  */
 const HELD = `SELECT l.virtualtransaction AS owner, l.transactionid::text AS xid, ${TAG} AS tag, l.mode,
     CASE WHEN c.relkind IN ('r', 'p', 'm', 'f') AND c.relnamespace <> 'pg_catalog'::regnamespace

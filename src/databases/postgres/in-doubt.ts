@@ -12,9 +12,9 @@ import type {
 import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
 import type { DriverSession, Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
-import { settlePrepared } from './phase-two.ts'
+import { endPrepared } from './phase-two.ts'
 import { firstRowIfAllowed } from './privileges.ts'
-import { isOfThisServer, WITH_PLACE, WITH_RUN } from './wal-position.ts'
+import { isOfThisServer, WITH_POSITION, WITH_START_TIME } from './wal-position.ts'
 import type { PostgresWitness } from './witness.ts'
 
 /** PreparedBranches over PostgreSQL's pg_prepared_xacts and pg_xact_status. */
@@ -25,7 +25,7 @@ export class PostgresInDoubt implements PreparedBranches {
   readonly #close: () => Promise<void>
   readonly #callMs: number
 
-  /** @param callMs after this long without an answer a session is taken for lost */
+  /** @param callMs timeout, after which a session counts as lost */
   constructor(
     access: Access<DriverSession<unknown>>,
     witness: PostgresWitness | undefined,
@@ -57,7 +57,8 @@ export class PostgresInDoubt implements PreparedBranches {
     return this.#run(async (run) => {
       const found = await findPrepared(run, makeGid(cluster, txid, branch))
       if (found === undefined) return undefined
-      const row = (await firstRowIfAllowed(run, `SELECT 1${WITH_PLACE}`)) ?? (await run(`SELECT 1${WITH_RUN}`)).rows[0]
+      const row =
+        (await firstRowIfAllowed(run, `SELECT 1${WITH_POSITION}`)) ?? (await run(`SELECT 1${WITH_START_TIME}`)).rows[0]
       return { evidence: evidenceToken(found.xid, row?.place) }
     })
   }
@@ -75,13 +76,13 @@ export class PostgresInDoubt implements PreparedBranches {
     const unmarked = withoutWitnessMark(token)
     const match = /^(\d{1,20})(?:@(.*))?$/.exec(unmarked ?? token ?? '')
     if (match === null) return 'none'
-    const look = async (run: Run): Promise<Evidence> => {
+    const read = async (run: Run): Promise<Evidence> => {
       const status = await xactStatus(run, match[1]!, match[2])
       if (status !== 'none' || unmarked === undefined) return status
-      // The row exists even if the server's past is unknown, because it was committed together with the branch.
-      return (await this.#witness?.saw(run, makeGid(cluster, txid, branch))) === true ? 'committed' : 'none'
+      // The row exists even if the server's history is unknown, because it was committed together with the branch.
+      return (await this.#witness?.provesCommit(run, makeGid(cluster, txid, branch))) === true ? 'committed' : 'none'
     }
-    return withCrashPoints('evidence', txid, this.#access.resource, () => this.#run(look))
+    return withCrashPoints('evidence', txid, this.#access.resource, () => this.#run(read))
   }
 
   async witnessed(gids: readonly Gid[]): Promise<readonly Gid[]> {
@@ -100,7 +101,7 @@ export class PostgresInDoubt implements PreparedBranches {
   }
 
   #settle(verb: PhaseTwoVerb, { cluster, txid, branch }: BranchIdentity): Promise<SettleResult> {
-    return this.#run((run) => settlePrepared(run, verb, makeGid(cluster, txid, branch), this.#access.resource))
+    return this.#run((run) => endPrepared(run, verb, makeGid(cluster, txid, branch), this.#access.resource))
   }
 
   #run<T>(work: (run: Run) => Promise<T>): Promise<T> {
@@ -109,9 +110,8 @@ export class PostgresInDoubt implements PreparedBranches {
 }
 
 /**
- * What a branch notes to find out its outcome later: its transaction id (xid8), and after an @ its server's place
- * (history.ts).
- * Releases before 0.3.0 noted no place.
+ * What a branch records to determine its outcome later: its transaction id (xid8) and, after an @, its server's WAL
+ * position (see wal-position.ts). Releases before 0.3.0 recorded no position.
  */
 export function evidenceToken(xid: string, place: unknown): string {
   return typeof place === 'string' ? `${xid}@${place}` : xid

@@ -10,7 +10,7 @@ const SET_LOCAL = String.raw`\bset\b${BLANK}local\b${BLANK}${SETTING}`
 const SET_SESSION = String.raw`${START}set\s+(?!${BLANK}local\b)(?:session\s+(?!authorization))?${SETTING}`
 const CHANGE = new RegExp(String.raw`${SET_LOCAL}|${SET_SESSION}|\bset_config\s*\(`, 'gi')
 
-/** The settings behind the special forms of SET. A change of the session's user resets the role, too. */
+/** The settings that the special forms of SET change. Changing the session's user resets the role, too. */
 const SPECIAL: Readonly<Record<string, readonly string[]>> = {
   'time zone': ['timezone'],
   'session authorization': ['role', 'session_authorization'],
@@ -57,9 +57,9 @@ export class PostgresSettings implements BranchSettings {
 }
 
 /**
- * What `SET LOCAL` and `set_config(…, true)` change in a nested transaction. On a connection of its own these settings would end
- * with its COMMIT, but they outlive the release of a savepoint. PostgreSQL lists neither custom settings nor the role, so the names
- * come from the statements.
+ * What `SET LOCAL` and `set_config(…, true)` change in a nested transaction. On a connection of its own these settings
+ * would end with its COMMIT, but they outlive the release of a savepoint. PostgreSQL lists neither custom settings nor
+ * the role, so the names come from the statements.
  */
 class NestedSettings implements LocalSettings {
   readonly #run: Run
@@ -118,7 +118,7 @@ function changesIn(call: Pick<Call<never>, 'text' | 'withValues'>): readonly Cha
   })
 }
 
-/** The arguments of a function, from the position behind its opening parenthesis. */
+/** The arguments of a function, from the position after its opening parenthesis. */
 function argumentsAt(text: string, start: number): readonly string[] {
   const found: string[] = []
   let [depth, from] = [0, start]
@@ -144,7 +144,7 @@ function current(name: string): string {
   return `current_setting(${escaped(name)}, true)`
 }
 
-/** Whatever `standard_conforming_strings` is. */
+/** A string literal that is valid regardless of `standard_conforming_strings`. */
 function escaped(text: string): string {
   return `E'${text.replace(/['\\]/g, '$&$&')}'`
 }

@@ -3,8 +3,9 @@ import type { Run } from './driver.ts'
 import { literal } from './phase-two.ts'
 
 /**
- * A wait's name: the transaction in its session (a virtual id is unique between two starts of the server), what it
- * waits for, and since when (`waitstart` came with version 14). Every user may read pg_locks, so this needs no right.
+ * Identifies a wait: the session's transaction (a virtual id is unique within one run of the server), the requested
+ * lock, and the start time (`waitstart` came with version 14). Every user may read pg_locks, so this needs no
+ * privilege.
  */
 const WAIT = `concat_ws('/', l.virtualtransaction, l.locktype, l.database, l.relation, l.page, l.tuple,
   l.virtualxid, l.transactionid, l.classid, l.objid, l.objsubid, to_jsonb(l) ->> 'waitstart')`
@@ -28,8 +29,9 @@ export async function postgresLockWaits(run: Run, sessions: readonly string[]): 
 }
 
 /**
- * Cancels the statement, unless its wait is over. The server looks and cancels in one statement; but between the two a lock may be
- * granted, and on a busy machine the session may have begun other work by then. See `LockWaitSource.cancel`.
+ * Cancels the statement, unless its wait is over. The server checks and cancels in one statement; but between the two a
+ * lock may be granted, and on a busy machine the session may have begun other work by then. See
+ * `LockWaitSource.cancel`.
  */
 export async function cancelPostgresWait(run: Run, { session, wait }: LockWait): Promise<boolean> {
   const [pid] = sessionNumbers([session])

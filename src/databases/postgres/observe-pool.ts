@@ -46,7 +46,7 @@ export function observeSql(pool: object, watch: PoolWatch): void {
   observeEncoding(sql.options.parameters, watch)
 }
 
-/** A callback whose `sql` is tracked, also in savepoints; anything else as it is. */
+/** Wraps a callback so that its `sql` is tracked, also in savepoints. Returns any other value unchanged. */
 function tracking(given: unknown, open?: Set<TransactionTracker>): unknown {
   if (typeof given !== 'function') return given
   return (scope: JsSql) => {

@@ -7,12 +7,12 @@ import { sqlStateOf } from './errors.ts'
 /**
  * COMMIT PREPARED or ROLLBACK PREPARED.
  *
- * @param place the name under which the coordinators know the database
+ * @param resource the name under which the coordinators know the database
  * @throws what the driver threw when the answer is neither success, 42704 (unknown) nor 55000 (busy)
  */
-export async function settlePrepared(run: Run, verb: PhaseTwoVerb, gid: Gid, place: string): Promise<SettleResult> {
-  // A gid has only [A-Za-z0-9_-]: it can't leave its quotes. The statement takes no parameters.
-  const end = () => withCrashPoints(phaseTwoStep(verb), gid, place, () => run(`${verb} PREPARED '${gid}'`))
+export async function endPrepared(run: Run, verb: PhaseTwoVerb, gid: Gid, resource: string): Promise<SettleResult> {
+  // A gid has only [A-Za-z0-9_-]: it needs no escaping. The statement takes no parameters.
+  const end = () => withCrashPoints(phaseTwoStep(verb), gid, resource, () => run(`${verb} PREPARED '${gid}'`))
   try {
     try {
       await end()
@@ -30,8 +30,8 @@ export async function settlePrepared(run: Run, verb: PhaseTwoVerb, gid: Gid, pla
 }
 
 /**
- * Only the role that prepared a branch, or a superuser, may end it. A session that works in another role takes that one for
- * the statement, if it may: the same user with a role set, or a member of the owner.
+ * Only the role that prepared a branch, or a superuser, may end it. A session with another role switches to the owner
+ * for this statement if it may: it is the same user with a role set, or a member of the owner.
  *
  * @throws `refusal` when it may not
  */
@@ -43,7 +43,7 @@ async function asOwner(run: Run, gid: Gid, end: () => Promise<unknown>, refusal:
   try {
     await end()
   } finally {
-    // A session that can't have its role back must not be used again.
+    // A session whose role can't be restored must not be used again.
     await run(`SET role = ${literal(taken.role)}`).catch(() => run(CLOSE).catch(() => {}))
   }
 }

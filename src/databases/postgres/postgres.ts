@@ -10,6 +10,7 @@ import type {
 } from '../sql/index.ts'
 import {
   type Access,
+  admissionLimit,
   assertPool,
   assertUsable,
   beginInSession,
@@ -19,9 +20,8 @@ import {
   examineInSession,
   isSequelize,
   LazyBeginOptions,
-  LOOK_MS_MAX,
+  LOCK_QUERY_MS_MAX,
   type LockWaitSource,
-  limitOf,
   once,
   overSequelize,
   PoolWatch,
@@ -36,11 +36,9 @@ import {
   withSession,
 } from '../sql/index.ts'
 import { openingStatements, POSTGRES_STATEMENTS, postgresBranch, SLOTS } from './branch.ts'
-import { examinePostgres } from './doctor-checks.ts'
+import { examinePostgres, examineWitness } from './doctor-checks.ts'
 import type { DriverSession, PostgresDriver } from './driver.ts'
 import { POSTGRES_ERRORS } from './errors.ts'
-import { examineWitness } from './examine-witness.ts'
-import { type FirstLook, firstLook } from './first-look.ts'
 import { PostgresInDoubt } from './in-doubt.ts'
 import { inspectPostgres } from './in-doubt-report.ts'
 import { cancelPostgresWait, postgresLockWaits } from './lock-waits.ts'
@@ -51,32 +49,34 @@ import type { PgClientShape, PgPoolShape } from './pg/shapes.ts'
 import { ambientSql } from './postgres-js/ambient-sql.ts'
 import { assertReservable, postgresJsDriver } from './postgres-js/driver.ts'
 import { watchRawSql } from './postgres-js/raw-pool.ts'
-import { surveyPostgres } from './setup-check.ts'
+import { readServerProfile, type ServerProfile, surveyPostgres } from './setup-check.ts'
 import { PostgresWitness } from './witness.ts'
 
-/** What `postgres` takes besides the pool. */
+/** Options of `postgres()`. */
 export interface PostgresOptions {
   /** The name under which coordinators know this database. */
   readonly name: string
   /**
-   * Whether branches are refused (RESOURCE_EXHAUSTED, retryable) before the server's `max_prepared_transactions` run out;
-   * a tenth of them is kept for transactions at work. One short statement a second. True when left out.
+   * Whether branches are refused (RESOURCE_EXHAUSTED, retryable) before the server's `max_prepared_transactions` slots
+   * run out. A tenth of them is reserved for running transactions. Costs one short statement a second. Default: true.
    */
   readonly admission?: boolean
   /** Refuses branches when the server has this number of prepared ones, even if it has slots for more. */
   readonly preparedMax?: number
   /**
-   * Another pool to the same database, with the same user: for the end of prepared branches. Needed where the first one leads
-   * through a pooler in transaction mode: when all of its server connections wait for a row that a prepared branch has locked,
-   * none is left to end that branch. Give it an address that leads past the pooler; few sessions are enough.
+   * A second pool to the same database, with the same user, for ending prepared branches. Needed when the first one
+   * connects through a pooler in transaction mode: if all its server connections wait for a row that a prepared branch
+   * has locked, none is left to end that branch. Give it an address that bypasses the pooler; a few sessions are
+   * enough.
    */
   readonly settle?: PostgresPool
   /**
-   * Every prepared branch leaves a row in a table: `true` is `public.concordat_witness`. So the coordinators find branches that a failover
-   * to a standby lost after they were acknowledged. Set it in the coordinators' `resources` too. Left out: no rows.
+   * Makes every prepared branch write a row to a table (`true` means `public.concordat_witness`), so that the
+   * coordinators can detect acknowledged branches that a failover lost. Set it in the coordinators' `resources` too.
+   * Default: no rows.
    */
   readonly witness?: boolean | string
-  /** For what must not wait for ever. Tests may have their own. */
+  /** The clock for timeouts. Tests may replace it. */
   readonly clock?: Clock
 }
 
@@ -98,8 +98,8 @@ export type PostgresSession<Pool> = Pool extends { reserve(): Promise<infer Sess
       : never
 
 /**
- * A PostgreSQL database as `postgres` returns it: a participant, and its pool for plain calls. Within `transaction()` these run
- * in the database's branch; outside of one they are the pool's own.
+ * A PostgreSQL database as `postgres` returns it: a participant, and its pool for plain calls. Within `transaction()`
+ * these run in the database's branch; outside of one they are the pool's own.
  */
 export type PostgresDatabase<Pool> = Resource<PostgresSession<Pool>> & {
   /** The pool, for code that takes one (an ORM). Its own BEGIN and COMMIT are savepoints within a transaction. */
@@ -194,17 +194,17 @@ export class PostgresResource<Client> implements Resource<Client> {
   readonly #gate: PreparedSlotGate | undefined
   readonly #preparedMax: number
   readonly #witness: PostgresWitness | undefined
-  #look: FirstLook | undefined
+  #profile: ServerProfile | undefined
   /** Whether the server was seen to allow prepared transactions. */
   #canPrepare = false
-  /** The first branch surveys the server in its own session; a second one would need a second place in the pool. */
+  /** The first branch surveys the server in its own session; a second one could exhaust the pool. */
   readonly #survey = once(async (session: DriverSession<Client>) => {
     const problems = await surveyPostgres(session.run)
     const ofOnePhase = problems.filter(({ what }) => what !== 'preparedTransactionsOff')
     assertUsable(this.name, ofOnePhase)
     this.#canPrepare = ofOnePhase.length === problems.length
     await this.#witness?.ensure(session.run)
-    return firstLook(this.name, session)
+    return readServerProfile(this.name, session)
   })
 
   constructor(
@@ -231,8 +231,8 @@ export class PostgresResource<Client> implements Resource<Client> {
         ]),
     }
     this.lockWaits = {
-      list: (sessions) => withSession(access, LOOK_MS_MAX, ({ run }) => postgresLockWaits(run, sessions)),
-      cancel: (wait) => withSession(access, LOOK_MS_MAX, ({ run }) => cancelPostgresWait(run, wait)),
+      list: (sessions) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => postgresLockWaits(run, sessions)),
+      cancel: (wait) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => cancelPostgresWait(run, wait)),
     }
   }
 
@@ -256,7 +256,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     const queue = new StatementQueue({ gid, resource, rules: POSTGRES_STATEMENTS, clock })
     const signal = LazyBeginOptions.signalOf(options)
     return beginInSession(this.#access, identity.txid, signal, async (held) => {
-      this.#look ??= await this.#survey(held)
+      this.#profile ??= await this.#survey(held)
       // The first branch may stay the only one, and then commits without PREPARE.
       if (!this.#canPrepare && identity.branch > 0) await this.#assertCanPrepare(held)
       const admission = this.#gate?.admit(() => this.#slots(held), signal)
@@ -268,7 +268,7 @@ export class PostgresResource<Client> implements Resource<Client> {
         access: this.#access,
         held,
         client: held.guarded(queue),
-        look: this.#look,
+        profile: this.#profile,
         slots: this.#gate,
         slotsOf: (row) => this.#slotsOf(row),
         phaseTwo: this.#phaseTwo,
@@ -288,7 +288,7 @@ export class PostgresResource<Client> implements Resource<Client> {
   }
 
   #slotsOf({ max, used }: Readonly<Record<string, unknown>> = {}): PreparedSlots {
-    return { used: Number(used), limit: Math.min(limitOf(Number(max)), this.#preparedMax) }
+    return { used: Number(used), limit: Math.min(admissionLimit(Number(max)), this.#preparedMax) }
   }
 
   check(): Promise<readonly SetupProblem[]> {

@@ -1,6 +1,9 @@
 import type { SetupProblem } from '../sql/index.ts'
-import type { Run } from './driver.ts'
+import { hasServerSessionId } from '../sql/index.ts'
+import type { DriverSession, Run } from './driver.ts'
 import { PREPARED_OFF } from './errors.ts'
+import { unprivilegedCoordinators } from './privileges.ts'
+import { exposesPosition, WITH_POSITION, WITH_START_TIME } from './wal-position.ts'
 
 /** pg_current_xact_id_if_assigned and xid8 came with PostgreSQL 13. */
 const SERVER_VERSION_MIN = 130_000
@@ -29,8 +32,31 @@ export async function surveyPostgres(run: Run): Promise<readonly SetupProblem[]>
     add(
       'warning',
       'synchronousCommitOff',
-      'synchronous_commit is off in these sessions: a crash can lose a transaction over this database alone after it was told committed. Set it to on.',
+      'synchronous_commit is off in these sessions: a crash can lose a transaction over this database alone after its commit was reported. Set it to on.',
     )
   }
   return findings
+}
+
+/** What the first branch learns about the server and the pool's sessions, for all later ones. */
+export interface ServerProfile {
+  /** Whether the driver's session id is the server's own, rather than a proxy's. */
+  readonly hasServerSessionId: boolean
+  /** The role that the pool's sessions have outside of branches; `none` is the user that logged in. */
+  readonly role: string
+  /** See WITH_POSITION and WITH_START_TIME. */
+  readonly withPosition: string
+}
+
+const SESSION = `SELECT pg_backend_pid() AS id, current_setting('role') AS role`
+
+export async function readServerProfile(resource: string, session: DriverSession<unknown>): Promise<ServerProfile> {
+  const { run } = session
+  const { id, role } = (await run(SESSION)).rows[0] ?? {}
+  const known = { hasServerSessionId: hasServerSessionId(session, id), role: String(role) }
+  const warning = await unprivilegedCoordinators(run)
+  if (warning !== undefined) {
+    process.emitWarning(`database "${resource}": ${warning}`, 'ConcordatWarning')
+  }
+  return { ...known, withPosition: (await exposesPosition(run)) ? WITH_POSITION : WITH_START_TIME }
 }

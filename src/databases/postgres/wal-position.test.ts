@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
-import { isInPast, type LogPlace, parsePlace, type ServerPast } from './wal-position.ts'
+import { isInHistory, parsePosition, type ServerHistory, type WalPosition } from './wal-position.ts'
 
 const HISTORY = '1\t0/5000\tno recovery target specified\n2\t0/9000\tno recovery target specified\n'
 
-const noted = (timeline: number, position: bigint, more: Partial<LogPlace> = {}): LogPlace => {
+const noted = (timeline: number, position: bigint, more: Partial<WalPosition> = {}): WalPosition => {
   return { system: '7', timeline: `0000000${timeline}`, position, run: 'before', ...more }
 }
 
-const server = (timeline: number, more: Partial<ServerPast> = {}): ServerPast => ({
+const server = (timeline: number, more: Partial<ServerHistory> = {}): ServerHistory => ({
   ...noted(timeline, 0xf000n, { run: 'now' }),
   recoveredTo: undefined,
   wasStandby: false,
@@ -20,7 +20,7 @@ const restored = server(2, {
   checkpoint: { timeline: '00000002', previousTimeline: '00000001', position: 0x5000n },
 })
 
-test.each<[boolean, string, LogPlace, ServerPast, string?]>([
+test.each<[boolean, string, WalPosition, ServerHistory, string?]>([
   [true, 'the same run', noted(1, 0x8000n, { run: 'now' }), server(1)],
   [false, 'another cluster', noted(1, 0x10n, { system: '8' }), server(1)],
   [true, 'what came before a crash', noted(1, 0x5000n), server(1, { recoveredTo: 0x5000n })],
@@ -43,15 +43,15 @@ test.each<[boolean, string, LogPlace, ServerPast, string?]>([
   [false, 'what a restored backup lacks', noted(1, 0x5001n), restored],
   [false, 'another timeline of which nothing is told', noted(1, 0x10n), server(2)],
 ])('%s: the log holds %s', (holds, _what, place, now, timelines) => {
-  expect(isInPast(place, now, timelines)).toBe(holds)
+  expect(isInHistory(place, now, timelines)).toBe(holds)
 })
 
 test('a place is read as the server writes it', () => {
-  expect(parsePlace('7721320641596793574 0000000A 1/1765CC0 1797760065391')).toEqual({
+  expect(parsePosition('7721320641596793574 0000000A 1/1765CC0 1797760065391')).toEqual({
     system: '7721320641596793574',
     timeline: '0000000A',
     position: 0x101765cc0n,
     run: '1797760065391',
   })
-  expect(parsePlace('7721320641596793574 0000000A 1/1765CC0')).toBeUndefined()
+  expect(parsePosition('7721320641596793574 0000000A 1/1765CC0')).toBeUndefined()
 })

@@ -1,13 +1,13 @@
 import type { Run } from './driver.ts'
 import { firstRowIfAllowed } from './privileges.ts'
 
-// A transaction number is evidence only on the server that assigned it. After a failover to a standby that lacked the
-// last transactions, or in a restored backup, the same number is assigned again, and pg_xact_status answers for another
-// transaction. So with its number a branch notes the server's position in the write-ahead log at that time, which comes
-// after the assignment. If the present server's log contains that position, the number was assigned only once.
+// An xid is evidence only on the server that assigned it. After a failover to a standby that lacked the last
+// transactions, or in a restored backup, the same xid is assigned again, and pg_xact_status answers for another
+// transaction. So a branch records its xid together with the server's position in the write-ahead log (WAL), read after
+// the assignment. If the current server's WAL contains that position, the xid was assigned only once.
 
-/** The position of one server's log at some moment. */
-export interface LogPlace {
+/** The position of one server's WAL at some moment. */
+export interface WalPosition {
   /** The server's system identifier. All copies of a database cluster have the one that initdb gave it. */
   readonly system: string
   /** Eight hexadecimal digits. Each promotion and each restore starts a new timeline. */
@@ -17,102 +17,108 @@ export interface LogPlace {
   readonly run: string
 }
 
-/** What an ordinary user can find out about a server's past. */
-export interface ServerPast extends LogPlace {
-  /** Where the recovery at the start of this run ended, or its time as a standby. Undefined: there was none. */
+/** What an ordinary user can find out about a server's history. */
+export interface ServerHistory extends WalPosition {
+  /** The position at which this run's crash recovery or time as a standby ended. Undefined if there was neither. */
   readonly recoveredTo: bigint | undefined
   /** Whether the server received its log from another one in this run, so that its timeline began in this run, too. */
   readonly wasStandby: boolean
   readonly checkpoint: { readonly timeline: string; readonly previousTimeline: string; readonly position: bigint }
 }
 
-const placeAt = (position: string): string => `concat_ws(' ', system_identifier,
+const positionAt = (position: string): string => `concat_ws(' ', system_identifier,
   left(pg_walfile_name(pg_current_wal_insert_lsn()), 8), ${position}, (extract(epoch FROM pg_postmaster_start_time()) * 1000)::bigint)`
-const PLACE = placeAt('pg_current_wal_insert_lsn()')
+const POSITION = positionAt('pg_current_wal_insert_lsn()')
 
-/** Continues a SELECT list with the server's place, as column `place`. */
-export const WITH_PLACE = `, ${PLACE} AS place FROM pg_control_system()`
+/** Continues a SELECT list with the server's WAL position, as column `place`. */
+export const WITH_POSITION = `, ${POSITION} AS place FROM pg_control_system()`
 
 /**
- * The same, at less than a third of the price, in a session that has run KEEP_PLACE: all but the position stays as it is for
- * as long as the session lives. `place` is null in other sessions.
+ * The same at less than a third of the cost, in a session that has run CACHE_POSITION: everything but the LSN is
+ * constant for the life of a session. `place` is null in other sessions.
  */
-export const WITH_KEPT_PLACE = `, replace(nullif(current_setting('concordat.server', true), ''), '$',
+export const WITH_CACHED_POSITION = `, replace(nullif(current_setting('concordat.server', true), ''), '$',
   pg_current_wal_insert_lsn()::text) AS place`
-export const KEEP_PLACE = `SELECT replace(set_config('concordat.server', ${placeAt(`'$'`)}, false), '$',
+export const CACHE_POSITION = `SELECT replace(set_config('concordat.server', ${positionAt(`'$'`)}, false), '$',
   pg_current_wal_insert_lsn()::text) AS place FROM pg_control_system()`
 
 const RUN = `concat('run ', (extract(epoch FROM pg_postmaster_start_time()) * 1000)::bigint)`
-/** The same where the server hides its place: a number then proves something only until the server's next start. */
-export const WITH_RUN = `, ${RUN} AS place`
+/** The fallback for a server that hides its WAL position. An xid is then evidence only until the server restarts. */
+export const WITH_START_TIME = `, ${RUN} AS place`
 
-/** A place that proves nothing. */
-export const UNKNOWN_PLACE = 'unknown'
+/** A position that proves nothing. */
+export const UNKNOWN_POSITION = 'unknown'
 
-/** Whether `noted`, the place of an earlier branch, is in the past of the server at the other end of `run`. False also when that can't be told. */
+/**
+ * Whether `noted`, the position that an earlier branch recorded, is in the history of the connected server. False also
+ * when that can't be determined.
+ */
 export async function isOfThisServer(run: Run, noted: string): Promise<boolean> {
   if (noted.startsWith('run ')) return (await run(`SELECT ${RUN} AS run`)).rows[0]?.run === noted
-  const place = parsePlace(noted)
-  return place !== undefined && containsPlace(run, place)
+  const place = parsePosition(noted)
+  return place !== undefined && containsPosition(run, place)
 }
 
-/** Whether the server tells its place: some hosted ones don't. Not inside a transaction: a refusal would fail it. */
-export async function tellsPlace(run: Run): Promise<boolean> {
-  return parsePlace(String((await firstRowIfAllowed(run, `SELECT 1${WITH_PLACE}`))?.place)) !== undefined
+/**
+ * Whether the server exposes its WAL position; some hosted ones don't. Call it outside of a transaction, which an error
+ * would abort.
+ */
+export async function exposesPosition(run: Run): Promise<boolean> {
+  return parsePosition(String((await firstRowIfAllowed(run, `SELECT 1${WITH_POSITION}`))?.place)) !== undefined
 }
 
-/** Parses the result of PLACE. */
-export function parsePlace(text: string): LogPlace | undefined {
+/** Parses the result of POSITION. */
+export function parsePosition(text: string): WalPosition | undefined {
   const match = /^(\d+) ([0-9A-F]{8}) ([0-9A-F]+\/[0-9A-F]+) (\d+)$/.exec(text)
   if (match === null) return undefined
   const [, system, timeline, position, run] = match as unknown as [string, string, string, string, string]
-  return { system, timeline, position: parsePosition(position), run }
+  return { system, timeline, position: parseLsn(position), run }
 }
 
-function parsePosition(text: string): bigint {
+function parseLsn(text: string): bigint {
   const [high, low] = text.split('/')
   return (BigInt(`0x${high}`) << 32n) + BigInt(`0x${low}`)
 }
 
-const PAST = `${PLACE} AS place, pg_last_wal_replay_lsn()::text AS recovered,
+const HISTORY = `${POSITION} AS place, pg_last_wal_replay_lsn()::text AS recovered,
   pg_last_wal_receive_lsn() IS NOT NULL AS was_standby, lpad(upper(to_hex(timeline_id)), 8, '0') AS timeline,
   lpad(upper(to_hex(prev_timeline_id)), 8, '0') AS previous, redo_lsn::text AS redo
   FROM pg_control_system(), pg_control_checkpoint()`
 
 /** Whether the server's log contains `noted`. Also false when that can't be found out. */
-export async function containsPlace(run: Run, noted: LogPlace): Promise<boolean> {
-  const row = (await run(`SELECT ${PAST}`)).rows[0] ?? {}
-  const place = parsePlace(String(row.place))
+export async function containsPosition(run: Run, noted: WalPosition): Promise<boolean> {
+  const row = (await run(`SELECT ${HISTORY}`)).rows[0] ?? {}
+  const place = parsePosition(String(row.place))
   if (place === undefined) return false
-  const past: ServerPast = {
+  const past: ServerHistory = {
     ...place,
-    recoveredTo: typeof row.recovered === 'string' ? parsePosition(row.recovered) : undefined,
+    recoveredTo: typeof row.recovered === 'string' ? parseLsn(row.recovered) : undefined,
     wasStandby: row.was_standby === true,
     checkpoint: {
       timeline: String(row.timeline),
       previousTimeline: String(row.previous),
-      position: parsePosition(String(row.redo)),
+      position: parseLsn(String(row.redo)),
     },
   }
-  if (place.system !== noted.system || place.timeline === noted.timeline) return isInPast(noted, past, undefined)
+  if (place.system !== noted.system || place.timeline === noted.timeline) return isInHistory(noted, past, undefined)
   // The ancestors of a timeline. Only superusers and members of pg_read_server_files may read them.
   const timelines = await firstRowIfAllowed(run, `SELECT pg_read_file('pg_wal/${place.timeline}.history') AS text`)
-  return isInPast(noted, past, timelines && String(timelines.text))
+  return isInHistory(noted, past, timelines && String(timelines.text))
 }
 
 /** @param timelines the history file of the server's timeline, if it can be read */
-export function isInPast(noted: LogPlace, server: ServerPast, timelines: string | undefined): boolean {
+export function isInHistory(noted: WalPosition, server: ServerHistory, timelines: string | undefined): boolean {
   if (noted.system !== server.system) return false
   if (noted.run === server.run) return true
-  const until = noted.timeline === server.timeline ? goneOnFrom(server) : endOf(noted.timeline, server, timelines)
+  const until = noted.timeline === server.timeline ? resumedAt(server) : endOf(noted.timeline, server, timelines)
   return until !== undefined && noted.position <= until
 }
 
 /**
- * Same timeline, but another run: the position at which this run continued. A data directory that was put back
- * continues from an earlier one.
+ * Same timeline, but another run: the position at which this run resumed. A restored data directory resumes from an
+ * earlier one.
  */
-function goneOnFrom({ wasStandby, recoveredTo, checkpoint }: ServerPast): bigint | undefined {
+function resumedAt({ wasStandby, recoveredTo, checkpoint }: ServerHistory): bigint | undefined {
   // The timeline began in this run, so a position with the same timeline number is from another server.
   if (wasStandby) return undefined
   // After a clean shutdown the log continued after that checkpoint. A later checkpoint has a higher position, which is
@@ -121,11 +127,11 @@ function goneOnFrom({ wasStandby, recoveredTo, checkpoint }: ServerPast): bigint
 }
 
 /** Where the server's log left `timeline`. Undefined: never, or unknown. */
-function endOf(timeline: string, server: ServerPast, timelines: string | undefined): bigint | undefined {
+function endOf(timeline: string, server: ServerHistory, timelines: string | undefined): bigint | undefined {
   if (timelines !== undefined) {
     for (const line of timelines.split('\n')) {
       const match = /^\s*(\d+)\s+([0-9A-F]+\/[0-9A-F]+)/i.exec(line)
-      if (match !== null && Number(match[1]) === Number.parseInt(timeline, 16)) return parsePosition(match[2]!)
+      if (match !== null && Number(match[1]) === Number.parseInt(timeline, 16)) return parseLsn(match[2]!)
     }
     return undefined
   }

@@ -3,7 +3,7 @@ import { BranchStatementRefusedError } from './errors.ts'
 import { sayRetryable } from './retryable.ts'
 import { BLANK, START } from './sql-text.ts'
 
-/** What tells a database's statements apart. */
+/** How to classify the statements of one kind of database. */
 export interface StatementRules {
   /** Matches the beginning of statements that would end the transaction. */
   readonly refused: RegExp
@@ -11,9 +11,9 @@ export interface StatementRules {
   readonly binding?: RegExp | undefined
   /** Matches statements that change the session only in this database; see `changesSession`. */
   readonly changing?: RegExp | undefined
-  /** Sees each statement before it is sent. */
+  /** Called with each statement before it is sent. */
   readonly observe?: ((text: string | undefined) => void) | undefined
-  /** Whether a return to a savepoint undoes everything that an error of the database did. Left out: always. */
+  /** Whether rolling back to a savepoint undoes all effects of this error. Default: true. */
   readonly isRecoverable?: ((error: Error) => boolean) | undefined
 }
 
@@ -28,14 +28,15 @@ const SAVEPOINT_COMMANDS = new Set(['SAVEPOINT', 'RELEASE', 'ROLLBACK'])
 const NAME = '("[^"]*"|`[^`]*`|[\\w$]+)'
 const SET = new RegExp(`(?<!\\bto\\s+|\\brelease\\s+)\\bsavepoint\\s+${NAME}`, 'i')
 const RELEASE = new RegExp(`\\brelease\\s+(?:savepoint\\s+)?${NAME}`, 'i')
-const GO_BACK = new RegExp(`\\brollback\\s+(?:(?:work|transaction)\\s+)?to\\s+(?:savepoint\\s+)?${NAME}`, 'i')
+const ROLLBACK_TO = new RegExp(`\\brollback\\s+(?:(?:work|transaction)\\s+)?to\\s+(?:savepoint\\s+)?${NAME}`, 'i')
 
 /**
- * Statements whose effect outlives the transaction: settings and variables of the session, its temporary tables, locks and
- * subscriptions, the database and the user that it works as. PostgreSQL's `SET LOCAL` and `set_config(…, true)` end with
- * the transaction.
+ * Statements whose effect outlives the transaction: settings and variables of the session, its temporary tables, locks
+ * and subscriptions, the database and the user that it works as. PostgreSQL's `SET LOCAL` and `set_config(…, true)` end
+ * with the transaction.
  *
- * In PostgreSQL a prepared transaction leaves its settings to the session even when it is rolled back; in MySQL all do.
+ * In PostgreSQL the settings of a prepared transaction persist even if it is rolled back; in MySQL, those of every
+ * transaction do.
  */
 const CHANGES = new RegExp(
   [
@@ -51,31 +52,31 @@ const CHANGES = new RegExp(
 )
 
 /**
- * What the application's statements did in a branch, as far as their SQL and results show.
+ * Tracks what the application's statements did in a branch, as far as their SQL and results show.
  *
- * The first error poisons the branch: it can only abort. A return to a savepoint that was set before the error heals most errors,
- * because it undoes the failed work, and the server's answer proves that the transaction still exists.
+ * The first error poisons the branch: it can only abort. Rolling back to a savepoint that was set before the error
+ * clears most errors, because it undoes the failed work, and its success proves that the transaction still exists.
  */
 export class BranchWork {
   readonly #rules: StatementRules
   #poisonedBy: Error | undefined
-  /** The first error that no savepoint heals. */
-  #lasting: Error | undefined
-  /** Savepoints that were set after the first error. A return to them keeps its effects. */
-  #late: Set<string> | undefined
+  /** The first error that no savepoint can clear. */
+  #unrecoverable: Error | undefined
+  /** Savepoints that were set after the first error. Rolling back to them does not clear it. */
+  #lateSavepoints: Set<string> | undefined
   #mayHaveWritten = false
   #affectsOthers = false
   #changesSession = false
-  /** How many errors the branch has met, healed ones included. */
+  /** The number of errors so far, including cleared ones. */
   errors = 0
-  /** How often its work was undone, in part or as a whole. */
+  /** The number of partial and full rollbacks. */
   rollbacks = 0
 
   constructor(rules: StatementRules) {
     this.#rules = rules
   }
 
-  /** The first error, unless it was healed. */
+  /** The first error, unless a savepoint cleared it. */
   get poisonedBy(): Error | undefined {
     return this.#poisonedBy
   }
@@ -99,11 +100,11 @@ export class BranchWork {
   }
 
   /**
-   * Judges a statement before it is sent.
+   * Classifies a statement before it is sent.
    *
    * @param text the SQL; undefined when it is unknown, so it may be anything
-   * @param isSetUp whether its changes of the session are meant to stay
-   * @returns the word for which it must not be sent
+   * @param isSetUp whether its changes to the session are meant to persist
+   * @returns the keyword that forbids sending it, if any
    */
   forbids(text: string | undefined, isSetUp = false): string | undefined {
     this.#rules.observe?.(text)
@@ -130,22 +131,22 @@ export class BranchWork {
     sayRetryable(thrown, this.#poisonedBy)
     const error = toError(thrown)
     this.#poisonedBy ??= error
-    // A COMMIT by hand shows that the program ends its transaction itself, which no savepoint can correct.
+    // An explicit COMMIT shows that the program ends its transaction itself, which no savepoint can correct.
     if (error instanceof BranchStatementRefusedError || this.#rules.isRecoverable?.(error) === false)
-      this.#lasting ??= error
+      this.#unrecoverable ??= error
   }
 
-  /** A statement that set, released or returned to a savepoint has succeeded. */
+  /** A statement that set, released or rolled back to a savepoint has succeeded. */
   #passedSavepoint(text: string): void {
     if (this.#poisonedBy === undefined) return
-    const to = nameIn(GO_BACK, text)
+    const to = nameIn(ROLLBACK_TO, text)
     const set = nameIn(SET, text)
-    this.#late ??= new Set()
-    if (to !== undefined && !this.#late.has(to)) {
-      this.#poisonedBy = this.#lasting
-      this.#late.clear()
-    } else if (set !== undefined) this.#late.add(set)
-    else this.#late.delete(nameIn(RELEASE, text) ?? '')
+    this.#lateSavepoints ??= new Set()
+    if (to !== undefined && !this.#lateSavepoints.has(to)) {
+      this.#poisonedBy = this.#unrecoverable
+      this.#lateSavepoints.clear()
+    } else if (set !== undefined) this.#lateSavepoints.add(set)
+    else this.#lateSavepoints.delete(nameIn(RELEASE, text) ?? '')
   }
 }
 

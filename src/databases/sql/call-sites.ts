@@ -1,11 +1,11 @@
 /** ORMs put many frames between their caller and a driver. */
 const FRAMES_MAX = 40
 
-/** How many calls are recorded before it turns out that none of their places was needed. */
+/** Recording stops after this many calls whose call sites were not needed. */
 const RECORDED_MAX = 1_000
 let toRecord = RECORDED_MAX
 
-/** The code that is at work now, and what awaits it. Costs about 10 µs, without its text, which is only made when it is read. */
+/** Captures the current stack, including async callers. Costs about 10 µs; the string is built only when it is read. */
 export function callSite(): Error {
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = FRAMES_MAX
@@ -15,10 +15,11 @@ export function callSite(): Error {
 }
 
 /**
- * The place of a call that usually goes well. For each statement of a busy application, that would cost more than the rest
- * of its way. So a process records its first calls, and the next ones whenever a place was needed.
+ * The call site of a call that usually succeeds. In a busy application, capturing one per statement would cost more
+ * than the rest of the statement's path. So a process records only its first calls, and resumes whenever a call site
+ * was needed.
  *
- * @returns undefined when it was not recorded; pass it to `neededSite` when something goes wrong
+ * @returns undefined when it was not recorded; pass the result to `neededSite` on failure
  */
 export function usualSite(): Error | undefined {
   if (toRecord === 0) return undefined
@@ -26,33 +27,33 @@ export function usualSite(): Error | undefined {
   return callSite()
 }
 
-/** Tells that the place of a call was needed, so that the next calls are recorded. @returns the place, if it was recorded */
+/** Resumes recording, because a call site was needed. @returns the call site, if it was recorded */
 export function neededSite(site: Error | undefined): Error | undefined {
   toRecord = RECORDED_MAX
   return site
 }
 
 /**
- * Makes the stack of a database's error lead to the call that failed. A driver makes its errors when the server's answer
+ * Points the stack of a database error at the call that failed. A driver creates its errors when the server's response
  * arrives, so their stacks begin at a socket.
  *
- * @param site left out: what awaits this call. So a statement that succeeds costs nothing.
+ * @param site default: the async callers of this function, so a statement that succeeds costs nothing
  */
-export function leadToCall(error: unknown, site: Error = callSite()): void {
+export function attachCallSite(error: unknown, site: Error = callSite()): void {
   if (!(error instanceof Error) || typeof error.stack !== 'string') return
   const frames = framesOf(site.stack)
   if (frames !== '')
     Reflect.set(error, 'stack', error.stack.slice(0, -framesOf(error.stack).length || undefined) + frames)
 }
 
-/** Everything behind the message, which may have several lines. */
+/** Everything after the message, which may have several lines. */
 function framesOf(stack = ''): string {
   return /(?:\n {4}at [^\n]*)+$/.exec(stack)?.[0] ?? ''
 }
 
 /**
- * The folder of this package's code, as stacks name it: `src`, `dist`, or `bin/parts` with its built parts. Undefined in a bundle that an
- * application made.
+ * The folder of this package's code, as stacks name it: `src`, `dist`, or `bin/parts` with its built parts. Undefined
+ * in a bundle that an application made.
  */
 const OWN = ownFolder(new Error().stack)
 
@@ -63,17 +64,17 @@ export function ownFolder(stack = ''): string | undefined {
 }
 
 /** The application's line in an error's stack, as `file:line:column`: the first one outside of Node and packages. */
-export function placeOf(error: Error): string | undefined {
+export function locationOf(error: Error): string | undefined {
   for (const frame of error.stack?.split('\n') ?? []) {
-    const place = /(?:^|[\s(])((?:file:\/\/)?[^\s()]+:\d+:\d+)\)?$/.exec(frame)?.[1]
-    if (place === undefined || /^node:|[\\/]node_modules[\\/]/.test(place)) continue
-    if (OWN === undefined || !place.startsWith(OWN)) return place.replace(/^file:\/\//, '')
+    const location = /(?:^|[\s(])((?:file:\/\/)?[^\s()]+:\d+:\d+)\)?$/.exec(frame)?.[1]
+    if (location === undefined || /^node:|[\\/]node_modules[\\/]/.test(location)) continue
+    if (OWN === undefined || !location.startsWith(OWN)) return location.replace(/^file:\/\//, '')
   }
   return undefined
 }
 
-/** The same in brackets to append to a message, or an empty text. */
+/** That line in parentheses, to append to a message, or an empty string. */
 export function atPlace(error: Error | undefined): string {
-  const place = error && placeOf(error)
-  return place === undefined ? '' : ` (${place})`
+  const location = error && locationOf(error)
+  return location === undefined ? '' : ` (${location})`
 }

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import type { BeginOptions, IsolationLevel } from './resource.ts'
 
-/** The part of an AbortSignal that waits use. */
+/** The part of an AbortSignal needed to cancel a wait. */
 export interface Cancellable {
   readonly aborted: boolean
   readonly reason: unknown
@@ -10,8 +10,8 @@ export interface Cancellable {
 }
 
 /**
- * An AbortController that makes its AbortSignal only on demand. Node's own costs about as much as sending a statement, and
- * few transactions need it.
+ * An AbortController that creates its AbortSignal only on demand. Node's own costs about as much as sending a
+ * statement, and few transactions need it.
  */
 export class Cancellation implements Cancellable {
   aborted = false
@@ -48,7 +48,7 @@ export class Cancellation implements Cancellable {
 }
 
 /**
- * Waits for a session, but not beyond `signal`. A session that comes too late goes to `giveBack`.
+ * Waits for a session until `signal` fires. A session that arrives later is passed to `giveBack`.
  *
  * @throws the signal's reason when it fires first
  */
@@ -77,7 +77,10 @@ export function withSignal<T>(
   })
 }
 
-/** Options for `Resource.begin`. An application's own resource finds an AbortSignal in them; ours don't ask for one. */
+/**
+ * Options for `Resource.begin` that create their AbortSignal only if a custom resource reads it. The built-in ones
+ * don't.
+ */
 export class LazyBeginOptions implements BeginOptions {
   static readonly #SIGNAL: PropertyDescriptor = {
     enumerable: true,
@@ -97,7 +100,7 @@ export class LazyBeginOptions implements BeginOptions {
     Object.defineProperty(this, 'signal', LazyBeginOptions.#SIGNAL)
   }
 
-  /** What ends the waits of a branch that begins with `options`. */
+  /** What cancels the waits of a branch that begins with `options`. */
   static signalOf(options: BeginOptions): Cancellable | undefined {
     return #cancellation in options ? options.#cancellation : options.signal
   }

@@ -1,6 +1,8 @@
 import { ConcordatError, type Gid } from '../../base/index.ts'
 
-/** The database or service can't be reached, or refuses for now. This call decided nothing; try again. */
+/**
+ * The database or service can't be reached, or is temporarily refusing requests. This call decided nothing; try again.
+ */
 export class ResourceUnavailableError extends ConcordatError {
   readonly code = 'RESOURCE_UNAVAILABLE'
   override readonly retryable = true
@@ -13,9 +15,7 @@ export class ResourceUnavailableError extends ConcordatError {
   }
 }
 
-/**
- * Because of the database's settings, version or rights, transactions over it can't work. An operator must change them.
- */
+/** The database's settings, version or privileges rule out transactions. An operator must change them. */
 export class ResourceMisconfiguredError extends ConcordatError {
   readonly code = 'RESOURCE_MISCONFIGURED'
   readonly resource: string
@@ -90,8 +90,8 @@ export class BranchStatementRefusedError extends ConcordatError {
 }
 
 /**
- * The database's transaction was ended or replaced during the branch (by a COMMIT within a longer text, or a cancelled
- * BEGIN). Work done before that may be committed, whatever the transaction's outcome.
+ * The database's transaction was ended or replaced during the branch (by a COMMIT within a multi-statement string, or a
+ * cancelled BEGIN). Work done before that may be committed, whatever the transaction's outcome.
  */
 export class BranchEscapedError extends ConcordatError {
   readonly code = 'BRANCH_ESCAPED'
@@ -107,7 +107,9 @@ export class BranchEscapedError extends ConcordatError {
   }
 }
 
-/** The branch used something that the database can't prepare (a temporary table, LISTEN, NOTIFY …). It was rolled back. */
+/**
+ * The branch used something that the database can't prepare (a temporary table, LISTEN, NOTIFY …). It was rolled back.
+ */
 export class BranchNotPreparableError extends ConcordatError {
   readonly code = 'BRANCH_NOT_PREPARABLE'
   readonly gid: Gid
@@ -129,7 +131,7 @@ export class NestedTransactionOpenError extends ConcordatError {
   constructor(resource: string, waitedMs: number) {
     super(
       `database "${resource}": another nested transaction is open in this branch, and did not end within ${waitedMs} ms. ` +
-        'Inside a nested transaction use its own handle; beside it, await its end first.',
+        'Inside a nested transaction use its own handle; outside of it, await its end first.',
     )
     this.resource = resource
   }

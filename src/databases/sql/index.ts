@@ -4,7 +4,7 @@ export type { RawUse, UsedSession } from './ambient/ambient-transaction.ts'
 export { type AmbientTransaction, type Enlistable, inBranch } from './ambient/ambient-transaction.ts'
 export type { Lender } from './ambient/borrowed-connection.ts'
 export { BorrowedConnection, borrow, runBorrowed } from './ambient/borrowed-connection.ts'
-export { callbackOf, calling, inContext, keepContext, snapshot } from './ambient/callbacks.ts'
+export { bindCallback, callbackOf, keepContext, snapshot, withCallback } from './ambient/callbacks.ts'
 export { Loan, lending } from './ambient/connection-loans.ts'
 export {
   ambience,
@@ -26,7 +26,7 @@ export { LENDABLE, type Lendable, refuseCall, sessionGate } from './ambient/stat
 export { inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from './ambient/transaction-tracker.ts'
 export { BranchLifecycle, type BranchSteps, type PhaseTwoVerb } from './branch-lifecycle.ts'
 export type { StatementRules } from './branch-work.ts'
-export { atPlace, callSite, leadToCall, neededSite, usualSite } from './call-sites.ts'
+export { atPlace, attachCallSite, callSite, neededSite, usualSite } from './call-sites.ts'
 export { Cancellation, LazyBeginOptions } from './cancellation.ts'
 export type { CrashPointStep } from './crash-points.ts'
 export { phaseTwoStep, withCrashPoints } from './crash-points.ts'
@@ -52,7 +52,7 @@ export type {
 } from './inspection.ts'
 export { blocked, clockObservation, error, NOTHING_BLOCKED, ok, warning } from './inspection.ts'
 export type { LockWait, LockWaitSource } from './lock-waits.ts'
-export { LOOK_MS_MAX, sessionNumbers } from './lock-waits.ts'
+export { LOCK_QUERY_MS_MAX, sessionNumbers } from './lock-waits.ts'
 export { once } from './once.ts'
 export {
   type Access,
@@ -77,7 +77,7 @@ export type {
 } from './prepared-branches.ts'
 export { committedSiblings } from './prepared-branches.ts'
 export type { PreparedSlots } from './prepared-slot-gate.ts'
-export { checkPreparedMax, limitOf, PreparedSlotGate } from './prepared-slot-gate.ts'
+export { admissionLimit, checkPreparedMax, PreparedSlotGate } from './prepared-slot-gate.ts'
 export type {
   BeginOptions,
   BranchSession,

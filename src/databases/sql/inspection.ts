@@ -1,7 +1,7 @@
 import type { ClusterId } from '../../base/index.ts'
 import type { PreparedBranch } from './prepared-branches.ts'
 
-/** What operators ask a database. Read-only: nothing here changes a row, a lock or a setting. */
+/** Diagnostics for operators. Read-only: nothing here changes a row, a lock or a setting. */
 export interface DatabaseInspector {
   /**
    * The prepared branches of `cluster` and of other clusters, and what they block.
@@ -10,8 +10,8 @@ export interface DatabaseInspector {
   inDoubt(cluster: ClusterId | undefined): Promise<InDoubtReport>
 
   /**
-   * Whether settings, versions and rights of the database let it keep its promises. If the database can't be asked,
-   * that is an error among the observations. Never throws.
+   * Checks that the database's settings, version and privileges support Concordat's guarantees. Never throws: an
+   * unreachable database is reported as an observation.
    */
   examine(): Promise<readonly Observation[]>
 }
@@ -46,7 +46,7 @@ export interface BranchInDoubt extends PreparedBranch, Blocked {
   readonly holds?: { readonly locks: number; readonly waiting: number } | undefined
 }
 
-/** What is blocked. Lists have at most `LISTED_MAX` entries, but the counts are complete. */
+/** What is blocked. Lists have at most `BLOCKED_LISTED_MAX` entries, but the counts are complete. */
 export interface Blocked {
   readonly sessions: readonly BlockedSession[]
   readonly sessionCount: number
@@ -54,8 +54,8 @@ export interface Blocked {
   readonly tableCount: number
 }
 
-/** The limit of listed sessions and tables of one branch. */
-export const LISTED_MAX = 20
+/** The maximum number of sessions and of tables listed for one branch. */
+export const BLOCKED_LISTED_MAX = 20
 
 /** A session that waits for a lock of a prepared branch. */
 export interface BlockedSession {
@@ -67,7 +67,7 @@ export interface BlockedSession {
   readonly waitMs: number | undefined
   /** What it waits for: `a row of public.seats`. */
   readonly waitsFor: string
-  /** The session before it, if it waits for a session that waits for the branch. */
+  /** The session that blocks it, if it waits for the branch only indirectly. */
   readonly behind: number | undefined
   /** The beginning of its statement, up to the first value. */
   readonly statement: string | undefined
@@ -91,11 +91,11 @@ export interface VacuumHold {
 /** One result of `examine`. */
 export interface Observation {
   /**
-   * `error`: transactions fail or stay stuck, or a crash breaks a promise. `warning`: this can happen under the
+   * `error`: transactions fail or stay stuck, or a crash breaks a guarantee. `warning`: this can happen under the
    * conditions that the message names.
    */
   readonly level: 'ok' | 'warning' | 'error'
-  /** A stable word, for example `preparedTransactionsOff`. */
+  /** A stable identifier, for example `preparedTransactionsOff`. */
   readonly what: string
   /** What was found, and what it means. */
   readonly message: string
@@ -103,15 +103,14 @@ export interface Observation {
   readonly advice: string | undefined
 }
 
-/** Nothing blocked. */
 export const NOTHING_BLOCKED: Blocked = { sessions: [], sessionCount: 0, tables: [], tableCount: 0 }
 
-/** Shortens the lists. */
+/** Truncates the lists to `BLOCKED_LISTED_MAX` entries. */
 export function blocked(sessions: readonly BlockedSession[], tables: readonly LockedTable[]): Blocked {
   return {
-    sessions: sessions.slice(0, LISTED_MAX),
+    sessions: sessions.slice(0, BLOCKED_LISTED_MAX),
     sessionCount: sessions.length,
-    tables: tables.slice(0, LISTED_MAX),
+    tables: tables.slice(0, BLOCKED_LISTED_MAX),
     tableCount: tables.length,
   }
 }
@@ -126,25 +125,22 @@ export function warning(what: string, message: string, advice: string): Observat
   return { level: 'warning', what, message, advice }
 }
 
-/** Transactions fail or stay stuck, or a crash breaks a promise. */
+/** Transactions fail or stay stuck, or a crash breaks a guarantee. */
 export function error(what: string, message: string, advice: string): Observation {
   return { level: 'error', what, message, advice }
 }
 
-/** Ages and times that people read are wrong by this difference. No decision depends on a database's clock. */
+/** Clock skew distorts only the ages and times that operators see. No decision depends on a database's clock. */
 const SKEW_WARNING_MS = 5_000
 
-/**
- * Compares a database's clock with this machine's. The database answered at some time between the question and its
- * arrival.
- */
+/** Compares a database's clock with this machine's. The database read its clock between `askedMs` and `answeredMs`. */
 export function clockObservation(theirsMs: number, askedMs: number, answeredMs: number): Observation {
   const skewMs = theirsMs > answeredMs ? theirsMs - answeredMs : Math.min(0, theirsMs - askedMs)
   if (Math.abs(skewMs) < SKEW_WARNING_MS) return ok('clock', 'Its clock agrees with this machine’s.')
   const seconds = Math.round(Math.abs(skewMs) / 1_000)
   return warning(
     'clock',
-    `Its clock is ${seconds} s ${skewMs > 0 ? 'ahead of' : 'behind'} this machine’s: times in its logs and in ours do not fit.`,
+    `Its clock is ${seconds} s ${skewMs > 0 ? 'ahead of' : 'behind'} this machine’s: times in its logs and in ours do not match.`,
     'Synchronise the clocks of both machines (NTP).',
   )
 }

@@ -1,6 +1,6 @@
 /**
- * Remembers the first success of `work`, whatever later calls bring; a failure is forgotten, so the next call tries again
- * with what it brings itself.
+ * Memoizes the first success of `work`, regardless of later arguments. After a failure, the next call tries again with
+ * its own arguments.
  */
 export function once<Given extends unknown[], T>(
   work: (...given: Given) => Promise<T>,

@@ -7,9 +7,12 @@ import type { Observation } from './inspection.ts'
 import type { SetupProblem } from './resource.ts'
 import { type SharedPool, sessionAllocator } from './session-allocator.ts'
 
+/** A resolver's call normally takes milliseconds. After this timeout its session counts as lost. */
+export const CALL_MS_MAX = 15_000
+
 /** One session from a database's pool, in any driver. */
 export interface PooledSession {
-  /** The database's own number of the session, if the driver knows it. */
+  /** The server's id of the session, if the driver knows it. */
   readonly id: string | undefined
   /** Why the connection was lost, if it was. A lost session can only be discarded. */
   readonly lost: Error | undefined
@@ -32,7 +35,7 @@ export interface ErrorClassifier {
   isRefusal(error: unknown): boolean
   /** Whether the answer to a COMMIT proves that nothing was committed. Some refusals come after a part of the work. */
   provesNoCommit(error: unknown): boolean
-  /** Why there is no session, or why a statement outside a branch failed. */
+  /** Converts a failure to connect, or of a statement outside a branch, into a Concordat error. */
   explainAccess(resource: string, thrown: unknown): Error
 }
 
@@ -42,7 +45,7 @@ export interface Access<Session extends PooledSession> {
   readonly resource: string
   readonly driver: { acquire(): Promise<Session> }
   readonly errors: ErrorClassifier
-  /** Limits the waits. */
+  /** For timeouts. */
   readonly clock: Clock
   /** The pool whose sessions transactions share. Undefined when it has no limit, or an unknown one. */
   readonly pool?: SharedPool | undefined
@@ -73,9 +76,7 @@ export async function beginInSession<Session extends PooledSession, T>(
   }
 }
 
-/**
- * The problems that `survey` finds in a session. If the database can't be asked, that is a fatal problem. Never throws.
- */
+/** Runs `survey` in a session. Never throws: an unreachable database is reported as a fatal problem. */
 export async function checkInSession<Session extends PooledSession>(
   access: Access<Session>,
   survey: (session: Session) => Promise<readonly SetupProblem[]>,
@@ -94,16 +95,14 @@ export async function checkInSession<Session extends PooledSession>(
   }
 }
 
-/**
- * The observations of `look` in a session. If the database can't be asked, that is an error among them. Never throws.
- */
+/** Runs `examine` in a session. Never throws: an unreachable database is reported as an observation. */
 export async function examineInSession<Session extends PooledSession>(
   access: Access<Session>,
   callMs: number,
-  look: (session: Session) => Promise<readonly Observation[]>,
+  examine: (session: Session) => Promise<readonly Observation[]>,
 ): Promise<readonly Observation[]> {
   try {
-    return await withSession(access, callMs, look)
+    return await withSession(access, callMs, examine)
   } catch (error) {
     const isRefused = error instanceof ResourceMisconfiguredError
     return [
@@ -112,16 +111,16 @@ export async function examineInSession<Session extends PooledSession>(
         what: isRefused ? 'refused' : 'unreachable',
         message: (error as Error).message,
         advice: isRefused
-          ? "Correct the user, its rights or the URL in the configuration's resources."
-          : 'Is it running, and does the URL in the configuration lead to it from this machine?',
+          ? "Correct the user, its privileges or the URL in the configuration's resources."
+          : 'Is it running, and can this machine reach it at the URL in the configuration?',
       },
     ]
   }
 }
 
 /**
- * Runs a resolver's `work` in a session.
- * @param callMs a session without an answer for this long counts as lost, in ms
+ * Runs `work` in a pooled session, outside of any branch.
+ * @param callMs timeout, after which the session counts as lost
  * @throws ResourceUnavailableError, ResourceMisconfiguredError
  */
 export async function withSession<Session extends PooledSession, T>(
@@ -134,7 +133,7 @@ export async function withSession<Session extends PooledSession, T>(
       clock,
       () => driver.acquire(),
       callMs,
-      (session) => givingBack(session, errors, work),
+      (session) => runAndRelease(session, errors, work),
     )
   } catch (error) {
     throw errors.explainAccess(resource, error)
@@ -142,9 +141,9 @@ export async function withSession<Session extends PooledSession, T>(
 }
 
 /**
- * Whether the driver's number of a session is the database's own. Proxies give their clients other numbers, which may
- * belong to other clients' sessions in the database.
- * @param id what the database answers when it is asked for the number
+ * Whether the driver's session id is the server's own. A proxy gives its clients different ids, which on the server may
+ * belong to other clients' sessions.
+ * @param id the session id that the server reports
  */
 export function hasServerSessionId(session: PooledSession, id: unknown): boolean {
   return session.id !== undefined && session.id === String(id)
@@ -156,7 +155,7 @@ export function assertUsable(resource: string, findings: readonly SetupProblem[]
   if (fatal !== undefined) throw new ResourceMisconfiguredError(resource, fatal.message)
 }
 
-async function givingBack<Session extends PooledSession, T>(
+async function runAndRelease<Session extends PooledSession, T>(
   session: Session,
   errors: ErrorClassifier,
   work: (session: Session) => Promise<T>,
@@ -226,21 +225,16 @@ function acquire<Session extends PooledSession>(
   })
 }
 
-/** A resolver's call takes milliseconds; after this long its session is taken for lost, milliseconds. */
-export const CALL_MS_MAX = 15_000
-
-/** A session that can be given up. */
 interface Closable {
-  /** Back to its pool. */
   release(): void
   discard(): void
 }
 
 /**
- * Does `work` in a session. A session that does not answer within `limitMs` is closed: a machine that lost its power says
- * nothing more, not even that it is gone, and each call would take one session of a small pool for ever.
+ * Runs `work` in a session, and closes the session if that takes longer than `limitMs`. A host that lost power never
+ * closes its connections, so each call would otherwise hold one session of a small pool forever.
  *
- * @throws what `acquire` or `work` throws; an Error when the time is over
+ * @throws what `acquire` or `work` throws; an Error on timeout
  */
 export function withSessionTimeout<S extends Closable, T>(
   clock: Clock,
@@ -260,7 +254,7 @@ export function withSessionTimeout<S extends Closable, T>(
     try {
       return await work(session)
     } finally {
-      // Back in its pool, or closed: not ours any more.
+      // `work` has released or closed it.
       inUse = undefined
     }
   }

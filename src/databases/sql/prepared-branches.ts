@@ -9,7 +9,7 @@ export interface BranchIdentity {
   readonly branch: BranchId
 }
 
-/** What came of COMMIT or ROLLBACK of a prepared branch. */
+/** The result of COMMIT or ROLLBACK of a prepared branch. */
 export type SettleResult =
   | { readonly kind: 'done' }
   /** The database does not know the gid. This is not success: ask for evidence. */
@@ -20,7 +20,7 @@ export type SettleResult =
 /** What a database can prove about a branch that it does not list as prepared. */
 export type Evidence = 'committed' | 'aborted' | 'none'
 
-/** A prepared branch of ours as the database lists it. */
+/** One of Concordat's prepared branches, as the database lists it. */
 export interface PreparedBranch {
   readonly gid: Gid
   readonly cluster: ClusterId
@@ -36,29 +36,32 @@ export interface PreparedBranch {
 export interface PreparedBranches {
   /** All prepared branches of `cluster`, or of every cluster. Foreign prepared transactions are not listed. */
   list(cluster?: ClusterId): Promise<readonly PreparedBranch[]>
-  /** The branch if it is prepared, with the evidence that `prepare` would have returned. Left out: `list` tells, without evidence. */
+  /**
+   * The branch if it is prepared, with the evidence that `prepare` would have returned. Without this method, callers
+   * use `list`, which returns no evidence.
+   */
   find?(identity: BranchIdentity): Promise<{ readonly evidence: string | undefined } | undefined>
   commit(identity: BranchIdentity): Promise<SettleResult>
   abort(identity: BranchIdentity): Promise<SettleResult>
   /** @param token what `prepare` returned as evidence, if it is known */
   evidence(identity: BranchIdentity, token: string | undefined): Promise<Evidence>
-  /** Those of `gids` that have a witness row, which proves that they committed. Left out: none has. */
+  /** Those of `gids` that have a witness row, which proves that they committed. Without this method, none has. */
   witnessed?(gids: readonly Gid[]): Promise<readonly Gid[]>
   /** Forgets evidence kept in the database (witness rows) of transactions made before `beforeMs` (txid time). */
   forgetEvidence(cluster: ClusterId, beforeMs: number): Promise<void>
-  /** Left out: branches leave no rows here that could be compared with the coordinators' log. */
+  /** Absent if branches write no witness rows that could be compared with the coordinators' log. */
   readonly witnesses?: WitnessRows | undefined
   close(): Promise<void>
 }
 
-/** The witness rows of a database, as the coordinators look for those that a failover lost. Every call may throw ResourceUnavailableError. */
+/** Lets the coordinators find witness rows that a failover lost. Every call may throw ResourceUnavailableError. */
 export interface WitnessRows {
-  /** Tells one run of the server from all others: after a restart, a failover or a restore it is another one. */
+  /** Identifies this run of the server. Changes after a restart, a failover or a restore. */
   serverRun(): Promise<string>
   /**
    * Those of `gids` that have no row.
    *
-   * @param table the one that their evidence names; empty where the database has one for them
+   * @param table the table that their evidence names; empty if the database has only one
    */
   missing(gids: readonly Gid[], table: string): Promise<readonly Gid[]>
 }

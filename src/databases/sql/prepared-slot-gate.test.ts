@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
-import { limitOf, PreparedSlotGate, type PreparedSlots } from './prepared-slot-gate.ts'
+import { admissionLimit, PreparedSlotGate, type PreparedSlots } from './prepared-slot-gate.ts'
 
 const OPTIONS = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }
 
@@ -17,7 +17,7 @@ function gate(used: number, limit = 4) {
 }
 
 test('a tenth of the places is kept, one at least, and one may always be used', () => {
-  expect([1, 2, 3, 8, 10, 11, 64, 100].map(limitOf)).toEqual([1, 1, 2, 7, 9, 9, 57, 90])
+  expect([1, 2, 3, 8, 10, 11, 64, 100].map(admissionLimit)).toEqual([1, 1, 2, 7, 9, 9, 57, 90])
 })
 
 test('branches are let in below the limit, with one look a second', async () => {

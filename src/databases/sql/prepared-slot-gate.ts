@@ -2,14 +2,13 @@ import { type Clock, sleep } from '../../base/index.ts'
 import type { Cancellable } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError } from './errors.ts'
 
-/** Places for prepared branches on one server. */
+/** The usage of one server's slots for prepared transactions. */
 export interface PreparedSlots {
   readonly used: number
   /** The number of used slots from which branches are refused. */
   readonly limit: number
 }
 
-/** How a gate behaves, milliseconds. */
 export interface PreparedSlotGateOptions {
   /** How long a count of the server's slots is valid. */
   readonly freshMs: number
@@ -21,15 +20,16 @@ export interface PreparedSlotGateOptions {
 
 export const SLOT_GATE_DEFAULTS: PreparedSlotGateOptions = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }
 
-/** This part of the places is kept free: for branches that were let in and are not prepared yet. */
+/** The fraction of slots kept free for branches that were admitted but are not prepared yet. */
 const RESERVE = 0.1
 
 /**
- * Keeps transactions out of a database whose places for prepared branches run out. They hear so when they begin, with
- * nothing done and no lock taken, rather than at PREPARE after all their work; and those that are at work find a place.
+ * Admission control for a database that is running out of slots for prepared transactions. New branches are refused
+ * when they begin, before any work or lock, rather than at PREPARE; running branches still find a slot.
  *
- * It looks at the server about once a second, in the session of a branch that is prepared or begins, and counts the
- * branches of its own process in between. So it is no exact count: when many processes prepare at once, PREPARE may still be refused.
+ * The gate counts the server's slots about once a second, in the session of a branch that begins or prepares, and
+ * tracks this process's branches in between. The count is approximate: when many processes prepare at once, PREPARE may
+ * still fail.
  */
 export class PreparedSlotGate {
   readonly #resource: string
@@ -37,9 +37,9 @@ export class PreparedSlotGate {
   readonly #options: PreparedSlotGateOptions
   #seen: PreparedSlots | undefined
   #seenMs = Number.NEGATIVE_INFINITY
-  /** Own branches that were prepared since the look, less those that ended. */
+  /** Branches that this process prepared since the last count, minus those that it finished. */
   #own = 0
-  #looking: Promise<void> | undefined
+  #counting: Promise<void> | undefined
 
   constructor(resource: string, clock: Clock, options: PreparedSlotGateOptions = SLOT_GATE_DEFAULTS) {
     this.#resource = resource
@@ -48,38 +48,41 @@ export class PreparedSlotGate {
   }
 
   /**
-   * Lets a branch in.
+   * Admits a branch.
    *
-   * @param look asks the server
-   * @returns resolves when it is in; undefined when it is in at once
-   * @throws ResourceExhaustedError when there is no place after a little while; what `look` throws
+   * @param count queries the server
+   * @returns resolves on admission; undefined when the branch is admitted at once
+   * @throws ResourceExhaustedError when no slot is free within `patienceMs`; what `count` throws
    */
-  admit(look: () => Promise<PreparedSlots>, signal?: Cancellable): Promise<void> | undefined {
+  admit(count: () => Promise<PreparedSlots>, signal?: Cancellable): Promise<void> | undefined {
     const isKnown = this.#seen !== undefined && this.#isKnown(this.#options.freshMs)
-    return isKnown && this.#isOpen ? undefined : this.#admitLater(look, signal)
+    return isKnown && this.#isOpen ? undefined : this.#admitLater(count, signal)
   }
 
-  async #admitLater(look: () => Promise<PreparedSlots>, signal: Cancellable | undefined): Promise<void> {
+  async #admitLater(count: () => Promise<PreparedSlots>, signal: Cancellable | undefined): Promise<void> {
     const { freshMs, closedMs, patienceMs } = this.#options
     const untilMs = this.#clock.monotonicMs() + patienceMs
     for (;;) {
-      // The first look decides about all that came meanwhile.
-      if (this.#seen === undefined && this.#looking !== undefined) await this.#looking.catch(() => {})
+      // Callers that arrive during the first count wait for it.
+      if (this.#seen === undefined && this.#counting !== undefined) await this.#counting.catch(() => {})
       const isKnown = this.#isKnown(this.#isOpen ? freshMs : closedMs)
-      if (!isKnown) await this.#refresh(look)
+      if (!isKnown) await this.#refresh(count)
       if (this.#isOpen) return
       if (signal?.aborted || this.#clock.monotonicMs() >= untilMs) throw this.#refusal()
       await sleep(this.#clock, closedMs)
     }
   }
 
-  /** Whether a branch that asks the server anyway should ask for its places too. Then the next ones need not wait for a look. */
+  /**
+   * Whether a branch should add a slot count to a query that it sends anyway, so that later branches need not wait for
+   * one.
+   */
   get isDue(): boolean {
     return !this.#isKnown(this.#options.freshMs / 2)
   }
 
-  /** Notes the server's places that a branch has seen. */
-  saw(slots: PreparedSlots): void {
+  /** Records a count of the server's slots. */
+  update(slots: PreparedSlots): void {
     this.#seen = slots
     this.#seenMs = this.#clock.monotonicMs()
     this.#own = 0
@@ -99,41 +102,44 @@ export class PreparedSlotGate {
     return this.#seen === undefined || this.#seen.used + this.#own < this.#seen.limit
   }
 
-  /** One look at a time: callers that come meanwhile go by the last one. */
-  #isKnown(goodMs: number): boolean {
-    return this.#looking !== undefined || this.#clock.monotonicMs() - this.#seenMs < goodMs
+  /** One count at a time: meanwhile, other callers use the previous one. */
+  #isKnown(validMs: number): boolean {
+    return this.#counting !== undefined || this.#clock.monotonicMs() - this.#seenMs < validMs
   }
 
-  #refresh(look: () => Promise<PreparedSlots>): Promise<void> {
+  #refresh(count: () => Promise<PreparedSlots>): Promise<void> {
     const refresh = async (): Promise<void> => {
       try {
-        this.saw(await look())
+        this.update(await count())
       } finally {
-        this.#looking = undefined
+        this.#counting = undefined
       }
     }
-    this.#looking = refresh()
-    return this.#looking
+    this.#counting = refresh()
+    return this.#counting
   }
 
   #refusal(): ResourceExhaustedError {
     const { used, limit } = this.#seen!
     return new ResourceExhaustedError(
-      `database "${this.#resource}" holds ${used + this.#own} prepared branches, and takes no new ones from ${limit} on; nothing was begun. Try again in a moment. If it stays so, branches wait for their end (concordat in-doubt shows them), or the server has too few places (max_prepared_transactions)`,
+      `database "${this.#resource}" holds ${used + this.#own} prepared branches, and takes no new ones from ${limit} on; nothing was begun. Try again in a moment. If this persists, branches are in doubt (concordat in-doubt shows them), or the server has too few slots (max_prepared_transactions)`,
     )
   }
 }
 
-/** The number of used slots, out of `max`, from which branches are refused. One may always be used, whatever the reserve. */
-export function limitOf(max: number): number {
+/**
+ * The number of used slots, out of `max`, from which branches are refused. One may always be used, whatever the
+ * reserve.
+ */
+export function admissionLimit(max: number): number {
   return Math.max(1, max - Math.max(1, Math.ceil(max * RESERVE)))
 }
 
-/** @throws ResourceMisconfiguredError for a limit that is no whole number from 1 */
+/** @throws ResourceMisconfiguredError unless the limit is a positive integer */
 export function checkPreparedMax(resource: string, preparedMax: number | undefined): void {
   if (preparedMax === undefined || (Number.isInteger(preparedMax) && preparedMax >= 1)) return
   throw new ResourceMisconfiguredError(
     resource,
-    `the option preparedMax is ${preparedMax}, and must be a whole number from 1`,
+    `the option preparedMax is ${preparedMax}, and must be a positive integer`,
   )
 }

@@ -110,7 +110,10 @@ export interface BranchSession<Session> {
    */
   seal?(): void
 
-  /** Whether `prepare` would vote read-only. Call it after `seal`. Never throws. If absent, this is unknown. */
+  /**
+   * Whether `prepare` would vote read-only. Call it after `seal`. Never throws. Without this method, the vote is
+   * unknown until `prepare`.
+   */
   isReadOnly?(): Promise<boolean>
 
   /** Phase one. Ends the application's use of the session. Database errors are returned, never thrown. */

@@ -1,14 +1,14 @@
 import { ConcordatError, withCauses } from '../../base/index.ts'
 
 /**
- * SQLSTATEs after which the same transaction may succeed, and whole classes of them. It met another one, its time was over, or
- * the server or the way to it went: 08 connection, 53 resources used up. MySQL's errors have SQLSTATEs as well.
+ * SQLSTATEs, and classes of them, after which a retry may succeed: conflicts, timeouts, and failures of the server or
+ * the network. Class 08 is connection exception, 53 is insufficient resources. MySQL's errors have SQLSTATEs as well.
  */
 const CLASSES = new Set(['08', '53'])
 const STATES = new Set([
   // Serialization failure, deadlock, rolled back or of unknown completion, lock not available.
   ...['40000', '40001', '40003', '40P01', '55P03'],
-  // Cancelled by a time limit or a person, and limits that end the session.
+  // Cancelled by a timeout or a user; timeouts that end the session.
   ...['57014', '57P05', '25P03', '25P04'],
   // The server shuts down, has crashed, or starts.
   ...['57P01', '57P02', '57P03'],
@@ -16,13 +16,14 @@ const STATES = new Set([
   '25006',
 ])
 
-/** The same as numbers of MySQL and MariaDB. */
+/** The equivalent error numbers of MySQL and MariaDB. */
 const NUMBERS = new Set([
-  // Lock wait time-out, deadlock, and the XA answers for both; locks used up, NOWAIT; changed since it was read, or redefined.
+  // Lock wait time-out, deadlock, and the XA answers for both; lock table full, NOWAIT; row or table definition changed
+  // since it was read.
   ...[1205, 1213, 1613, 1614, 1206, 3572, 1020, 1412],
-  // Connections used up, of the server or the user; a Galera node that is not ready.
+  // Too many connections, for the server or the user; a Galera node that is not ready.
   ...[1040, 1203, 1226, 1047],
-  // Cancelled by a time limit or a person.
+  // Cancelled by a timeout or a user.
   ...[1317, 1969, 3024],
   // The server shuts down, or has closed or killed the session; the connection broke.
   ...[1053, 1077, 1079, 1080, 1152, 1158, 1159, 1160, 1161, 1184, 1927, 3169, 4031, 2002, 2003, 2006, 2013, 2055],
@@ -32,7 +33,7 @@ const NUMBERS = new Set([
   3101,
 ])
 
-/** Codes with which Node and the drivers say that there is no connection (any more). */
+/** Error codes of Node and the drivers for a failed or lost connection. */
 const DISCONNECTED = new Set(
   (
     'ECONNRESET ECONNREFUSED ECONNABORTED EPIPE ETIMEDOUT EHOSTUNREACH EHOSTDOWN ENETUNREACH ENETDOWN ENOTFOUND EAI_AGAIN ' +
@@ -41,10 +42,13 @@ const DISCONNECTED = new Set(
   ).split(' '),
 )
 
-/** Prisma's codes for: server unreachable, timed out (twice), connection closed, pool used up, write conflict, too many connections. */
+/**
+ * Prisma's codes for: server unreachable, timed out (twice), connection closed, pool exhausted, write conflict, too
+ * many connections.
+ */
 const PRISMA = new Set(['P1001', 'P1002', 'P1008', 'P1017', 'P2024', 'P2034', 'P2037'])
 
-/** The same from drivers that give no code. */
+/** Messages for a failed or lost connection, from drivers that set no code. */
 const DISCONNECTED_MESSAGE =
   /connection (?:terminated|lost|ended)|(?:connection|client) (?:has encountered|was closed)|in closed state|timeout exceeded when trying to connect|query read timeout|timeout expired/i
 
@@ -61,18 +65,18 @@ interface Described {
 }
 
 /**
- * Whether the same transaction may succeed when it is run again, unchanged, after this error: one answer for every statement,
- * database and driver. What caused the error counts as well.
+ * Whether retrying the transaction unchanged may succeed after this error, for any statement, database and driver. Also
+ * checks the error's causes.
  */
 export function isRetryable(thrown: unknown): boolean {
-  return [...withCauses(thrown)].some((error: Described) => error.retryable === true || isPassing(error))
+  return [...withCauses(thrown)].some((error: Described) => error.retryable === true || isTransient(error))
 }
 
 /**
- * Gives an error that a driver or an ORM made the property `retryable`. It stays the same object, so `code`, `constraint` and
- * `instanceof` go on working. One that says so already is left alone, and so is what can't take a property.
+ * Sets the property `retryable` on an error of a driver or an ORM. The object stays the same, so `code`, `constraint`
+ * and `instanceof` keep working. Errors that have the property already, or are frozen, are unchanged.
  *
- * @param first the error that doomed the branch: what fails after it may succeed with it
+ * @param first the error that poisoned the branch: if it is retryable, so are the errors that follow from it
  */
 export function sayRetryable(thrown: unknown, first?: unknown): void {
   if (!(thrown instanceof Error) || thrown instanceof ConcordatError) return
@@ -96,16 +100,16 @@ export function databaseCodesOf(error: object): { readonly code: unknown; readon
   return { code: originalCode ?? code, errno }
 }
 
-function isPassing(error: Described): boolean {
+function isTransient(error: Described): boolean {
   const { code, errno } = databaseCodesOf(error)
   const { name, sqlState, message } = error
   if (typeof errno === 'number' && NUMBERS.has(errno)) return true
-  if (isPassingState(code) || isPassingState(sqlState)) return true
+  if (isTransientState(code) || isTransientState(sqlState)) return true
   if (name === 'KnexTimeoutError') return true
   if (typeof code === 'string') return DISCONNECTED.has(code) || PRISMA.has(code)
   return typeof message === 'string' && DISCONNECTED_MESSAGE.test(message)
 }
 
-function isPassingState(state: unknown): boolean {
+function isTransientState(state: unknown): boolean {
   return typeof state === 'string' && state.length === 5 && (STATES.has(state) || CLASSES.has(state.slice(0, 2)))
 }

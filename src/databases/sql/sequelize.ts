@@ -40,10 +40,11 @@ export function isSequelize(given: unknown): given is SequelizeShape {
 }
 
 /**
- * Makes a participant of a Sequelize instance. Sequelize takes no pool: it makes its connections itself, with its type parsers, its time
- * zone and the application's hooks. So the branches use those connections, and inside a transaction Sequelize gets the branch's.
+ * Makes a Sequelize instance a participant. Sequelize accepts no pool: it opens its own connections, with its type
+ * parsers, its time zone and the application's hooks. So branches use those connections, and inside a transaction
+ * Sequelize gets the branch's.
  *
- * @param wrap makes the participant of a driver's pool
+ * @param wrap creates the participant for a driver's pool
  * @throws DriverMissingError
  */
 export function overSequelize<Wrapped extends Resource<unknown> & { readonly pool: unknown }>(
@@ -85,7 +86,10 @@ function isLent(connection: Connection): boolean {
   return connection[LENDABLE] !== undefined
 }
 
-/** With CLS, a query runs in the surrounding transaction of Sequelize without naming it, and so could cross the border of ours unseen. */
+/**
+ * With CLS, a query implicitly joins the surrounding Sequelize transaction, and so could enter or leave a Concordat
+ * transaction unnoticed.
+ */
 function assertSameSide(_options: unknown, { connection }: { readonly connection: Connection }): void {
   const context = ambience()
   if (context === undefined || isLent(connection) !== (context === 'outside')) return
@@ -106,7 +110,7 @@ function assertSupported(database: Database, sequelize: SequelizeShape): void {
   throw unsupportedPool(database, `a Sequelize instance with the dialect "${dialect}"`, advice)
 }
 
-/** A pg Pool that hands out Sequelize's connections, and makes none itself. */
+/** A pg Pool that hands out Sequelize's connections, and opens none itself. */
 function pgPool(manager: ConnectionManager): EventEmitter {
   const pool = new manager.lib.Pool({ max: manager.config.pool.max })
   const take = async (): Promise<Connection> => {
@@ -144,7 +148,10 @@ function destroy(manager: ConnectionManager, connection: Connection): void {
   manager.destroyConnection(connection).catch(() => {})
 }
 
-/** `findOrCreate` would insert through a temporary function, and PostgreSQL can't prepare a transaction that has made one. */
+/**
+ * `findOrCreate` would insert through a temporary function, and PostgreSQL can't prepare a transaction that has created
+ * one.
+ */
 function withoutTemporaryFunctions({ dialect }: ConnectionManager): void {
   if (dialect.supports.EXCEPTION !== true) return
   dialect.supports = {

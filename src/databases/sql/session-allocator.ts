@@ -6,13 +6,16 @@ import { ResourceUnavailableError } from './errors.ts'
 export interface SharedPool {
   /** The driver's own pool: several resources, and several `Concordat`s, may use one. */
   readonly key: object
-  /** Sessions that it opens, at most. */
+  /** The pool's maximum size. */
   readonly max: () => number
 }
 
-/** A pool of this size can spare a session for calls beside the transactions that fill it, such as those in `outside()`. */
+/**
+ * A pool of at least this size spares one session for calls outside of the transactions that fill it, as in
+ * `outside()`.
+ */
 const SPARING_MAX = 6
-/** After this number of transactions that needed no second pool, the next ones are not expected to. */
+/** After this many transactions that needed no second pool, the next ones are assumed not to need one either. */
 const LONE = 20
 
 class Pool {
@@ -21,7 +24,7 @@ class Pool {
   reservations = 0
   /** Databases that are reached through it: a transaction may want a session for each. */
   readonly resources = new Set<string>()
-  /** The oldest first: a txid begins with its time. */
+  /** Oldest first: txids sort by time. */
   readonly waiters: Waiter[] = []
   held = 0
   /** Whether a transaction has ever wanted it together with another pool. */
@@ -43,7 +46,7 @@ class Pool {
     return this.max() - this.held
   }
 
-  /** A transaction that holds a session and waits for a second one gets the reserved one too, because it could wait for ever otherwise. */
+  /** A transaction that holds a session and needs a second one may use the reserved one, or it could wait forever. */
   freeFor({ sessions }: SessionOwner): number {
     return (sessions.has(this) ? this.#size() : this.max()) - this.held
   }
@@ -59,7 +62,7 @@ class Pool {
   }
 }
 
-/** A transaction with what surrounds it: one that is begun within another's `outside()` works for that one. */
+/** A transaction, including those begun within its `outside()`: their sessions count as its own. */
 interface SessionOwner {
   readonly txid: Txid
   readonly sessions: Map<Pool, number>
@@ -75,17 +78,19 @@ interface Waiter {
 }
 
 /**
- * Shares sessions out so that transactions can't starve each other. Each holds a session of one pool while it waits for one of the next:
- * if they were given to each caller, half of them could hold all of the first pool and half all of the second, for ever.
+ * Allocates pooled sessions so that transactions can't deadlock on them. A transaction holds a session of one pool
+ * while it waits for one of the next. Without a policy, half of them could hold all of the first pool and half all of
+ * the second, forever.
  *
- * 1. A session is given only if afterwards one transaction can still get every session that it may want (Dijkstra's banker, with
- *    one claim for each database). It comes to its end, and what it gives back lets the next one do so.
- * 2. The oldest waiter comes first. While it is passed over because of 1, transactions that hold nothing take no scarce session: so
- *    it waits only for those that are at work.
- * 3. If transactions wait for each other all the same, because a pool is too small for what is done in it, the youngest is refused.
+ * 1. A session is granted only if afterwards some transaction can still get every session that it may need (Dijkstra's
+ *    banker's algorithm, with one claim per database). That transaction can end, and its sessions let the next one do
+ *    so.
+ * 2. The oldest waiter comes first. While it is passed over because of rule 1, transactions that hold nothing get no
+ *    scarce session, so it waits only for those that are already running.
+ * 3. If transactions deadlock anyway, because a pool is too small for their work, the youngest is refused.
  *
- * The work of each step depends on the size of the pools, not on the number of waiters. Otherwise an overloaded process would get slower
- * the more work it has.
+ * The cost of each step depends on the size of the pools, not on the number of waiters. Otherwise an overloaded process
+ * would get slower the more work it has.
  */
 export class SessionAllocator {
   readonly #pools = new WeakMap<object, Pool>()
@@ -126,9 +131,9 @@ export class SessionAllocator {
   }
 
   /**
-   * Gives `txid` the right to take a session. Call `giveBack` when that is back in its pool, or closed.
+   * Grants `txid` permission to take a session. Call `giveBack` when the session is released or closed.
    *
-   * @returns resolves when the transaction has the right; undefined when it has it at once
+   * @returns resolves when permission is granted; undefined when it is granted at once
    * @throws the reason of `signal`; ResourceUnavailableError when all others wait as well
    */
   take(txid: Txid, { key }: SharedPool, resource: string, signal: Cancellable | undefined): Promise<void> | undefined {
@@ -195,14 +200,14 @@ export class SessionAllocator {
     while (this.#waiterCount > 0) {
       const candidates = this.#candidates()
       const next = this.#nextOf(candidates)
-      if (next === undefined) return this.#endStandstill(candidates)
+      if (next === undefined) return this.#breakDeadlock(candidates)
       this.#grant(next)
     }
   }
 
   /**
-   * The waiters that may be next, the oldest first. Transactions that hold nothing are alike: if the oldest of them can't have a
-   * session of a pool, none can.
+   * The waiters that may be next, the oldest first. Transactions that hold nothing are alike: if the oldest of them
+   * can't have a session of a pool, none can.
    */
   #candidates(): Waiter[] {
     const candidates: Waiter[] = []
@@ -227,8 +232,8 @@ export class SessionAllocator {
     return undefined
   }
 
-  /** Rule 3: lets transactions go on that would otherwise wait for each other for ever. */
-  #endStandstill(candidates: readonly Waiter[]): void {
+  /** Rule 3: breaks a deadlock among the holders of sessions. */
+  #breakDeadlock(candidates: readonly Waiter[]): void {
     if (!this.#holders.some(isWaiting)) return
     const next = this.#holders.every(isWaiting)
       ? candidates.find(({ pool, owner }) => pool.freeFor(owner) > 0)
@@ -237,11 +242,11 @@ export class SessionAllocator {
     const deadlocked = this.#deadlocked()
     const youngest = candidates.findLast(({ owner }) => deadlocked.has(owner))
     if (youngest === undefined) return
-    const what = `all ${youngest.pool.max()} sessions of its pool are held by transactions that wait for further sessions themselves; give the pool more`
+    const what = `all ${youngest.pool.max()} sessions of its pool are held by transactions that wait for further sessions themselves; increase the size of the pool`
     this.#refuse(youngest, new ResourceUnavailableError(youngest.resource, what))
   }
 
-  /** Holders of sessions that wait for one another, also after all other transactions have ended. */
+  /** Holders of sessions that wait for one another, even after all other transactions have ended. */
   #deadlocked(): Set<SessionOwner> {
     const free = new Map([...this.#active].map((pool) => [pool, pool.free]))
     const left = new Set(this.#holders)
@@ -256,7 +261,7 @@ export class SessionAllocator {
     return left
   }
 
-  /** Whether a transaction that can come to its end is left when `owner` has one more session of `pool`. */
+  /** Whether some transaction can still run to completion if `owner` gets one more session of `pool`. */
   #isSafe(owner: SessionOwner, pool: Pool): boolean {
     count(owner, pool, 1)
     const isSafe = this.#canEnd(owner) || this.#holders.some((holder) => this.#canEnd(holder))
@@ -318,10 +323,10 @@ function remove<T>(list: T[], item: T): void {
   list.splice(list.indexOf(item), 1)
 }
 
-/** Of this process: all users of a pool share it. */
+/** One per process, because all users of a pool must share it. */
 export const sessionAllocator = new SessionAllocator()
 
-/** The pool of a database, or undefined when it does not tell its size. */
+/** The pool of a database, or undefined when it does not expose its size. */
 export function sharedPool(pool: unknown, name: string): SharedPool | undefined {
   // mysql2's promise pool wraps the other one, which may have several such wrappers.
   const key = (pool as { pool?: unknown }).pool ?? pool

@@ -1,11 +1,17 @@
-/** Ends at its first end mark. One that contains another start mark may end at any: PostgreSQL nests comments, MySQL does not. */
+/**
+ * A block comment ends at its first closing delimiter. One that contains another opening delimiter may end at any:
+ * PostgreSQL nests comments, MySQL does not.
+ */
 const COMMENT = String.raw`/\*(?:(?!\*/|/\*)[\s\S])*(?:\*/|/(?=\*)[\s\S]*?\*/)`
 
 /** Matches white space and comments. */
 export const BLANK = String.raw`(?:\s|;|--[^\n]*\n|#[^\n]*\n|${COMMENT})*`
 
-/** Matches them before the first word of a string. */
+/** Matches white space and comments at the start of a string. */
 export const LEADING = `^${BLANK}`
+
+/** Matches the beginning of any statement in a string. */
+export const START = `(?:^|;)${BLANK}`
 
 const CHARACTERS_MAX = 120
 
@@ -27,6 +33,3 @@ export function statementHead(text: string | null | undefined): string | undefin
   if (head === '') return undefined
   return end < line.length ? `${head.trimEnd()} …` : head
 }
-
-/** Matches the beginning of any statement in a string. */
-export const START = `(?:^|;)${BLANK}`

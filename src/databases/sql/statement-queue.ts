@@ -1,6 +1,6 @@
 import { type Clock, type Gid, systemClock, type Timer } from '../../base/index.ts'
 import { BranchWork, type StatementRules } from './branch-work.ts'
-import { leadToCall } from './call-sites.ts'
+import { attachCallSite } from './call-sites.ts'
 import { BranchEndedError, BranchStatementRefusedError, NestedTransactionOpenError } from './errors.ts'
 
 /** How long a statement waits for another sender's nested transaction to end, in ms. */
@@ -22,7 +22,7 @@ export interface Statement<T> {
   /** The command tags of its result; see `BranchWork.succeeded`. */
   readonly commandsOf: (result: T) => readonly string[]
   readonly nesting?: Nesting
-  /** Whether what it does to the session is meant to stay for the session's next users. */
+  /** Whether its changes to the session are meant to persist for later users. */
   readonly isSetUp?: boolean
 }
 
@@ -30,8 +30,8 @@ export interface Statement<T> {
 export type Nesting = 'begins' | 'ends'
 
 /**
- * Who sends a statement. A borrowed connection is a sender of its own. All statements of the branch's own session have
- * the sender `undefined`, and never wait for a nested transaction.
+ * Identifies the sender of a statement. Each borrowed connection is a separate sender. All statements of the branch's
+ * own session have the sender `undefined`, and never wait for a nested transaction.
  */
 type Sender = object | undefined
 
@@ -52,10 +52,10 @@ interface QueueParts {
 /**
  * Everything that the application sends in a branch passes through here, whatever the driver.
  *
- * 1. One statement is sent at a time, in the order of the calls. A stream's turn ends when its driver has it: the driver keeps
- *    later statements behind it.
- * 2. While a sender has an open nested transaction (a savepoint), it owns the branch, and other senders wait. Otherwise a rollback of
- *    that transaction would silently undo their statements, too.
+ * 1. One statement is sent at a time, in the order of the calls. A stream's turn ends when its driver has it: the
+ *    driver keeps later statements behind it.
+ * 2. While a sender has an open nested transaction (a savepoint), it owns the branch, and other senders wait. Otherwise
+ *    a rollback of that transaction would silently undo their statements, too.
  * 3. After `end` no statement is accepted.
  */
 export class StatementQueue {
@@ -102,7 +102,7 @@ export class StatementQueue {
   /**
    * Sends a statement when its turn comes, so that its driver only has to send it.
    *
-   * @throws what `send` throws, with a stack that leads to the call; BranchEndedError, BranchStatementRefusedError or
+   * @throws what `send` throws, with the caller's stack; BranchEndedError, BranchStatementRefusedError or
    * NestedTransactionOpenError with nothing sent
    */
   async run<T>({ text, send, commandsOf, nesting, isSetUp }: Statement<T>, sender?: Sender): Promise<T> {
@@ -121,7 +121,7 @@ export class StatementQueue {
       return result
     } catch (error) {
       this.work.poison(error)
-      leadToCall(error)
+      attachCallSite(error)
       leaves ||= nests
       throw error
     } finally {
@@ -145,8 +145,8 @@ export class StatementQueue {
   }
 
   /**
-   * Refuses `what` and poisons the branch, because the application tried to end it by hand. A rollback after an error usually stands in
-   * a catch block, where a new error would hide that one. So it fails with the same.
+   * Refuses `what` and poisons the branch, because the application tried to end it explicitly. A rollback after an
+   * error is usually in a catch block, where a new error would hide the original, so it fails with the original error.
    */
   refuse(what: string): Error {
     const first = ROLLBACK.test(what) ? this.work.poisonedBy : undefined
@@ -220,15 +220,15 @@ export class StatementQueue {
         this.#finished()
         reject(error)
       }
-      const look = (mayRefuse: boolean, waitedMs: number): void => {
+      const checkTimeout = (mayRefuse: boolean, waitedMs: number): void => {
         const nestings = this.#nestings
         // A long statement, many statements or many short nested transactions are no reason to refuse the next one.
         if (mayRefuse && !this.#mayPass(sender)) refuse(new NestedTransactionOpenError(this.resource, waitedMs))
-        else timer = this.#clock.after(NESTED_WAIT_MS, () => look(this.#nestings === nestings, NESTED_WAIT_MS))
+        else timer = this.#clock.after(NESTED_WAIT_MS, () => checkTimeout(this.#nestings === nestings, NESTED_WAIT_MS))
       }
       const waiting: Waiting = { sender, go, refuse }
       const isLong = this.#waiting.push(waiting) > WAITING_MAX && !this.#mayPass(sender)
-      look(isLong && this.#waiting.filter((each) => !this.#mayPass(each.sender)).length > WAITING_MAX, 0)
+      checkTimeout(isLong && this.#waiting.filter((each) => !this.#mayPass(each.sender)).length > WAITING_MAX, 0)
     })
   }
 

@@ -50,7 +50,10 @@ const KINDS: readonly Kind[] = [
   { name: 'one connection to MySQL or MariaDB', members: ['beginTransaction'] },
 ]
 
-/** Accepts the supported pools, and unknown ones of their shape. @throws DriverMissingError that names what `given` is */
+/**
+ * Accepts the supported pools, and unknown ones of their shape.
+ * @throws DriverMissingError that names what `given` is
+ */
 export function assertPool(database: Database, given: unknown): void {
   const has = (member: string): boolean => (given as Record<string, unknown> | undefined)?.[member] !== undefined
   const kind = KINDS.find(({ members, lacks }) => members.every(has) && (lacks === undefined || !has(lacks)))

@@ -1,28 +1,28 @@
 import type { Resource } from '../../sql/index.ts'
 import {
   ambientTransaction,
+  bindCallback,
   borrow,
   callbackOf,
-  calling,
   facade,
-  inContext,
   type Lender,
   lending,
   type Method,
   runBorrowed,
+  withCallback,
 } from '../../sql/index.ts'
-import { answered, clientMembers, commandsOf, pgCall } from './guarded-client.ts'
+import { clientMembers, commandsOf, pgCall, pgQuery } from './guarded-client.ts'
 import type { PgClientShape } from './shapes.ts'
 
 /**
  * A pg pool whose `query` and `connect` work in the transaction around the call. Outside of one it is the pool itself.
  *
- * @param resource the same pool's
+ * @param resource the resource of the same pool
  */
 export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resource<unknown>): Pool {
   const lender: Lender<PgClientShape> = {
     resource,
-    send: (client, sql) => answered(client, sql),
+    send: (client, sql) => pgQuery(client, sql),
     commandsOf,
     answer: (command) => ({ command, rowCount: null, oid: null, rows: [], fields: [] }),
   }
@@ -36,12 +36,12 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
   const plain = pool as Record<'query' | 'connect', Method>
   const query = (...args: unknown[]): unknown => {
     const tx = ambientTransaction()
-    if (tx === undefined) return plain.query(...inContext(args))
-    return calling(callbackOf(args), () => runBorrowed(tx, lender, pgCall(args[0], args[1])))
+    if (tx === undefined) return plain.query(...bindCallback(args))
+    return withCallback(callbackOf(args), () => runBorrowed(tx, lender, pgCall(args[0], args[1])))
   }
   const connect = (...args: unknown[]): unknown => {
     const tx = ambientTransaction()
-    if (tx === undefined) return plain.connect(...inContext(args))
+    if (tx === undefined) return plain.connect(...bindCallback(args))
     let done: Method | undefined
     const take = async (): Promise<PgClientShape> => {
       const lease = await borrow(tx, lender)
@@ -50,7 +50,7 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
       done = (error) => lease.isReleased || client.release(error)
       return client
     }
-    return calling(callbackOf(args), take, (client) => [client, done])
+    return withCallback(callbackOf(args), take, (client) => [client, done])
   }
   return facade(pool, { query, connect })
 }

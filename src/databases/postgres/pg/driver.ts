@@ -15,9 +15,9 @@ export function pgDriver<Client>(pool: PgPoolShape): PostgresDriver<Client> {
 }
 
 /**
- * With a callback, which the pool calls in the very turn in which it stops listening for errors of the client. A server
- * that is being shut down ends a new session in the same packet that opened it; an error that finds no listener would
- * end this process, and between the pool and an `await` there is none.
+ * Uses a callback, which the pool calls in the same tick in which it removes its own error listener from the client. A
+ * server that is shutting down ends a new session in the packet that opened it. With `await`, that error would find no
+ * listener and crash the process.
  */
 function acquire<Client>(pool: PgPoolShape): Promise<PgSession<Client>> {
   return new Promise((resolve, reject) => {
@@ -26,8 +26,8 @@ function acquire<Client>(pool: PgPoolShape): Promise<PgSession<Client>> {
 }
 
 /**
- * Uses only what `pg` documents: `query` with a string or a configuration, `release`, and the event `error`. Tracing libraries
- * wrap `query` and copy what they are given, so an object with methods of ours would not reach the driver whole.
+ * Uses only what `pg` documents: `query` with a string or a configuration, `release`, and the event `error`. Tracing
+ * libraries wrap `query` and copy what they are given, so a custom query object would not reach the driver intact.
  */
 class PgSession<Client> implements DriverSession<Client> {
   readonly #client: PgClientShape
@@ -75,7 +75,7 @@ class PgSession<Client> implements DriverSession<Client> {
   release(): void {
     if (isReadOnly(this.#queue?.work.poisonedBy)) return this.discard()
     this.#client.release()
-    // Only now: the pool has its own listener on again.
+    // Only now has the pool attached its own listener again.
     this.#client.removeListener('error', this.#onError)
   }
 

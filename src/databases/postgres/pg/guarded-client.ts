@@ -1,7 +1,6 @@
 import {
   type Call,
   callbackOf,
-  calling,
   keepContext,
   LENDABLE,
   type Lendable,
@@ -12,6 +11,7 @@ import {
   sessionGate,
   snapshot,
   view,
+  withCallback,
 } from '../../sql/index.ts'
 import { withParameters } from '../local-settings.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
@@ -36,7 +36,7 @@ interface Config {
 
 /**
  * The application's view of a pg client in a branch that has begun: the client itself, except that its queries pass
- * through the branch's queue, and that the session can't be given away.
+ * through the branch's queue, and that the session can't be released.
  */
 export function guardPgClient(lendable: Lendable<PgClientShape>): PgClientShape {
   const gate = sessionGate(lendable, commandsOf)
@@ -47,13 +47,13 @@ export function guardPgClient(lendable: Lendable<PgClientShape>): PgClientShape 
   )
 }
 
-/** What a client has of its own in a branch. */
+/** The members of a client that are replaced in a branch. */
 export function clientMembers(gate: () => PgGate, release: Method): Own {
   return {
     query: (config: unknown, ...rest: unknown[]): unknown => {
       if (isSubmittable(config)) return submit(gate(), config, callbackOf(rest))
       const callback = callbackOf(rest) ?? callbackOf([(config as Config | undefined)?.callback])
-      return calling(callback, () => gate().run(pgCall(config, rest[0])))
+      return withCallback(callback, () => gate().run(pgCall(config, rest[0])))
     },
     release,
     end: (...args: unknown[]) => refuseCall(gate(), 'client', 'end', args),
@@ -73,7 +73,7 @@ export function pgCall(first: unknown, second: unknown): Call<PgClientShape> {
     text,
     withValues: () => withParameters(text ?? '', values ?? (config as Config).values),
     // Tracing libraries recognize an object whose text they have changed, so the copy is used only if it is needed.
-    send: (client) => answered(client, config === first || isUnchanged(first, config) ? first : config, values),
+    send: (client) => pgQuery(client, config === first || isUnchanged(first, config) ? first : config, values),
   }
 }
 
@@ -82,18 +82,19 @@ function isUnchanged(original: unknown, copy: unknown): boolean {
   return Object.keys({ ...now, ...before }).every((key) => now[key] === before[key])
 }
 
-/** The answer to a query. With a callback, as pg's own pool does it. */
-export function answered(client: PgClientShape, config: unknown, values?: unknown): Promise<PgResults> {
+/** Runs a query. Uses a callback, as pg's own pool does. */
+export function pgQuery(client: PgClientShape, config: unknown, values?: unknown): Promise<PgResults> {
   return new Promise((resolve, reject) => {
     const answer = (error: unknown, result: PgResults): void => (error ? reject(error) : resolve(result))
     const given = (config as Config | undefined)?.callback
     client.query(...(values === undefined ? [config, answer] : [config, values, answer]))
-    // Older versions leave the callback in the configuration, where it would count as the application's at the next use.
+    // Older versions leave the callback in the configuration, where it would count as the application's at the next
+    // use.
     if (!isSubmittable(config) && (config as Config).callback !== given) (config as Config).callback = given
   })
 }
 
-/** Cursors, streams and Query objects. They work before they are sent, because the driver also keeps them waiting. */
+/** Cursors, streams and Query objects. They are usable before they are sent, because the driver also queues them. */
 function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method | undefined): unknown {
   const { client, queue } = gate.lendable
   if (given !== undefined) config.callback ??= given

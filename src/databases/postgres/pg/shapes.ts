@@ -12,7 +12,7 @@ export interface PgClientShape {
   release(error?: Error | boolean): void
   on(event: 'error', listener: (error: Error) => void): unknown
   removeListener(event: 'error', listener: (error: Error) => void): unknown
-  /** What submittables are told errors with. */
+  /** Passed to a submittable's `handleError`. */
   readonly connection?: unknown
   /** The backend's pid. */
   readonly processID?: number | null
@@ -23,7 +23,7 @@ export interface PgResultShape {
   readonly rows: Record<string, unknown>[]
 }
 
-/** What `client.query` lets send itself: pg-cursor, pg-query-stream, pg's own Query. */
+/** A query object that sends itself: pg-cursor, pg-query-stream, pg's own Query. */
 export interface PgSubmittableShape {
   submit(connection: unknown): unknown
   handleError(error: unknown, connection: unknown): void

@@ -15,9 +15,9 @@ import {
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
 import { isInCursor, onlyReads } from './cursor.ts'
-import { commandsOf, relay, textOf } from './query.ts'
+import { commandsOf, queryText, relay } from './query.ts'
 import type { JsHandler, JsQueryShape, JsReservedShape } from './shapes.ts'
-import { type HandlerOf, type Sender, tagged } from './tag-function.ts'
+import { type HandlerOf, type QueryRouter, tagged } from './tag-function.ts'
 
 type Lease = BorrowedConnection<JsReservedShape>
 
@@ -29,10 +29,10 @@ interface Wrapped {
 }
 
 /**
- * A postgres.js `sql` function whose queries, `begin`, `reserve` and `largeObject` work in the transaction around the call. Outside of
- * one it is the function itself.
+ * A postgres.js `sql` function whose queries, `begin`, `reserve` and `largeObject` work in the transaction around the
+ * call. Outside of one it is the function itself.
  *
- * @param resource the same function's
+ * @param resource the resource of the same function
  */
 export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unknown>): Sql {
   const lender: Lender<JsReservedShape> = {
@@ -58,11 +58,11 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
     const release = (): void => lease.release()
     const begin = (...args: unknown[]): unknown => nested(wrapped, lease, args)
     const ends = { release, [Symbol.dispose]: release, [Symbol.asyncDispose]: release }
-    return tagged(sql, resource.name, senderOver(wrapped, lease), { ...own, ...ends, begin, notify })
+    return tagged(sql, resource.name, routerOver(wrapped, lease), { ...own, ...ends, begin, notify })
   }
   /**
-   * The driver opens a large object in `sql.begin`, which it calls at once and keeps open until `close`. A savepoint would hold up all
-   * other statements for that long, so the branch itself is that transaction.
+   * The driver opens a large object in `sql.begin`, which it calls at once and keeps open until `close`. A savepoint
+   * would hold up all other statements for that long, so the branch itself is that transaction.
    */
   const largeObject = (tx: AmbientTransaction, args: readonly unknown[]): unknown => {
     const { begin } = plain
@@ -92,8 +92,8 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
     sql,
     resource.name,
     (handlerOf, query) => {
-      // The place where a query was created counts, not where it is awaited. If it was created before the transaction,
-      // the place where it is awaited counts.
+      // A query belongs to the context in which it was created. Only if it was created before the transaction does the
+      // context of its `await` count.
       const made = ambience()
       if (made === 'outside') return undefined
       return made === undefined ? undefined : noted(made, resource.name, query, sendIn(made, handlerOf))
@@ -112,9 +112,12 @@ async function sendText(client: JsReservedShape, text: string): Promise<unknown>
   return client.unsafe(text, [], { onexecute: () => true })
 }
 
-/** The cursor has the branch's session. A read can use another one of the pool, but a write there would commit by itself. */
+/**
+ * The cursor has the branch's session. A read can use another one of the pool, but a write there would commit by
+ * itself.
+ */
 function sendBesideCursor(query: JsQueryShape, pool: JsHandler): void {
-  if (onlyReads(textOf(query))) return detached(() => pool(query))
+  if (onlyReads(queryText(query))) return detached(() => pool(query))
   query.reject(refusedInCursor('a write'))
 }
 
@@ -124,18 +127,23 @@ function refusedInCursor(what: string): Error {
   )
 }
 
-/** In a branch. The driver would send it over another connection, and PostgreSQL could not prepare it in this one. */
+/**
+ * Refused in a branch: the driver would send it over another connection, and PostgreSQL could not prepare it in this
+ * one.
+ */
 function notify(): Promise<never> {
   return Promise.reject(new BranchStatementRefusedError('sql.notify()'))
 }
 
-/** In version 4 a caller may stop waiting for a connection. A branch waits for its own until the transaction's deadline. */
+/**
+ * In version 4 a caller may stop waiting for a connection. A branch waits for its own until the transaction's deadline.
+ */
 function uncancellable<T>(work: Promise<T>): Promise<T> {
   return Object.assign(work, { cancel: async () => {}, signal: () => work })
 }
 
 /** Sends everything through one lease. @param failed gets the error of each query that fails */
-function senderOver({ resource }: Wrapped, lease: Lease, failed?: (error: unknown) => void): Sender {
+function routerOver({ resource }: Wrapped, lease: Lease, failed?: (error: unknown) => void): QueryRouter {
   return (handlerOf, made) =>
     noted(lease.tx, resource, made, (query) =>
       relay(query, handlerOf, (call) => {
@@ -185,11 +193,14 @@ async function savepoint(wrapped: Wrapped, lease: Lease, args: readonly unknown[
   return inScope(wrapped, lease, work, () => run(`ROLLBACK TO SAVEPOINT ${name}`))
 }
 
-/** Runs the callback of `begin` or `savepoint`. As in the driver, a query that fails undoes the scope even if its error is caught. */
+/**
+ * Runs the callback of `begin` or `savepoint`. As in the driver, a query that fails undoes the scope even if its error
+ * is caught.
+ */
 async function inScope(wrapped: Wrapped, lease: Lease, work: Method, undo: () => Promise<unknown>): Promise<unknown> {
   const errors: unknown[] = []
-  const sender = senderOver(wrapped, lease, (error) => errors.push(error))
-  const scope = tagged(wrapped.sql, wrapped.resource, sender, {
+  const router = routerOver(wrapped, lease, (error) => errors.push(error))
+  const scope = tagged(wrapped.sql, wrapped.resource, router, {
     ...wrapped.own,
     savepoint: (...args: unknown[]) => savepoint(wrapped, lease, args),
     begin: () => Promise.reject(new BranchStatementRefusedError('sql.begin() inside sql.begin()')),

@@ -15,9 +15,10 @@ export function onlyReads(text = ''): boolean {
 }
 
 /**
- * Keeps the callback of a cursor in its caller's transaction. The driver would call it in none, and its calls would commit by themselves.
+ * Keeps the callback of a cursor in its caller's transaction. The driver would call it in none, and its calls would
+ * commit by themselves.
  *
- * @param called gets the end of each call that goes on after it has returned
+ * @param called receives the promise of each asynchronous call
  */
 export function cursorCallback(callback: Method, resource: string, called: (end: Promise<unknown>) => void): Method {
   const tx = ambientTransaction()
@@ -40,7 +41,10 @@ export function cursorCallback(callback: Method, resource: string, called: (end:
   }
 }
 
-/** Whether a cursor of this database waits for the callback that has `tx`. A statement in its branch would wait for the cursor in turn. */
+/**
+ * Whether a cursor of this database waits for the callback that has `tx`. A statement in its branch would wait for the
+ * cursor in turn.
+ */
 export function isInCursor(tx: InCursor, resource: string): boolean {
   return tx.isInCursorOf?.(resource) === true
 }

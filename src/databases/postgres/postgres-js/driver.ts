@@ -75,7 +75,7 @@ class JsSession<Client> implements DriverSession<Client> {
     this.#sql.release()
   }
 
-  /** RESET returns to the pool's settings, because they are part of the connection's start. */
+  /** RESET returns to the pool's settings, because they are startup parameters of the connection. */
   renew(): void {
     this.#send(RENEW).then(
       () => this.release(),
@@ -93,7 +93,7 @@ class JsSession<Client> implements DriverSession<Client> {
     this.#lose(new Error('the session was closed'))
   }
 
-  /** For version 4. If nothing was sent yet, the session only goes back. */
+  /** For version 4. If nothing was sent yet, the session is only released. */
   #destroy(): void {
     this.#query?.connection?.destroy()
     this.#query = undefined
@@ -102,7 +102,7 @@ class JsSession<Client> implements DriverSession<Client> {
 
   #terminate(text: string): void {
     this.#sql.unsafe(text, [], { onexecute: () => true }).catch((error) => {
-      // The statement before it failed, so the server takes nothing but the end of the transaction.
+      // The statement before it failed, so the server accepts only the end of the transaction.
       if (sqlStateOf(error) === '25P02') this.#terminate(`ROLLBACK; ${TERMINATE}`)
     })
   }
@@ -142,7 +142,7 @@ class JsSession<Client> implements DriverSession<Client> {
 
 interface JsResult extends JsListResult {
   readonly command?: string
-  /** Of the connection that it came over. */
+  /** The state of the connection that delivered the result. */
   readonly state?: { readonly pid?: number | null }
 }
 
@@ -157,25 +157,25 @@ export function assertReservable(sql: unknown): asserts sql is JsSqlShape {
   if (options === undefined) throw unsupportedPool('postgres', 'something else')
   if (options.fetch_types === false && isVersion3(sql as object))
     throw new DriverMissingError(
-      'this postgres.js pool was made with fetch_types: false, and then sql.reserve() can wait for ever (porsager/postgres issue 1219); leave that option out',
+      'this postgres.js pool was made with fetch_types: false, and then sql.reserve() can wait forever (porsager/postgres issue 1219); leave that option out',
     )
-  if (!keepsLists(options.transform?.row?.from))
+  if (!preservesArrays(options.transform?.row?.from))
     throw new DriverMissingError(
       'this postgres.js pool has a function transform.row that can not take rows as lists, as sql`…`.values() gives them, and concordat reads its own rows so; let it return lists as they are, or use a pool without it',
     )
-  if (options.transform?.row?.from !== undefined && !keepsStrings(options.transform))
+  if (options.transform?.row?.from !== undefined && !preservesStrings(options.transform))
     throw new DriverMissingError(
       "this postgres.js pool has a function transform.row and a function transform.value that changes strings, so Concordat can't read its own rows; use a pool with only one of them",
     )
 }
 
-function keepsStrings({ value }: JsTransform): boolean {
+function preservesStrings({ value }: JsTransform): boolean {
   const probe = 'concordat_Branch-0'
   return value?.from === undefined || value.from(probe, { name: 'branch', type: 25 }) === probe
 }
 
 /** The driver puts the rows of our own statements through this function, too. */
-function keepsLists(change: unknown): boolean {
+function preservesArrays(change: unknown): boolean {
   if (typeof change !== 'function') return true
   try {
     return (change(['7']) as readonly unknown[] | undefined)?.[0] === '7'

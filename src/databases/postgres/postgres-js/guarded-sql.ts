@@ -1,5 +1,5 @@
 import { LENDABLE, type Lendable, sessionGate } from '../../sql/index.ts'
-import { commandsOf, isQuery, keepOrigin, leadRejectionToCall, redirect, relay } from './query.ts'
+import { attachCallSiteOnRejection, commandsOf, isQuery, keepOrigin, redirect, relay } from './query.ts'
 import type { JsReservedShape } from './shapes.ts'
 
 const OWNED = new Set<PropertyKey>(['release', 'end', 'close', 'begin', 'reserve', 'notify', 'listen', 'subscribe'])
@@ -16,7 +16,7 @@ export function guardSql(lendable: Lendable<JsReservedShape>): JsReservedShape {
     if (!isQuery(made)) return made
     const { handler } = made
     keepOrigin(made)
-    leadRejectionToCall(made)
+    attachCallSiteOnRejection(made)
     redirect(made, queue.resource, (query) => relay(query, () => handler, run))
     return made
   }

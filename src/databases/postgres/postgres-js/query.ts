@@ -1,6 +1,6 @@
 import { Stream } from 'node:stream'
 import type { Call } from '../../sql/index.ts'
-import { callSite, inContext, leadToCall, type Method, neededSite, usualSite } from '../../sql/index.ts'
+import { attachCallSite, bindCallback, callSite, type Method, neededSite, usualSite } from '../../sql/index.ts'
 import { POSTGRES_STATEMENTS } from '../branch.ts'
 import { inlined, withParameters } from '../local-settings.ts'
 import { cursorCallback } from './cursor.ts'
@@ -28,10 +28,13 @@ export function redirect(query: JsQueryShape, resource: string, handler: JsHandl
 
 /** The driver would call the callback outside of the transaction. */
 function forEach(this: JsQueryShape, ...args: unknown[]): unknown {
-  return (Object.getPrototypeOf(this) as JsQueryShape).forEach.call(this, ...inContext(args))
+  return (Object.getPrototypeOf(this) as JsQueryShape).forEach.call(this, ...bindCallback(args))
 }
 
-/** A `break` does not wait until the driver has closed the cursor. Here it does, or the query would count as not awaited. */
+/**
+ * A `break` does not wait until the driver has closed the cursor. Here it does, or the query would count as not
+ * awaited.
+ */
 function cursor(query: JsQueryShape, resource: string, args: readonly unknown[]): unknown {
   const called = (end: Promise<unknown>): void => void lastCalls.set(query, end)
   const kept = args.map((arg) => (typeof arg === 'function' ? cursorCallback(arg as Method, resource, called) : arg))
@@ -47,7 +50,7 @@ async function* untilClosed(query: JsQueryShape, rows: AsyncIterable<unknown>): 
   }
 }
 
-/** Settles a query with the result of `run`, which gets the driver's answer before the application does. */
+/** Resolves or rejects a query with the result of `run`, which gets the driver's answer before the application does. */
 export function relay(
   query: JsQueryShape,
   handlerOf: (session: JsReservedShape) => JsHandler,
@@ -62,7 +65,7 @@ export function relay(
       application = intercept(query, { resolve, reject })
       handlerOf(session)(query)
     })
-  const answered = run({ text: textOf(query), withValues: () => withValues(query), send })
+  const answered = run({ text: queryText(query), withValues: () => withValues(query), send })
   const isCursor = query.cursorFn !== undefined
   const end = (
     isCursor ? answered.then((result) => lastCalls.get(query)?.then(() => result) ?? result) : answered
@@ -81,7 +84,7 @@ function cancelled(): Error {
   return Object.assign(new Error('57014: canceling statement due to user request'), { code: '57014' })
 }
 
-/** Makes the driver answer to `ours`. @returns the way to answer the application */
+/** Redirects the driver's result to `ours`. @returns the methods that pass a result on to the application */
 export function intercept(query: JsQueryShape, ours: Answer): Answer {
   const application = { resolve: query.resolve.bind(query), reject: query.reject.bind(query) }
   for (const key of ['resolve', 'reject'] as const) {
@@ -96,11 +99,11 @@ export function intercept(query: JsQueryShape, ours: Answer): Answer {
 }
 
 /** The text with its fragments, and without its values; undefined for a file that has not been read yet. */
-export function textOf({ strings, args, parts }: JsQueryShape): string | undefined {
+export function queryText({ strings, args, parts }: JsQueryShape): string | undefined {
   if (parts !== undefined) return textOfBatch(parts)
   let text = strings[0]
   for (let index = 1; index < strings.length; index++) {
-    for (const fragment of fragmentsIn(args[index - 1])) text += ` ${textOf(fragment) ?? ''}`
+    for (const fragment of fragmentsIn(args[index - 1])) text += ` ${queryText(fragment) ?? ''}`
     text += ` ${strings[index]}`
   }
   return text
@@ -119,9 +122,9 @@ function withValues({ strings, args, parts }: JsQueryShape): string {
   return strings.map((part, index) => (index === 0 ? part : valueAt(index - 1) + part)).join('')
 }
 
-/** A branch judges SQL by its beginning, so a statement that it must refuse is repeated there. */
+/** A branch classifies SQL by its beginning, so a statement that it must refuse is repeated there. */
 function textOfBatch(parts: readonly JsQueryShape[]): string {
-  const statements = parts.map((part) => textOf(part) ?? '')
+  const statements = parts.map((part) => queryText(part) ?? '')
   return [...statements.filter((text) => POSTGRES_STATEMENTS.refused.test(text)), ...statements].join(';\n')
 }
 
@@ -156,8 +159,8 @@ const ORIGIN = {
 }
 
 /**
- * Version 3 appends to each error where its query was written, but looks only as deep into the stack as a direct call needs. Call this
- * when the application has made the query.
+ * Version 3 appends to each error where its query was written, but looks only as deep into the stack as a direct call
+ * needs. Call this when the application has made the query.
  */
 export function keepOrigin(query: JsQueryShape): void {
   if (query.tagged !== true || !('origin' in query)) return
@@ -165,15 +168,18 @@ export function keepOrigin(query: JsQueryShape): void {
   Object.defineProperty(query, 'origin', ORIGIN)
 }
 
-/** Makes the stack of the query's error lead to where the query was made. When its driver settles it, that place is unknown. */
-export function leadRejectionToCall(query: JsQueryShape): void {
-  // An empty text is never sent. It only serves to get its handler.
+/**
+ * Points the stack of the query's error at the code that created the query, which is no longer on the stack when the
+ * driver rejects it.
+ */
+export function attachCallSiteOnRejection(query: JsQueryShape): void {
+  // A query with an empty string is never sent. It only serves to obtain a handler.
   if (query.strings[0] === '' && query.strings.length === 1) return
   const site = usualSite()
   const { reject } = query
   query.reject = (error) => {
     const known = neededSite(site) ?? origins.get(query.strings)
-    if (known !== undefined) leadToCall(error, known)
+    if (known !== undefined) attachCallSite(error, known)
     reject.call(query, error)
   }
 }

@@ -7,7 +7,7 @@ import type { JsHandler, JsQueryShape } from './shapes.ts'
 interface Sent extends JsQueryShape {
   readonly executed?: boolean
   readonly origin?: string
-  /** Of the connection that it was sent over. */
+  /** The state of the connection that sent the query. */
   readonly state?: { readonly pid?: number | null } | null
   handle(): unknown
 }
@@ -23,26 +23,27 @@ interface RawSql extends Made {
   savepoint: Made
 }
 
-/** By the handler that the application's `sql` gives to its queries. */
+/** Resource names, by the handler that the application's `sql` gives its queries. */
 const resources = new WeakMap<JsHandler, string>()
-/** The same for transactions and sessions that it gave out: their queries belong to the use that began them. */
+/** Uses, by the handler of a transaction or reserved session: its queries belong to the use that began it. */
 const uses = new WeakMap<JsHandler, RawUse>()
-/** Where queries without a tag were made. Version 3 knows it of the others. */
+/** Call sites of untagged queries. Version 3 records those of tagged ones itself. */
 const sites = new WeakMap<object, Error>()
 const watched = new WeakSet<object>()
 /** Queries that were made in `outside()`, wherever they are awaited. */
 const intended = new WeakSet<object>()
-/** While the driver begins a transaction: its BEGIN is no use of its own. */
+/** Set while the driver begins a transaction, so that its BEGIN does not count as a separate use. */
 let beginning: RawUse | undefined
-/** One for all: the driver remembers each. */
+/** Shared, because the driver caches each template. */
 const NO_TEXT = Object.assign([''], { raw: [''] })
 
 /**
- * Notices when the application's own `sql` is used inside a transaction; see `watchRawPool`. A function can't be watched, so its
- * queries tell, in the moment in which they are sent: those of the database that was made of it have another handler.
+ * Detects when the application's unwrapped `sql` is used inside a transaction; see `watchRawPool`. Calls of a function
+ * can't be intercepted, so its queries report themselves when they are sent. Queries of the wrapped `sql` have a
+ * different handler.
  */
 export function watchRawSql(sql: object, resource: string): void {
-  // The adapter itself needs no function: a pool that is none makes no queries that could be watched.
+  // The adapter accepts pools that are not functions. Those create no queries to watch.
   if (typeof sql !== 'function' || watched.has(sql)) return
   watched.add(sql)
   const raw = sql as RawSql
@@ -65,8 +66,8 @@ function watchQueries(prototype: Sent): void {
   }
 }
 
-/** Leaves out a query that was meant to run outside of the transaction. */
-export function leaveOut(query: object): void {
+/** Exempts a query that is meant to run outside of the transaction. */
+export function markOutside(query: object): void {
   intended.add(query)
 }
 
@@ -75,7 +76,7 @@ function note(query: Sent): void {
   const session = beginning ?? uses.get(query.handler)
   if (session !== undefined) return session.runsIn(() => sessionOf(query))
   const name = resources.get(query.handler)
-  // By now the application's lines have left the stack.
+  // By now the application's frames have left the stack.
   const use = name === undefined ? undefined : rawUse(name, query.origin || sites.get(query)?.stack)
   if (use === undefined) return
   use.runsIn(() => sessionOf(query))
@@ -157,7 +158,7 @@ function followed(use: RawUse, session: RawSql): RawSql {
   return session
 }
 
-/** A callback whose `sql` belongs to `use`, also in savepoints; anything else as it is. */
+/** Wraps a callback so that its `sql` belongs to `use`, also in savepoints. Returns any other value unchanged. */
 function following(use: RawUse, given: unknown): unknown {
   if (typeof given !== 'function') return given
   return (sql: RawSql) => {

@@ -1,29 +1,32 @@
 import { sqlStateOf } from '../errors.ts'
 import { isVersion3, type JsReservedShape, type JsSqlShape } from './shapes.ts'
 
-/** With these a server ends sessions that exist: by a command, a crash, or a time limit. It refuses new ones with others. */
+/**
+ * SQLSTATEs with which a server ends existing sessions: on command, in a crash, or on a timeout. It refuses new
+ * sessions with other codes.
+ */
 const ENDED_SESSION = new Set(['57P01', '57P02', '57P05', '25P03', '25P04'])
 
 interface Waiter {
   readonly resolve: (session: JsReservedShape) => void
   readonly reject: (error: Error) => void
-  /** Errors of sessions before its own that it was spared. */
+  /** How many stale errors of earlier sessions were skipped for this waiter. */
   spared: number
 }
 
 /**
  * Takes sessions out of a postgres.js pool.
  *
- * Version 3 forgets a `reserve()` that waits in the moment in which a connection closes (porsager/postgres issue
- * 1195): it is never answered. So a waiting caller is not tied to one `reserve()`: another one is made after each
- * connection that closes, the oldest waiter gets the next session, and one without a waiting caller goes back.
+ * Version 3 loses a `reserve()` that is waiting when a connection closes (porsager/postgres issue 1195): it never
+ * resolves. So a waiter is not tied to one `reserve()`. Another call is made whenever a connection closes, the oldest
+ * waiter gets the next session, and a surplus session is released.
  *
- * It also keeps the error with which a server ended a session, and rejects a later `reserve()` with it, once.
+ * Version 3 also keeps the error with which a server ended a session, and rejects one later `reserve()` with it.
  */
 export class JsReservations {
   static readonly #made = new WeakMap<JsSqlShape, JsReservations>()
   readonly #sql: JsSqlShape
-  /** The driver's own: the application's is watched (js-raw.ts), and these are none of its calls. */
+  /** The original method. The application's is watched (raw-pool.ts), and these calls must not count as raw uses. */
   readonly #reserve: () => Promise<JsReservedShape>
   readonly #waiters = new Set<Waiter>()
 
@@ -34,12 +37,12 @@ export class JsReservations {
     const { onclose } = sql.options
     sql.options.onclose = (...args) => {
       onclose?.(...args)
-      // The driver passes the closed connection on after this call, and forgets then.
+      // The driver reassigns the closed connection after this call, and loses the reservation then.
       queueMicrotask(() => this.#askAgain())
     }
   }
 
-  /** Those of a pool: there is one of them, however many participants use it. */
+  /** One instance per pool, however many participants use it. */
   static of(sql: JsSqlShape): JsReservations {
     const made = JsReservations.#made.get(sql) ?? new JsReservations(sql)
     JsReservations.#made.set(sql, made)
@@ -61,13 +64,13 @@ export class JsReservations {
       if (waiter === undefined) session.release()
       else waiter.resolve(session)
     } catch (error) {
-      if (this.#isAnothers(error)) this.#askAgain()
+      if (this.#isStaleError(error)) this.#askAgain()
       else this.#next()?.reject(error as Error)
     }
   }
 
-  /** Each connection of the pool may have kept one such error. More come from the server that answers there now. */
-  #isAnothers(error: unknown): boolean {
+  /** Each connection of the pool may have kept one such error. Any further ones come from the current server. */
+  #isStaleError(error: unknown): boolean {
     const [oldest] = this.#waiters
     return oldest !== undefined && ENDED_SESSION.has(sqlStateOf(error) ?? '') && oldest.spared++ < this.#sql.options.max
   }

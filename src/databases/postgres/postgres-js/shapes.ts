@@ -2,7 +2,7 @@
 export interface JsSqlShape {
   /** The driver's own object, not a copy, because the driver reads it when it needs an option. */
   readonly options: {
-    /** The limit of connections. */
+    /** The maximum number of connections. */
     readonly max: number
     readonly fetch_types?: boolean
     /** Called for each connection that has closed. */
@@ -27,20 +27,20 @@ export interface JsReservedShape {
   release(): void
 }
 
-/** A query of Concordat. Each row of its result is a list. */
+/** A query of Concordat. Each row of its result is an array. */
 export interface JsOwnQuery {
   /** In version 4, once it was sent. */
   readonly connection?: { readonly closed: Error | null; destroy(): void } | undefined
-  /** Of bytes, as the server sent them. */
+  /** Rows of bytes, as the server sent them. */
   raw(): PromiseLike<unknown>
-  /** Of values, as the pool's parsers made them. */
+  /** Rows of values, parsed by the pool's parsers. */
   values(): PromiseLike<unknown>
 }
 
 export interface JsQueryOptions {
   /**
-   * Version 3 calls it when the query is sent; the driver's own `begin` finds its connection in this way. False delays later
-   * queries.
+   * Version 3 calls it when the query is sent; the driver's own `begin` finds its connection in this way. False delays
+   * later queries.
    */
   readonly onexecute: (connection: JsConnectionShape) => boolean
 }
@@ -74,7 +74,10 @@ export interface JsQueryShape {
 /** Sends a query. */
 export type JsHandler = (query: JsQueryShape) => void
 
-/** Version 4 has a new pool, which needs none of our precautions for lost connections. @param sql a pool or a session */
+/**
+ * Version 4 has a new pool, which needs none of our precautions for lost connections.
+ * @param sql a pool or a session
+ */
 export function isVersion3(sql: object): boolean {
   return !('batch' in sql)
 }

@@ -1,26 +1,27 @@
 import type { Own } from '../../sql/index.ts'
 import { ambience } from '../../sql/index.ts'
-import { isQuery, keepOrigin, leadRejectionToCall, redirect } from './query.ts'
-import { leaveOut } from './raw-pool.ts'
+import { attachCallSiteOnRejection, isQuery, keepOrigin, redirect } from './query.ts'
+import { markOutside } from './raw-pool.ts'
 import type { JsHandler, JsQueryShape, JsReservedShape } from './shapes.ts'
 
 /** How a session sends a query: its handler, which for `file` knows the path. */
 export type HandlerOf = (session: JsReservedShape) => JsHandler
 
-/** Sends the queries of a tag function. `undefined` leaves a query to the function that created it. */
-export type Sender = (handlerOf: HandlerOf, query: JsQueryShape) => JsHandler | undefined
+/** Chooses the handler that sends a query. `undefined` leaves the query to the function that created it. */
+export type QueryRouter = (handlerOf: HandlerOf, query: JsQueryShape) => JsHandler | undefined
 
 type Made = (...args: unknown[]) => unknown
 
 /**
- * The tag function `sql` with another sender.
+ * Wraps the tag function `sql` so that `router` decides where its queries go.
  *
- * @param later asked in the moment of sending when `sender` left the query alone and it was not made in `outside()`
+ * @param later consulted when a query is sent, if `router` returned undefined and the query was not created in
+ * `outside()`
  */
 export function tagged<Sql extends object>(
   sql: Sql,
   resource: string,
-  sender: Sender,
+  router: QueryRouter,
   own: Own,
   later?: (handlerOf: HandlerOf, query: JsQueryShape) => boolean,
 ): Sql {
@@ -28,12 +29,12 @@ export function tagged<Sql extends object>(
     if (!isQuery(made)) return made
     const original = made.handler
     keepOrigin(made)
-    const chosen = sender(handlerOf, made)
+    const chosen = router(handlerOf, made)
     if (chosen === undefined && (later === undefined || ambience() === 'outside')) {
-      leaveOut(made)
+      markOutside(made)
       return made
     }
-    if (chosen !== undefined) leadRejectionToCall(made)
+    if (chosen !== undefined) attachCallSiteOnRejection(made)
     redirect(made, resource, chosen ?? ((query) => later!(handlerOf, query) || original(query)))
     return made
   }

@@ -24,7 +24,7 @@ export interface AmbientTransaction {
   started(participant: string): () => void
   /** The isolation level that was requested for this database. */
   isolationOf?(participant: string): string | undefined
-  /** The application used a database's own pool. */
+  /** The application used a database's unwrapped pool. */
   usedRaw?(use: RawUse): void
   /**
    * Notes a statement that its driver sends only when it is awaited. The transaction does not commit unless the
@@ -40,8 +40,8 @@ export interface AmbientTransaction {
 }
 
 /**
- * Runs `work` with the participant's session in `tx`. The call counts as running from its start, because a call that is not awaited
- * may still wait for its session when the callback ends.
+ * Runs `work` with the participant's session in `tx`. The call counts as running from its start, because a call that is
+ * not awaited may still wait for its session when the callback ends.
  *
  * @throws TransactionEndedError, and what opening the branch throws
  */
@@ -58,34 +58,34 @@ export async function inBranch<Session, T>(
   }
 }
 
-/** The session that such a call got. */
+/** The session that a `RawUse` got. */
 export interface UsedSession {
-  /** The database's number of it, where it is known. */
+  /** The server's id of the session, if known. */
   readonly id: string | undefined
 }
 
-/** A call of the application's own pool inside a transaction. */
+/** A use of the application's unwrapped pool inside a transaction. Such work is not part of the transaction. */
 export class RawUse {
   readonly resource: string
   readonly site: Error
   isOver = false
-  #look: () => UsedSession | undefined = () => undefined
+  #getSession: () => UsedSession | undefined = () => undefined
 
   constructor(resource: string, site: Error) {
     this.resource = resource
     this.site = site
   }
 
-  /** Undefined while it waits for one. */
+  /** Undefined while the call waits for a session. */
   get session(): UsedSession | undefined {
-    return this.#look()
+    return this.#getSession()
   }
 
   end(): void {
     this.isOver = true
   }
 
-  runsIn(look: () => UsedSession | undefined): void {
-    this.#look = look
+  runsIn(getSession: () => UsedSession | undefined): void {
+    this.#getSession = getSession
   }
 }

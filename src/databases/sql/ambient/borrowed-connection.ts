@@ -15,24 +15,24 @@ import {
   type StatementGate,
 } from './statement-gate.ts'
 
-/** A database whose branches' sessions can be borrowed, and how its driver sends. */
+/** A database whose branches' sessions can be borrowed, and the operations of its driver. */
 export interface Lender<Client> {
   readonly resource: Resource<unknown>
   /** Sends SQL in the driver's client. */
   readonly send: (client: Client, sql: string) => Promise<unknown>
   readonly commandsOf: CommandsOf
-  /** Makes the driver's answer to a statement without rows. */
+  /** Creates the driver's result for a statement without rows. */
   readonly answer: (command: string) => unknown
 }
 
 /** An open nested transaction. */
 interface Savepoint {
   readonly name: string
-  /** Tells the transaction that no work of it is under way. */
+  /** Notifies the transaction that this work has ended. */
   readonly done: () => void
   readonly settings: LocalSettings | undefined
   readonly errorsBefore: number
-  /** Defined as soon as the database has made the savepoint. */
+  /** Defined as soon as the database has created the savepoint. */
   nested?: NestedTransaction
 }
 
@@ -48,25 +48,31 @@ const BEGIN_WITH_OPTIONS = new RegExp(`${LEADING}(?:begin|start\\s+transaction)\
 const MAY_SET_LEVEL = /\bisolation\b/i
 const MAY_BE_VERB = /\b(?:begin|start|commit|end|rollback|abort)\b/i
 
+/** Concordat checks these once for a pool, and overrides them for its own statements: see `overridesFor`. */
+const CHECKED = /autocommit|uncommitted/i
+
 /**
  * The branch's session, lent to an ORM that takes a connection from an ambient pool inside a transaction. To the ORM it
  * looks like any connection, so the ORM's own transactions work: BEGIN creates a savepoint, COMMIT releases it,
- * ROLLBACK returns to it.
+ * ROLLBACK rolls back to it.
  *
  * 1. It owns the branch only while it has an open nested transaction.
- * 2. Each call takes one turn in the branch's queue, at once. So calls keep their order, whether they are awaited or not.
+ * 2. Each call takes one turn in the branch's queue, at once. So calls keep their order, whether they are awaited or
+ *    not.
  * 3. After `release` it sends nothing.
  */
 export class BorrowedConnection<Client> implements StatementGate<Client> {
   readonly tx: AmbientTransaction
   readonly lendable: Lendable<Client>
-  /** Whether the borrower takes the connection for a new one: see `isConnectionSetUp`. */
+  /** Whether the borrower treats the connection as newly opened: see `isConnectionSetUp`. */
   maySetUp = false
   /** The client as the application sees it in the branch. */
   readonly #session: object
   readonly #lender: Lender<Client>
   #savepoint: Savepoint | undefined
-  /** Whether the last call ended a nested transaction or failed to begin one, so that a ROLLBACK has nothing to undo. */
+  /**
+   * Whether the last call ended a nested transaction or failed to begin one, so that a ROLLBACK has nothing to undo.
+   */
   #hasJustEnded = false
   #isReleased = false
 
@@ -120,7 +126,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     const { queue, settings } = this.lendable
     if (this.#savepoint !== undefined) throw queue.refuse('BEGIN in a nested transaction')
     const resource = this.#lender.resource.name
-    // Counts as running until its end, because a nested transaction without an end is half of its work.
+    // Counts as running until its end, because a nested transaction that never ends is incomplete work.
     const done = this.tx.started(resource)
     const name = queue.nextSavepoint()
     const savepoint: Savepoint = { name, done, settings: settings?.nested(), errorsBefore: queue.work.errors }
@@ -152,7 +158,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
 
   async rollback(): Promise<unknown> {
     this.#assertHeld()
-    if (this.#savepoint !== undefined) await this.#goBack(this.#close('rolledBack'))
+    if (this.#savepoint !== undefined) await this.#rollBackTo(this.#close('rolledBack'))
     else if (!this.#hasJustEnded) throw this.lendable.queue.refuse('ROLLBACK without BEGIN')
     return this.#lender.answer('ROLLBACK')
   }
@@ -163,7 +169,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     this.#isReleased = true
   }
 
-  async #goBack({ name, errorsBefore, done }: Savepoint): Promise<void> {
+  async #rollBackTo({ name, errorsBefore, done }: Savepoint): Promise<void> {
     try {
       await this.#control('ends', [`ROLLBACK TO SAVEPOINT ${name}`, `RELEASE SAVEPOINT ${name}`])
     } catch (error) {
@@ -231,15 +237,14 @@ function verbOf(text: string | undefined): TransactionStatement | undefined {
   return VERBS.find(([, form]) => form.test(text))?.[0]
 }
 
-/** Concordat checks these once for a pool, and overrides them for its own statements: see `overridesFor`. */
-const CHECKED = /autocommit|uncommitted/i
-
 /**
- * Whether a statement that is made now sets up a new connection for all its users, so that its effect on the session must stay.
+ * Whether the current statement sets up a new connection for all its users, so that its effect on the session must
+ * persist.
  *
- * The drivers' own hooks run before a branch begins. Kysely's runs on the connection that it took, where its statements look like any
- * others: only the stack tells them from a request's `SET ROLE`, which must not stay. If the hook goes unrecognized, the connection is
- * closed after the transaction, and the hook runs again on the next one.
+ * The drivers' own hooks run before a branch begins. Kysely's hook runs on the borrowed connection, where its
+ * statements look like any others: only the stack distinguishes them from a request's `SET ROLE`, which must not
+ * persist. If the hook goes unrecognized, the connection is closed after the transaction, and the hook runs again on
+ * the next one.
  */
 export function isConnectionSetUp(text: string | undefined): boolean {
   return text !== undefined && !CHECKED.test(text) && /\bonCreateConnection\b/.test(callSite().stack ?? '')

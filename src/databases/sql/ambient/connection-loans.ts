@@ -6,12 +6,12 @@ import { ambientTransaction } from './context.ts'
 /** How many connection objects a session keeps. Further borrowers at the same time get one that is used once. */
 const LOANS_MAX = 32
 
-/** Makes the object that the application gets as a connection. */
+/** Creates the object that the application gets as a connection. */
 type MakeView<Client, View> = (loan: Loan<Client, View>) => View
 
 /**
- * One connection object of a wrapped pool, for one borrower after another. ORMs recognize a connection by its identity: they set it
- * up once, and keep their marks and listeners on it.
+ * One connection object of a wrapped pool, reused by successive borrowers. ORMs recognize a connection by its identity:
+ * they set it up once, and keep their own properties and listeners on it.
  */
 export class Loan<Client, View = unknown> {
   readonly view: View
@@ -29,7 +29,9 @@ export class Loan<Client, View = unknown> {
     this.view = makeView(this)
   }
 
-  /** Code that outlives its transaction gets its own released lease, so it can't reach the present borrower's branch. */
+  /**
+   * Code that outlives its transaction gets its own released lease, so it can't reach the present borrower's branch.
+   */
   get lease(): BorrowedConnection<Client> {
     const tx = ambientTransaction()
     if (tx === undefined || tx === this.#lease.tx || tx.transaction !== undefined) return this.#lease
@@ -40,7 +42,10 @@ export class Loan<Client, View = unknown> {
     return this.#lease.isReleased
   }
 
-  /** Whether it must not be lent again: a borrower has given it up, still has it, or its set-up may have been rolled back. */
+  /**
+   * Whether it must not be lent again: a borrower has destroyed it or still holds it, or its set-up may have been
+   * rolled back.
+   */
   isSpent(next: BorrowedConnection<Client>): boolean {
     if (this.#isDestroyed || (!this.isFree && !this.#isInBranchOf(next))) return true
     return this.#first !== undefined && this.#first.work.rollbacks !== this.#first.rollbacks
@@ -55,7 +60,10 @@ export class Loan<Client, View = unknown> {
     return this.view
   }
 
-  /** @param destroy an ORM closes a connection after an error. The session stays, because the branch knows the error itself */
+  /**
+   * @param destroy an ORM closes a connection after an error. The session stays, because the branch has recorded the
+   * error
+   */
   release(destroy = false): void {
     const { lease } = this
     this.#isDestroyed ||= destroy && lease === this.#lease
@@ -68,7 +76,7 @@ export class Loan<Client, View = unknown> {
 }
 
 /**
- * @returns a function that gives the connection object for a lease. Each session has as many of them as it had borrowers at a time.
+ * @returns a function that returns the connection object for a lease. A session has one object per concurrent borrower.
  */
 export function lending<Client extends object, View>(
   makeView: MakeView<Client, View>,

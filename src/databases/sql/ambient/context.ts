@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Txid } from '../../../base/index.ts'
 import type { AmbientTransaction } from './ambient-transaction.ts'
-import { hearUnhandled, type UnhandledListener } from './unhandled-rejections.ts'
+import { interceptUnhandled, type UnhandledListener } from './unhandled-rejections.ts'
 
 /**
  * `outside` was requested explicitly. Unlike the absence of a transaction, it also applies to queries that are sent
@@ -12,8 +12,7 @@ type Ambience = AmbientTransaction | 'outside'
 /**
  * One for the whole process, even if it has two copies of this package (two versions, or one imported and one
  * required). If each copy had its own, a query through one copy would not see the transaction of the other, and would
- * commit by itself.
- * The number is that of the shape of `AmbientTransaction`.
+ * commit by itself. The number is the version of the interface `AmbientTransaction`.
  */
 const KEY = Symbol.for('concordat.ambient.1')
 const shared = globalThis as { [KEY]?: AsyncLocalStorage<Ambience | undefined> }
@@ -27,7 +26,7 @@ interface Surroundings {
   readonly onUnhandled?: UnhandledListener | undefined
 }
 
-/** A storage costs nothing until it is used. */
+/** An AsyncLocalStorage costs nothing until it is used. */
 const outermost = new AsyncLocalStorage<Surroundings>()
 
 /**
@@ -54,13 +53,13 @@ export function ambientTransaction(): AmbientTransaction | undefined {
 
 /** Runs `work` within `transaction`. */
 export function within<T>(transaction: AmbientTransaction, work: () => T | PromiseLike<T>): Promise<T> {
-  hearUnhandled(unhandledHere)
+  interceptUnhandled(unhandledHere)
   return storage.run(transaction, () => started(work))
 }
 
 /** Calls `work` within `transaction` without further handling, for code that continues in a callback. */
 export function calledWithin<T>(transaction: AmbientTransaction, work: () => T): T {
-  hearUnhandled(unhandledHere)
+  interceptUnhandled(unhandledHere)
   return storage.run(transaction, work)
 }
 
@@ -76,13 +75,15 @@ export function outside<T>(work: () => T | PromiseLike<T>): Promise<T> {
   return outermost.run({ ...outermost.getStore(), txid }, () => storage.run('outside', () => started(work)))
 }
 
-/** As `outside`. `onUnhandled` receives rejections in `work` that no code handles, and that belong to no transaction. */
+/**
+ * As `outside`. `onUnhandled` receives rejections in `work` that no code handles, and that belong to no transaction.
+ */
 export function supervised<T>(onUnhandled: UnhandledListener, work: () => T | PromiseLike<T>): Promise<T> {
-  hearUnhandled(unhandledHere)
+  interceptUnhandled(unhandledHere)
   return outermost.run({ ...outermost.getStore(), onUnhandled }, () => outside(work))
 }
 
-/** An event of a rejection has the context in which its promise was created. */
+/** The `unhandledRejection` event runs in the context in which its promise was created. */
 function unhandledHere(reason: unknown): (() => void) | undefined {
   return ambientTransaction()?.unhandled?.(reason) ?? outermost.getStore()?.onUnhandled?.(reason)
 }

@@ -5,10 +5,10 @@ const LEVEL =
 const BEGIN = new RegExp(`${LEADING}(?:begin|start)(?:\\s+work|\\s+transaction)?${LEVEL}`, 'i')
 const SET = new RegExp(`${LEADING}set\\s+transaction${LEVEL}`, 'i')
 
-/** The statements with which ORMs set the isolation level. */
+/** A statement with which an ORM sets the isolation level. */
 export interface LevelStatement {
   readonly begins: boolean
-  /** As `IsolationLevel` has it. */
+  /** Spelled as in `IsolationLevel`. */
   readonly level: string
 }
 
@@ -18,5 +18,5 @@ export function levelStatement(text: string): LevelStatement | undefined {
   return level === undefined ? undefined : { begins: begun !== null, level: level.toLowerCase().replace(/\s+/g, ' ') }
 }
 
-/** For messages of refusals. */
+/** Advice for error messages. */
 export const LEVEL_OPTION = "ask for the level in transaction({ isolation: 'serializable' }, …)"

@@ -2,7 +2,7 @@ import { systemClock, waitAtMost } from '../../../base/index.ts'
 import { detached } from './context.ts'
 import type { TransactionTracker } from './transaction-tracker.ts'
 
-/** A task may wait for a lock whose holder needs the pool. */
+/** Limits how long tasks delay the pool's other users: a task may wait for a lock whose holder needs the pool. */
 const HOLD_MS_MAX = 2_000
 
 /** Sends a statement without parameters. */
@@ -21,7 +21,10 @@ export interface WatchedDriver {
 
 const watches = new WeakMap<object, PoolWatch>()
 
-/** What sagas, outbox and inbox need to know about the application's own use of a pool. It observes nothing until `start`. */
+/**
+ * What sagas, outbox and inbox need to know about the application's own use of a pool. It observes nothing until
+ * `start`.
+ */
 export class PoolWatch {
   /** The transactions that ORMs and the application have begun themselves, and not ended. */
   readonly open = new Set<TransactionTracker>()
@@ -65,8 +68,9 @@ export class PoolWatch {
   }
 
   /**
-   * Calls `task` once, just before the next request for a connection. A session that it requests is first in the pool's queue, so it
-   * never waits for a transaction that needs its result. A program that never uses the pool opens no connection.
+   * Calls `task` once, just before the next request for a connection. A session that it requests is first in the pool's
+   * queue, so it never waits for a transaction that needs its result. A program that never uses the pool opens no
+   * connection.
    */
   beforeNextUse(task: PoolTask): void {
     this.#tasks.push(task)

@@ -4,7 +4,7 @@ export type Method = (...args: any[]) => any
 /** The properties that a view has instead of its target's. */
 export type Own = Readonly<Record<PropertyKey, unknown>>
 
-/** The methods of an event emitter that add a listener, each with the method that adds a lasting one in the same place. */
+/** Maps each method that adds a listener to the one that adds a permanent listener at the same position. */
 const LISTENING: ReadonlyMap<PropertyKey, string> = new Map([
   ['on', 'on'],
   ['addListener', 'on'],
@@ -14,8 +14,8 @@ const LISTENING: ReadonlyMap<PropertyKey, string> = new Map([
 ])
 
 /**
- * A stand-in for `target`, equal in every respect (`instanceof` too) except for the properties in `own`. It never reveals `target`:
- * where a method would return that, or a listener would have it as `this`, the view takes its place.
+ * A stand-in for `target`, equal in every respect (`instanceof` too) except for the properties in `own`. It never
+ * reveals `target`: where a method would return that, or a listener would have it as `this`, the view takes its place.
  */
 export function view<T extends object>(target: T, own: Own): T {
   const self: T = new Proxy(target, {
@@ -24,7 +24,7 @@ export function view<T extends object>(target: T, own: Own): T {
   return self
 }
 
-/** A view that keeps the properties that are set on it, because ORMs mark the pools and connections that they take. */
+/** A view that stores the properties set on it, because ORMs tag the pools and connections that they use. */
 export function facade<T extends object>(target: T, own: Own): T {
   const marks: Record<PropertyKey, unknown> = {}
   const self: T = new Proxy(target, {
@@ -55,12 +55,12 @@ function member(target: object, key: PropertyKey, self: object): unknown {
 
 function listen(target: object, key: PropertyKey, self: object, event: unknown, listener: Method): object {
   const emitter = target as Record<string, Method>
-  const heard = (...args: unknown[]): unknown => {
-    if (key === 'once' || key === 'prependOnceListener') emitter.removeListener!(event, heard)
+  const bound = (...args: unknown[]): unknown => {
+    if (key === 'once' || key === 'prependOnceListener') emitter.removeListener!(event, bound)
     return listener.apply(self, args)
   }
-  // By the property `listener`, an emitter finds it again for `removeListener`. The emitter itself rejects what is no function.
-  emitter[LISTENING.get(key)!]!(event, typeof listener === 'function' ? Object.assign(heard, { listener }) : listener)
+  // The property `listener` lets `removeListener` find the wrapper. The emitter itself rejects a non-function.
+  emitter[LISTENING.get(key)!]!(event, typeof listener === 'function' ? Object.assign(bound, { listener }) : listener)
   return self
 }
 

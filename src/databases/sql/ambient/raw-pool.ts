@@ -11,12 +11,12 @@ interface Taken {
 const watched = new WeakSet<object>()
 
 /**
- * Notices when the application uses its own pool inside a transaction, rather than the database that was made of it: such work
- * is not part of the transaction. The pool does what it did before; only its method for taking a connection tells of the call.
- * Concordat's own calls come from outside of transactions.
+ * Detects when the application uses its unwrapped pool inside a transaction: such work is not part of the transaction.
+ * The pool behaves as before, except that its method for taking a connection reports the call. Concordat's own calls
+ * come from outside of transactions.
  *
- * @param method the one through which every other one of the pool goes
- * @param sessionOf the database's own number of a connection's session
+ * @param method the method through which all others of the pool take a connection
+ * @param sessionOf returns the server's id of a connection's session
  */
 export function watchRawPool<Connection extends Taken>(
   pool: object,
@@ -51,7 +51,10 @@ export function watchRawPool<Connection extends Taken>(
   Object.defineProperty(pool, method, { value: watching, writable: true, configurable: true, enumerable: false })
 }
 
-/** Notes a call that is made now, when it is made in a transaction that runs. @param stack of its place, where it is known better */
+/**
+ * Records the current call, if it is made in a running transaction.
+ * @param stack a more accurate stack of the call site, if there is one
+ */
 export function rawUse(resource: string, stack?: string): RawUse | undefined {
   const tx = ambientTransaction()
   if (tx?.transaction === undefined || tx.usedRaw === undefined) return undefined
@@ -61,7 +64,7 @@ export function rawUse(resource: string, stack?: string): RawUse | undefined {
   return use
 }
 
-/** Until the connection is given back. */
+/** Tracks the use until the connection is released. */
 function follow<Connection extends Taken>(
   use: RawUse,
   connection: Connection,

@@ -1,16 +1,19 @@
 import type { StatementQueue } from '../statement-queue.ts'
-import { callbackOf, calling } from './callbacks.ts'
+import { callbackOf, withCallback } from './callbacks.ts'
 
-/** What is behind a branch's session. */
+/** The internals of a branch's session. */
 export interface Lendable<Client = unknown> {
   /** The driver's own client. */
   readonly client: Client
   readonly queue: StatementQueue
-  /** Left out: the database has no settings that end with a transaction. */
+  /** Absent if the database has no settings that end with a transaction. */
   readonly settings?: BranchSettings
 }
 
-/** The key under which a branch's session has its `Lendable`. In a WeakMap each branch would survive the young generation. */
+/**
+ * The key under which a branch's session has its `Lendable`. With a WeakMap, each branch would survive young-generation
+ * garbage collection.
+ */
 export const LENDABLE = Symbol('lendable')
 
 /** The settings that the application makes in a branch. */
@@ -34,21 +37,26 @@ export interface LocalSettings {
 export interface Call<Client> {
   /** Its SQL, if that is known. */
   readonly text: string | undefined
-  /** Makes the SQL with the values that may name a setting in their places. */
+  /** Returns the SQL with those parameters inlined that may name a setting. */
   readonly withValues?: () => string
   /** Sends it in the driver's own client. */
   readonly send: (client: Client) => unknown
-  /** Whether `send` only hands it over: the driver sends later statements behind it, and its result goes to listeners. */
+  /**
+   * Whether `send` only hands it over: the driver queues later statements behind it, and its result goes to listeners.
+   */
   readonly isStream?: boolean
 }
 
 /** The command tags of a result. @param text its SQL, if that is known */
 export type CommandsOf = (result: unknown, text: string | undefined) => readonly string[]
 
-/** The way from a view of a connection into its branch. */
+/** Routes the statements of a connection view into its branch. */
 export interface StatementGate<Client> {
   readonly lendable: Lendable<Client>
-  /** Sends the call in its turn, or something in its place. @throws what the driver throws, or a refusal with nothing sent */
+  /**
+   * Sends the call in its turn, or a substitute such as SAVEPOINT for BEGIN. @throws what the driver throws, or a
+   * refusal with nothing sent
+   */
   run(call: Call<Client>): Promise<unknown>
 }
 
@@ -67,7 +75,9 @@ export function sessionGate<Client>(lendable: Lendable<Client>, commandsOf: Comm
   return { lendable, run }
 }
 
-/** Refuses a call of the connection's `method` as the driver would report an error: to the callback, if there is one. */
+/**
+ * Refuses a call of the connection's `method` as the driver would report an error: to the callback, if there is one.
+ */
 export function refuseCall(
   gate: Pick<StatementGate<unknown>, 'lendable'>,
   owner: string,
@@ -77,5 +87,5 @@ export function refuseCall(
   const { queue } = gate.lendable
   const callback = callbackOf(args)
   if (callback === undefined) return queue.refuseCall(owner, method)
-  return calling(callback, () => Promise.reject(queue.refuse(`${owner}.${method}()`)))
+  return withCallback(callback, () => Promise.reject(queue.refuse(`${owner}.${method}()`)))
 }

@@ -6,35 +6,35 @@ export type UnhandledListener = (reason: unknown) => (() => void) | undefined
 
 type Emit = (this: unknown, event: string | symbol, ...args: unknown[]) => boolean
 
-let isHearing = false
+let isInstalled = false
 
 /**
- * Passes unhandled rejections to the transaction or the saga in which their promises were created: one forgotten `await`
- * must abort that one, but not end the process with all others. Node handles all other rejections as usual.
- * An event listener could not do this. With one, Node leaves all rejections of the process to its listeners, and the
- * application's own listeners would still hear of this one. So the function wraps `process.emit`, as the packages
+ * Passes unhandled rejections to the transaction or the saga in which their promises were created: one forgotten
+ * `await` must abort that one, but not end the process with all others. Node handles all other rejections as usual. An
+ * event listener could not do this. With one, Node leaves all rejections of the process to its listeners, and the
+ * application's own listeners would still receive this one. So the function wraps `process.emit`, as the packages
  * signal-exit and source-map-support do.
  * @param listener runs in the context of the promise
  */
-export function hearUnhandled(listener: UnhandledListener): void {
-  if (isHearing) return
-  isHearing = true
+export function interceptUnhandled(listener: UnhandledListener): void {
+  if (isInstalled) return
+  isInstalled = true
   const emit = process.emit as Emit
   const taken = new WeakMap<object, () => void>()
-  const hearing: Emit = function (this: unknown, event, ...args) {
+  const intercepting: Emit = function (this: unknown, event, ...args) {
     const [first, promise] = args
     if (event === 'unhandledRejection') {
-      const takeBack = listener(first)
-      if (takeBack !== undefined) {
-        taken.set(promise as object, takeBack)
+      const onHandled = listener(first)
+      if (onHandled !== undefined) {
+        taken.set(promise as object, onHandled)
         return true
       }
     } else if (event === 'rejectionHandled') {
-      const takeBack = taken.get(first as object)
-      takeBack?.()
-      if (takeBack !== undefined) return true
+      const onHandled = taken.get(first as object)
+      onHandled?.()
+      if (onHandled !== undefined) return true
     }
     return emit.call(this, event, ...args)
   }
-  process.emit = hearing as typeof process.emit
+  process.emit = intercepting as typeof process.emit
 }

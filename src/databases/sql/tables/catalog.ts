@@ -62,7 +62,7 @@ export async function findTables(
   return new Map(fromHex(await ask(postgresJson(found))) as [string, string][])
 }
 
-/** In hexadecimal, which no encoding and no parser changes. */
+/** Hex-encoded, so that no client encoding or type parser changes it. */
 function postgresJson(json: string): string {
   return `SELECT encode(convert_to(${json}::text, 'UTF8'), 'hex') AS value`
 }

@@ -1,6 +1,6 @@
 export type SqlKind = 'postgres' | 'mysql'
 
-/** How a database writes the types of our columns. */
+/** The column types of Concordat's tables in one dialect. */
 export interface Columns {
   /** Up to 110 characters, compared byte by byte. */
   readonly short: string
@@ -36,18 +36,19 @@ export function columnsOf(kind: SqlKind): Columns {
 
 /** The database's clock in ms since 1970, because the clocks of processes differ. */
 export function nowOf(kind: SqlKind): string {
-  // UNIX_TIMESTAMP(NOW()) would pass through local time, and be wrong in the hour that the end of summer time repeats.
+  // UNIX_TIMESTAMP(NOW()) would pass through local time, and be wrong in the hour that repeats when daylight saving
+  // time ends.
   return kind === 'postgres'
     ? '(extract(epoch FROM clock_timestamp()) * 1000)::bigint'
     : "(TIMESTAMPDIFF(MICROSECOND, '1970-01-01 00:00:00', UTC_TIMESTAMP(3)) DIV 1000)"
 }
 
-/** The database's number of the session that runs the statement. */
+/** SQL for the id of the current session. */
 export function sessionOf(kind: SqlKind): string {
   return kind === 'postgres' ? 'pg_backend_pid()' : 'CONNECTION_ID()'
 }
 
-/** Finds a row while the session with this number is open. */
+/** Finds a row while the session with this id is open. */
 export function findSession(kind: SqlKind): string {
   return kind === 'postgres'
     ? 'SELECT 1 FROM pg_stat_activity WHERE pid = ?'
@@ -61,7 +62,7 @@ export function insertNew(kind: SqlKind, into: string, source: string): string {
     : `INSERT IGNORE INTO ${into} ${source}`
 }
 
-/** @param table a name of ours, with or without a schema */
+/** @param table the name of one of Concordat's tables, with or without a schema */
 export function quoted(kind: SqlKind, table: string): string {
   const mark = kind === 'postgres' ? '"' : '`'
   return table

@@ -1,6 +1,9 @@
 export type Value = string | number | null
 
-/** The result of one statement: rows as lists, because drivers may rename columns, and the number of rows found or changed. */
+/**
+ * The result of one statement: rows as arrays, because drivers may rename columns, and the number of rows found or
+ * changed.
+ */
 export interface SqlResult {
   readonly rows: readonly (readonly unknown[])[]
   readonly count: number
@@ -17,8 +20,8 @@ export function frequent(text: string): Frequent {
 }
 
 /**
- * Sends a statement with `?` for each value. Its effect and its result do not depend on the session's settings or the pool's options.
- * A number in a result may arrive as a string.
+ * Sends a statement with `?` for each value. Its effect and its result do not depend on the session's settings or the
+ * pool's options. A number in a result may arrive as a string.
  */
 export type Send = (text: string | Frequent, ...values: readonly Value[]) => Promise<SqlResult>
 
@@ -31,7 +34,7 @@ export function filled(text: string, fill: (index: number) => string): string {
   return text.replace(PLACEHOLDER, (found) => (found === '?' ? fill(index++) : found))
 }
 
-/** PostgreSQL numbers its values. */
+/** Converts `?` to PostgreSQL's `$1`, `$2` and so on. */
 export function numbered(text: string | Frequent): string {
   return typeof text === 'string' ? filled(text, (index) => `$${index + 1}`) : text.numbered
 }

@@ -3,8 +3,9 @@ import type { SqlKind } from './dialect.ts'
 import { type Frequent, frequent } from './statement.ts'
 
 /**
- * Adds the schema to the names of tables in our statements, so that `SET search_path` or `USE` in the caller's transaction can't
- * redirect them. The schema is the one in which a session of the pool finds them before the application has changed it.
+ * Adds the schema to the names of tables in our statements, so that `SET search_path` or `USE` in the caller's
+ * transaction can't redirect them. The schema is the one in which a session of the pool finds them before the
+ * application has changed it.
  */
 export class TableLocation {
   readonly #names: RegExp | undefined
