@@ -57,14 +57,16 @@ test('an order against a decision, or a forced change of members, needs two oper
   expect((await as('ben', 'settle')).stdout).toContain(`anna wants to commit branch 0 against the decision (${first})`)
   expect(await as('anna', 'settle', '--approve', code, '--yes')).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('anna gave this order, so another operator must approve it'),
+    stderr: expect.stringContaining('anna requested this override, so another operator must approve it'),
   })
   expect((await as('shop', 'settle', '--approve', code, '--yes')).stderr).toContain('may not do this')
   expect(await seats(), 'nothing was changed yet').toBe(0)
   const approved = await as('ben', 'settle', '--approve', code, '--yes')
   expect(approved).toMatchObject({ code: 0, stdout: expect.stringContaining('committed, AGAINST the decision') })
   expect(await seats()).toBe(1)
-  expect((await as('ben', 'settle', '--approve', code, '--yes')).stderr).toContain('no order waits with the code')
+  expect((await as('ben', 'settle', '--approve', code, '--yes')).stderr).toContain(
+    'no override is pending with the code',
+  )
 
   expect((await commit('anna', second, '--alone')).stderr).toContain('--alone needs the certificate and key of a')
   expect((await commit('node1', second)).stderr, 'a coordinator is no operator').toContain('may not do this')

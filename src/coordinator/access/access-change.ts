@@ -12,17 +12,17 @@ import {
 
 export interface AccessChange {
   readonly access: AccessConfig | undefined
-  /** Roles that lost their last token. No caller has them now, but after a restart the file gives them to everyone. */
+  /** Roles that lost their last token. No caller has them now, but after a restart every caller would. */
   readonly emptied: readonly CallerRole[]
 }
 
 /**
- * The rules that a running coordinator adopts when its file says `wanted`.
+ * Computes the rules that a running coordinator adopts when its configuration file changes to `wanted`.
  *
- * A role that is not mentioned belongs to everyone, so a deleted line or a truncated file could grant more than it
- * revokes. Therefore a reload never opens a reserved role.
+ * A role that the file does not mention is granted to every caller, so a deleted line or a truncated file could grant
+ * more than it revokes. Therefore a reload never opens a reserved role.
  *
- * @throws ConfigError if the rules do not fit the running process, or would open a role
+ * @throws ConfigError if the rules need a restart, or would open a role
  */
 export function changeAccess(
   running: Pick<ServerConfig, 'access' | 'tls' | 'http'>,
@@ -47,7 +47,7 @@ function refuse(key: string, message: string): never {
   throw new ConfigError(`${key}: ${message}`)
 }
 
-/** Equal for equal rules, in whatever order a file lists them. */
+/** A hash of the rules that does not depend on their order in the file. */
 export function accessDigest(access: AccessConfig | undefined): string {
   if (access === undefined) return 'none'
   const { tokens, revoked = [], approvals = 'none' } = access

@@ -13,17 +13,17 @@ export interface AccessReloaderParts {
   readonly config: ServerConfig
   /** Reads the file again, with the same flags. @throws ConfigError */
   readonly load: () => ServerConfig
-  /** Puts new rules into force. @throws ConfigError, and then changes nothing */
+  /** Applies new rules. @throws ConfigError, in which case the old rules remain */
   readonly apply: (access: AccessConfig | undefined) => void
   readonly clock: Clock
   readonly logger: Logger
 }
 
 /**
- * Keeps a coordinator's `access` in step with its configuration file, for as long as the process runs.
+ * Reloads a coordinator's `access` rules when its configuration file changes.
  *
- * It polls, because file system events miss the symbolic links with which Kubernetes updates a ConfigMap. A file counts
- * only when two polls in a row found the same version, because the first half of a YAML file is often valid.
+ * It polls, because file system events miss the symbolic links with which Kubernetes updates a ConfigMap. The file is
+ * loaded only after two consecutive polls found the same version, because a partly written YAML file is often valid.
  */
 export class AccessReloader {
   readonly #parts: AccessReloaderParts
@@ -49,7 +49,10 @@ export class AccessReloader {
     this.reload(isFirst ? 'debug' : 'info')
   }
 
-  /** Reloads the file now, and logs the result. Never throws. @param unchanged the log level if the rules are the same */
+  /**
+   * Reloads the file now, and logs the result. Never throws.
+   * @param unchanged the log level if the rules are the same
+   */
   reload(unchanged: 'debug' | 'info' = 'info'): void {
     const { file, config, load, apply, logger } = this.#parts
     try {

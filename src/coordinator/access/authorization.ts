@@ -6,17 +6,17 @@ import { parseEndpoint } from '../../protocol/wire/index.ts'
 import { type AccessConfig, type AccessKeys, type CallerRole, isReserved, ROLES } from '../config/index.ts'
 import { type Credentials, callerCredentials, isValidForHost, matchesName } from './credentials.ts'
 
-/** The proven identity of the other side of a connection. */
+/** The authenticated identity of a connection's remote end. */
 export interface Caller {
   /** `address:port`. */
   readonly address: string
-  /** The name of its certificate or token; undefined without both. */
+  /** The name of its certificate or token; undefined if it has neither. */
   readonly name: string | undefined
   readonly credentials: Credentials
   readonly roles: ReadonlySet<CallerRole>
   /** Its certificate proves that it is a coordinator of this fleet. */
   readonly isCoordinator: boolean
-  /** It sent a token that the configuration does not have. */
+  /** It sent a token that is not configured. */
   readonly hasWrongToken?: boolean
   /** Its certificate is listed in `access.revoked`. */
   readonly isRevoked?: boolean
@@ -66,15 +66,15 @@ const PERMISSIONS: ReadonlyMap<string, readonly CallerRole[]> = new Map(
 )
 
 /** The key in PERMISSIONS for an admin method. */
-export function actionOf(method: string, question: unknown): string {
-  const decides = method === 'outcome' && (question as { readonly settle?: unknown } | null)?.settle === true
+export function actionOf(method: string, parameters: unknown): string {
+  const decides = method === 'outcome' && (parameters as { readonly settle?: unknown } | null)?.settle === true
   return decides ? 'outcome with settle' : method
 }
 
 const OPERATORS: readonly CallerRole[] = ['operator']
 const EVERY_ROLE: ReadonlySet<CallerRole> = new Set(ROLES)
 
-/** Checks the rights of every connection, message and admin method. */
+/** Authorizes every connection, message and admin request. */
 export class Authorizer {
   #config: AccessConfig | undefined
   /** Under mutual TLS, a caller without a certificate has only the role of its token. */
@@ -88,7 +88,7 @@ export class Authorizer {
     this.#isMutual = tls?.ca !== undefined
   }
 
-  /** The rules in force. After a change, every Caller that was kept must be identified again. */
+  /** The current rules. After a change, every stored Caller must be identified again. */
   get rules(): AccessConfig | undefined {
     return this.#config
   }
@@ -119,15 +119,17 @@ export class Authorizer {
     const isFree = (role: CallerRole): boolean =>
       !isReserved(config, role) && (!this.#isMutual || certificate !== undefined)
     const isNamed = (role: CallerRole): boolean => names.some((each) => matchesName(config?.[role], each))
-    // An operator acts under the name that has this role. Otherwise any token would let one person approve their own order.
+    // An operator is identified by the credential that grants the role. Otherwise one person could use any token as a
+    // second name, and approve their own override.
     const isOperator = token?.role !== 'operator' && (isNamed('operator') || isFree('operator'))
     const known = { address, credentials, name: isOperator ? (names[0] ?? token?.name) : (token?.name ?? names[0]) }
     if (certificate !== undefined && config?.revoked?.includes(certificate.serial))
       return { ...known, roles: new Set(), isCoordinator: false, isRevoked: true }
-    // By the rule for peers: see `#denialOfPeer`.
+    // The same rule as in `#denialOfPeer`.
     const isCoordinator = isReserved(config, 'coordinator') ? isNamed('coordinator') : hasFleetHost
     if (config === undefined) return { ...known, roles: EVERY_ROLE, isCoordinator }
-    // A coordinator's gateway decides for its HTTP callers, which it has checked. As a peer it can write any decision anyway.
+    // A coordinator is also an application, because its gateway commits on behalf of the HTTP callers that it has
+    // authorized. This grants nothing new: as a peer it can write any decision.
     const roles = ROLES.filter(
       (role) => token?.role === role || isFree(role) || isNamed(role) || (isCoordinator && role === 'application'),
     )
@@ -136,7 +138,7 @@ export class Authorizer {
     return { ...known, roles: new Set(hasWrongToken ? [] : roles), isCoordinator, hasWrongToken }
   }
 
-  /** @param action a key of PERMISSIONS, or an operator's method @returns undefined if the caller has the right */
+  /** @param action a key of PERMISSIONS, or an operator's method @returns undefined if the action is permitted */
   denialOf(caller: Caller, action: string): Denial | undefined {
     const needed = PERMISSIONS.get(action) ?? OPERATORS
     if (needed.some((role) => caller.roles.has(role))) return undefined
@@ -185,7 +187,7 @@ export class Authorizer {
   }
 }
 
-/** Why a caller has none of the `needed` roles, and what to do. */
+/** Explains why a caller has none of the `needed` roles, and how to fix that. */
 function explain(caller: Caller, action: string, needed: readonly CallerRole[]): string {
   const { address, name, credentials, hasWrongToken, isRevoked } = caller
   const who = `${name === undefined ? 'a caller' : JSON.stringify(name)} at ${address}`
@@ -194,7 +196,7 @@ function explain(caller: Caller, action: string, needed: readonly CallerRole[]):
     return `${refusal}: its certificate ${credentials.certificate?.serial} is listed in access.revoked. Nothing was changed. Use a new certificate`
   if (hasWrongToken === true)
     return `${refusal}: it sent a token that is not in access.tokens. Nothing was changed. Send the token itself, and check its hash in the coordinators' configuration: printf %s "$TOKEN" | sha256sum`
-  // Any role may connect, and advice must not lead to the mightiest one.
+  // Any role may connect, so suggest the least privileged one.
   const role = needed === ROLES ? 'viewer' : needed[0]
   if (name === undefined)
     return `${refusal}: it sent neither a token nor a certificate of the fleet's authority. Nothing was changed. Use ${needed === ROLES ? 'a token, or a certificate with its key' : `one with the role ${role}`}`

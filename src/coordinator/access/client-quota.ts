@@ -2,7 +2,7 @@ import type { BranchRecord } from '../../protocol/index.ts'
 import { type Rejected, RejectionCode, rejectionOf } from '../../protocol/wire/index.ts'
 import type { Caller } from './authorization.ts'
 
-/** Limits of the open commit requests of one application at one coordinator. */
+/** Limits on the open commit requests of one application at one coordinator. */
 export interface ClientLimits {
   /** Open commit requests. */
   readonly openMax?: number | undefined
@@ -23,7 +23,7 @@ const BRANCH_BYTES = 64
 
 /**
  * Limits the open commit requests of one session, so that one runaway application can't exhaust the coordinator. Aborts
- * and inquiries are free, because they release locks.
+ * and inquiries are not counted, because they release locks.
  */
 export class ClientQuota {
   readonly #limits: typeof CLIENT_DEFAULTS
@@ -40,8 +40,9 @@ export class ClientQuota {
   }
 
   /**
-   * @returns the limit that the request would exceed, in words; undefined if accepted. A lone request of any size is
-   * accepted.
+   * Counts a request against the quota. If no other request is open, it may have any size.
+   *
+   * @returns a description of the limit that the request would exceed; undefined if it is accepted
    */
   acquire(request: CountedRequest): string | undefined {
     const { openMax, branchesMax, bytesMax } = this.#limits
@@ -57,7 +58,7 @@ export class ClientQuota {
     return undefined
   }
 
-  /** Returns the share of an answered request. */
+  /** Releases the quota of an answered request. */
   release(request: CountedRequest): void {
     this.#open--
     this.#branches -= request.branches.length
@@ -71,10 +72,14 @@ function bytesOf({ branches }: CountedRequest): number {
   return bytes
 }
 
-/** All callers share the port's limit of connections, and one that only reads must not lock the others out. */
+/** All callers share the listener's connection limit, and a read-only caller must not exhaust it. */
 const VIEWER_CONNECTIONS_MAX = 64
 
-/** Refuses a further connection of a caller that can only read. @param connected one entry for each open connection */
+/**
+ * Refuses a new connection of a read-only caller that has reached its limit.
+ *
+ * @param connected one entry for each open connection
+ */
 export function refuseViewer({ name, roles }: Caller, connected: () => readonly Caller[]): Rejected | undefined {
   if (roles.has('application') || roles.has('operator')) return undefined
   if (connected().filter((each) => each.name === name).length < VIEWER_CONNECTIONS_MAX) return undefined

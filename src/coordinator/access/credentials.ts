@@ -2,7 +2,10 @@ import { createHash, type X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { normalSerial } from '../config/index.ts'
 
-/** What a caller has proven. The roles follow from it and the rules in force, so it can be checked again later or elsewhere. */
+/**
+ * A caller's verified credentials. Roles are derived from them and the current rules, so they can be evaluated again
+ * after a reload, or on another node.
+ */
 export interface Credentials {
   /** A certificate that `tls.ca` signed. */
   readonly certificate?: { readonly names: readonly string[]; readonly serial: string } | undefined
@@ -17,7 +20,7 @@ export function callerCredentials(certificate: X509Certificate | undefined, toke
   }
 }
 
-/** Whether a certificate is valid for a host name or address. */
+/** Whether a certificate is valid for a host name or IP address. */
 export function isValidForHost(certificate: X509Certificate, host: string): boolean {
   return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined
 }
@@ -25,12 +28,12 @@ export function isValidForHost(certificate: X509Certificate, host: string): bool
 /** A certificate's common name and DNS names. */
 function namesIn({ subject, subjectAltName = '' }: X509Certificate): readonly string[] {
   const common = subject?.split('\n').flatMap((line) => (line.startsWith('CN=') ? [line.slice(3)] : [])) ?? []
-  // Node puts a name with a comma in quotes, and writes the comma as an escape.
+  // Splitting is safe: Node quotes a name that contains a comma, and escapes the comma.
   const others = subjectAltName.split(', ').flatMap((each) => (each.startsWith('DNS:') ? [each.slice(4)] : []))
   return [...new Set([...common, ...others])]
 }
 
-/** `*` in a configured name stands for any characters. */
+/** Whether `name` matches one of the patterns, in which `*` is a wildcard. */
 export function matchesName(patterns: readonly string[] = [], name: string): boolean {
   const asExpression = (pattern: string): string => pattern.replace(/[\\^$.+?()[\]{}|]/g, '\\$&').replaceAll('*', '.*')
   return patterns.some((pattern) => new RegExp(`^${asExpression(pattern)}$`, 's').test(name))

@@ -1,3 +1,4 @@
+/** Who may do what: roles, credentials, quotas and TLS options. */
 export { accessDigest } from './access-change.ts'
 export { AccessReloader } from './access-reloader.ts'
 export type { Caller, Denial } from './authorization.ts'

@@ -15,7 +15,7 @@ import type { InDoubtAnswer } from './in-doubt.ts'
 import type { LeaderQuestionName, LeaderQuestions } from './methods.ts'
 import type { NodeStatus } from './status.ts'
 
-/** No coordinator answered an operator's question. */
+/** No coordinator answered an admin request. */
 export class CoordinatorUnreachableError extends ConcordatError {
   readonly code = 'COORDINATOR_UNREACHABLE'
   override readonly retryable = true
@@ -45,12 +45,12 @@ export interface AskOptions {
   readonly tls?: TlsOptions | undefined
   /** An access token; see `access` in the configuration. */
   readonly token?: string | undefined
-  /** Only for a coordinator's gateway: the operator whose order it passes on. */
+  /** Only for a coordinator's gateway: the operator whose request it forwards. */
   readonly onBehalfOf?: { readonly name: string; readonly address: string; readonly credentials?: Credentials }
   readonly clock?: Clock
 }
 
-/** One coordinator's own view. @throws CoordinatorUnreachableError, AdminRefusedError */
+/** Fetches one coordinator's status. @throws CoordinatorUnreachableError, AdminRefusedError */
 export async function askStatus(address: string, options: AskOptions): Promise<NodeStatus> {
   return (await ask(address, 'status', {}, options)) as NodeStatus
 }
@@ -73,7 +73,7 @@ export async function askOwnInDoubt(
 }
 
 /**
- * Asks one coordinator after the other until the leader answers, and follows their hints to the leader.
+ * Tries the coordinators in turn, and follows their leader hints, until the leader answers.
  *
  * @throws CoordinatorUnreachableError if no leader answers; if another coordinator did, its refusal is the `cause`.
  * AdminRefusedError if the leader refuses
@@ -119,11 +119,11 @@ async function ask(address: string, method: string, parameters: object, options:
       answerOf(connection, method, { ...parameters, onBehalfOf: operator }, options.timeoutMs, clock)
     return await send(onBehalfOf).catch((error: unknown) => {
       if (onBehalfOf === undefined || !isUnknownKey(error, 'credentials')) throw error
-      // An older release takes only the operator's name.
+      // An older release accepts only the operator's name.
       return send({ name: onBehalfOf.name, address: onBehalfOf.address })
     })
   } finally {
-    connection.close('the question is answered')
+    connection.close('the request is answered')
   }
 }
 

@@ -1,16 +1,16 @@
 import type { Decision } from '../../protocol/index.ts'
 import type { ForceStanding } from './settle.ts'
 
-/** What an order does, for the second person who approves it. */
+/** What an override does, as shown to the operator who approves it. */
 export interface OverrideSummary {
-  /** Typed by the second person, so that nothing is approved by habit. */
+  /** The phrase that the approver must type, so that nothing is approved by habit. */
   readonly words: string
   readonly reason: string
-  /** Undefined for a change of the members. */
+  /** Undefined for a membership change. */
   readonly txid: string | undefined
 }
 
-/** The parameters of the orders that need a second person. Their handler has checked them. */
+/** The parameters of the overrides that need approval. Their handler has validated them. */
 interface Parameters {
   readonly txid?: string
   readonly branch?: number
@@ -33,19 +33,21 @@ export function summarizeOverride(method: string, parameters: unknown): Override
   return { words: `${action} branch ${branch} ${how} the decision`, reason: reason ?? '', txid }
 }
 
-/** The words that an operator types before a branch is ended; they name the action, so that none is confirmed by habit. */
+/**
+ * The phrase that an operator must type to settle a branch. It names the action, so that nothing is confirmed by habit.
+ */
 export function confirmationPhrase(action: Decision, resource: string, standing: ForceStanding): string {
   const how =
     standing === 'against' ? ' against the decision' : standing === 'noDecision' ? ' without the decision' : ''
   return `${action} ${resource}${how}`
 }
 
-/** An order that waits, as other operators see it. */
+/** An override that awaits approval, as other operators see it. */
 export interface PendingApproval extends OverrideSummary {
   readonly code: string
-  /** Who gave it. */
+  /** The operator who requested it. */
   readonly by: string
-  /** How long it still waits, in ms. */
+  /** The time until it expires. */
   readonly leftMs: number
 }
 

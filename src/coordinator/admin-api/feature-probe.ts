@@ -1,7 +1,7 @@
 import type { AskOptions } from './admin-client.ts'
 import { tryStatus } from './fleet-status.ts'
 
-/** A feature in the status of coordinators that can read the records of settlements. */
+/** The feature that a coordinator reports in its status if it can read settlement records. */
 export const SETTLEMENTS = 'settlements'
 
 /** Whether a coordinator supports settlements; undefined if it does not answer. */

@@ -2,7 +2,7 @@ import { toError } from '../../base/index.ts'
 import { AdminRefusedError, type AskOptions, askStatus } from './admin-client.ts'
 import type { MemberStatus, NodeStatus } from './status.ts'
 
-/** One coordinator's status, or why there is none. */
+/** One coordinator's status, or the error that prevented reading it. */
 export interface StatusAnswer {
   readonly address: string
   readonly status?: NodeStatus | undefined
@@ -21,7 +21,7 @@ export async function tryStatus(address: string, options: AskOptions): Promise<S
   }
 }
 
-/** The coordinator that decides. An old leader may not know yet that it lost, so the highest term counts. */
+/** The status of the current leader. A deposed leader may not know it yet, so the highest term wins. */
 export function leaderOf(answers: readonly Pick<StatusAnswer, 'status'>[]): NodeStatus | undefined {
   const serving = answers.flatMap(({ status }) => (status?.serving === true ? [status] : []))
   return serving.sort((a, b) => b.term - a.term)[0]

@@ -10,9 +10,9 @@ export interface InDoubtAnswer {
   /** The coordinator that answers. */
   readonly node: number
   /**
-   * Decisions are current: read after a linearizable barrier, which came after reading all places. False: this
-   * coordinator could not reach a majority. Then `committed` and `aborted` are still final; the other states may be out
-   * of date.
+   * True if the decisions are current: they were read after a read barrier, which followed the listing of the branches.
+   * False if this coordinator could not reach a majority. Then `committed` and `aborted` are still final, but the other
+   * states may be stale.
    */
   readonly current: boolean
   readonly guard: Guard | null
@@ -23,12 +23,9 @@ export interface InDoubtAnswer {
   readonly resources: readonly InDoubtResource[]
   /** What operators have not acknowledged yet. Undefined from coordinators before 0.2.0. */
   readonly attention?: {
-    /** Transactions with a branch that ended otherwise than decided, or in an unknown way. */
+    /** Transactions with a heuristic branch: it ended against the decision, or its outcome is unknown. */
     readonly transactions: readonly TransactionView[]
-    /**
-     * Branches forced by hand against the decision or without one, and orders without a result. Without their
-     * `evidence`.
-     */
+    /** Overrides against the decision, without a decision, or without a result. Their `evidence` is omitted. */
     readonly settlements: readonly Settlement[]
   }
 }
@@ -51,7 +48,7 @@ export interface InDoubtBranch extends Blocked {
   readonly orphan?: true
   /** For a guarded branch: the branches of its transaction whose witness rows prove that they committed. */
   readonly committedSiblings?: readonly Sibling[]
-  /** The databases whose witness rows could not be read for that. */
+  /** The databases whose witness rows could not be read for `committedSiblings`. */
   readonly unreadWitnesses?: readonly string[]
   /** False: a service has work for this branch, but has not voted, so the branch can only be rolled back. */
   readonly isPromised?: boolean
@@ -62,13 +59,17 @@ export interface InDoubtBranch extends Blocked {
   /** Which side can end the branch. Only the participant itself can end a participant's branch. */
   readonly endedBy: 'coordinators' | 'participant'
   /**
-   * False if it is known only from the log, because its place could not be read or does not list it. What it blocks is
-   * unknown.
+   * False if the branch is known only from the log, because its resource could not be read or does not list it. Then it
+   * is unknown what the branch blocks.
    */
   readonly isListed: boolean
 }
 
-/** What is known of the other branches of a guarded branch's transaction, as a sentence. @param all the branches that were found */
+/**
+ * Describes the other branches of a guarded branch's transaction in a sentence.
+ *
+ * @param all the branches that were found
+ */
 export function describeSiblingsOf(
   { gid, txid, committedSiblings, unreadWitnesses = [] }: InDoubtBranch,
   all: readonly InDoubtBranch[],
@@ -77,7 +78,7 @@ export function describeSiblingsOf(
   return describeSiblings(prepared, committedSiblings && { committed: committedSiblings, unread: unreadWitnesses })
 }
 
-/** One place where branches may be in doubt. */
+/** A database or participant that may have branches in doubt. */
 export interface InDoubtResource {
   readonly name: string
   /**
@@ -89,7 +90,7 @@ export interface InDoubtResource {
   readonly inDoubt: number
   readonly slots: InDoubtReport['slots']
   readonly foreign: InDoubtReport['foreign']
-  /** What prepared branches block, where the database does not say which branch it is. */
+  /** What is blocked by prepared branches that the database does not identify. */
   readonly unattributed: Blocked
   readonly notes: readonly string[]
   /** Why it could not be read. Then only its branches from the coordinators’ log are listed. */

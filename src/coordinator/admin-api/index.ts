@@ -1,4 +1,4 @@
-/** The client side of the command line. It loads no server code, so that commands start quickly. */
+/** Admin requests, their responses, and a client. Every CLI command loads this, so it imports no server code. */
 
 export {
   AdminRefusedError,

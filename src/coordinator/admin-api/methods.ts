@@ -8,7 +8,7 @@ import type { InDoubtAnswer } from './in-doubt.ts'
 import type { AdminMethod, REQUEST_SCHEMAS } from './schemas/request-schemas.ts'
 import type { ForceAnswer, SettleAnswer, SettlementsAnswer } from './settle.ts'
 
-/** The answers to the requests that `askLeader` sends. */
+/** The response type of each method that `askLeader` calls. */
 interface LeaderAnswers {
   /** `foreign`: the transaction was not begun against this log. */
   outcome: Knowledge & { readonly foreign?: true }
@@ -37,17 +37,17 @@ export type LeaderQuestions = {
   [M in LeaderQuestionName]: {
     readonly question: z.input<(typeof REQUEST_SCHEMAS)[M]> & {
       readonly method: M
-      /** With the key of a coordinator: no second person is there. */
+      /** Skips the approval by a second operator. Requires a coordinator's certificate and key. */
       readonly alone?: true | undefined
     }
     readonly answer: LeaderAnswers[M]
   }
 }
 
-/** What a coordinator answers to a request. */
+/** The response type of an admin method. */
 export type AnswerTo<M extends AdminMethod> = M extends LeaderQuestionName ? LeaderAnswers[M] : object
 
-/** The answer to a request of the command line. */
+/** The response to an admin request: its result as JSON, or a refusal. */
 export type AdminAnswer =
   | { readonly kind: 'result'; readonly json: string }
   | {

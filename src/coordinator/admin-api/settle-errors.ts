@@ -6,13 +6,13 @@ export class SettleTooEarlyError extends ConcordatError {
   override readonly retryable = true
 }
 
-/** The order contradicts the decision, and the operator did not allow that. Nothing was changed. */
+/** The override contradicts the decision, and the operator did not allow that. Nothing was changed. */
 export class SettleAgainstDecisionError extends ConcordatError {
   readonly code = 'SETTLE_AGAINST_DECISION'
 }
 
 /**
- * The decision may be in a lost part of the log, and the operator did not allow an order without it. Nothing was
+ * The decision may be in a lost part of the log, and the operator did not allow an override without it. Nothing was
  * changed.
  */
 export class SettleNoDecisionError extends ConcordatError {
@@ -30,13 +30,13 @@ export class SettleUnseenError extends ConcordatError {
   override readonly retryable = true
 }
 
-/** The session that prepared the branch is still connected. The order is in the log; the branch was not changed. */
+/** The session that prepared the branch is still connected. The override is in the log; the branch was not changed. */
 export class SettleBusyError extends ConcordatError {
   readonly code = 'SETTLE_BUSY'
   override readonly retryable = true
 }
 
-/** The database did not confirm the order, which is in the log. The branch may or may not have ended. */
+/** The database did not confirm the override, which is in the log. The branch may or may not have ended. */
 export class SettleUnfinishedError extends ConcordatError {
   readonly code = 'SETTLE_UNFINISHED'
   override readonly retryable = true
@@ -48,7 +48,7 @@ export class SettleNotRecordedError extends ConcordatError {
   override readonly retryable = true
 }
 
-/** A coordinator runs an older release, which would stop at this record. Nothing was changed. */
+/** A coordinator runs an older release, which would stop when it reads this record. Nothing was changed. */
 export class SettleMixedVersionsError extends ConcordatError {
   readonly code = 'SETTLE_MIXED_VERSIONS'
 }

@@ -8,11 +8,14 @@ export interface KnownDecision {
   readonly txid: Txid
   readonly decision: Knowledge
   readonly guarded: boolean
-  /** How another branch has ended, according to a witness row or an operator's order. One without a vote counts as rolled back. */
+  /**
+   * How another branch has ended, according to a witness row or an override. A branch without a vote counts as rolled
+   * back.
+   */
   readonly siblingsEnded?: Decision | undefined
 }
 
-/** What the operator allows. */
+/** The kind of override that the operator explicitly allowed. */
 export type Meant = 'asDecided' | 'againstDecision' | 'withoutDecision'
 
 /** How `action` on a branch compares to the transaction's decision. */
@@ -36,7 +39,7 @@ export function assertMeant(known: KnownDecision, action: Decision, meant: Meant
   const standing = standingOf(known, action)
   if (standing === 'tooEarly')
     throw new SettleTooEarlyError(
-      `votes for ${txid} are still missing, so nothing was changed. It is decided at its deadline at the latest: look again then`,
+      `votes for ${txid} are still missing, so nothing was changed. It is decided at its deadline at the latest: check again then`,
     )
   if (standing === 'against' && meant !== 'againstDecision')
     throw new SettleAgainstDecisionError(

@@ -2,7 +2,7 @@ import type { Evidence } from '../../databases/sql/index.ts'
 import type { Decision, Knowledge, Settlement, TransactionView } from '../../protocol/index.ts'
 import type { InDoubtBranch } from './in-doubt.ts'
 
-/** How an order for a branch compares to the transaction's decision. */
+/** How an override for a branch compares to the transaction's decision. */
 export type ForceStanding =
   /** It follows the decision. An unknown transaction is aborted first. */
   | 'asDecided'
@@ -10,7 +10,7 @@ export type ForceStanding =
   | 'against'
   /** The decision may be in another log, or in a lost part of this one. */
   | 'noDecision'
-  /** Votes are still missing, so no order is possible before the deadline. */
+  /** Votes are still missing, so no override is possible before the deadline. */
   | 'tooEarly'
 
 /** The answer to `settle`, which changes nothing. */
@@ -22,7 +22,7 @@ export interface SettleAnswer {
   readonly decision: Knowledge
   /** The decision may be in another log, or in a lost part of this one. */
   readonly guarded: boolean
-  /** The decision is not known, but another branch has ended this way, according to a witness row or an operator's order. */
+  /** The decision is not known, but another branch has ended this way, according to a witness row or an override. */
   readonly siblingsEnded?: Decision | undefined
   /** The transaction in the log, with its votes and heuristic branches; null if the log does not have it. */
   readonly transaction: TransactionView | null
@@ -30,13 +30,16 @@ export interface SettleAnswer {
   readonly prepared: readonly InDoubtBranch[]
   /** How its other branches ended, where their databases are configured. */
   readonly ended: readonly EndedBranch[]
-  /** Places that could not be read, and why. They may hold more branches. */
+  /** Resources that could not be read, and why. They may hold more branches. */
   readonly unseen: readonly { readonly resource: string; readonly error: string }[]
-  /** How each of the two possible orders compares to the decision. */
+  /** How each of the two possible overrides compares to the decision. */
   readonly forcing: Readonly<Record<Decision, ForceStanding>>
-  /** Earlier orders for it, oldest first. */
+  /** Earlier overrides for it, oldest first. */
   readonly settlements: readonly Settlement[]
-  /** From a leader with an HTTP gateway: when each step happened, if it remembers, and since when it has watched. */
+  /**
+   * Only from a leader with an HTTP gateway: the transaction's timeline, if it was retained, and since when the leader
+   * has recorded timelines.
+   */
   readonly times?: TransactionTimesView | undefined
   readonly watchedSinceMs?: number | undefined
 }
@@ -49,7 +52,7 @@ export interface EndedBranch {
   readonly evidence: Evidence
 }
 
-/** The result of an order for a branch. */
+/** The result of an override for a branch. */
 export interface ForceAnswer {
   readonly cluster: string
   readonly node: number
@@ -59,12 +62,12 @@ export interface ForceAnswer {
   readonly unasked: readonly string[]
 }
 
-/** Orders of operators, oldest first. */
+/** Overrides, oldest first. */
 export interface SettlementsAnswer {
   readonly settlements: readonly Settlement[]
 }
 
-/** When each step of a transaction happened, as this leader saw it. All in ms after the request to commit. */
+/** A transaction's timeline, as this leader observed it. Times are in ms after the commit request. */
 export interface TransactionTimesView {
   /** When the commit was requested, in ms since 1970. */
   readonly requestedAtMs: number
@@ -74,7 +77,7 @@ export interface TransactionTimesView {
     readonly participant: string
     /** 0: its vote came with the request. */
     readonly votedMs: number | undefined
-    /** When it was known to have carried out the decision. */
+    /** When it acknowledged the decision. */
     readonly endedMs: number | undefined
   }[]
 }

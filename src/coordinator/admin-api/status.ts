@@ -30,7 +30,7 @@ export interface NodeStatus {
   /** Members as this node sees them; match and lag only on the leader. */
   readonly members: readonly MemberStatus[]
   readonly transactions: TransactionCounts
-  /** How it decided in the last minute. Only on a leader with an HTTP gateway. */
+  /** Decision statistics of the last minute. Only on a leader with an HTTP gateway. */
   readonly rates?: DecisionRates
   /**
    * Distributed deadlocks found since the start, and transactions now waiting for locks. Undefined from older releases.
@@ -41,9 +41,15 @@ export interface NodeStatus {
    * part of the log was lost.
    */
   readonly guard: { readonly fromMs: number; readonly beforeMs: number } | undefined
-  /** Distinguishes this log from others with the same cluster name. Null until every member supports it; undefined from older releases. */
+  /**
+   * Distinguishes this log from others with the same cluster name. Null until every member supports it; undefined from
+   * older releases.
+   */
   readonly logId?: string | null
-  /** The places with prepared branches that only an operator can end. Only on the leader. Undefined from older releases. */
+  /**
+   * The resources with prepared branches that only an operator can end. Only on the leader. Undefined from older
+   * releases.
+   */
   readonly orphans?: readonly { readonly name: string; readonly count: number }[]
   /** Only on the leader: it runs the resolver. */
   readonly resources: readonly ResourceStatus[]
@@ -53,7 +59,7 @@ export interface NodeStatus {
   readonly unconfigured?: readonly { readonly name: string; readonly branches: number }[]
   /** Services and key-value stores that this node knows. Undefined from older releases. */
   readonly participants?: readonly ParticipantStatus[]
-  /** Equal on coordinators with the same access rules in force. Undefined from older releases. */
+  /** Equal on coordinators with the same access rules. Undefined from older releases. */
   readonly accessDigest?: string
   /** Features that older releases lack. Undefined before 0.2.0. */
   readonly features?: readonly string[]
@@ -99,7 +105,7 @@ export interface TransactionCounts {
   readonly aborted: number
   /** Branches that did not end as decided, or whose result is unknown. They need an operator. */
   readonly heuristics: number
-  /** Orders by hand against the decision or without a result, not yet acknowledged. Undefined from older releases. */
+  /** Unacknowledged overrides that are against the decision or have no result. Undefined from older releases. */
   readonly settlements?: number
 }
 
@@ -119,11 +125,11 @@ export interface LateDecisions {
   readonly oldestMs: number
 }
 
-/** How the leader has decided in the last minute. */
+/** The leader's decision statistics for the last minute. */
 export interface DecisionRates {
   readonly perSecond: number
   /** 0 to 1. */
   readonly abortedShare: number
-  /** Between a request and its decision, for 99 of 100. Undefined without a request. */
+  /** The p99 latency from request to decision. Undefined if there was no request. */
   readonly p99Ms: number | undefined
 }

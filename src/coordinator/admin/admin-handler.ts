@@ -29,10 +29,10 @@ interface AdminHandlerParts extends InDoubtSurveyParts, Omit<SettleParts, 'inDou
   readonly reachability: Pick<Reachability, 'reportUnreachable'>
 }
 
-/** Requests are parsed in the thread that sends the leader's heartbeats. */
+/** Bounded because requests are parsed on the thread that sends the leader's heartbeats. */
 const REQUEST_CHARACTERS_MAX = 16_384
 
-/** A frame holds four times as many bytes, enough for any UTF-8 text. */
+/** A frame holds four times as many bytes, enough for any string of this length in UTF-8. */
 const ANSWER_CHARACTERS_MAX = 1_000_000
 
 /** For each request, the function that answers it. */
@@ -44,8 +44,8 @@ type Methods = {
 }
 
 /**
- * Answers the requests of the command line. Any node answers `status`, with its own view. Any node in contact with the
- * leader answers `list`, `guard` and backup requests. Only the leader answers the others.
+ * Authorizes admin requests and dispatches them to their handlers. Any node answers `status` from its local state. Any
+ * node in contact with the leader answers `list`, `guard` and backup requests. Only the leader answers the others.
  */
 export class AdminHandler {
   readonly #parts: AdminHandlerParts
@@ -92,7 +92,7 @@ export class AdminHandler {
     }
   }
 
-  /** @param sender the identity that the connection proves; stored with orders and written to the log */
+  /** @param sender the connection's authenticated identity; it is recorded with overrides, and logged */
   async ask(method: string, json: string, sender: Caller): Promise<AdminAnswer> {
     const given = this.#receive(method, json, sender)
     const [caller, parameters] = 'kind' in given ? [sender] : [given.caller, given.parameters]
@@ -105,7 +105,7 @@ export class AdminHandler {
   #receive(method: string, json: string, sender: Caller): AuthorizedRequest | AdminAnswer {
     const { access, approvals } = this.#parts
     try {
-      // Only a coordinator's request can carry permissions that its sender lacks.
+      // Deny before parsing. The exception is a coordinator, which may forward a request that needs a role it lacks.
       const early = sender.isCoordinator ? undefined : access.denialOf(sender, method)
       const given =
         early ?? authorizeRequest(access, approvals, sender, method, parseJson(json, REQUEST_CHARACTERS_MAX))
@@ -140,7 +140,7 @@ export class AdminHandler {
     return await this.#methods[method](REQUEST_SCHEMAS[method].parse(parameters) as AdminParameters<M>, author)
   }
 
-  /** Carries out an order that waited for a second person. */
+  /** Executes an override that a second operator has approved. */
   async #approve(code: string, caller: Caller): Promise<AnswerTo<'approve'>> {
     const { approvals, coordinator } = this.#parts
     assertLeading(coordinator)
@@ -148,7 +148,7 @@ export class AdminHandler {
     const { method, parameters, from } = override
     const author = { caller, from, requireApproval: () => `; approved by ${describe(caller)}` }
     try {
-      // Only these orders call `requireApproval`, and so only they can wait.
+      // Only these methods call `requireApproval`, so no others can be pending.
       const answer = await this.#execute(
         method as 'settle.force' | `members.${'add' | 'promote' | 'demote' | 'remove'}`,
         parameters,
@@ -157,7 +157,7 @@ export class AdminHandler {
       approvals.done(override)
       return answer
     } catch (error) {
-      // The same approval may succeed later.
+      // After a retryable error the override stays pending, so that the approval can be repeated.
       if ((error as { readonly retryable?: boolean }).retryable !== true) approvals.done(override)
       throw error
     }
@@ -208,7 +208,7 @@ function describe({ address, name }: Caller): string {
   return name === undefined ? address : `${address}, ${name}`
 }
 
-/** Viewers learn how many sessions a branch blocks, but not whose they are and what they do. */
+/** Viewers see how many sessions a branch blocks, but not their users and statements. */
 function hideSessions(key: string, value: unknown): unknown {
   return key === 'sessions' ? [] : value
 }

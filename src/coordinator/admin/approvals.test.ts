@@ -34,8 +34,10 @@ test('an order waits 15 minutes for another operator, under a code of its own', 
   })
   expect(approvals.approvedBy(code.toLowerCase(), 'ben').parameters).toEqual(ORDER.parameters)
   for (const who of ['anna', undefined])
-    expect(() => approvals.approvedBy(code, who)).toThrow(/anna gave this order, so another operator must approve it/)
+    expect(() => approvals.approvedBy(code, who)).toThrow(
+      /anna requested this override, so another operator must approve it/,
+    )
   nowMs = 900_000
-  expect(() => approvals.approvedBy(code, 'ben')).toThrow(/no order waits with the code/)
+  expect(() => approvals.approvedBy(code, 'ben')).toThrow(/no override is pending with the code/)
   expect(approvals.answer().orders).toEqual([])
 })

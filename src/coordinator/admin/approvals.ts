@@ -2,42 +2,43 @@ import { type Clock, ConcordatError, RecentMap } from '../../base/index.ts'
 import type { ApprovalsAnswer } from '../admin-api/index.ts'
 import { summarizeOverride } from '../admin-api/index.ts'
 
-/** How long an order waits for a second person. */
+/** How long an override awaits approval before it expires. */
 const WAIT_MS = 900_000
-/** Of all operators together; the oldest goes first. */
+/** The limit for all operators together; the oldest override is evicted first. */
 const PENDING_MAX = 100
-/** Without those that look or sound alike. */
+/** The alphabet of approval codes, without characters that look or sound alike. */
 const LETTERS = '23456789ABCDEFGHJKMNPQRSTVWXYZ'
 const CODE_LETTERS = 4
 
-/** An order needs the approval of a second operator. It waits for that; nothing was changed. */
+/** The override awaits the approval of a second operator. Nothing was changed. */
 export class ApprovalNeededError extends ConcordatError {
   readonly code = 'APPROVAL_NEEDED'
 }
 
-/** The caller may not approve this order, or no such order waits. Nothing was changed. */
+/** The caller may not approve this override, or no such override is pending. Nothing was changed. */
 export class ApprovalRefusedError extends ConcordatError {
   readonly code = 'APPROVAL_REFUSED'
 }
 
-/** An order that waits for a second person. */
+/** An override that awaits approval. */
 export interface PendingOverride {
   readonly code: string
   readonly method: string
   readonly parameters: unknown
-  /** Who gave it: the name of a certificate or token. */
+  /** Its author: the name of a certificate or token. */
   readonly by: string
-  /** The same with the address, as records have it. */
+  /** The author's address and name, as they are written to the log record. */
   readonly from: string
-  /** Whether its author has lost the role since. */
+  /** Whether its author has since lost the operator role. */
   readonly isRevoked?: () => boolean
   readonly dueMs: number
 }
 
 /**
- * Called before a change that needs a second person.
+ * Called before a change that may need a second operator's approval.
  *
- * @returns who that was, for the log; empty where none is needed @throws ApprovalNeededError
+ * @returns a note about the approval for the log record; empty if none is needed
+ * @throws ApprovalNeededError
  */
 export type RequireApproval = () => string
 
@@ -48,7 +49,7 @@ interface ApprovalsParts {
   readonly isNeeded: boolean
 }
 
-/** The orders that wait for a second person, in the leader's memory: a new leader knows none of them. */
+/** The overrides that await approval. They exist only in the leader's memory, and are lost when the leader changes. */
 export class Approvals {
   readonly #parts: ApprovalsParts
   readonly #pending = new RecentMap<string, PendingOverride>(PENDING_MAX)
@@ -57,17 +58,17 @@ export class Approvals {
     this.#parts = parts
   }
 
-  /** Whether orders against a decision need a second person in this fleet. */
+  /** Whether this fleet requires approval for overrides against a decision. */
   get isNeeded(): boolean {
     return this.#parts.isNeeded
   }
 
-  /** Keeps an order until a second person approves it. @throws ApprovalNeededError with its code */
+  /** Stores an override until a second operator approves it. @throws ApprovalNeededError with its approval code */
   require(override: Omit<PendingOverride, 'code' | 'dueMs'>): never {
     const { method, parameters, by } = override
     const { clock } = this.#parts
     const text = JSON.stringify(parameters)
-    // The command repeats an order whose answer was lost.
+    // The CLI repeats a request whose response was lost. The repeat gets the same code.
     const known = this.#current().find(
       (each) => each.method === method && each.by === by && JSON.stringify(each.parameters) === text,
     )
@@ -78,21 +79,21 @@ export class Approvals {
     )
   }
 
-  /** The order that `by` approves. @throws ApprovalRefusedError */
+  /** Returns the pending override with this code, if `by` may approve it. @throws ApprovalRefusedError */
   approvedBy(code: string, by: string | undefined): PendingOverride {
     const override = this.#current().find((each) => each.code === code.toUpperCase())
     if (override === undefined)
       throw new ApprovalRefusedError(
-        `no override waits with the code ${JSON.stringify(code.slice(0, 20))}: it was carried out, is older than 15 minutes, its author is no longer an operator, or another coordinator leads since. To see what waits: concordat settle. Else give the override again`,
+        `no override is pending with the code ${JSON.stringify(code.slice(0, 20))}: it was carried out, is older than 15 minutes, its author is no longer an operator, or the leader has changed. To list pending overrides: concordat settle. Otherwise repeat the command`,
       )
     if (by === undefined || by === override.by)
       throw new ApprovalRefusedError(
-        `${override.by} gave this override, so another operator must approve it, with a certificate or token of their own`,
+        `${override.by} requested this override, so another operator must approve it, with a certificate or token of their own`,
       )
     return override
   }
 
-  /** It was carried out, or can't be. */
+  /** Removes an override that was executed, or has failed permanently. */
   done({ code }: Pick<PendingOverride, 'code'>): void {
     this.#pending.delete(code)
   }

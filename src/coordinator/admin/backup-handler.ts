@@ -2,10 +2,10 @@ import { type Clock, ConcordatError, type Timer } from '../../base/index.ts'
 import type { FleetLog, SnapshotStream } from '../../consensus/decision-log/index.ts'
 import type { BackupBegin, BackupPiece } from '../admin-api/index.ts'
 
-/** An idle backup ends after this time, because it keeps a frozen state in memory. */
+/** An idle backup is closed after this time, because it keeps a frozen state in memory. */
 const IDLE_MS = 30_000
 
-/** Another backup is under way. */
+/** Another backup is in progress. */
 class BackupBusyError extends ConcordatError {
   readonly code = 'BACKUP_BUSY'
   override readonly retryable = true
@@ -24,8 +24,8 @@ interface RunningBackup {
 }
 
 /**
- * Streams one backup at a time, one piece per request. Memory holds one piece and a frozen state, which shares its
- * parts with the current one.
+ * Streams one backup at a time, one piece per request. Memory holds one piece and a frozen state, which shares most of
+ * its memory with the live state.
  */
 export class BackupHandler {
   readonly #replica: Pick<FleetLog, 'streamSnapshot'>

@@ -5,14 +5,17 @@ import type { AdminAnswer } from '../admin-api/index.ts'
 /** Methods that change the fleet or copy its state. A backup is logged once, at its beginning. */
 const COMMANDS = /^(members\.(?!list)|transfer$|backup\.begin$|guard\.lift$|settle\.(force|acknowledge)$|approve$)/
 
-/** A caller's further warnings within WINDOW_MS are only counted. */
+/** The number of warnings logged per caller within WINDOW_MS. Further ones are only counted. */
 const WARNINGS_MAX = 20
 const WINDOW_MS = 60_000
 const CALLERS_MAX = 1_000
 /** Enough for the parameters of any valid command. */
 const PART_CHARACTERS_MAX = 1_000
 
-/** Logs what callers do, in lines of bounded length and number, so that no caller can fill the disk. */
+/**
+ * Logs callers' commands and errors. The length of lines and the rate of warnings are bounded, so that no caller can
+ * fill the disk.
+ */
 export class CallerLog {
   readonly #logger: Logger
   readonly #clock: Clock
@@ -24,7 +27,10 @@ export class CallerLog {
     this.#clock = clock
   }
 
-  /** Logs an operator's command with its result. @param parameters undefined if it was refused before they were accepted */
+  /**
+   * Logs an operator's command with its result.
+   * @param parameters undefined if it was refused before they were accepted
+   */
   command(caller: Caller, method: string, parameters: unknown, answer: AdminAnswer): void {
     if (!COMMANDS.test(method)) return
     const { name, address } = caller
@@ -34,8 +40,8 @@ export class CallerLog {
     if (answer.kind === 'result') return this.#logger.info(details, `${command}: done`)
     const { code, retryable } = answer
     const message = truncate(answer.message, PART_CHARACTERS_MAX)
-    // The command retries by itself, at another node or a moment later.
-    if (retryable) this.#logger.debug({ ...details, code }, `${command}: not now: ${message}`)
+    // The CLI retries automatically, at another node or a moment later.
+    if (retryable) this.#logger.debug({ ...details, code }, `${command}: refused temporarily: ${message}`)
     else this.warn(caller, { ...details, code }, `${command}: refused with ${code}: ${message}`)
   }
 

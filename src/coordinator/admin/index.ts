@@ -1,3 +1,4 @@
+/** The handlers of admin requests. */
 export { AdminHandler } from './admin-handler.ts'
 export { Approvals } from './approvals.ts'
 export { BackupHandler } from './backup-handler.ts'

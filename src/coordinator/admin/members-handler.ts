@@ -7,7 +7,7 @@ import type { RequestAuthor } from './request-author.ts'
 
 export type MemberLog = Pick<FleetLog, 'members' | 'changeMembers' | 'transferLeadership'>
 
-/** The node that should lead is not a voter. Nothing was changed. */
+/** The target of a leadership transfer is not a voter. Nothing was changed. */
 class NoVoterError extends ConcordatError {
   readonly code = 'MEMBERS_UNKNOWN_MEMBER'
 
@@ -41,7 +41,7 @@ export class MembersHandler {
   ): Promise<MembersView> {
     if (force === undefined) return await this.#log.changeMembers(request, {})
     const { leader } = this.#log.members()
-    // Only the leader knows which orders wait for a second person.
+    // Only the leader knows which overrides await approval.
     if (leader !== this.#self) throw new NotLeaderError(leader)
     const note = requireApproval()
     const reason = note === '' ? force.reason : `${force.reason} (${from}${note})`

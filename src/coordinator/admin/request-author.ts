@@ -9,46 +9,46 @@ const credentials = z.object({
   tokenSha256: z.hex().length(64).optional(),
 })
 
-/** What a request may have besides the parameters of its method. */
+/** The fields that any request may have in addition to the parameters of its method. */
 const envelope = z.looseObject({
   /** From a coordinator's HTTP gateway, which has verified the credentials. Older releases send only the name. */
   onBehalfOf: z
     .object({ name: z.string().min(1).max(200), address: z.string().max(200), credentials: credentials.optional() })
     .optional(),
-  /** From an operator who has no second person, and the key of a coordinator. */
+  /** Skips the approval by a second operator. Requires a coordinator's certificate and key. */
   alone: z.literal(true).optional(),
 })
 
-/** A request, and who may be held responsible for it. */
+/** An authorized request, and the caller that is accountable for it. */
 export interface AuthorizedRequest {
   readonly parameters: unknown
-  /** The operator, if a gateway passed the request on; else the caller itself. */
+  /** The operator, if a gateway forwarded the request; otherwise the caller itself. */
   readonly caller: Caller
   readonly isAlone: boolean
 }
 
-/** Who gives an order that is carried out. */
+/** The author of a request that is being executed. */
 export interface RequestAuthor {
   readonly caller: Caller
-  /** The address and proven name of the first person, for the log. */
+  /** The address and authenticated name of the requesting operator (not the approver), for the log record. */
   readonly from: string
   readonly requireApproval: RequireApproval
 }
 
 /**
- * Finds out who gives an order, and whether this caller may. A coordinator is trusted with the names of others, because as a
- * member of the fleet it can write any record into the log anyway.
+ * Identifies the author of a request and checks their permissions. A coordinator is trusted to act on behalf of others,
+ * because as a member of the fleet it can write any record to the log anyway.
  */
 export function authorizeRequest(
   access: Authorizer,
   approvals: Pick<Approvals, 'isNeeded'>,
   sender: Caller,
   method: string,
-  question: unknown,
+  request: unknown,
 ): AuthorizedRequest | Denial {
-  const { onBehalfOf, alone, ...parameters } = envelope.parse(question)
+  const { onBehalfOf, alone, ...parameters } = envelope.parse(request)
   if ((onBehalfOf !== undefined || alone) && !sender.isCoordinator) {
-    const what = alone ? '--alone' : 'an order on behalf of another caller'
+    const what = alone ? '--alone' : 'a request on behalf of another caller'
     const message = `${what} needs the certificate and key of a coordinator, and ${sender.name ?? 'this caller'} at ${sender.address} has none. Nothing was changed`
     return { code: 'ACCESS_DENIED', message }
   }
@@ -61,13 +61,15 @@ export function authorizeRequest(
     )
     return access.denialOf(operator, actionOf(method, parameters)) ?? { parameters, caller: operator, isAlone: false }
   }
-  // The key of a coordinator replaces the second person, and gives no other right of operators.
+  // A coordinator's key replaces the approval, and grants no other operator permission.
   const isAlone = alone === true && approvals.isNeeded && mayNeedApproval(method, parameters)
   const denial = isAlone ? undefined : access.denialOf(sender, actionOf(method, parameters))
   return denial ?? { parameters, caller: sender, isAlone }
 }
 
-/** The operator's token with this name, or else a certificate with it. */
+/**
+ * Credentials for a name that an older gateway sent: the operator token with this name, or else a certificate with it.
+ */
 function credentialsNamed(name: string, rules: AccessConfig | undefined): Credentials {
   const token = rules?.tokens.find((each) => each.name === name && each.role === 'operator')
   return token === undefined ? { certificate: { names: [name], serial: '' } } : { tokenSha256: token.sha256 }

@@ -26,12 +26,13 @@ interface Waiter {
 }
 
 /**
- * A leader's part in P9 (coordinator/ledger/ownership.ts): it gives the log an identity, and records the claims of issuers.
+ * A leader's part in P9 (coordinator/ledger/ownership.ts): it gives the log an identity, and records the claims of
+ * issuers.
  *
  * Invariants:
  * 1. A claim is confirmed only after its record was applied.
  * 2. A claim is recorded only in the log that it names.
- * 3. No record is written that a member can't read. Until all members can, clients are told that no claim is needed.
+ * 3. No record is written that a member can't read. Until all members can, the leader answers that no claim is needed.
  */
 export class ClaimRecorder {
   readonly #parts: ClaimRecorderParts
@@ -40,7 +41,7 @@ export class ClaimRecorder {
   #awaitingIdentity: Waiter[] = []
   readonly #awaitingRecord = new Map<IssuerId, readonly Waiter[]>()
   #waiterCount = 0
-  /** Whether the log has just been in use without an identity. */
+  /** Whether the log was recently in use without an identity. */
   #isWarm: boolean
 
   constructor(parts: ClaimRecorderParts) {
@@ -59,7 +60,8 @@ export class ClaimRecorder {
     const { ledger, log, clock, randomFill, propose } = this.#parts
     if (ledger.identity !== undefined || this.#proposed !== undefined) return
     const { isNew } = ledger
-    // A member of a new log that is not up yet is assumed to run this release: the log may replace a lost one, and can't wait.
+    // A member of a new log that is not up yet is assumed to run this release: the log may replace a lost one, and
+    // can't wait.
     if (!(log.memberMinors?.() ?? []).every((minor) => (minor === undefined ? isNew : minor >= CLAIMS_MINOR))) {
       this.#isWarm = true
       return
@@ -116,8 +118,9 @@ export class ClaimRecorder {
   }
 
   /**
-   * Transactions that were told to need no claim may still be open. But a log that starts cold may be an old copy, whose original has
-   * gone on and recorded claims. So its exemption ends shortly after its own last transaction.
+   * Transactions that began without a claim may still be open, so they are exempt. But after a cold start the log may
+   * be an old copy, whose original has continued and recorded claims. Then the exemption ends shortly after the log's
+   * own last transaction.
    */
   #unclaimedBeforeMs(nowMs: number): number {
     const { ledger, options } = this.#parts

@@ -20,9 +20,9 @@ export interface CoordinatorStatus {
   readonly undeliveredCount: number
   /** Finished transactions that the ledger remembers. */
   readonly finishedCount: number
-  /** Transactions with a branch that did not end as decided, so that an operator must look. */
+  /** Transactions with a branch that did not end as decided, and that need an operator. */
   readonly heuristicCount: number
-  /** Settlements by hand that were not carried out, or not as decided, and that no operator has acknowledged. */
+  /** Overrides that were not carried out, or not as decided, and that no operator has acknowledged. */
   readonly unacknowledgedCount: number
   /** Since the start of the log. */
   readonly committedCount: number

@@ -61,23 +61,24 @@ export interface CoordinatorParts {
   readonly clock: Clock
   /** Seeds the jitter of re-sends. */
   readonly seed: number
-  /** Draws the id of a new log. Default: the system's generator. */
+  /** Generates the id of a new log. Default: the system's generator. */
   readonly randomFill?: (bytes: Uint8Array) => void
   readonly options?: Partial<CoordinatorOptions>
   readonly logger?: Logger
   /** Sends to participants in other processes. Without it, a commit that needs their votes aborts as `unreachable`. */
   readonly participants?: ParticipantClient
   /**
-   * Joins records into one log entry. `queueMicrotask` when left out: that joins what one read of a socket brought. The log joins
-   * the entries of a whole turn anyway, and a second `setImmediate` would cost a lone caller another round of the event loop.
+   * Schedules the batching of records into one log entry. The default, `queueMicrotask`, batches the requests of one
+   * socket read. The log batches the entries of a whole event loop turn anyway, and a second `setImmediate` would cost
+   * a lone caller another turn.
    */
   readonly schedule?: Schedule
   readonly observers?: readonly CoordinatorObserver[]
 }
 
 /**
- * The shell around the ledger. It turns requests into log records and applies committed records. While this node leads, it also carries
- * out the ledger's effects.
+ * The shell around the ledger. It turns requests into log records and applies committed records. While this node leads,
+ * it also carries out the ledger's effects.
  *
  * Requests take a callback instead of returning a promise: at a hundred thousand decisions a second a promise for each
  * would cost more than the decision. A callback is called exactly once, possibly before the call returns.
@@ -158,7 +159,9 @@ export class Coordinator {
     if (now !== undefined) this.#answer(reply, now)
   }
 
-  /** As `inquire`. Without `settle`, the answer for a commit also names the participants that have not acknowledged it. */
+  /**
+   * As `inquire`. Without `settle`, the answer for a commit also names the participants that have not acknowledged it.
+   */
   inquireProgress(request: InquireRequest, reply: ReplyTo): void {
     this.inquire(request, (answer) => {
       if (request.settle || answer.kind !== 'outcome' || answer.outcome.kind !== 'committed') return reply(answer)
@@ -168,7 +171,8 @@ export class Coordinator {
   }
 
   /**
-   * Notes that branches have carried out the decision. A coordinator that does not lead ignores this; the sender repeats it.
+   * Records that branches have carried out the decision. A coordinator that does not lead ignores this; the sender
+   * repeats it.
    *
    * @param from the sender, if it is a participant; then only its own branches count
    */
@@ -182,7 +186,7 @@ export class Coordinator {
   }
 
   /**
-   * Takes a participant's vote. A coordinator that does not lead ignores it; the next leader sends PREPARE again.
+   * Counts a participant's vote. A coordinator that does not lead ignores it; the next leader sends PREPARE again.
    *
    * @param from the sender, if it is a participant; then only a vote for its own branch counts
    */
@@ -193,24 +197,24 @@ export class Coordinator {
   }
 
   /**
-   * Notes that a participant will never return under its name. The leader stops waiting for its votes, and the resolver looks for its
-   * prepared branches.
+   * Reports that a participant will never return under its name. The leader stops waiting for its votes, and the
+   * resolver looks for its prepared branches.
    */
   participantGone(name: string): void {
     this.#leadership?.participantGone(name)
     this.clientGone()
   }
 
-  /** Notes that an application's connection closed, so it may have left prepared branches behind. */
+  /** Reports that an application's connection closed, so it may have left prepared branches behind. */
   clientGone(): void {
     for (const observer of this.#observers) observer.clientGone?.()
   }
 
-  /** The resolver or an operator has ended a prepared branch. */
+  /** The resolver or an operator has settled a prepared branch. */
   recovered(txid: Txid, branch: BranchId, resource: string, decision: Decision, by?: 'operator'): void {
     for (const observer of this.#observers) observer.recovered?.(txid, branch, resource, decision, by ?? 'resolver')
     if (this.awaited(txid)?.some((record) => record.branch === branch)) return
-    // No request has named this branch, so only the txid tells when its work began.
+    // No request has named this branch, so only the txid shows when its work began.
     const inDoubtMs = Math.max(0, this.#parts.clock.wallMs() - txidTimeMs(txid))
     for (const observer of this.#observers) observer.ended?.(resource, inDoubtMs)
   }
@@ -225,23 +229,34 @@ export class Coordinator {
     return this.#leadership !== undefined
   }
 
-  /** Whether a transaction may need a leader soon: it runs, waits for its decision, or not all of its branches know it. */
+  /**
+   * Whether a transaction may need a leader soon: it runs, waits for its decision, or not all of its branches know it.
+   */
   get isBusy(): boolean {
     return this.running.isAny || this.#ledger.preparingCount + this.#ledger.decidedCount > 0
   }
 
-  /** What this node has applied. Outcomes are final; `preparing` and `unknown` may be out of date, so ask with `inquire`. */
+  /**
+   * What this node has applied. Outcomes are final; `preparing` and `unknown` may be out of date, so ask with
+   * `inquire`.
+   */
   knowledge(txid: Txid): Knowledge {
     return this.#ledger.answer(txid)
   }
 
-  /** Whether `txid` was begun against another log, as far as this node has applied its own (P9). False if a guard explains it. */
+  /**
+   * Whether `txid` was begun against another log, as far as this node has applied its own (P9). False if a guard
+   * explains it.
+   */
   isForeign(txid: Txid): boolean {
     const ledger = this.#ledger
     return ledger.isForeign(txid) && !ledger.isGuarded(txid) && !ledger.isLost(txid)
   }
 
-  /** Whether the decision may be in another log, or in a lost part of this one. Then only an operator may end the branches. */
+  /**
+   * Whether the decision may be in another log, or in a lost part of this one. Then only an operator may end the
+   * branches.
+   */
   needsOperator(txid: Txid): boolean {
     const ledger = this.#ledger
     return ledger.isGuarded(txid) || ledger.isLost(txid) || ledger.isForeign(txid)
@@ -273,21 +288,21 @@ export class Coordinator {
   }
 
   /**
-   * Records that a branch ended against the decision, or in an unknown way. It then counts as acknowledged, because the coordinators can do
-   * nothing more for it. Operators see it until one acknowledges it.
+   * Records that a branch ended against the decision, or in an unknown way. It then counts as acknowledged, because the
+   * coordinators can do nothing more for it. Operators see it until one acknowledges it.
    */
   heuristic(txid: Txid, branch: BranchId, found: 'committed' | 'aborted' | 'none'): void {
     const leadership = this.#leadership
     if (leadership === undefined) return
     this.#logger.error({ txid, branch, found }, 'a branch did not end as decided')
-    // The finding must be in the log before `completed`. So must the end of an operator's order.
+    // The finding must be in the log before `completed`. So must the result of an override.
     const [ordered] = this.#overrides.of(this.#ledger.settlements, txid, [branch])
     leadership.propose({ kind: ordered === undefined ? 'heuristic' : 'settled', txid, branch, found })
     leadership.ack(txid, [branch])
     for (const observer of this.#observers) observer.acknowledged?.(txid, [branch])
   }
 
-  /** The finished transactions in parts, for `witnessed`: there may be a million. */
+  /** The finished transactions in pages, for `witnessed`: there may be a million. */
   get finishedPages(): readonly number[] {
     return this.#ledger.finishedPages
   }
@@ -298,8 +313,8 @@ export class Coordinator {
   }
 
   /**
-   * The time, in ms since 1970, before which no transaction needs evidence from a database any more. It is the watermark, or earlier if an
-   * older transaction is open or guarded.
+   * The time, in ms since 1970, before which no transaction needs evidence from a database any more. It is the
+   * watermark, or earlier if an older transaction is open or guarded.
    */
   evidenceBoundMs(): number {
     const { watermarkMs, guard } = this.#ledger
@@ -332,23 +347,24 @@ export class Coordinator {
   }
 
   /**
-   * Records what an operator ordered, did or acknowledged. No decision changes. Calls `done(true)` when the record is applied. Calls
-   * `done(false)` when this coordinator does not lead or stops leading; then the record may be applied or not.
+   * Appends an operator's record: an override, its result, an acknowledgement or the lifting of the guard. No decision
+   * changes. Calls `done(true)` when the record is applied. Calls `done(false)` when this coordinator does not lead or
+   * stops leading; then the record may be applied or not.
    */
   record(record: OperatorRecord, done: (recorded: boolean) => void): void {
     const leadership = this.#leadership
     if (leadership === undefined) return done(false)
-    this.#logger.warn({ ...record }, 'an operator’s record')
+    this.#logger.warn({ ...record }, 'recording an operator’s action')
     this.#operatorRecords.await(record, done)
     leadership.propose(record)
   }
 
-  /** Orders of operators, oldest first: all that wait for an acknowledgement, and the latest of the others. */
+  /** Overrides, oldest first: all that wait for an acknowledgement, and the latest of the others. */
   get settlements(): readonly Settlement[] {
     return this.#ledger.settlements
   }
 
-  /** The manual settlements that need an operator: not carried out, or against the decision. */
+  /** The overrides that need an operator: not carried out, or against the decision. */
   get unacknowledged(): readonly Settlement[] {
     return this.#ledger.unacknowledged
   }
@@ -393,7 +409,9 @@ export class Coordinator {
     return this.#ledger.digest()
   }
 
-  /** Refuses new transactions from now on and resolves when the last open one has its decision (or the leadership ends). */
+  /**
+   * Refuses new transactions from now on and resolves when the last open one has its decision (or the leadership ends).
+   */
   async drain(): Promise<void> {
     this.#draining = true
     const leadership = this.#leadership
@@ -412,8 +430,8 @@ export class Coordinator {
   }
 
   /**
-   * Closes the operators' orders for branches that have now ended as decided. Such an order was not carried out, or its
-   * answer was lost.
+   * Records the result of pending overrides whose branches have now acknowledged. Such an override was not executed, or
+   * its response was lost.
    */
   #completeOverrides(
     leadership: LeadingCoordinator,
@@ -429,7 +447,7 @@ export class Coordinator {
         ? this.#ledger.ordered(txid, { branch, name: from }) !== undefined
         : this.awaited(txid)?.some((each) => each.branch === branch && each.participant === from) === true)
     for (const branch of ordered.filter(isFromSender)) {
-      // Without a decision, only the order itself can have been carried out.
+      // Without a decision, only the override itself can have been carried out.
       const done = isOpen ? this.#ledger.ordered(txid, { branch })?.kind : kind
       leadership.propose({ kind: 'settled', txid, branch, found: done === 'committed' ? 'committed' : 'aborted' })
     }
@@ -520,7 +538,7 @@ export class Coordinator {
     leadership.draining = this.#draining
     this.#leadership = withPoints(leadership, LEADER_POINTS)
     this.#leader = log.status().raft.leader
-    this.#logger.info({ term }, 'leading: continuing what is open')
+    this.#logger.info({ term }, 'leading: resuming open transactions')
     this.#leadership.begin()
     for (const observer of this.#observers) observer.leading?.(term)
   }
@@ -550,13 +568,13 @@ export class Coordinator {
     for (const observer of this.#observers) observer.decided?.(txid, outcome, durationMs)
   }
 
-  /** Catches errors of a caller's callback, so that other callers get their answers and the state machine goes on. */
+  /** Catches errors of a caller's callback, so that other callers get their answers and the state machine continues. */
   #answer<Answer extends Reply | ClaimReply>(reply: (answer: Answer) => void, answer: Answer): void {
     if (answer.kind === 'refused') for (const observer of this.#observers) observer.refused?.(answer.code)
     try {
       reply(answer)
     } catch (error) {
-      this.#logger.error({ err: error }, 'a caller threw while it took its answer')
+      this.#logger.error({ err: error }, 'a reply callback threw an error')
     }
   }
 }

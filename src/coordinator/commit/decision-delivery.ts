@@ -34,18 +34,18 @@ export interface DecisionDeliveryParts {
   readonly ended?: CoordinatorObserver['ended']
 }
 
-/** A caller that waits until none of some branches is left to acknowledge. */
+/** A caller that waits until the selected branches have acknowledged. */
 interface Waiter {
   readonly which: (record: BranchRecord) => boolean
   readonly wake: () => void
 }
 
 /**
- * The leader's only record of the branches that have not carried out their decision. Every ACK counts here, whether an application, a
- * participant or the resolver ended the branch.
+ * The leader's only record of the branches that have not carried out their decision. Every ACK counts here, whether an
+ * application, a participant or the resolver ended the branch.
  *
- * It sends GLOBAL-COMMIT and GLOBAL-ABORT to participants in other processes, with back-off, until each acknowledges. A local branch is ended by
- * its application, or by the resolver if the application is dead.
+ * It sends GLOBAL-COMMIT and GLOBAL-ABORT to participants in other processes, with back-off, until each acknowledges. A
+ * local branch is finished by its application, or settled by the resolver if the application is dead.
  */
 export class DecisionDelivery {
   readonly #parts: DecisionDeliveryParts
@@ -70,7 +70,7 @@ export class DecisionDelivery {
     this.begin(txid)
   }
 
-  /** Notes which branches the decision is for. `begin` then tells them. */
+  /** Registers the branches that must receive the decision. `begin` then sends it. */
   add(txid: Txid, outcome: Outcome, branches: readonly BranchRecord[], decidingMs?: number): void {
     const decision = outcome.kind === 'committed' ? 'commit' : 'abort'
     this.#undelivered.set(txid, new Delivery(this.#parts, txid, decision, branches, decidingMs))
@@ -80,7 +80,7 @@ export class DecisionDelivery {
     this.#undelivered.get(txid)?.start()
   }
 
-  /** Notes ACKs. Ignores repeats, unknown branches, and branches that do not belong to `from`. */
+  /** Counts ACKs. Ignores repeats, unknown branches, and branches that do not belong to `from`. */
   ack(txid: Txid, branches: readonly BranchId[], from?: string): void {
     const delivery = this.#undelivered.get(txid)
     if (delivery === undefined) return
@@ -113,7 +113,7 @@ export class DecisionDelivery {
     this.#undelivered.delete(txid)
   }
 
-  /** Stops sending when this node no longer leads. The next leader goes on. */
+  /** Stops sending when this node no longer leads. The next leader resumes the delivery. */
   clear(): void {
     for (const delivery of this.#undelivered.values()) delivery.stop()
     this.#undelivered.clear()
@@ -125,7 +125,9 @@ export class DecisionDelivery {
     return this.#undelivered.values()
   }
 
-  /** The unacknowledged branches of the oldest `limit` decisions that this leader knew at the monotonic time `knownMs`. */
+  /**
+   * The unacknowledged branches of the oldest `limit` decisions that this leader knew at the monotonic time `knownMs`.
+   */
   *overdue(knownMs: number, limit = Number.POSITIVE_INFINITY): Iterable<OverdueBranch> {
     let scanned = 0
     for (const delivery of this.#undelivered.values()) {

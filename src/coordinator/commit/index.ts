@@ -1,3 +1,4 @@
+/** Two-phase commit on the leader: request, votes, decision and delivery. */
 export { Coordinator, type CoordinatorParts } from './coordinator.ts'
 export type { CoordinatorStatus } from './coordinator-status.ts'
 export type { OverdueBranch, UndeliveredDecision } from './decision-delivery.ts'

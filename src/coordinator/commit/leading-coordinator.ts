@@ -72,12 +72,12 @@ export interface LeadingCoordinatorParts {
 }
 
 /**
- * The work of a leader in one term, with all volatile state of a coordinator. It ends with the term. The next leader creates a new one from
- * the ledger (`Ledger.pending`).
+ * The work of a leader in one term, with all volatile state of a coordinator. It ends with the term. The next leader
+ * creates a new one from the ledger (`Ledger.pending`).
  *
  * Invariants:
  * 1. P3: it answers with an outcome only from the ledger, so only after the record was applied.
- * 2. A txid has at most one `OpenTransaction`, and that has at most one proposed decision record.
+ * 2. A txid has at most one `PendingDecision`, and that has at most one proposed decision record.
  * 3. Every transaction that is `preparing` in the ledger is open, and its votes are being collected.
  * 4. P9: it proposes no record about a transaction that was begun against another log.
  */
@@ -137,7 +137,8 @@ export class LeadingCoordinator {
   }
 
   /**
-   * Ends the term. Waiting callers get OUTCOME_PENDING if their request may still take effect, and NOT_LEADER if the log never got it.
+   * Ends the term. Waiting callers get OUTCOME_PENDING if their request may still take effect, and NOT_LEADER if the
+   * log never got it.
    */
   end(leader: NodeId | undefined): void {
     this.#ended = true
@@ -204,7 +205,8 @@ export class LeadingCoordinator {
       open.round?.abort('requested', participant)
       return undefined
     }
-    // The caller may not know of an earlier commit request, which the other log or the lost part of this one has granted.
+    // The caller may not know of an earlier commit request, which the other log or the lost part of this one has
+    // committed.
     if (this.#claims.isForeign(txid) || this.#parts.ledger.isLost(txid)) return this.#refuseForeign(reply)
     const known = this.#parts.ledger.answer(txid)
     if (known.kind !== 'unknown') return this.#deliverAbort(txid, branches, { kind: 'outcome', outcome: known })
@@ -215,8 +217,8 @@ export class LeadingCoordinator {
     const { ledger, running } = this.#parts
     const isLost = ledger.isLost(txid)
     const isForeign = this.#claims.isForeign(txid)
-    // No decision exists, but an operator has ordered an end. Participants end their branches themselves, so
-    // the holder of that branch gets the order as its answer.
+    // The decision is unknown, but an operator may have recorded an override. Participants finish their branches
+    // themselves, so the owner of that branch receives the override as its answer.
     const isUndecidable = isLost || isForeign || ledger.isGuarded(txid)
     const ordered = isUndecidable && holder !== undefined ? ledger.ordered(txid, holder) : undefined
     if (ordered !== undefined) return { kind: 'outcome', outcome: ordered }
@@ -244,19 +246,22 @@ export class LeadingCoordinator {
     return this.#abortUnknown(tombstone, reply)
   }
 
-  /** Takes a participant's answer to PREPARE. */
+  /** Counts a participant's answer to PREPARE. */
   vote(txid: Txid, branch: BranchId, vote: Vote, evidence: string | undefined, from?: string): void {
     const open = this.#open.get(txid)
     if (open?.round !== undefined) open.round.vote(branch, vote, evidence, from)
     else this.delivery.resend(txid, branch)
   }
 
-  /** Aborts the transactions that wait for a vote of a participant that is gone for good. Waiting for the deadline would keep locks longer. */
+  /**
+   * Aborts the transactions that wait for a vote of a participant that has left permanently. Waiting for the deadline
+   * would keep locks longer.
+   */
   participantGone(name: string): void {
     for (const { round } of [...this.#open.values()]) round?.gone(name)
   }
 
-  /** Notes that branches have carried out the decision. */
+  /** Records that branches have carried out the decision. */
   ack(txid: Txid, branches: readonly BranchId[], from?: string): void {
     this.delivery.ack(txid, branches, from)
   }
@@ -326,7 +331,8 @@ export class LeadingCoordinator {
     const { participants } = this.#parts
     const unknown = branches.find(({ kind, participant }) => kind !== 'local' && !participants.knows(participant))
     if (unknown !== undefined) {
-      // This participant can neither vote nor get the decision. To abort now, not at the deadline, frees the other branches' locks.
+      // This participant can neither vote nor get the decision. Aborting now instead of at the deadline releases the
+      // other branches' locks.
       return { kind: 'aborted', txid, reason: 'unreachable', participant: causeName(unknown.participant), branches }
     }
     if (branches.every(({ vote }) => vote !== undefined)) return { kind: 'commit', txid, branches }
@@ -355,8 +361,8 @@ export class LeadingCoordinator {
 
   /**
    * P7: a transaction that was presumed aborted names no branches in the log. If a client names them afterwards, it has
-   * told no service, so this leader tells them. A service that it can't reach drops the branch when the transaction's
-   * time is over.
+   * notified no service, so this leader sends them the abort. A service that it can't reach drops the branch at the
+   * transaction's deadline.
    */
   #deliverAbort(txid: Txid, branches: readonly BranchRecord[], answer: Reply): Reply {
     if (answer.kind !== 'outcome' || answer.outcome.kind !== 'aborted' || this.#ended) return answer
@@ -387,8 +393,8 @@ export class LeadingCoordinator {
     if (this.#open.has(txid)) return
     const open = this.#newOpen(txid, branches, undefined)
     // No replica reads a clock, so the log does not contain the remaining time, and the recorded timeout starts again.
-    // If a lost part of the log may have committed the transaction, silence is no reason to abort it: only a
-    // participant's vote is.
+    // If a lost part of the log may have committed the transaction, only a participant's vote may abort it, not a
+    // timeout.
     const hasNoDeadline = this.#parts.ledger.isLost(txid)
     open.round = new VoteRound(this.#roundParts, txid, timeoutMs, branches, hasNoDeadline)
     open.accepted()
@@ -405,9 +411,9 @@ export class LeadingCoordinator {
   #decided(txid: Txid, outcome: Outcome, branches: readonly BranchRecord[]): void {
     const open = this.#open.get(txid)
     const durationMs = open?.waiting ? this.#parts.clock.monotonicMs() - open.arrivedMs : undefined
-    // Without branches to tell, the ledger has already completed the transaction.
+    // If no branch needs the decision, the ledger has already completed the transaction.
     if (branches.length > 0) this.delivery.add(txid, outcome, branches, durationMs)
-    // P1: the answers to participants depend on the branches that the decision covers, so these are noted first.
+    // P1: the answers to participants depend on the branches that the decision covers, so these are registered first.
     this.#close(txid, { kind: 'outcome', outcome })
     // The callers are answered first, because calls to services take a moment to start.
     this.delivery.begin(txid)
@@ -423,7 +429,9 @@ export class LeadingCoordinator {
     this.#checkIdle()
   }
 
-  /** This refusal is final, so the leadership is confirmed first: a deposed leader lacks the claims of its successor. */
+  /**
+   * This refusal is final, so the leadership is confirmed first: a deposed leader lacks the claims of its successor.
+   */
   #refuseForeign(reply: ReplyTo): undefined {
     const { log, answer } = this.#parts
     const deposed = (): void => answer(reply, refusal('NOT_LEADER', log.status().raft.leader))

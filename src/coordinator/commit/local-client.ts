@@ -6,7 +6,7 @@ import type { Coordinator } from './coordinator.ts'
 
 /**
  * The client of a coordinator in the same process (`Concordat.embedded`, tests). A fleet's client follows the leader.
- * This one has no other coordinator to ask, so it repeats a retryable request until `timeoutMs` is over.
+ * This one has no other coordinator to ask, so it repeats a retryable request until `timeoutMs` expires.
  * @param clock measures the timeouts and the pause between two tries
  * @param deadlocks the detector of deadlocks, if there is one
  */
@@ -52,7 +52,7 @@ const PAUSE_MS = 20
 /** How long after its own deadline a coordinator should have answered. */
 const ANSWER_SLACK_MS = 500
 
-/** Repeats a request until its answer is final or its time is over. */
+/** Repeats a request until its answer is final or its timeout expires. */
 async function repeat<Answer extends Reply | ClaimReply>(
   coordinator: Coordinator,
   clock: Clock,
@@ -74,7 +74,10 @@ async function repeat<Answer extends Reply | ClaimReply>(
   }
 }
 
-/** Ends early when the coordinator begins to lead. So the first request needs no timer, which an application's tests may have replaced. */
+/**
+ * Ends early when the coordinator begins to lead. So the first request needs no timer, which an application's tests may
+ * have replaced.
+ */
 async function pause(coordinator: Coordinator, clock: Clock): Promise<void> {
   const { promise, resolve } = deferred()
   const unobserve = coordinator.observe({ leading: () => resolve() })

@@ -8,17 +8,17 @@ import type { BranchRecord, Decision, Outcome, RefusalCode, Vote } from '../../p
 export interface CoordinatorObserver {
   /** This coordinator leads from now on, and continues the open transactions. */
   leading?(term: number): void
-  /** This coordinator does not lead, or no longer. */
+  /** This coordinator is a follower, or has just become one. */
   following?(leader: NodeId | undefined): void
-  /** The leader took a request to commit, which it has not answered yet. A repeat counts again. */
+  /** The leader accepted a commit request, which it has not answered yet. A repeat counts again. */
   requested?(txid: Txid, branches: readonly BranchRecord[], trace: TraceContext | undefined): void
-  /** A participant answered to PREPARE. It may do so twice. */
+  /** A participant answered PREPARE. It may do so twice. */
   voted?(txid: Txid, branch: BranchId, vote: Vote): void
-  /** The resolver or an operator has ended a prepared branch, because its application did not. */
+  /** The resolver or an operator has settled a prepared branch that its application did not finish. */
   recovered?(txid: Txid, branch: BranchId, resource: string, decision: Decision, by: 'resolver' | 'operator'): void
   /** Once for each branch that has ended, with the time since its request. Only one observer may have this. */
   readonly ended?: (participant: string, inDoubtMs: number) => void
-  /** Branches have ended. This may be told twice. */
+  /** Branches have ended. May be called twice for the same branch. */
   acknowledged?(txid: Txid, branches: readonly BranchId[]): void
   /**
    * A decision was applied on the leader. `durationMs` is the time since its first request; undefined when there was

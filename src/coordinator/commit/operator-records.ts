@@ -39,12 +39,12 @@ export class OperatorRecords {
   }
 }
 
-/** Orders of operators that may not have been carried out. Nearly always none, but each ACK must check. */
+/** A cache of the overrides that have no result yet. There are nearly always none, but every ACK must check. */
 export class OpenOverrides {
   #settlements: readonly Settlement[] = []
   #pending: readonly Settlement[] = []
 
-  /** The orders for these branches that are still open. @param settlements a new array after each change */
+  /** Returns those of `branches` that have a pending override. @param settlements a new array after each change */
   of(settlements: readonly Settlement[], txid: Txid, branches: readonly BranchId[]): readonly BranchId[] {
     if (settlements !== this.#settlements) this.#pending = settlements.filter(({ standing }) => standing === 'ordered')
     this.#settlements = settlements
@@ -59,7 +59,10 @@ function isOperatorRecord(command: LedgerCommand): command is OperatorRecord {
   return ['settle', 'settled', 'acknowledged', 'guard'].includes(command.kind)
 }
 
-/** Two orders for one branch in the same millisecond have the same key. Either is in the log then. */
+/**
+ * Two overrides for one branch in the same millisecond have the same key. Both callers are then notified when the first
+ * is applied.
+ */
 function keyOf(record: OperatorRecord): string {
   if (record.kind === 'guard') return `guard/${record.beforeMs}`
   const { kind, txid } = record

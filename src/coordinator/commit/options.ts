@@ -1,14 +1,17 @@
 /** Options of a coordinator. Times are in milliseconds of its clock. */
 export interface CoordinatorOptions {
-  /** The limit of requests and vote rounds without a decision. Beyond it new ones are refused with OVERLOADED. */
+  /**
+   * The maximum number of requests and vote rounds without a decision. Beyond it new ones are refused with OVERLOADED.
+   */
   readonly openMax: number
   /**
-   * The limit of decided transactions with unacknowledged branches. Beyond it new commits are refused with OVERLOADED.
+   * The maximum number of decided transactions with unacknowledged branches. Beyond it new commits are refused with
+   * OVERLOADED.
    */
   readonly undeliveredMax: number
-  /** The limit of records in one log entry. */
+  /** The maximum number of records in one log entry. */
   readonly batchCommandsMax: number
-  /** The limit of one log entry in estimated bytes. A larger record is written alone. */
+  /** The maximum size of one log entry in estimated bytes. A larger record is written alone. */
   readonly batchBytesMax: number
   /** How soon a log that had no room is tried again. It is also tried whenever it applies an entry. */
   readonly backPressureRetryMs: number
@@ -33,7 +36,10 @@ export interface CoordinatorOptions {
   readonly fenceMs: number
   /** A commit whose txid is this far ahead of the leader's clock is refused with TXN_TOO_NEW. */
   readonly aheadMaxMs: number
-  /** How long txids still need no claim when an existing log gets its identity. 0 if no client can have used the log without claims. */
+  /**
+   * How long txids still need no claim when an existing log gets its identity. 0 if no client can have used the log
+   * without claims.
+   */
   readonly unclaimedMs: number
 }
 
@@ -57,6 +63,7 @@ export const COORDINATOR_DEFAULTS: CoordinatorOptions = {
   // Twice the default transaction timeout of 30 s.
   fenceMs: 60_000,
   aheadMaxMs: 3_600_000,
-  // The ledger knows the time of its last transaction only within 8 s. The rest covers a client whose clock is somewhat ahead.
+  // The ledger knows the time of its last transaction only within 8 s. The rest covers a client whose clock is somewhat
+  // ahead.
   unclaimedMs: 20_000,
 }

@@ -11,8 +11,8 @@ export type ParticipantMessage = Extract<ServerMessage, { kind: 'prepare' | 'dec
 export interface ParticipantClient {
   /**
    * Whether a message to this participant can ever arrive. False only if no participant of that name is configured or
-   * registered: then a commit that needs its vote is aborted at once. True for a participant that is temporarily away:
-   * PREPARE is repeated until the deadline.
+   * registered: then a commit that needs its vote is aborted at once. True for a participant that is temporarily
+   * unreachable: PREPARE is repeated until the deadline.
    */
   knows(participant: string): boolean
   /**

@@ -3,7 +3,7 @@ import type { BranchRecord, Reply } from '../../protocol/index.ts'
 import type { LedgerProposer } from './proposal-queue.ts'
 import type { VoteRound } from './vote-round.ts'
 
-/** Takes a caller's answer. The coordinator calls it once and synchronously, so it must be quick. */
+/** Receives the reply to a request. The coordinator calls it once and synchronously, so it must be quick. */
 export type ReplyTo = (reply: Reply) => void
 
 /** Answers the waiting callers of a transaction when the log refuses its record. */

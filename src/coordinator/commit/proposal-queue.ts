@@ -36,7 +36,8 @@ export interface ProposalQueueParts {
 type RefusedProposal = Extract<ProposeResult, { kind: 'refused' }>
 
 /**
- * Puts the records of one turn into as few log entries as possible, in order. Records wait here for a while when the log has no room.
+ * Puts the records of one turn into as few log entries as possible, in order. Records wait here for a while when the
+ * log has no room.
  */
 export class ProposalQueue {
   readonly #parts: ProposalQueueParts
@@ -67,7 +68,7 @@ export class ProposalQueue {
     this.#parts.schedule(this.#flushScheduled)
   }
 
-  /** Drops the records that the log has not accepted, without a call to their callers. */
+  /** Drops the records that the log has not accepted, without notifying their callers. */
   clear(): void {
     this.#proposals = []
     this.#resume()
@@ -80,7 +81,7 @@ export class ProposalQueue {
 
   /** Offers all records to the log, until it refuses one. */
   flush(): void {
-    // The log may apply records during the call and so lead here again.
+    // The log may apply records during the call and so re-enter this method.
     if (this.#flushing) return
     this.#flushing = true
     const refused = this.#offerAll()

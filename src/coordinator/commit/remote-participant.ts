@@ -8,12 +8,16 @@ import type {
 } from '../../databases/sql/index.ts'
 import type { Decision, Vote } from '../../protocol/index.ts'
 
-/** A holder's answer to a decision. `endedOtherwise`: the branch had already ended against it, or in an unknown way (`none`). */
+/**
+ * A participant's answer to a decision. `endedOtherwise`: the branch had already ended against it, or in an unknown way
+ * (`none`).
+ */
 export type DecisionAnswer = SettleResult | { readonly kind: 'endedOtherwise'; readonly found: Evidence }
 
 /**
- * A place that holds branches, and that the coordinators call: a database, or a service with a URL. It mirrors the `RemoteParticipant` of a
- * participant's own process. A holder keeps no books and repeats nothing: the leader does both, in the same way for every kind.
+ * A participant that the coordinators call: a database, or a service with a URL. It is the counterpart of
+ * `LocalParticipant` in a participant's own process. It keeps no state and does not retry: the leader does both, in the
+ * same way for every kind.
  *
  * A call that throws is neither a vote nor an acknowledgement.
  */
@@ -32,17 +36,23 @@ export interface RemoteParticipant {
   ): Promise<{ readonly vote: Vote; readonly evidence?: string | undefined }>
   /** Phase two. Repeats are harmless. */
   decide(branch: BranchIdentity, decision: Decision, trace?: TraceContext): Promise<DecisionAnswer>
-  /** The branches of `cluster` that wait for a decision. A database also lists those of other clusters, which may be orphans. */
+  /**
+   * The branches of `cluster` that wait for a decision. A database also lists those of other clusters, which may be
+   * orphans.
+   */
   inDoubt(cluster: ClusterId): Promise<readonly PreparedBranch[]>
-  /** What a database can prove about branches that have ended. A service has no use for it, because it acknowledges its branches. */
+  /**
+   * What a database can prove about branches that have ended. A service has no use for it, because it acknowledges its
+   * branches.
+   */
   readonly ended?: Pick<PreparedBranches, 'evidence' | 'forgetEvidence' | 'witnesses' | 'witnessed'>
-  /** Verifies the proof of this holder's vote that an application sent. Left out: it gives no proofs. */
+  /** Verifies the proof of this participant's vote that an application sent. Undefined if it issues no proofs. */
   isVote?(gid: Gid, proof: string): boolean
 }
 
 /**
- * A database as a holder. Only the session that did the work can prepare a branch, so the vote is a look whether it has:
- * `PREPARE TRANSACTION` in a failed transaction rolls back without an error.
+ * Adapts a database to RemoteParticipant. Only the session that did the work can prepare a branch, so `vote` verifies
+ * that the branch is prepared: `PREPARE TRANSACTION` in a failed transaction rolls back without an error.
  */
 export function remoteDatabase({
   name,

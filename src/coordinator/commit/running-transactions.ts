@@ -5,7 +5,7 @@ import type { Txid } from '../../base/index.ts'
  *
  * Presumed abort treats a transaction that the log does not know as one whose application died. A PREPARE that takes
  * longer than the resolver's grace time looks the same from outside, so applications report the transactions that they
- * have been running for more than a moment. A report counts until the next one, or until the connection ends: a dead
+ * have been running for more than a moment. A report is valid until the next one, or until the connection ends: a dead
  * application keeps no locks.
  *
  * Every coordinator gets the reports, not only the leader, so that a new leader has them at once. Nothing is

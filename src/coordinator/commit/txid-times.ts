@@ -13,8 +13,8 @@ export interface TxidTimesParts {
 }
 
 /**
- * Finished transactions are kept in memory. When there are this many times `keepCount`, the leader trusts the clocks at
- * once instead of waiting for a day to see whether a leap ahead was right.
+ * Finished transactions are kept in memory. When their number exceeds `keepCount` by this factor, the leader trusts the
+ * clocks at once instead of waiting a day to confirm a forward jump.
  */
 const HELD_FACTOR = 10
 
@@ -44,7 +44,7 @@ export class TxidTimes {
     return refusal(
       'TXN_TOO_NEW',
       undefined,
-      `the txid was made ${seconds} s ahead of this coordinator’s clock, so nothing was done; set the clocks of client and coordinators right, then begin a new transaction`,
+      `the txid was made ${seconds} s ahead of this coordinator’s clock, so nothing was done; set the clocks of client and coordinators correctly, then begin a new transaction`,
     )
   }
 

@@ -41,7 +41,7 @@ export class VoteRound {
   /**
    * The time for the votes begins now, but PREPARE is sent only after `start`.
    *
-   * @param isPatient whether to wait for every vote without a deadline
+   * @param hasNoDeadline whether to wait for every vote without a deadline
    */
   constructor(
     parts: VoteRoundParts,
@@ -72,11 +72,12 @@ export class VoteRound {
     else this.#send()
   }
 
-  /** Takes a participant's vote. Ignores repeats, unknown branches, and branches that do not belong to `from`. */
+  /** Counts a participant's vote. Ignores repeats, unknown branches, and branches that do not belong to `from`. */
   vote(branch: BranchId, vote: Vote, evidence: string | undefined, from?: string): void {
     const record = this.#missing.get(branch)
     if (from !== undefined && record?.participant !== from) return
-    // Before the start the log may still refuse the transaction, so there must be no verdict. PREPARE will bring this vote again.
+    // Before the start the log may still refuse the transaction, so there must be no verdict. PREPARE will bring this
+    // vote again.
     if (record === undefined || this.#ended || !this.#started) return
     hit('coordinator.vote.before-count', this.#txid)
     this.#count(record, vote, evidence)
@@ -94,7 +95,7 @@ export class VoteRound {
     if (this.#missing.size === 0) this.#end({ kind: 'commit', branches: [...this.#branches.values()] })
   }
 
-  /** Ends the round with `abort` if it lacks a vote of this participant, which is gone for good. */
+  /** Ends the round with `abort` if it lacks a vote of this participant, which has left permanently. */
   gone(participant: string): void {
     if (this.#hasNoDeadline) return
     for (const record of this.#missing.values()) {
@@ -102,7 +103,7 @@ export class VoteRound {
     }
   }
 
-  /** Ends the round with `abort` for a reason from outside. */
+  /** Ends the round with `abort` for an external reason. */
   abort(reason: AbortReason, participant: string | undefined): void {
     if (!this.#ended) this.#end({ kind: 'abort', reason, participant })
   }

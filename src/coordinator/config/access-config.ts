@@ -9,13 +9,16 @@ const names = oneOrMore(z.array(z.string().min(1)))
 
 const token = z.strictObject({
   name: z.string().min(1),
-  // Not for coordinators: these identify themselves with their server certificate.
+  // Coordinators have no tokens: they authenticate with their server certificate.
   role: z.enum(ROLES).exclude(['coordinator']),
   /** Only the hash is configured, so that a configuration file does not reveal the token. */
   sha256: z.string().regex(/^[0-9a-fA-F]{64}$/, 'expected 64 hexadecimal digits: printf %s "$TOKEN" | sha256sum'),
 })
 
-/** A certificate's serial number as `openssl x509 -serial` or `-text` prints it. It has at most 20 bytes (RFC 5280 §4.1.2.2). */
+/**
+ * A certificate's serial number as `openssl x509 -serial` or `-text` prints it. It has at most 20 bytes (RFC 5280
+ * §4.1.2.2).
+ */
 const serial = z
   .string()
   .transform(normalSerial)
@@ -25,7 +28,7 @@ const serial = z
       .regex(/^[0-9A-F]{1,40}$/, 'expected a serial number in hexadecimal: openssl x509 -noout -serial -in FILE'),
   )
 
-/** One spelling for each serial number: upper case, without separators and leading zeros. */
+/** The canonical form of a serial number: upper case, without separators and leading zeros. */
 export function normalSerial(text: string): string {
   return text
     .toUpperCase()
@@ -33,7 +36,7 @@ export function normalSerial(text: string): string {
     .replace(/^(SERIAL=|0X)?0*(?=.)/, '')
 }
 
-/** Certificate names and tokens for each role. Every certificate has the roles that list no names. */
+/** Certificate names and tokens for each role. A role that lists none is granted to every certificate. */
 export const accessSchema = z.strictObject({
   coordinator: names.optional(),
   application: names.optional(),
@@ -42,17 +45,17 @@ export const accessSchema = z.strictObject({
   operator: names.optional(),
   tokens: z.array(token).default([]),
   /**
-   * Certificates without any role. Not by fingerprint: the holder of an ECDSA certificate can change its signature, and
-   * so its fingerprint, without invalidating it.
+   * Serial numbers of revoked certificates. Fingerprints would not do: the owner of an ECDSA certificate can change its
+   * signature, and so its fingerprint, without invalidating it.
    */
   revoked: oneOrMore(z.array(serial)).optional(),
-  /** Which orders of operators need a second person. */
+  /** Which overrides need the approval of a second operator. */
   approvals: z.enum(['none', 'againstDecision']).optional(),
 })
 
 export type AccessConfig = z.output<typeof accessSchema>
 
-/** The keys that say which callers are let in. */
+/** The configuration keys that control access. */
 export interface AccessKeys {
   readonly access?: AccessConfig | undefined
   readonly tls?: { readonly ca?: string | undefined } | undefined
@@ -69,7 +72,7 @@ export function checkAccessConfig({ access, tls }: AccessKeys, report: ReportIss
       report(`access.${role}`, 'lists certificate names, which need mutual TLS; set tls.ca, or use tokens')
   if ((access?.revoked?.length ?? 0) > 0 && tls?.ca === undefined)
     report('access.revoked', 'lists certificates, which need mutual TLS; set tls.ca')
-  // Without names of operators, every certificate could be the second person.
+  // Unless operators are named, the owner of any certificate could approve an override.
   if (access?.approvals === 'againstDecision' && !isReserved(access, 'operator'))
     report(
       'access.approvals',

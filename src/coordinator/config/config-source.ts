@@ -4,7 +4,7 @@ import { parseYaml } from './config-yaml.ts'
 
 export type Path = readonly PropertyKey[]
 
-/** A mistake at a key; a subset of zod's issues. */
+/** A problem at a key; a subset of zod's issues. */
 export interface ConfigIssue {
   readonly path: Path
   readonly message: string
@@ -105,7 +105,10 @@ function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** A copy of `parent` with `value` at `path`. A parent that has no keys stays as it is, so that the schema reports it. */
+/**
+ * A copy of `parent` with `value` at `path`. A parent that is not a mapping is left unchanged, so that the schema
+ * reports it.
+ */
 function withValue(parent: unknown, [key, ...rest]: readonly string[], value: unknown): unknown {
   if (key === undefined) return value
   const record = parent ?? {}

@@ -5,7 +5,7 @@ type Environment = Readonly<Record<string, string | undefined>>
 /** Matches `${NAME}`, `${NAME:-default}` and malformed variants. */
 const VARIABLE = /\$\{(\w+)(?::-([^}]*))?\}|\$\{[^}]*\}/g
 
-/** Replaces `${NAME}` in every text. @throws ConfigError with every text where that fails */
+/** Replaces `${NAME}` in every string. @throws ConfigError that lists every string where this fails */
 export function interpolate(value: unknown, environment: Environment, source: ConfigSource): unknown {
   const issues: ConfigIssue[] = []
   const filled = mapStrings(value, (text, path) =>
@@ -15,7 +15,7 @@ export function interpolate(value: unknown, environment: Environment, source: Co
   return filled
 }
 
-/** A copy of `value` in which `change` has replaced every text. */
+/** A copy of `value` in which `change` has replaced every string. */
 export function mapStrings<T>(value: T, change: (text: string, path: Path) => string, path: Path = []): T {
   if (typeof value === 'string') return change(value, path) as T
   if (Array.isArray(value)) return value.map((item, index) => mapStrings(item, change, [...path, index])) as T
@@ -42,8 +42,8 @@ function interpolateString(text: string, environment: Environment, report: (mess
 }
 
 /**
- * Converts values to the types that the schema expects: variables and quotes turn numbers and switches into strings, and
- * YAML reads `cluster: 007` as a number.
+ * Converts values to the types that the schema expects: variables and quotes turn numbers and booleans into strings,
+ * and YAML reads `cluster: 007` as a number.
  *
  * @returns whether a value changed, so that the schema must check again
  */
@@ -74,7 +74,7 @@ function childOf(value: unknown, key: PropertyKey): unknown {
 /** Undefined if the value can't be converted or already has the type. */
 function convert(value: unknown, expected: string | undefined, sourceText: () => string | undefined): unknown {
   if (expected === 'string') return typeof value === 'number' || typeof value === 'boolean' ? sourceText() : undefined
-  // A single item needs no brackets, also if it looks like a number.
+  // A single item needs no brackets, even if it looks like a number.
   if (expected === 'array' && typeof value === 'number') return sourceText()
   if (typeof value !== 'string') return undefined
   if (expected === 'boolean') return parseBoolean(value)

@@ -13,10 +13,10 @@ const ADVICE: Partial<Record<YAMLError['code'], string>> = {
 }
 
 /**
- * Parses a configuration file. Messages name the place but do not quote the line, which may contain a password.
+ * Parses a configuration file. Messages give the position but do not quote the line, which may contain a password.
  *
- * @param lines is filled with the starts of the lines
- * @throws ConfigError for the first mistake
+ * @param lines receives the offset of each line
+ * @throws ConfigError for the first error
  */
 export function parseYaml(name: string, text: string, lines: LineCounter): { document: Document; value: unknown } {
   let problem: YamlProblem | undefined
@@ -25,7 +25,7 @@ export function parseYaml(name: string, text: string, lines: LineCounter): { doc
     problem = syntaxProblem(document) ?? structureProblem(document)
     if (problem === undefined) return { document, value: document.toJS() }
   } catch (cause) {
-    // The library's limits, such as that of aliases which expand to other aliases.
+    // The library throws when one of its limits is exceeded, for example by nested aliases.
     throw new ConfigError(`${name}: can't be read as YAML: ${toError(cause).message}`, { cause })
   }
   const { line, col } = lines.linePos(problem.offset)
@@ -44,7 +44,7 @@ function syntaxProblem({ errors, warnings }: Document): YamlProblem | undefined 
   return { offset: pos[0], message: ADVICE[code] === undefined ? message : `${message}; ${ADVICE[code]}` }
 }
 
-/** Finds what parses, but does not convert to a tree of plain values. */
+/** Finds valid YAML that does not convert to a tree of plain values. */
 function structureProblem(document: Document): YamlProblem | undefined {
   let problem: YamlProblem | undefined
   const found = (node: unknown, message: string): symbol => {
@@ -66,7 +66,7 @@ function structureProblem(document: Document): YamlProblem | undefined {
   return problem
 }
 
-/** Mistakes that come from copying a web page, and that the library's message does not explain. */
+/** A hint for errors that come from copying a web page, which the library's message does not explain. */
 function pastingHint(text: string, fromLine: number): string {
   if (/^```/m.test(text)) return '\nRemove the lines with ```, which belong to Markdown.'
   const odd = text.split('\n').findIndex((line, index) => index >= fromLine - 1 && line.includes('\u00a0'))

@@ -101,7 +101,7 @@ const tls = z.strictObject({
   ca: z.string().optional(),
 })
 
-/** The configuration file of `concordat serve`. Every key has its line in docs/reference/configuration.md. */
+/** The configuration file of `concordat serve`. Every key is documented in docs/reference/configuration.md. */
 export const configSchema = z
   .strictObject({
     cluster: checkedBy(z.string(), parseClusterId),
@@ -120,7 +120,7 @@ export const configSchema = z
       .strictObject({
         heartbeatMs: milliseconds.optional(),
         electionTimeoutMs: milliseconds.default(300),
-        // The largest entry of any leader must fit in.
+        // A segment must hold the largest entry that any leader can write.
         segmentBytes: count
           .min(4 * MIB, 'expected at least 4194304 (4 MiB)')
           .max(1024 * MIB, 'expected at most 1073741824 (1 GiB)')
@@ -166,7 +166,7 @@ export const configSchema = z
     traces: tracesSchema.optional(),
     /** Transactions and the console over HTTP; see docs/reference/http.md. */
     http: gatewaySchema.optional(),
-    /** How long a coordinator that is told to stop waits until the others are a majority without it; 0: not at all. */
+    /** How long a stopping coordinator waits for the others to form a majority without it; 0 disables the wait. */
     stop: z
       .strictObject({ waitMs: z.int('expected whole milliseconds').min(0).max(3_600_000).default(30_000) })
       .prefault({}),
@@ -175,7 +175,7 @@ export const configSchema = z
   .refine((config) => !lacksData(config), {
     path: ['data'],
     message: 'Invalid input: expected string, received undefined',
-    // Also when other keys have mistakes, so that all of them are named at once.
+    // Runs even if other keys are invalid, so that all problems are reported at once.
     when: ({ value }) => typeof value === 'object',
   })
   .superRefine(
@@ -211,7 +211,7 @@ export const configSchema = z
     }),
   )
 
-/** Picks this machine's number from a file that all machines share: `{ host: number, … }`. */
+/** Selects this machine's node id from a map that all machines share: `{ host: id, … }`. */
 function ofThisHost(given: number | Readonly<Record<string, number>>, context: z.RefinementCtx): unknown {
   if (typeof given !== 'object' || given === null) return given
   const host = hostname()

@@ -1,15 +1,18 @@
+/** The table of `witness: true`. */
+const DEFAULT_WITNESS_TABLE = 'concordat_witness'
+
 /** The drivers' default ports. */
 const DEFAULT_PORTS: Readonly<Record<string, string>> = { 'postgres:': '5432', 'postgresql:': '5432' }
 const MYSQL_PORT = '3306'
 
 /**
  * scheme://user:password@host:port/database?key=value. A password may contain any character: the host begins after the
- * first @ that leaves a well-formed rest.
+ * first @ that is followed by a well-formed remainder.
  */
 const URL_PARTS =
   /^(?<scheme>\w+:)\/\/(?:(?<user>[^:]*?)(?::(?<password>.*?))?@)??(?<host>\[[^\]]+\]|[^@:/?#[\]]*)(?<port>:\d+)?(?<path>\/[^@?#]*)?(?:\?(?<query>[\w.-]+=.*)?)?$/s
 
-/** Query keys with which clouds and frameworks name a Unix socket. */
+/** Query parameters in which cloud providers and frameworks specify a Unix socket. */
 const SOCKET_KEYS = ['host', 'socketPath', 'socket', 'unix_socket', 'unix_sock']
 
 /** MySQL's `ssl-mode` values as settings of the driver, which ignores `ssl-mode`. */
@@ -21,7 +24,7 @@ const SSL_MODES: Readonly<Record<string, string>> = {
 
 /**
  * Converts a database URL to a form that both drivers understand. Accepts Unix sockets without a host, and passwords
- * with unescaped special characters. Undefined if the text is not a URL.
+ * with unescaped special characters. Undefined if the string is not a URL.
  */
 export function readDatabaseUrl(text: string): string | undefined {
   const parts = URL_PARTS.exec(text.trim())?.groups
@@ -83,12 +86,9 @@ function escaped(text: string): string {
   }
 }
 
-/** The table of `witness: true`. */
-const DEFAULT_TABLE = 'concordat_witness'
-
 /**
- * The witness table that a database's configuration asks for, quoted and with its database, because the sessions of programs
- * may have another default one. Undefined where none is asked for.
+ * The configured witness table, quoted and qualified with its database, because an application's session may have
+ * another default database. Undefined if none is configured.
  */
 export function configuredWitnessTable({
   url,
@@ -98,7 +98,7 @@ export function configuredWitnessTable({
   readonly witness?: boolean | string | undefined
 }): string | undefined {
   if (witness === undefined || witness === false) return undefined
-  const name = witness === true ? DEFAULT_TABLE : witness
+  const name = witness === true ? DEFAULT_WITNESS_TABLE : witness
   const database = decodeURIComponent(new URL(url).pathname.slice(1))
   const parts = name.includes('.') || database === '' ? name.split('.') : [database, name]
   return parts.map((part) => `\`${part.replaceAll('`', '``')}\``).join('.')

@@ -6,7 +6,7 @@ import { address, oneOrMore, type ReportIssue } from './schema-helpers.ts'
 
 const hostName = z.string().regex(/^[\w.-]+$/, 'expected a host name without a port, for example concordat.internal')
 
-/** Where the HTTP gateway listens. */
+/** The configuration of the HTTP gateway. */
 export const gatewaySchema = z.strictObject({
   listen: address,
   /** Host names under which callers reach it, besides IP addresses and those in `members`. */
@@ -17,7 +17,10 @@ interface GatewayKeys extends AccessKeys {
   readonly http?: { readonly listen: string } | undefined
 }
 
-/** Why the gateway may not start. It decides transactions, so unauthenticated callers must not reach it. */
+/**
+ * Rejects an unsafe gateway configuration. The gateway decides transactions, so unauthenticated callers must not reach
+ * it.
+ */
 export function checkGateway({ http, tls, access }: GatewayKeys, report: ReportIssue): void {
   if (http === undefined) return
   const key = 'http.listen'

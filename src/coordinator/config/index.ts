@@ -1,3 +1,4 @@
+/** The configuration file: its schema, and how it is loaded. */
 export type { AccessConfig, AccessKeys, CallerRole } from './access-config.ts'
 export { checkAccessConfig, isReserved, normalSerial, ROLES } from './access-config.ts'
 export type { ServerConfig, ServerConfigInput } from './config.ts'

@@ -14,7 +14,7 @@ const FILE_BYTES_MAX = 4 * 1024 * 1024
  * resolves relative paths from the file's directory.
  *
  * @param file undefined if flags set every key
- * @throws ConfigError with all mistakes, not only the first
+ * @throws ConfigError that lists every problem, not only the first
  */
 export function loadConfig(
   file: string | undefined,
@@ -52,7 +52,7 @@ function readText(file: string): string {
   throw new ConfigError(`${file} is larger than 4 MiB, the limit of a configuration file; check the path`)
 }
 
-/** Also for pipes and devices, which have no size. @throws ConfigError */
+/** Reads at most `bytesMax` bytes. Works for pipes and devices, which have no size. @throws ConfigError */
 function readStart(file: string, bytesMax: number): Buffer {
   let descriptor: number | undefined
   try {
@@ -74,7 +74,12 @@ function readStart(file: string, bytesMax: number): Buffer {
 /** The keys that are paths. */
 const PATH_KEY = /^(data|(log\.)?tls\.\w+|participants\.\d+\.ca)$/
 
-/** Refuses `$HOME/…`, which only a shell expands: here it would become a directory named `$HOME`. @throws ConfigError */
+/**
+ * Resolves the paths in a configuration. Rejects `$HOME/…`, which only a shell expands: here it would name a directory
+ * `$HOME`.
+ *
+ * @throws ConfigError
+ */
 function withAbsolutePaths<Config>(config: Config, base: string, source: ConfigSource): Config {
   const issues: ConfigIssue[] = []
   const absolute = mapStrings(config, (text, path) => {

@@ -1,7 +1,7 @@
 import * as z from 'zod'
 import type { ReportIssue } from './schema-helpers.ts'
 
-/** What a configuration without a data directory has in its place. */
+/** The value of `data` if no data directory is configured. */
 export const NO_DATA = ''
 
 const URL_RULE = 'expected the URL of a client port, for example https://10.0.0.1:2379'
@@ -13,7 +13,7 @@ function readEndpoints(given: readonly string[] | string): unknown {
   return typeof given === 'string' ? given.split(',').map((each) => each.trim()) : given
 }
 
-/** Where the decisions are kept, and what is logged about it. */
+/** The `log` section: the backend of the decision log, and the logger's level. */
 export const logSchema = z
   .strictObject({
     level: z.enum(['debug', 'info', 'warn', 'error', 'silent']).default('info'),

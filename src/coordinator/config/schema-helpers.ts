@@ -1,7 +1,9 @@
 import * as z from 'zod'
 import { MalformedIdError } from '../../base/index.ts'
 
-/** `host:port`, with IPv6 hosts in brackets. A mistake ends the checks, because later ones parse the address. */
+/**
+ * `host:port`, with IPv6 hosts in brackets. An invalid address aborts the validation, because later checks parse it.
+ */
 export const address = z
   .string()
   .regex(/^(\[[0-9A-Fa-f:]+\]|[^:\s]+):\d{1,5}$/, {
@@ -15,10 +17,10 @@ export function oneOrMore<List extends z.ZodType>(list: List) {
   return z.preprocess((given: readonly string[] | string) => (typeof given === 'string' ? [given] : given), list)
 }
 
-/** Reports a mistake at a key, such as `participants.0.name`, below the value that is being checked. */
+/** Reports a problem at a key, such as `participants.0.name`, relative to the value that is being validated. */
 export type ReportIssue = (key: string, message: string) => void
 
-/** Makes a check of several keys against each other fit `superRefine`. */
+/** Adapts a check that spans several keys to `superRefine`. */
 export function acrossKeys<T>(check: (value: T, report: ReportIssue) => void) {
   return (value: T, context: z.RefinementCtx): void =>
     check(value, (key, message) => {

@@ -25,7 +25,7 @@ interface HttpKeys {
   readonly plainHttp: boolean
 }
 
-/** Checks the keys of one service against each other. */
+/** Checks that the keys of one service are consistent. */
 export function checkServiceConfig({ url, secret, token, ca, plainHttp }: HttpKeys, report: ReportIssue): void {
   if (secret !== undefined && token !== undefined) report('token', 'set either secret or token, not both')
   for (const [key, value] of Object.entries({ secret, token, ca })) {

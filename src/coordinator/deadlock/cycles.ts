@@ -123,7 +123,7 @@ function reachable(
 }
 
 /**
- * The cycles among these edges. Each has another victim: once a transaction is one cycle's victim, it belongs to no
+ * The cycles among these edges. Each has a different victim: once a transaction is one cycle's victim, it belongs to no
  * later cycle.
  */
 export function cyclesOf(edges: Iterable<WaitEdge>): readonly Cycle[] {
@@ -137,7 +137,8 @@ export function cyclesOf(edges: Iterable<WaitEdge>): readonly Cycle[] {
   const lengthOf = (waiter: Txid): number => graph.deadlockOf(waiter)?.cycle.length ?? 0
   const waiters = [...new Set([...between.values()].map((edge) => edge.waiter))]
   const lengths = new Map(waiters.map((waiter) => [waiter, lengthOf(waiter)]))
-  // Shortest first: a transaction that only queues for a lock of a deadlock is on a longer cycle, which ends with the shorter one.
+  // Shortest first: a transaction that only queues for a lock of a deadlock is on a longer cycle, which ends with the
+  // shorter one.
   for (const waiter of waiters.sort((a, b) => lengths.get(a)! - lengths.get(b)!)) {
     for (let found = graph.deadlockOf(waiter); found !== undefined; found = graph.deadlockOf(waiter)) {
       const { cycle, victim } = found

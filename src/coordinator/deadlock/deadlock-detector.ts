@@ -7,7 +7,7 @@ import { type ReportedTransaction, WaitRegistry, type WaitSource } from './wait-
 
 /** What a detector has found since it was created. */
 export interface DeadlockStatus {
-  /** The number of transactions that it told to abort. */
+  /** The number of transactions that it chose as victims. */
   readonly found: number
   /** The number of transactions that wait for a lock now, as applications report. */
   readonly waiting: number
@@ -40,17 +40,17 @@ const SNAPSHOT_EVERY_MS = 150
  */
 const IDLE_SNAPSHOT_EVERY_MS = 300
 /**
- * The pause after a snapshot is this many times as long as the snapshot took, so that slow databases are not slowed
- * down further.
+ * The pause after a snapshot is at least its duration times this factor, so that slow databases are not slowed down
+ * further.
  */
 const PAUSE_FACTOR = 4
-/** If a transaction that was told to abort still waits after this time, in ms, it is considered again. */
+/** If a victim still waits after this time, in ms, it is considered again. */
 const ABORTING_MS = 2_000
 
 const NOTHING: WaitSnapshot = { databases: new Map(), stores: new Map() }
 
 /**
- * Finds transactions that wait for each other in different participants, and tells the youngest to abort.
+ * Finds transactions that wait for each other in different participants, and asks the youngest to abort.
  *
  * It does nothing until applications report that transactions have waited for a while in at least two participants.
  * Then it asks those databases which session waits for which, and asks applications and joined services about unknown
@@ -58,13 +58,13 @@ const NOTHING: WaitSnapshot = { databases: new Map(), stores: new Map() }
  * 1. two consecutive snapshots contain each of its waits, and
  * 2. after the second one, every transaction in it was reported again with the same statement.
  *
- * Nothing of this is replicated, and it decides nothing: a transaction is aborted by its own application.
+ * None of this is replicated, and it decides nothing: a transaction is aborted by its own application.
  */
 export class DeadlockDetector {
   readonly #parts: DeadlockDetectorParts
   readonly #lockWaits: LockWaitClient
   readonly #registry = new WaitRegistry()
-  /** The transactions that were told to abort, and when. */
+  /** The victims, and when each was asked to abort. */
   readonly #victims = new Map<Txid, number>()
   /** The last snapshot. */
   #seen = NOTHING
@@ -113,7 +113,7 @@ export class DeadlockDetector {
     if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
   }
 
-  /** Every report asks for a snapshot. Without reports no transaction waits. */
+  /** Every report triggers a snapshot. Without reports, no transaction is waiting. */
   #scheduleSnapshot(): void {
     if (this.#timer !== undefined || this.#isTakingSnapshot) return
     const waitMs = Math.max(0, this.#lastSnapshotMs + this.#pauseMs - this.#nowMs())
@@ -150,18 +150,22 @@ export class DeadlockDetector {
     if (unknown.length > 0) owners.ask(unknown.slice(0, WAITS_MAX))
   }
 
-  /** A process reports its own dying transactions, and closes their sessions afterwards. */
+  /**
+   * Cancels the blocked statements of aborting transactions. It uses the reports of single processes, because each
+   * process reports its own aborting transactions and then closes their sessions.
+   */
   #cancelAborting(): void {
     this.#lockWaits.cancelAborting(this.#registry.parts(this.#nowMs()), this.#seen.databases)
   }
 
-  /** @returns whether the snapshot contains nothing like a deadlock */
+  /** @returns whether the snapshot contains no cycle and no aborting transaction */
   #compare(seen: WaitSnapshot): boolean {
     const nowMs = this.#nowMs()
     for (const [txid, atMs] of this.#victims) if (nowMs - atMs > ABORTING_MS) this.#victims.delete(txid)
     const reported = [...this.#reported().values()].map(({ transaction }) => transaction)
     const edges = edgesOf(reported, seen)
-    // A dying transaction no longer waits, but other transactions may wait through it, so its edges are computed, too.
+    // An aborting transaction no longer waits, but other transactions may wait through it, so its edges are computed,
+    // too.
     const aborting = new Set(
       reported.flatMap(({ txid, isDying }) => (isDying || this.#victims.has(txid) ? [txid] : [])),
     )
@@ -173,7 +177,10 @@ export class DeadlockDetector {
     return aborting.size === 0 && cyclesOf(active).length === 0
   }
 
-  /** Tells the victims of confirmed cycles to abort: every transaction in such a cycle was reported again since. */
+  /**
+   * Asks the victims of confirmed cycles to abort. A cycle is confirmed when each of its transactions was reported
+   * again after the snapshot.
+   */
   #abortConfirmed(reported: ReadonlyMap<Txid, ReportedTransaction>): void {
     const { cycles, report } = this.#suspects
     if (cycles.length === 0) return
@@ -216,7 +223,8 @@ function isWaiting({ transaction }: ReportedTransaction): boolean {
 /**
  * Each participant with the sessions to ask for; undefined when there can't be a deadlock that no database finds by
  * itself.
- * @param hasJoinedServices whether a transaction may have several sessions in one database, through services that joined
+ * @param hasJoinedServices whether a transaction may have several sessions in one database, through services that
+ * joined
  */
 function sessionsToQuery(
   reported: Iterable<ReportedTransaction>,

@@ -11,11 +11,11 @@ export interface LockWaitClientParts {
 
 /** The pause after a database could not be asked, in ms. */
 const RETRY_MS = 5_000
-/** The limit of the database names that are remembered, so that each is logged once. */
+/** The maximum number of unknown database names to remember, so that each is logged once. */
 const NAMED_MAX = 100
 
 /**
- * Asks databases which session waits for which, and ends statements in them. Failures are logged, because no caller
+ * Asks databases which session waits for which, and cancels statements in them. Failures are logged, because no caller
  * waits for them.
  */
 export class LockWaitClient {
@@ -23,7 +23,7 @@ export class LockWaitClient {
   readonly #sources: ReadonlyMap<string, LockWaitSource>
   readonly #retryAtMs = new Map<string, number>()
   readonly #unknown = new Set<string>()
-  /** Waits whose end was requested. */
+  /** Waits for which a cancellation was sent. */
   readonly #cancelled = new Set<string>()
 
   constructor(parts: LockWaitClientParts) {
@@ -33,7 +33,7 @@ export class LockWaitClient {
     )
   }
 
-  /** The waits in each database that can be asked. @param places the sessions to ask for, by the database's name */
+  /** The waits in each database that can be asked. @param byDatabase the sessions to ask for, by the database's name */
   async ask(byDatabase: ReadonlyMap<string, readonly string[]>): Promise<ReadonlyMap<string, readonly LockWait[]>> {
     const found = await Promise.all(
       [...byDatabase].map(async ([name, sessions]) => [name, await this.#askOne(name, sessions)] as const),
@@ -42,8 +42,8 @@ export class LockWaitClient {
   }
 
   /**
-   * Ends the statements in which dying transactions wait, because a database does not notice that its client has given
-   * up.
+   * Cancels the blocked statements of aborting transactions, because a database does not notice that its client has
+   * given up.
    */
   cancelAborting(reported: Iterable<ReportedTransaction>, seen: ReadonlyMap<string, readonly LockWait[]>): void {
     let isAnyAborting = false
@@ -70,7 +70,7 @@ export class LockWaitClient {
       this.#retryAtMs.set(name, this.#parts.clock.monotonicMs() + RETRY_MS)
       this.#parts.logger.warn(
         { resource: name, err: toError(thrown) },
-        'the database does not say which session waits for which, so deadlocks over it are not found now; see docs/transactions.md',
+        'could not read the lock waits of this database, so deadlocks that involve it are not detected for now; see docs/transactions.md',
       )
       return undefined
     }
@@ -84,7 +84,7 @@ export class LockWaitClient {
     lockWaits.cancel(wait).catch((thrown) => {
       this.#parts.logger.warn(
         { resource: name, txid, err: toError(thrown) },
-        'the statement of a transaction that died in a deadlock could not be ended; its locks stay until it ends by itself; see docs/transactions.md',
+        'could not cancel the statement of a deadlock victim; it keeps its locks until the statement ends; see docs/transactions.md',
       )
     })
   }
@@ -94,7 +94,7 @@ export class LockWaitClient {
     this.#unknown.add(name)
     this.#parts.logger.warn(
       { resource: name },
-      'transactions wait in a database that is not among the resources of this coordinator, so deadlocks over it are not found',
+      'transactions wait in a database that is not among the resources of this coordinator, so deadlocks that involve it are not detected',
     )
   }
 }

@@ -4,7 +4,7 @@ import { WAITS_MAX } from '../../protocol/wire/index.ts'
 
 /** One connection of an application that reports waits. */
 export interface WaitSource {
-  /** Tells the application to abort a transaction. @returns false when the message was not sent */
+  /** Asks the application to abort a transaction. @returns false when the message was not sent */
   abortVictim(verdict: DeadlockVictim): boolean
 }
 
@@ -23,12 +23,9 @@ interface Report<T> {
   readonly atMs: number
 }
 
-/**
- * A waiting transaction is reported ten times a second. A report counts until it has not been repeated for this long,
- * in ms.
- */
+/** A waiting transaction is reported ten times a second. A report expires if it is not repeated within this time. */
 const STALE_MS = 1_000
-/** The limit of waiting transactions of all applications together. */
+/** The maximum number of waiting transactions of all applications together. */
 const TRANSACTIONS_MAX = 10_000
 
 /** The latest reports of waits from applications and key-value stores. They are only in memory. */

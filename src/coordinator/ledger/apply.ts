@@ -17,7 +17,8 @@ import { witnessList } from './witnessed.ts'
  *
  * Presumed abort after Mohan, Lindsay, Obermarck, "Transaction management in the R* distributed database management
  * system" (1986). As in Gray and Lamport, "Consensus on Transaction Commit" (2006), what makes the decision safe is
- * that it is one value in a replicated log: the first `commit` or `aborted` record of a txid wins on every replica (P2).
+ * that it is one value in a replicated log: the first `commit` or `aborted` record of a txid wins on every replica
+ * (P2).
  *
  * | record      | unknown, young | behind the watermark | preparing            | committed          | aborted        |
  * |-------------|----------------|----------------------|----------------------|--------------------|----------------|
@@ -27,8 +28,8 @@ import { witnessList } from './witnessed.ts'
  * | `completed` | nothing        | nothing              | nothing              | completed, once    | completed, once |
  * | `heuristic` | nothing        | kept, no outcome     | kept                 | kept               | kept           |
  *
- * `settle`, `settled` and `acknowledged` are an operator's: they never change an outcome (settlements.ts). Neither do
- * `identity` and `claim` (ownership.ts).
+ * `settle`, `settled` and `acknowledged` are operators' records: they never change an outcome (settlements.ts). Neither
+ * do `identity` and `claim` (ownership.ts).
  *
  * ¹ with other branches: refused, otherBranches. ² without branches: refused, noBranches.
  * Guarded (guard.ts), while unknown or preparing: each of the first three is refused, guarded.
@@ -185,9 +186,9 @@ function finish(state: LedgerState, transaction: OpenTransaction, outcome: Outco
 }
 
 /**
- * Answers a record that comes too late: for a decided transaction, or for one that may have been forgotten.
- * A caller with other branches must not hear "committed", because it would then commit branches that the decision does
- * not cover. "Aborted" is true for any branches.
+ * Answers a record that comes too late: for a decided transaction, or for one that may have been forgotten. A caller
+ * with other branches must not receive "committed", because it would then commit branches that the decision does not
+ * cover. "Aborted" is true for any branches.
  */
 function isAnswered(
   state: LedgerState,

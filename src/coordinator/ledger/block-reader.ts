@@ -32,8 +32,9 @@ export class BlockReader {
   }
 
   /**
-   * The next complete block; undefined until all of it has arrived. @throws CodecError when the type or length is
-   * invalid
+   * The next complete block; undefined until all of it has arrived.
+   *
+   * @throws CodecError when the type or length is invalid
    */
   next(): ReadBlock | undefined {
     if (this.bytesPending < BLOCK_HEAD_BYTES) return undefined

@@ -37,9 +37,9 @@ export function withLaterVotes(
 }
 
 /**
- * The branches to tell of an abort: every recorded branch, and every named one that was not recorded. P7: telling a
- * branch twice costs a message, but forgetting one leaves its locks held. If both lists have a number, the recorded
- * branch is used.
+ * The branches that must receive an abort: every recorded branch, and every named one that was not recorded. P7:
+ * notifying a branch twice costs a message, but forgetting one leaves its locks held. If both lists have a number, the
+ * recorded branch is used.
  */
 export function unionOfBranches(
   recorded: readonly BranchRecord[],
@@ -75,8 +75,8 @@ export function branchesAreDistinct(branches: readonly Pick<BranchRecord, 'branc
 
 /**
  * 32 bits that represent the branches of a finished commit; equal for lists that `sameBranches` calls equal. The ledger
- * keeps nothing else of them. A retry with other branches must not hear "committed" and then commit them. Two different
- * lists have the same digest once in 2^32 cases, and only a caller that uses a txid twice can be affected.
+ * keeps nothing else of them. A retry with other branches must not receive "committed" and then commit them. Two
+ * different lists have the same digest once in 2^32 cases, and only a caller that uses a txid twice can be affected.
  */
 export function branchesDigest(branches: readonly BranchRecord[]): number {
   let sum = mix32(branches.length)

@@ -35,7 +35,7 @@ import { abortReason, branches, claimLayout, found, identityLayout, optionalText
  *  13 claim               u32 issuer | u53 fromMs | u53 beforeMs             (since protocol 1.5)
  * ```
  *
- * txid, branches and text are drawn in fields.ts.
+ * txid, branches and text are described in fields.ts.
  *
  * Recovery: none. The log's checksums guard the bytes, so an entry that does not decode was written by a newer version
  * or by a bug; the node must stop, because skipping it would make replicas differ.

@@ -12,7 +12,7 @@ export type LedgerCommand =
     }
   /** The decision to commit. `branches` is undefined when `prepared` named them already. */
   | { readonly kind: 'commit'; readonly txid: Txid; readonly branches: readonly BranchRecord[] | undefined }
-  /** The decision to abort. `branches` are those that must be told; empty when none is known. */
+  /** The decision to abort. `branches` are those that must be notified; empty when none is known. */
   | {
       readonly kind: 'aborted'
       readonly txid: Txid
@@ -23,7 +23,7 @@ export type LedgerCommand =
     }
   /** Every branch has acknowledged. One record for many transactions. */
   | { readonly kind: 'completed'; readonly txids: readonly Txid[] }
-  /** A branch ended otherwise than decided, or in an unknown way (`none`). Kept until an operator has seen it. */
+  /** A branch ended against the decision, or in an unknown way (`none`). Kept until an operator has seen it. */
   | {
       readonly kind: 'heuristic'
       readonly txid: Txid
@@ -40,7 +40,7 @@ export type LedgerCommand =
    * and that this log does not know may have been decided, so nothing more is decided about them. 0 lifts the guard.
    */
   | { readonly kind: 'guard'; readonly beforeMs: number; readonly reason: string }
-  /** An operator ordered that a branch be ended by hand, whatever is decided. Written before anything is done. */
+  /** An override: an operator settles a branch, whatever the decision is. Written before it is executed. */
   | {
       readonly kind: 'settle'
       readonly txid: Txid
@@ -51,7 +51,7 @@ export type LedgerCommand =
       readonly evidence: string
       readonly atMs: number
     }
-  /** How the branch of the last order ended. */
+  /** How the branch of the latest override ended. */
   | {
       readonly kind: 'settled'
       readonly txid: Txid
@@ -75,7 +75,9 @@ export type LedgerCommand =
 export interface LogIdentity {
   /** Sixteen random hex digits. */
   readonly logId: string
-  /** Txids without an issuer that were made earlier belong to another log. 0 for a log that an earlier release created. */
+  /**
+   * Txids without an issuer that were made earlier belong to another log. 0 for a log that an earlier release created.
+   */
   readonly createdMs: number
   /** Txids that were made earlier need no claim, because an earlier release could not record it. 0 for a new log. */
   readonly unclaimedBeforeMs: number
@@ -96,7 +98,8 @@ export type LedgerEffect =
       readonly branches: readonly BranchRecord[]
     }
   /**
-   * The decision: answer the caller, and tell these branches until each acknowledges. Occurs once for each transaction.
+   * The decision: answer the caller, and send it to these branches until each acknowledges. Occurs once for each
+   * transaction.
    */
   | {
       readonly kind: 'decided'

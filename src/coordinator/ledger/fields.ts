@@ -36,7 +36,7 @@ const FLAGS_KNOWN = 0x1f
 export const found = enumField(FOUND, 'found outcome')
 /** The same, or undefined while it is not known. */
 export const foundOrNot = enumField([...FOUND, undefined], 'found outcome')
-/** What an operator may order. */
+/** The actions of an override. */
 export const ordered = enumField(ORDERED, 'action')
 /** What an operator may do. */
 export const action = enumField([...ORDERED, 'acknowledge'] as const, 'action')

@@ -5,8 +5,8 @@ import type { LedgerState } from './state.ts'
 
 // Presumed abort relies on a log that contains every decision to commit. After a restore from a backup, or a recovery
 // from the loss of a majority, the log may lack some: an unknown transaction may have been committed, and some of its
-// branches may have heard so. Aborting the others would break atomicity (P1). So a guard keeps such transactions
-// undecided until an operator has checked what the databases still hold prepared, and lifts it.
+// branches may have received that decision. Aborting the others would break atomicity (P1). So a guard keeps such
+// transactions undecided until an operator has checked what the databases still hold prepared, and lifts it.
 //
 // Lifting the guard brings no decision back, so the ledger remembers its span for ever. A transaction of this span that
 // the log does not know is never presumed aborted (`isLost`), because its caller would then repeat work that may be

@@ -51,7 +51,7 @@ export class Hasher {
     this.high = hashText(value, this.high)
   }
 
-  /** An optional text: a missing one differs from an empty one. */
+  /** An optional string: a missing one differs from an empty one. */
   optional(value: string | undefined): void {
     this.word(value === undefined ? 0 : 1)
     if (value !== undefined) this.text(value)

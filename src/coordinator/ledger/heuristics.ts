@@ -36,9 +36,9 @@ export function isMixed(outcome: Outcome | undefined, findings: readonly Heurist
 }
 
 /**
- * True when the settlements already explain the finding: an operator has acknowledged it, or ended the branch by hand
- * as decided and no trace of that is left. Each new leader looks for evidence again and would report the same finding
- * again.
+ * True when the settlements already explain the finding: an operator has acknowledged it, or settled the branch
+ * manually as decided and no trace of that is left. Each new leader looks for evidence again and would report the same
+ * finding again.
  */
 function isAnswered({ settlements }: LedgerState, txid: Txid, { branch, found }: HeuristicOutcome): boolean {
   return settlements.some((each) => {
@@ -49,8 +49,7 @@ function isAnswered({ settlements }: LedgerState, txid: Txid, { branch, found }:
 }
 
 /**
- * One finding for each branch. A branch ends once, so the first definite finding stands; a definite one replaces
- * `none`.
+ * One finding for each branch. A branch ends once, so the first definite finding wins; a definite one replaces `none`.
  */
 export function withFinding(
   findings: readonly HeuristicOutcome[],

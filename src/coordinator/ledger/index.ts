@@ -1,3 +1,4 @@
+/** The pure state machine of transactions: log records in, effects out. */
 export { decodeCommands, encodeCommands } from './command-codec.ts'
 export * from './commands.ts'
 export { Ledger } from './ledger.ts'

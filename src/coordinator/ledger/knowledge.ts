@@ -27,7 +27,7 @@ export function isBehindWatermark(state: LedgerState, txid: Txid): boolean {
 
 /**
  * True when a lost part of the log may contain the decision of `txid`. This includes a transaction that was preparing
- * when the log broke off, however old it is.
+ * at the end of the surviving log, however old it is.
  */
 export function isGuarded(state: LedgerState, txid: Txid): boolean {
   const { guard } = state
@@ -57,8 +57,8 @@ export function isForeign(state: LedgerState, identity: LogIdentity | undefined,
 }
 
 /**
- * The answer to INQUIRE. It changes nothing: `unknown` must become an `aborted` record before any caller receives "aborted"
- * (P5).
+ * The answer to INQUIRE. It changes nothing: `unknown` must become an `aborted` record before any caller receives
+ * "aborted" (P5).
  */
 export function knowledgeOf(state: LedgerState, txid: Txid): Knowledge {
   const open = state.open.get(txid)

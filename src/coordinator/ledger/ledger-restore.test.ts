@@ -172,7 +172,7 @@ describe('a state that no log leads to is refused', () => {
     ['an open one that has finished', /is there twice/, openBlock({ txid: txidOf(4) })],
     [
       'a decided one that no branch waits for',
-      /no branch to tell/,
+      /no branch to notify/,
       openBlock({ outcome: { kind: 'committed' }, branches: readers }),
     ],
     ['a noted one twice', /is there twice/, notedBlock({ txid: txidOf(5) })],

@@ -110,9 +110,7 @@ export class LedgerRestore {
     }
   }
 
-  /**
-   * Types ascend, except for the end, which comes last. Head, names and end occur exactly once.
-   */
+  /** Types ascend, except for the end, which comes last. Head, names and end occur exactly once. */
   #checkOrder(type: number): void {
     const last = this.#lastType
     const once: readonly number[] = [BlockType.end, BlockType.lost, BlockType.identity]
@@ -191,7 +189,7 @@ export class LedgerRestore {
     if (state.open.has(txid) || state.finished.get(txid) !== undefined) throw new CodecError(`${txid} is there twice`)
     if (outcome === undefined) state.preparingCount++
     else if (phaseTwoBranches(branches).length > 0) this.#decided++
-    else throw new CodecError(`${txid} is decided and has no branch to tell`)
+    else throw new CodecError(`${txid} is decided and has no branch to notify`)
     if (findings.length > 0) state.heuristicCount++
     state.open.set(txid, open)
     this.#sums.addOpen(open)
@@ -220,7 +218,7 @@ export class LedgerRestore {
     const repeats = (each: Settlement): boolean =>
       each.txid === txid && each.branch === branch && each.standing === standing
     if (isPending && state.settlements.some((each) => needsOperator(each) && repeats(each)))
-      throw new CodecError(`branch ${branch} of ${txid} has two pending orders`)
+      throw new CodecError(`branch ${branch} of ${txid} has two pending overrides`)
     state.settlements = [...state.settlements, settlement]
     state.undecidedSettlements = countUndecided(state.settlements)
   }

@@ -16,7 +16,7 @@ import {
 } from './snapshot-format.ts'
 import type { LedgerState, NotedTransaction, OpenTransaction } from './state.ts'
 
-/** The limit of a piece, unless one block alone is longer. */
+/** The maximum size of a piece, unless one block alone is longer. */
 const PIECE_BYTES_MAX = 64 * 1024
 
 /**

@@ -38,7 +38,7 @@ export class Ledger {
   }
 
   /**
-   * What a new leader must do, in log order: ask for the votes of undecided transactions, and tell the branches of
+   * What a new leader must do, in log order: ask for the votes of undecided transactions, and deliver the decisions of
    * decided ones.
    */
   pending(): LedgerEffect[] {
@@ -57,15 +57,15 @@ export class Ledger {
   }
 
   /**
-   * The same for others. They take "forgotten" to mean that a branch which is still prepared must abort. If another log
-   * or a lost part of this one may have committed the transaction, the answer is "unknown".
+   * As `knowledge`, for answers to other processes. They take "forgotten" to mean that a branch which is still prepared
+   * must abort. If another log or a lost part of this one may have committed the transaction, the answer is "unknown".
    */
   answer(txid: Txid): Knowledge {
     const known = this.knowledge(txid)
     return known.kind === 'forgotten' && (this.isLost(txid) || this.isForeign(txid)) ? { kind: 'unknown' } : known
   }
 
-  /** What an operator ordered for a branch of `txid` that has not ended yet. */
+  /** The outcome that a pending override prescribes for a branch of `txid`. */
   ordered(txid: Txid, which: OverrideTarget): Outcome | undefined {
     return orderedOutcome(this.#state, txid, which)
   }
@@ -117,17 +117,17 @@ export class Ledger {
     return listViews(this.#state, filter)
   }
 
-  /** The finished transactions in parts, the newest first, for `witnessed`. */
+  /** The finished transactions in pages, the newest first, for `witnessed`. */
   get finishedPages(): readonly number[] {
     return this.#state.finished.pages()
   }
 
-  /** Branches of finished commits that must have a witness row in `database`. Looks at every transaction of the page. */
+  /** Branches of finished commits that must have a witness row in `database`. Scans every transaction of the page. */
   witnessed(database: string, page: number): readonly WitnessedBranch[] {
     return witnessedIn(this.#state, database, page)
   }
 
-  /** Orders of operators, oldest first: the latest thousand, and all that are not acknowledged yet. */
+  /** Overrides, oldest first: the latest thousand, and all that are not acknowledged yet. */
   get settlements(): readonly Settlement[] {
     return this.#state.settlements
   }
@@ -187,7 +187,7 @@ export class Ledger {
     return this.#state.finished.count
   }
 
-  /** Transactions with a branch that ended otherwise than decided, or in an unknown way. */
+  /** Transactions with a branch that ended against the decision, or in an unknown way. */
   get heuristicCount(): number {
     return this.#state.heuristicCount
   }

@@ -7,12 +7,12 @@ import { TxidKey, txidOfKey } from './txid-key.ts'
 export const BUCKET_SPAN_MS = 8192
 
 /**
- * Limit of the buckets at a time: more than nine hours of txid time. Clients make the txids, so their times may be
+ * The maximum number of buckets: more than nine hours of txid time. Clients make the txids, so their times may be
  * spread over millennia. Beyond this limit they share one bucket, and memory stays proportional to the entries.
  */
 export const BUCKETS_MAX = 4096
 
-/** The page of those whose bucket does not exist. Buckets have numbers from 0 on. */
+/** The page number of the strays: entries without a bucket of their own. Buckets are numbered from 0. */
 const STRAYS = -1
 
 /**
@@ -26,7 +26,7 @@ export class OutcomeTable {
   readonly #buckets = new Map<number, OutcomeBucket>()
   /** Entries whose bucket did not exist when BUCKETS_MAX was reached. */
   #strays = new OutcomeBucket()
-  /** Buckets with a lower number are forgotten for good. */
+  /** Buckets with a lower number are forgotten permanently. */
   #firstBucket = 0
   #count = 0
   readonly #key = new TxidKey()
@@ -72,8 +72,8 @@ export class OutcomeTable {
   }
 
   /**
-   * Adds an entry of a frozen table. Returns false when the entry is a duplicate or was forgotten.
-   * It may be stored in another place than before (its own bucket or the strays), which makes no difference.
+   * Adds an entry of a frozen table. Returns false when the entry is a duplicate or was forgotten. It may be stored
+   * elsewhere than before (its own bucket or the strays), which makes no difference.
    */
   restore(key: TxidKey, word: number, branchDigest: number): boolean {
     const number = bucketNumber(key)
@@ -117,7 +117,9 @@ export class OutcomeTable {
     for (const page of this.pages()) if (!this.visitPage(page, visit)) return
   }
 
-  /** The table in parts, for readers that must not hold up others: the buckets, the newest first, and the strays. */
+  /**
+   * The table in pages, for readers that must not block the event loop: the buckets, the newest first, and the strays.
+   */
   pages(): number[] {
     return [...[...this.#buckets.keys()].sort((a, b) => b - a), STRAYS]
   }

@@ -26,9 +26,12 @@ const NAME_SHIFT = 8
  */
 const WITNESSES = /^\d+ /
 
-/** Limit of the names that finished transactions may refer to. Beyond it the reason is kept and the name is dropped. */
+/**
+ * The maximum number of names that finished transactions may refer to. Beyond it the reason is kept and the name is
+ * dropped.
+ */
 export const NAMES_MAX = 1023
-/** Longer names are not kept. Together with NAMES_MAX this limits the memory that foreign names can take. */
+/** Longer names are not kept. Together with NAMES_MAX this limits the memory that untrusted names can take. */
 export const NAME_UNITS_MAX = 128
 
 /**

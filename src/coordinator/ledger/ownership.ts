@@ -4,8 +4,9 @@ import type { CommandOf, LogIdentity } from './commands.ts'
 import { Hasher } from './hash.ts'
 import type { LedgerState } from './state.ts'
 
-// P9: presumed abort is sound only in the log that the transaction was going to ask. So before a client prepares a branch, it claims
-// the txid in the log: "issuer I makes txids from time A to time B". A log owns the txids that were claimed in it.
+// P9: presumed abort is sound only in the log that the transaction was going to ask. So before a client prepares a
+// branch, it claims the txid in the log: "issuer I makes txids from time A to time B". A log owns the txids that were
+// claimed in it.
 //
 // - A new log, or another fleet with the same name, lacks the claims of other logs.
 // - A copy or a backup lacks the claims that were made after it, and a claim reaches only a moment into the future.
@@ -13,7 +14,10 @@ import type { LedgerState } from './state.ts'
 //
 // Like the rule for lost spans (guard.ts), ownership is checked by the leader before it proposes a record.
 
-/** The ledger keeps the claims of this many issuers. The txids of the one that was silent for the longest time become foreign. */
+/**
+ * The ledger keeps the claims of this many issuers. The txids of the one that was silent for the longest time become
+ * foreign.
+ */
 export const CLAIMS_MAX = 50_000
 
 /** The first identity stays, because a leader that could not see it may have proposed another one. */
@@ -28,8 +32,8 @@ export function applyIdentity(
 export function applyClaim({ claims }: LedgerState, { issuer, fromMs, beforeMs }: CommandOf<'claim'>): void {
   if (fromMs >= beforeMs) return
   const known = claims.get(issuer)
-  // An issuer continues where its last confirmed claim ended. After a gap, another log or a lost part of this one confirmed that
-  // claim. The span before the gap is dropped too: decisions on its last txids may be missing.
+  // An issuer continues where its last confirmed claim ended. After a gap, another log or a lost part of this one
+  // confirmed that claim. The span before the gap is dropped too: decisions on its last txids may be missing.
   const continues = known !== undefined && fromMs <= known.beforeMs
   const claim: Claim = continues
     ? { issuer, fromMs: known.fromMs, beforeMs: Math.max(known.beforeMs, beforeMs) }
@@ -41,8 +45,9 @@ export function applyClaim({ claims }: LedgerState, { issuer, fromMs, beforeMs }
 }
 
 /**
- * A guard says that this log was restored or recovered, and lacks a part of its history. So it becomes another log: it gets a new id, and
- * keeps only the claims behind the watermark, whose transactions had ended. Unlike the guard, this trusts no client's clock.
+ * A guard says that this log was restored or recovered, and lacks a part of its history. So it becomes another log: it
+ * gets a new id, and keeps only the claims behind the watermark, whose transactions had ended. Unlike the guard, this
+ * trusts no client's clock.
  */
 export function resetOwnership(state: LedgerState, guardMs: number): void {
   const { identity, claims, watermarkMs } = state
@@ -61,7 +66,7 @@ export function resetOwnership(state: LedgerState, guardMs: number): void {
   }
 }
 
-/** Whether `txid` was begun against this log. Without an identity the log can't tell, and takes every txid for its own. */
+/** Whether `txid` was begun against this log. Without an identity the log can't tell, and owns every txid. */
 export function owns({ claims }: LedgerState, identity: LogIdentity | undefined, txid: Txid): boolean {
   if (identity === undefined) return true
   const madeMs = txidTimeMs(txid)

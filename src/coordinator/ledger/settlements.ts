@@ -6,21 +6,21 @@ import { knowledgeOf } from './knowledge.ts'
 import { COMMITTED } from './outcome-word.ts'
 import type { HeuristicOutcome, LedgerState } from './state.ts'
 
-// Orders of operators. They never change a decision (P2): settlements are kept beside the transactions. They are
-// replicated, because who forced a branch, why, and on what evidence must outlive the node that carried out the order.
+// Operators' overrides. They never change a decision (P2): settlements are kept beside the transactions. They are
+// replicated, because who forced a branch, why, and on what evidence must outlive the node that executed the override.
 // A branch that was forced against the decision also gets a finding (heuristics.ts), which marks its transaction as
 // mixed (P1).
 
-/** The minimum of settlements to keep. Beyond it the oldest acknowledged ones are forgotten. */
+/** The minimum number of settlements to keep. Beyond it, the oldest that need no operator are forgotten. */
 export const SETTLEMENTS_KEPT = 1_000
 
-/** What was ordered for a branch of `txid`, until the branch is known to have ended. */
+/** The outcome that a pending override prescribes for a branch of `txid`. */
 export function orderedOutcome(
   { settlements }: LedgerState,
   txid: Txid,
   { branch, name }: OverrideTarget,
 ): Outcome | undefined {
-  // The order contains what was known then, as JSON that may be cut off.
+  // The override's evidence is JSON that may be truncated, so it is searched instead of parsed.
   const marker = name === undefined ? '' : `"resource":${JSON.stringify(name)},"ageMs"`
   const override = settlements.findLast(
     (each) => isPendingOverride(each, txid, branch ?? each.branch) && each.evidence.includes(marker),
@@ -29,7 +29,7 @@ export function orderedOutcome(
   return override.action === 'commit' ? COMMITTED : { kind: 'aborted', reason: 'requested', participant: undefined }
 }
 
-/** Records the order. A repeated order replaces the one that was not carried out. */
+/** Records an override. A repeated override replaces the one that was not carried out. */
 export function beginSettlement(state: LedgerState, command: CommandOf<'settle'>): void {
   const { txid, branch, action, by, reason, evidence, atMs } = command
   const details = { action, by, reason, evidence, atMs }
@@ -40,8 +40,8 @@ export function beginSettlement(state: LedgerState, command: CommandOf<'settle'>
 }
 
 /**
- * Records how an ordered branch ended. Without an order nothing changes. An order that was acknowledged while it was
- * being carried out still gets its result, because the acknowledgement could not know it.
+ * Records the result of an override. Without a pending override nothing changes. An override that was acknowledged
+ * while it was being carried out still gets its result, because the acknowledgement could not know it.
  */
 export function endSettlement(state: LedgerState, { txid, branch, found }: CommandOf<'settled'>): void {
   const at = state.settlements.findLastIndex(
@@ -81,7 +81,7 @@ export function acknowledge(state: LedgerState, command: CommandOf<'acknowledged
   )
 }
 
-/** A transaction without a decision gets one: compares with it what was forced before. Returns the findings. */
+/** Compares a new decision with the overrides that were executed without one. Returns the findings. */
 export function compareSettlements(state: LedgerState, txid: Txid, outcome: Outcome): readonly HeuristicOutcome[] {
   // Nearly always true, so that a decision costs no search.
   if (state.undecidedSettlements === 0) return []
@@ -114,7 +114,7 @@ function isPendingOverride(settlement: Settlement, txid: Txid, branch: BranchId)
   return standing === 'ordered' && !acknowledged && settlement.txid === txid && settlement.branch === branch
 }
 
-/** Presumed abort: a branch without a trace ended as an abort does. */
+/** Presumed abort: a branch without evidence counts as rolled back. */
 function standingOf(found: NonNullable<Settlement['found']>, decision: Decision | undefined): Settlement['standing'] {
   if (decision === undefined) return 'undecided'
   if (decision === 'abort') return found === 'committed' ? 'against' : 'asDecided'
@@ -125,8 +125,8 @@ function standingOf(found: NonNullable<Settlement['found']>, decision: Decision 
 function decisionOf(state: LedgerState, { txid, evidence }: Settlement): Decision | undefined {
   const { kind } = knowledgeOf(state, txid)
   if (kind === 'committed') return 'commit'
-  // The age of a guarded or orphaned branch proves nothing. Releases before protocol 1.5 lack this rule, and replicas must agree,
-  // so it applies only to logs with an identity.
+  // The age of a guarded or orphaned branch proves nothing. Releases before protocol 1.5 lack this rule, and replicas
+  // must agree, so it applies only to logs with an identity.
   if (kind === 'forgotten' && state.identity !== undefined && evidence.includes('"guarded":true')) return undefined
   // A branch of a forgotten transaction that was still prepared belongs to an aborted one.
   return kind === 'aborted' || kind === 'forgotten' ? 'abort' : undefined

@@ -41,11 +41,11 @@ import type { HeuristicOutcome, NotedTransaction, OpenTransaction } from './stat
  * findings   u8 count | (u8 branch | u8 found) × count                     (no number twice)
  * ```
  *
- * txid, branches and text are drawn in fields.ts, the outcome word in outcome-word.ts.
+ * txid, branches and text are described in fields.ts, the outcome word in outcome-word.ts.
  *
- * What can be derived is not written: how many prepare or wait for an operator, and what the watermark has forgotten.
- * Equal ledgers need not give equal bytes: the finished ones come in the order of a hash table, which depends on the
- * order in which they finished and on how often the table grew. The digest is what tells whether two are equal.
+ * What can be derived is not written: how many transactions are preparing or wait for an operator, and what the
+ * watermark has forgotten. Equal ledgers need not give equal bytes: the finished ones come in the order of a hash
+ * table, which depends on the order in which they finished and on how often the table grew. Compare digests instead.
  *
  * Recovery: none. The reader computes the digest of what it read, so bytes that were changed, lost or exchanged are
  * refused as a whole; the store of snapshots keeps the previous one until it has read this one.
@@ -133,7 +133,7 @@ const findings = checked(
   },
 )
 
-/** 32 bits with a sign. */
+/** A signed 32-bit integer. */
 const digest: Field<number> = {
   write: (writer, value) => writer.u32(value >>> 0),
   read: (reader) => reader.u32() | 0,

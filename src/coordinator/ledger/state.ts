@@ -42,7 +42,7 @@ export interface NotedTransaction {
  * Invariants, checked by validate.ts:
  * 1. A transaction is in `open` or finished, never both.
  * 2. `preparingCount` is the number of open transactions without an outcome.
- * 3. A decided open transaction has a branch to tell: otherwise it would have finished at once.
+ * 3. A decided open transaction has a branch to notify: otherwise it would have finished at once.
  * 4. No list of branches or findings names a branch twice; numbers are below BRANCHES_MAX.
  * 5. The watermark is a whole number; the outcome table has forgotten just the buckets wholly before it.
  * 6. The outcome table's count and sums are those of its entries, and each entry is found under its txid.
@@ -50,7 +50,7 @@ export interface NotedTransaction {
  * 8. `heuristicCount` is the number of transactions with a finding.
  * 9. There are at least as many decisions as decided or remembered transactions.
  * 10. A guard spans some time, and so does what is lost.
- * 11. No branch has two orders that wait to be carried out; `undecidedSettlements` counts what was forced without a decision.
+ * 11. No branch has two pending overrides; `undecidedSettlements` counts what was forced without a decision.
  * 12. There are at most CLAIMS_MAX claims, and each spans some time.
  */
 export interface LedgerState {
@@ -68,7 +68,7 @@ export interface LedgerState {
   identity: LogIdentity | undefined
   /** One for each issuer, the least recently extended first. */
   readonly claims: Map<IssuerId, Claim>
-  /** Orders of operators, in log order. The array is replaced, never changed, because a frozen copy may contain it. */
+  /** Overrides, in log order. The array is replaced, never changed, because a frozen copy may contain it. */
   settlements: readonly Settlement[]
   undecidedSettlements: number
   preparingCount: number

@@ -27,7 +27,7 @@ function validateOpen(state: LedgerState, open: OpenTransaction): void {
   assert(state.finished.get(open.txid) === undefined, '1: an open transaction is not in the outcome table')
   assert(!state.noted.has(open.txid), '1: an open transaction is not noted as finished')
   if (open.outcome !== undefined) {
-    assert(phaseTwoBranches(open.branches).length > 0, '3: a decided open transaction has a branch to tell')
+    assert(phaseTwoBranches(open.branches).length > 0, '3: a decided open transaction has a branch to notify')
   }
   validateBranches(open.branches)
   validateBranches(open.findings)
@@ -74,7 +74,7 @@ function validateCounts(state: LedgerState): void {
 function validateSettlements({ settlements, undecidedSettlements }: LedgerState): void {
   const pending = settlements.filter(({ standing, acknowledged }) => standing === 'ordered' && !acknowledged)
   const branches = new Set(pending.map(({ txid, branch }) => `${txid}/${branch}`))
-  assert(branches.size === pending.length, '11: no branch has two pending orders')
+  assert(branches.size === pending.length, '11: no branch has two pending overrides')
   assert(undecidedSettlements === countUndecided(settlements), '11: settlements without a decision are counted')
 }
 

@@ -7,7 +7,7 @@ import type { LedgerState, NotedTransaction, OpenTransaction } from './state.ts'
 export interface ListFilter {
   /** Only transactions in this state; all if undefined. */
   readonly state?: TransactionView['state'] | undefined
-  /** The limit of the list. There may be a million finished transactions. */
+  /** The maximum length of the list. There may be a million finished transactions. */
   readonly limit: number
 }
 
@@ -22,8 +22,8 @@ export function transactionViewOf(state: LedgerState, txid: Txid): TransactionVi
 }
 
 /**
- * Open ones in log order, then those that wait for an operator, then finished ones, the newest eight seconds first.
- * What holds locks or needs a person precedes the history.
+ * Lists open transactions in log order, then those that need an operator, then finished ones by bucket, the newest
+ * first. So transactions that hold locks or need attention precede the history.
  */
 export function listViews(state: LedgerState, filter: ListFilter): TransactionView[] {
   const views: TransactionView[] = []

@@ -9,15 +9,16 @@ import type { LedgerState } from './state.ts'
 export interface WitnessedBranch {
   readonly txid: Txid
   readonly branch: BranchId
-  /** Where the row is; empty where the database has one table for them. */
+  /** The table of the row; empty if the database has a single witness table. */
   readonly table: string
 }
 
-// The ledger forgets the branches of a finished transaction. Where a branch left a witness row, it keeps the number, the database and
-// the table: after a failover that lost acknowledged commits, a row that is missing shows which. Most transactions have the same few
-// databases under the same numbers, so each such list is a name of the outcome words, and a transaction costs no bytes.
+// The ledger forgets the branches of a finished transaction. For a branch that left a witness row, it keeps the number,
+// the database and the table: after a failover that lost acknowledged commits, the missing rows identify the lost
+// branches. Most transactions use the same few databases under the same numbers, so each such list is interned as a
+// name in OutcomeWords and costs no bytes per transaction.
 
-/** The list to keep; undefined when no branch left a row. Branches for which a name has no room are left out. */
+/** The list to keep; undefined when no branch left a row. Branches that do not fit into NAME_UNITS_MAX are omitted. */
 export function witnessList(branches: readonly BranchRecord[]): string | undefined {
   let list: string | undefined
   for (const record of branches) {
@@ -31,8 +32,8 @@ export function witnessList(branches: readonly BranchRecord[]): string | undefin
 }
 
 /**
- * Finished commits that must have a row in `database`, of one page of the outcome table. Rows of older ones than the watermark may
- * have been removed.
+ * The finished commits in one page of the outcome table that must have a row in `database`. Those before the watermark
+ * are skipped, because their rows may have been removed.
  */
 export function witnessedIn(state: LedgerState, database: string, page: number): WitnessedBranch[] {
   const { words, finished, watermarkMs } = state

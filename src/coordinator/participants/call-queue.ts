@@ -6,8 +6,8 @@ export class CallQueue {
   readonly #running = new Set<string>()
 
   /**
-   * @param atOnce limit of concurrent calls
-   * @param waitingMax limit of queued calls
+   * @param atOnce the maximum number of concurrent calls
+   * @param waitingMax the maximum number of queued calls
    */
   constructor(atOnce: number, waitingMax: number) {
     this.#atOnce = atOnce

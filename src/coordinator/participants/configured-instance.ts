@@ -9,9 +9,9 @@ export interface ConfiguredInstanceParts {
   readonly remote: RemoteParticipant
   /** The name under which it votes. */
   readonly participant: string
-  /** A service's URL, for the log. */
+  /** A service's URL, for log lines. */
   readonly url?: string | undefined
-  /** Limit of concurrent PREPAREs, and of concurrent decisions. */
+  /** The maximum number of concurrent PREPAREs, and of concurrent decisions. */
   readonly concurrency: number
   readonly clusterId: ClusterId
   readonly coordinator: Pick<Coordinator, 'isLeading' | 'vote' | 'ack' | 'heuristic' | 'transaction'>
@@ -21,12 +21,12 @@ export interface ConfiguredInstanceParts {
 
 type MessageOf<Kind extends ParticipantMessage['kind']> = Extract<ParticipantMessage, { kind: Kind }>
 
-/** Limit of queued PREPAREs, and of queued decisions. The coordinator resends what does not fit. */
+/** The maximum number of queued PREPAREs, and of queued decisions. The coordinator resends what does not fit. */
 const WAITING_MAX = 10_000
 
 /**
- * Makes a holder an instance of a participant. Each message becomes one call, and its answer goes back to the coordinator, which also does
- * the retries (vote round and decision delivery).
+ * Adapts a configured database or HTTP service to the registry's `Instance`. Each message becomes one call, whose
+ * result is passed to the coordinator. Retries are left to the coordinator's vote round and decision delivery.
  */
 export class ConfiguredInstance implements Instance {
   readonly #parts: ConfiguredInstanceParts
@@ -34,7 +34,7 @@ export class ConfiguredInstance implements Instance {
   readonly #prepares: CallQueue
   readonly #decisions: CallQueue
   #failure: string | undefined
-  /** The last decision that the holder did not acknowledge. */
+  /** The last decision that the participant did not acknowledge. */
   #refused: { readonly txid: Txid; readonly decision: Decision; readonly reason: string } | undefined
   #isClosed = false
 
@@ -44,7 +44,7 @@ export class ConfiguredInstance implements Instance {
     this.#decisions = new CallQueue(parts.concurrency, WAITING_MAX)
   }
 
-  /** The last decision without acknowledgement and the reason, as text; undefined if none is known. */
+  /** Describes the last unacknowledged decision and the reason; undefined if none is known. */
   get obstacle(): string | undefined {
     if (this.#refused === undefined) return undefined
     const { txid, decision, reason } = this.#refused
@@ -108,7 +108,10 @@ export class ConfiguredInstance implements Instance {
     return { cluster: this.#parts.clusterId, txid, branch }
   }
 
-  /** @param take may throw for a broken invariant, which must end the process and not count as the holder's failure */
+  /**
+   * @param take may throw for a broken invariant, which must end the process and not count as a failure of the
+   * participant
+   */
   async #call<T>(ask: () => Promise<T>, take: (answer: T) => void, refused?: (reason: string) => void): Promise<void> {
     // The new leader sends its own requests.
     if (this.#isClosed || !this.#parts.coordinator.isLeading) return

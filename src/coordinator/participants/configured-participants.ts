@@ -9,16 +9,16 @@ import type { OpenedService } from './http/open-http-services.ts'
 import { type InDoubtSource, inDoubtSourceOf } from './in-doubt-source.ts'
 import type { ParticipantRegistry } from './participant-registry.ts'
 
-/** Calls to one database at the same time. The resolver needs sessions of the same pool. */
+/** The maximum number of concurrent calls to one database. The resolver needs sessions from the same pool. */
 const DATABASE_CALLS_MAX = 4
 
 type SharedParts = Pick<ConfiguredInstanceParts, 'clusterId' | 'coordinator' | 'logger'> & {
   readonly registry: ParticipantRegistry
 }
 
-/** The databases and the services with URLs of the configuration. Each is in the registry, next to the connected participants. */
+/** The configured databases and HTTP services. Each is entered in the registry, next to the connected participants. */
 export class ConfiguredParticipants {
-  /** For the resolver, which settles branches left behind. */
+  /** For the resolver, which settles abandoned branches. */
   readonly participants: RemoteParticipant[] = []
   /** For the in-doubt survey. */
   readonly sources: InDoubtSource[] = []
@@ -61,7 +61,7 @@ export class ConfiguredParticipants {
 }
 
 /**
- * A service with a URL as a holder. It lists only branches whose transaction can't be running any more.
+ * Adapts an HTTP service to RemoteParticipant. It lists only branches whose transaction can no longer be running.
  *
  * @param service the caller closes it
  */

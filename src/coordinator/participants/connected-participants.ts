@@ -25,7 +25,7 @@ async function ask(instances: readonly Instance[], cluster: ClusterId): Promise<
     answer.branches.map(({ txid, branch, ageMs, holds }) => ({ ...bareBranch(cluster, txid, branch), ageMs, holds })),
   )
   const more = answers.reduce((sum, answer) => sum + answer.count, 0) - branches.length
-  // After those with a vote, which count if another instance lists the same branch.
+  // Unvoted branches come last, so that the voted one wins if two instances list the same branch.
   const unvoted = answers
     .flatMap((answer) => answer.unvoted ?? [])
     .map(({ txid, branch }) => ({ ...bareBranch(cluster, txid, branch), isPromised: false }))

@@ -8,7 +8,7 @@ import {
 } from '../../databases/sql/index.ts'
 import type { RemoteParticipant } from '../commit/index.ts'
 
-/** A place that may hold branches in doubt: a database, a service with a URL, or a connected participant. */
+/** Something that can list branches in doubt: a database, a service with a URL, or a connected participant. */
 export interface InDoubtSource {
   readonly name: string
   readonly kind: ResourceKind | 'service' | 'participant'
@@ -27,7 +27,10 @@ export interface InspectedDatabase {
   look(): Promise<InDoubtReport>
 }
 
-/** Makes a holder readable for the in-doubt survey. With an inspection the report is detailed; without one it has what the resolver sees. */
+/**
+ * Adapts a remote participant for the in-doubt survey. With an inspection the report is detailed; without one it
+ * contains what the resolver sees.
+ */
 export function inDoubtSourceOf(
   remote: RemoteParticipant,
   source: Pick<InDoubtSource, 'kind' | 'participant' | 'obstacle'>,

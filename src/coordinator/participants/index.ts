@@ -1,3 +1,4 @@
+/** How the coordinator reaches services, key-value stores and databases. */
 export { ConfiguredParticipants } from './configured-participants.ts'
 export { connectedParticipants, NOT_CONNECTED } from './connected-participants.ts'
 export { databaseParticipantName, whenDatabasesEnded } from './database-participants.ts'

@@ -5,7 +5,10 @@ import type { ParticipantStatus } from '../admin-api/index.ts'
 import type { ParticipantClient, ParticipantMessage } from '../commit/index.ts'
 import { isDatabaseParticipant } from './database-participants.ts'
 
-/** One process of a participant: a connection (`ParticipantSession`), or a holder that the coordinators call (`ConfiguredInstance`). */
+/**
+ * One process of a participant: a connection (`ParticipantSession`), or a database or URL that the coordinators call
+ * (`ConfiguredInstance`).
+ */
 export interface Instance {
   /** @returns false if the message was not sent */
   send(message: ParticipantMessage): boolean
@@ -14,7 +17,7 @@ export interface Instance {
    * itself.
    */
   isVote?(gid: Gid, proof: string): boolean
-  /** Its branches in doubt. Undefined for holders, which the coordinators ask directly. */
+  /** Its branches in doubt. Undefined for configured instances, which the coordinators ask directly. */
   inDoubt?(): Promise<HeldBranches>
 }
 
@@ -34,11 +37,11 @@ interface Recipient {
   sends: number
 }
 
-/** Limit of registered names; when it is reached, the oldest one without a connection is forgotten. */
+/** The maximum number of registered names. At the limit, the oldest name without a connection is evicted. */
 const NAMES_MAX = 10_000
-/** Limit of remembered addressees; the decision for any other branch goes to the next instance. */
+/** The maximum number of remembered recipients. The decision for any other branch goes to the next instance. */
 const RECIPIENTS_MAX = 200_000
-/** Sends a decision this many times (about 0.5 s) to one instance before it tries the next. */
+/** How often a decision is sent to one instance (about 0.5 s) before the next one is tried. */
 const SENDS_MAX = 4
 
 /**
@@ -63,7 +66,7 @@ export class ParticipantRegistry implements ParticipantClient {
     this.#configured = new Set(configured)
   }
 
-  /** Every known name, except those that stand for databases, with the number of its instances. */
+  /** Every known name, except those of configured databases, with the number of its instances. */
   list(): readonly ParticipantStatus[] {
     const names = new Set([...this.#configured, ...this.#instances.keys()])
     return [...names]

@@ -32,19 +32,20 @@ export interface BranchSettlerParts {
   readonly logger: Logger
   readonly clock: Clock
   readonly options: Pick<ResolverOptions, 'evidenceTries' | 'graceMs'>
-  /** Runs a call to the holder, and rejects when it takes too long. */
+  /** Runs a call to the participant, and rejects on a timeout. */
   readonly bounded: <T>(call: Promise<T>) => Promise<T>
 }
 
 /**
- * Ends one prepared branch by the rules of the commit protocol. The resolver uses it.
+ * Settles one prepared branch by the rules of the commit protocol. The resolver uses it.
  *
  * Invariants:
  * 1. P5: a branch of an unknown transaction is rolled back only after `aborted` was written.
  * 2. It leaves a branch alone while the votes of its transaction are being collected.
- * 3. "Unknown gid" is never success: a branch that is not listed any more is acknowledged only by evidence, or because it
- *    had to abort (a rolled back branch leaves nothing behind).
- * 4. P1: a commit covers only the branches that its record names. Another branch gave no vote that counted, so it is rolled back.
+ * 3. "Unknown gid" is never success: a branch that is not listed any more is acknowledged only by evidence, or because
+ *    it had to abort (a rolled back branch leaves nothing behind).
+ * 4. P1: a commit covers only the branches that its record names. Another branch gave no vote that counted, so it is
+ *    rolled back.
  */
 export class BranchSettler {
   readonly #parts: BranchSettlerParts
@@ -61,10 +62,10 @@ export class BranchSettler {
   }
 
   /**
-   * Ends a branch that its holder lists as prepared. Returns whether it has ended.
+   * Settles a branch that its participant lists as prepared. Returns whether it has ended.
    *
    * @param mayPresume whether an unknown transaction may be presumed aborted now
-   * @throws the errors of the holder
+   * @throws the errors of the participant
    */
   async settlePrepared(branch: PreparedBranch, mayPresume: boolean): Promise<boolean> {
     this.#misses.delete(keyOf(branch.txid, branch))
@@ -76,8 +77,9 @@ export class BranchSettler {
     const { name: resource } = remote
     const result = await bounded(remote.decide(branch, decision))
     logger.debug({ resource, gid: branch.gid, decision, result: result.kind }, 'a prepared branch was settled')
-    // `busy`: the session that prepared it lives, so try again later. `unknownGid`: another process ended it, and the next scan finds out how.
-    // `endedOtherwise`: the decision's delivery gets the same answer, and records it.
+    // `busy`: the session that prepared it is still connected, so try again later. `unknownGid`: another process ended
+    // it, and the next scan finds out how. `endedOtherwise`: the decision's delivery gets the same answer, and records
+    // it.
     if (result.kind !== 'done') return false
     this.#parts.coordinator.recovered(branch.txid, branch.branch, resource, decision)
     if (isCovered) this.#parts.coordinator.ack(branch.txid, [branch.branch])
@@ -119,7 +121,8 @@ export class BranchSettler {
       clusterId,
       remote: { name, ended },
     } = this.#parts
-    // An order for a database is carried out by the operator's command, and never repeated. One for a service is carried out here.
+    // An override for a database branch is executed by the operator's command, and never repeated. One for a service's
+    // branch is executed here.
     const holder = ended === undefined ? { name, branch } : undefined
     const known = coordinator.knowledge(txid)
     if (known.kind !== 'unknown' || !mayPresume) return known
@@ -136,7 +139,7 @@ export class BranchSettler {
    */
   #isCovered({ txid, branch, gid, isPromised = true }: PreparedBranch): boolean {
     const { coordinator } = this.#parts
-    // Without a promise the branch acknowledged nothing either. It is covered only while the commit waits for it.
+    // A branch that never voted has not acknowledged anything either. It is covered only while the commit waits for it.
     if (!isPromised) return coordinator.awaited(txid)?.some((record) => record.branch === branch) ?? true
     const named = coordinator.transaction(txid)?.branches ?? []
     if (named.length === 0 || named.some((record) => record.branch === branch)) return true
@@ -149,7 +152,7 @@ export class BranchSettler {
   }
 }
 
-/** How to end a branch that is still prepared; undefined when it must wait. */
+/** How to settle a branch that is still prepared; undefined when it must wait. */
 function decisionOf(known: Knowledge | undefined): Decision | undefined {
   switch (known?.kind) {
     case undefined:
@@ -158,7 +161,8 @@ function decisionOf(known: Knowledge | undefined): Decision | undefined {
       return 'commit'
     case 'aborted':
       return 'abort'
-    // A forgotten transaction was aborted, or every branch acknowledged its commit. This branch is still prepared, so it was aborted.
+    // A forgotten transaction was aborted, or every branch acknowledged its commit. This branch is still prepared, so
+    // it was aborted.
     case 'forgotten':
       return 'abort'
     case 'preparing':

@@ -35,8 +35,8 @@ export interface InDoubtScannerParts {
 const QUANTUM_MS = 100
 
 /**
- * Scans one holder for branches that their application does not finish. Each holder has its own scanner, so one
- * that is down delays no other.
+ * Scans one participant for branches that their application does not finish. Each participant has its own scanner, so
+ * one that is down delays no other.
  */
 export class InDoubtScanner {
   readonly #parts: InDoubtScannerParts
@@ -85,7 +85,7 @@ export class InDoubtScanner {
     this.alert()
   }
 
-  /** Stops scanning. A call that is under way is not interrupted, because it carries out a decision. */
+  /** Stops scanning. A call that is in progress is not interrupted, because it carries out a decision. */
   stop(): void {
     this.#running = false
     this.#wanted.clear()
@@ -242,7 +242,9 @@ export class InDoubtScanner {
     this.#oldest = { ageMs, atMs: this.#parts.clock.monotonicMs() }
   }
 
-  /** Reports the branches that this log can't decide, and scans again when the next one is old enough to be an orphan. */
+  /**
+   * Reports the branches that this log can't decide, and scans again when the next one is old enough to be an orphan.
+   */
   #noteOrphans(all: readonly PreparedBranch[], ages: ReadonlyMap<Gid, number>): void {
     if (!this.#running) return
     const { coordinator, clusterId, orphans, options, clock } = this.#parts
@@ -289,7 +291,7 @@ export class InDoubtScanner {
   }
 
   #recovered(): void {
-    if (this.#error !== undefined) this.#parts.logger.info({ resource: this.name }, 'the resource answers again')
+    if (this.#error !== undefined) this.#parts.logger.info({ resource: this.name }, 'the resource is available again')
     this.#error = undefined
     this.#failures = 0
   }

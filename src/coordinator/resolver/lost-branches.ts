@@ -17,9 +17,9 @@ export interface LostBranchesParts {
   readonly bounded: <T>(call: Promise<T>) => Promise<T>
 }
 
-/** The limit of rows in one query. */
+/** The maximum number of rows in one query. */
 const ASKED_MAX = 1_000
-/** Lost branches that are reported one by one. After a restored backup there may be a million. */
+/** The maximum number of lost branches to report individually. After a restore from a backup there may be a million. */
 const REPORTED_MAX = 1_000
 
 /**
@@ -44,7 +44,8 @@ export class LostBranches {
   }
 
   /**
-   * Looks when there is a reason to. Never rejects: the next call tries again.
+   * Compares the witness rows, unless that was done already for this server run and leadership. Never rejects: the next
+   * call tries again.
    *
    * @param prepared what the database listed before this call: such a branch has no visible row, and is committed again
    */
@@ -72,7 +73,7 @@ export class LostBranches {
       if (!coordinator.isLeading) return
       missing.push(...(await this.#missingIn(page, prepared)))
     }
-    // In another run of the server other branches are prepared.
+    // The server restarted meanwhile, so `prepared` is stale.
     if ((await bounded(rows.serverRun())) !== run) return
     this.#checkedRun = run
     this.#report(missing)
@@ -101,7 +102,7 @@ export class LostBranches {
   #report(missing: readonly WitnessedBranch[]): void {
     const { coordinator, resource, logger } = this.#parts
     // Rows of transactions that were forgotten meanwhile may have been removed. After a restore of this log, so may the
-    // rows of all earlier transactions: the previous fleet had gone on, and had forgotten transactions that this log
+    // rows of all earlier transactions: the previous fleet had continued, and had forgotten transactions that this log
     // still has.
     const restored = coordinator.guard ?? coordinator.lost
     const boundMs = Math.max(coordinator.evidenceBoundMs(), restored?.beforeMs ?? 0)

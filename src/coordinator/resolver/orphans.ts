@@ -49,13 +49,13 @@ export interface OrphanCount {
 const GATHER_MS = 250
 /** How often the warning is repeated while an orphan stays. */
 const REMINDER_MS = 3_600_000
-/** Limit of the transactions that one warning names. */
+/** The maximum number of transactions that one warning names. */
 const NAMED_MAX = 10
 /** How long the warning waits for the witness rows. */
 const EVIDENCE_MS = 1_000
 /** A participant asks about a branch at least every five seconds. After this silence it no longer has the branch. */
 const SILENCE_MS = 15_000
-/** Limit of the transactions that are remembered for one participant. */
+/** The maximum number of transactions to remember for one participant. */
 const ASKED_MAX = 1_000
 
 const ADVICE =
@@ -66,7 +66,7 @@ export class Orphans {
   /** The wall clock at the start of this process. */
   readonly startedMs: number
   readonly #parts: OrphansParts
-  /** The result of the last scan of each holder that has succeeded. */
+  /** The result of the last scan of each participant that has succeeded. */
   readonly #scanned = new Map<string, readonly Orphan[]>()
   /** When each connected participant first and last asked about a transaction. */
   readonly #asked = new Map<string, Map<Txid, { readonly firstMs: number; readonly lastMs: number }>>()
@@ -81,9 +81,9 @@ export class Orphans {
     this.startedMs = parts.clock.wallMs()
   }
 
-  /** Takes the result of a scan. Returns how long it takes until the next of these branches is an orphan. */
+  /** Stores the result of a scan. Returns the time until the next of these branches becomes an orphan. */
   scanned(resource: string, branches: readonly Undecidable[]): number {
-    // The grace time keeps out the short-lived branches of an application whose clock is behind.
+    // The grace time excludes the short-lived branches of an application whose clock is behind.
     const waits = branches.map((each) => Math.max(this.#untilOrphanMs(each), this.#parts.graceMs - each.preparedMs))
     this.#scanned.set(
       resource,
@@ -113,8 +113,8 @@ export class Orphans {
   }
 
   /**
-   * The witness rows of transactions from this time on may be the only evidence about an orphan. 0 until this leader has scanned every
-   * holder, and connected participants had time to ask.
+   * The witness rows of transactions from this time on may be the only evidence about an orphan. 0 until this leader
+   * has scanned every configured participant, and connected participants had time to ask.
    */
   evidenceBoundMs(): number {
     const { participants, clusterId, clock } = this.#parts

@@ -7,11 +7,13 @@ export interface ResolverOptions {
   /** The first and the longest wait before a failed resource is tried again. Half of each wait is random. */
   readonly retryMinMs: number
   readonly retryMaxMs: number
-  /** A database that does not answer a call for this long counts as failed. */
+  /** A database that does not answer a call within this time counts as failed. */
   readonly callTimeoutMs: number
-  /** The limit of branches of one resource that are settled at the same time. */
+  /** The maximum number of branches of one resource that are settled at the same time. */
   readonly concurrency: number
-  /** The limit of ended, unacknowledged branches for which one scan asks for evidence. The others follow soon. */
+  /**
+   * The maximum number of ended, unacknowledged branches for which one scan asks for evidence. The others follow soon.
+   */
   readonly endedBranchesMax: number
   /** A committed branch without a trace is reported (`heuristic none`) after this many scans without evidence. */
   readonly evidenceTries: number

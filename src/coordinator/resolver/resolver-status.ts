@@ -17,21 +17,21 @@ export interface ResolverResourceStatus {
   readonly errorAgeMs: number | undefined
   /** How long ago the last scan began; undefined before the first. */
   readonly scanAgeMs: number | undefined
-  /** The number of branches that the resolver has ended here. */
+  /** The number of branches that the resolver has settled here. */
   readonly settledCount: number
   /** How long the latest of them had been in doubt, in ms. */
   readonly recentDoubtMs: readonly number[]
 }
 
 export interface ResolverStatus {
-  /** True while this coordinator leads. A follower's figures are those of its last leadership. */
+  /** True while this coordinator leads. A follower's values are those of its last leadership. */
   readonly running: boolean
   readonly resources: readonly ResolverResourceStatus[]
   /**
    * Participants of unacknowledged local branches without a configured resource: configure them, or settle these
-   * branches by hand.
+   * branches manually.
    */
   readonly unconfigured: readonly { readonly participant: string; readonly branchCount: number }[]
-  /** The places with prepared branches that only an operator can end. */
+  /** The resources with prepared branches that only an operator can end. */
   readonly orphans: readonly OrphanCount[]
 }

@@ -8,6 +8,16 @@ import { Orphans } from './orphans.ts'
 import { RESOLVER_DEFAULTS, type ResolverOptions } from './resolver-options.ts'
 import type { ResolverStatus } from './resolver-status.ts'
 
+/** The crash points of the resolver's calls. */
+const RESOLVER_POINTS: SeamPoints<RemoteParticipant> = {
+  decide: ({ txid }) => ({
+    txid,
+    before: 'coordinator.resolver.before-settle',
+    after: 'coordinator.resolver.settled',
+    isDone: ({ kind }) => kind === 'done',
+  }),
+}
+
 export interface ResolverParts {
   readonly coordinator: ResolverCoordinator
   readonly clusterId: ClusterId
@@ -20,12 +30,12 @@ export interface ResolverParts {
   readonly logger?: Logger
 }
 
-/** Maximum number of undecided transactions to search for participants that no resource belongs to. */
+/** The maximum number of undelivered decisions to scan for unconfigured databases. */
 const SCANNED_MAX = 10_000
 
 /**
- * Finds prepared branches that their application does not end, and ends them as their transaction was decided (P7). The application may be
- * dead, or cut off from its database. The resolver works only while its coordinator leads.
+ * Finds prepared branches that their application does not finish, and settles them as their transaction was decided
+ * (P7). The application may be dead, or cut off from its database. The resolver works only while its coordinator leads.
  */
 export class Resolver {
   readonly #parts: ResolverParts
@@ -57,12 +67,14 @@ export class Resolver {
     if (this.#parts.coordinator.isLeading) this.#begin()
   }
 
-  /** Scans every holder now, and again after the grace time. */
+  /** Scans every participant now, and again after the grace time. */
   scan(): void {
     for (const scanner of this.#scanners) scanner.alert()
   }
 
-  /** Notes that a connected participant asks about `txid`. The resolver can't scan such a participant for orphans. */
+  /**
+   * Reports that a connected participant inquired about `txid`. The resolver can't scan such a participant for orphans.
+   */
   asked(participant: string, txid: Txid): void {
     const { coordinator } = this.#parts
     if (coordinator.isLeading && coordinator.needsOperator(txid)) this.#orphans.asked(participant, txid)
@@ -109,14 +121,4 @@ export class Resolver {
     }
     return [...counts].map(([participant, branchCount]) => ({ participant, branchCount }))
   }
-}
-
-/** The crash points of the resolver's calls. */
-const RESOLVER_POINTS: SeamPoints<RemoteParticipant> = {
-  decide: ({ txid }) => ({
-    txid,
-    before: 'coordinator.resolver.before-settle',
-    after: 'coordinator.resolver.settled',
-    isDone: ({ kind }) => kind === 'done',
-  }),
 }

@@ -9,9 +9,9 @@ import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
 import { whenDatabasesEnded } from '../participants/index.ts'
 import { type LeaderHintOf, ServerSession } from './server-session.ts'
 
-/** Commands send one request at a time. Thousands in one packet would keep this thread from sending heartbeats. */
+/** The CLI sends one admin request at a time. Thousands in one packet would delay the heartbeats on this thread. */
 const ADMIN_REQUESTS_MAX = 32
-/** For the same reason, a connection ends after this many messages for which its caller lacks the role. */
+/** For the same reason, a connection is closed after this number of denied messages. */
 const DENIALS_MAX = 1_000
 
 export interface SessionServices {
@@ -62,7 +62,7 @@ export class ClientSession extends ServerSession implements WaitSource {
     this.#caller = this.#services.access.callerAt(this.connection)
   }
 
-  /** Tells the application to abort one of its transactions. @returns false if the message was not sent */
+  /** Asks the application to abort one of its transactions. @returns false if the message was not sent */
   abortVictim(verdict: DeadlockVictim): boolean {
     return this.connection.send({ kind: 'deadlock', ...verdict })
   }
@@ -165,7 +165,7 @@ export class ClientSession extends ServerSession implements WaitSource {
   }
 
   async #ask({ method, json, requestId }: Extract<Message, { kind: 'admin' }>): Promise<void> {
-    if (this.#adminRequestsOpen === ADMIN_REQUESTS_MAX) return this.close('too many requests wait for their answers')
+    if (this.#adminRequestsOpen === ADMIN_REQUESTS_MAX) return this.close('too many admin requests are in progress')
     this.#adminRequestsOpen += 1
     const answer = await this.#services.handler.ask(method, json, this.#caller)
     this.#adminRequestsOpen -= 1

@@ -9,13 +9,15 @@ import { type ChosenSeams, drawSeed } from './seams.ts'
 
 type Given = Pick<ReplicaOptions, 'tls' | 'outside' | 'isBusy' | 'logger' | 'onFatal'>
 
-/** A lease in etcd lasts at least 2 s with etcd's default timing; a second more outlives an election there. */
+/** With etcd's default timing the minimum lease is 2 s. One more second lets the lease survive an etcd election. */
 const LEASE_SECONDS = 3
-/** etcd's store is small (2 GiB by default) and keeps deleted keys until it is compacted, so the log there stays short. */
+/**
+ * etcd's store is small (2 GiB by default) and keeps deleted keys until it is compacted, so the log there stays short.
+ */
 const ETCD_LOG_BYTES_MAX = 16 * 1024 * 1024
 const ETCD_LOG_BATCHES_MAX = 20_000
 
-/** Opens the log of the configuration's kind. @throws the errors of `Replica.open` */
+/** Opens the configured decision log: Raft or etcd. @throws the errors of `Replica.open` */
 export async function openLog(config: ServerConfig, seams: ChosenSeams, given: Given): Promise<FleetLog> {
   const members = config.members.map(({ id, address }) => ({ nodeId: id, ...parseEndpoint(address) }))
   const shared = { nodeId: config.node, clusterId: config.cluster, members, clock: seams.clock, later: seams.later }
@@ -49,7 +51,7 @@ export async function openLog(config: ServerConfig, seams: ChosenSeams, given: G
   })
 }
 
-/** A guard record: earlier transactions that are missing in this log must not be presumed aborted. */
+/** Encodes a guard record: earlier transactions that are missing in this log must not be presumed aborted. */
 export function guardPayload(reason: string): Uint8Array {
   const writer = new ByteWriter()
   encodeCommands([{ kind: 'guard', beforeMs: Date.now(), reason }], writer)
@@ -69,7 +71,7 @@ export function etcdConnectionOf({
   return { endpoints, tls }
 }
 
-/** What all keys of this fleet begin with. */
+/** The prefix of this fleet's keys in etcd. */
 export function etcdPrefixOf({ log, cluster }: Pick<ServerConfig, 'log' | 'cluster'>): string {
   return log.prefix ?? `/concordat/${cluster}/`
 }

@@ -27,7 +27,7 @@ export class ParticipantSession extends ServerSession implements WaitSource {
   /** The participant's name, which all its instances share. */
   readonly name: string
   readonly #services: ParticipantServices
-  /** The answer to the pending `askInDoubt` request, whose id is `#questions`. */
+  /** The answer to the pending `askInDoubt` request, whose id is `#lastRequestId`. */
   #inDoubtReply: Deferred<HeldBranches> | undefined
   #lastRequestId = 0
 
@@ -49,8 +49,9 @@ export class ParticipantSession extends ServerSession implements WaitSource {
   }
 
   /**
-   * Asks the instance for its branches in doubt. Concurrent callers share one request. @throws Error if the instance
-   * can't be asked or disconnects
+   * Asks the instance for its branches in doubt. Concurrent callers share one request.
+   *
+   * @throws Error if the request can't be sent, or the instance disconnects
    */
   async inDoubt(): Promise<HeldBranches> {
     if (this.#inDoubtReply !== undefined) return this.#inDoubtReply.promise
@@ -59,7 +60,10 @@ export class ParticipantSession extends ServerSession implements WaitSource {
     return this.#inDoubtReply.promise
   }
 
-  /** Tells the application that began the transaction, because a joined service can't end its caller's transaction. */
+  /**
+   * Forwards to the application that began the transaction, because a joined service can't abort its caller's
+   * transaction.
+   */
   abortVictim(verdict: DeadlockVictim): boolean {
     return this.#services.applications.abortVictim(verdict)
   }

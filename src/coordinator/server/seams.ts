@@ -8,7 +8,7 @@ import type { CoordinatorObserver, CoordinatorOptions, ParticipantClient, Partic
 import type { HttpExchange, HttpPlace } from '../participants/index.ts'
 
 /**
- * Everything that a coordinator takes from its machine. Production uses the defaults. The simulator replaces all of it,
+ * A coordinator's dependencies on its environment. Production uses the defaults. The simulator replaces all of them,
  * which makes a run deterministic.
  */
 export interface ServerSeams {
@@ -30,11 +30,14 @@ export interface ServerSeams {
   readonly tuning: Partial<ReplicaTuning>
   /** Options of the coordinator that the configuration file does not offer. */
   readonly coordination: Partial<CoordinatorOptions>
-  /** Replaces the registry of participants: those that connect, services with URLs, and databases that the coordinators ask. */
+  /**
+   * Replaces the registry of participants: those that connect, services with URLs, and databases that the coordinators
+   * ask.
+   */
   readonly participants: ParticipantClient | undefined
   /** Replaces `node:http` for services with URLs. */
   readonly httpExchange: ((place: HttpPlace) => HttpExchange) | undefined
-  /** Hear of decisions, refusals and leaders. */
+  /** Notified of decisions, refusals and leader changes. */
   readonly observers: readonly CoordinatorObserver[]
   /** Adds the leader's span to a message for a participant. */
   readonly withTrace?: ((message: ParticipantMessage) => ParticipantMessage) | undefined
@@ -44,11 +47,11 @@ export interface ServerSeams {
   readonly protocolMinor: number | undefined
 }
 
-/** The seams of one server: those that it can't do without are filled in. */
+/** The seams of one server, with defaults for the required ones. */
 export type ChosenSeams = Partial<ServerSeams> &
   Pick<ServerSeams, 'clock' | 'disk' | 'network' | 'randomFill' | 'later' | 'residentBytes'>
 
-/** Fills in the machine's own implementation for each seam that is missing. */
+/** Fills in the production implementation for each required seam that is missing. */
 export function chooseSeams(given: Partial<ServerSeams>, tls: TlsOptions | undefined): ChosenSeams {
   return {
     ...given,

@@ -2,7 +2,7 @@ import type { NodeId, Txid } from '../../base/index.ts'
 import type { BlockingSession, Reply } from '../../protocol/index.ts'
 import type { Connection, LeaderHint, Message, RequestId } from '../../protocol/wire/index.ts'
 
-/** The address at which a leader accepts connections. */
+/** Maps a leader's node id to the address at which it accepts connections. */
 export type LeaderHintOf = (leader: NodeId | undefined) => LeaderHint | undefined
 
 /** One connection of an application or a participant to this coordinator. */
@@ -15,7 +15,7 @@ export abstract class ServerSession {
     this.#hint = hint
   }
 
-  /** Tells the other side which coordinator leads. */
+  /** Notifies the other side of the current leader. */
   announce(leader: LeaderHint | undefined): void {
     this.answer({ kind: 'leader', leader })
   }

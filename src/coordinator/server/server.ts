@@ -62,10 +62,10 @@ import { ParticipantSession } from './participant-session.ts'
 import { type ChosenSeams, chooseSeams, drawSeed, type ServerSeams } from './seams.ts'
 import { ConnectedOwners } from './session-owners.ts'
 
-/** How long a stopping server waits for decisions under way. */
+/** How long a stopping server waits for pending decisions. */
 const DRAIN_MS = 5_000
 
-/** How long to wait for another coordinator's release. */
+/** How long to wait for another coordinator to report its features. */
 const PROBE_TIMEOUT_MS = 1_000
 
 /**
@@ -137,7 +137,7 @@ export class CoordinatorServer {
       seams.withTrace,
     )
     const { keepMs, keepCount, openMax } = config.transactions
-    // Only the console shows them, and each decision would pay for them.
+    // Only the console shows these statistics, and they add a cost to every decision.
     const times = config.http === undefined ? undefined : new TransactionTimes(clock)
     this.#recent = config.http === undefined ? undefined : new RecentDecisions(clock)
     this.#coordinator = new Coordinator({
@@ -207,7 +207,7 @@ export class CoordinatorServer {
   /**
    * Opens the data directory, listens on the port and joins the fleet.
    *
-   * @param given replaces parts of the machine; the simulator replaces all of them
+   * @param given replaces seams; the simulator replaces all of them
    * @throws ConfigError for an invalid address, and the errors of the log and the port
    */
   static async start(
@@ -258,7 +258,7 @@ export class CoordinatorServer {
     return this.#coordinator.isLeading
   }
 
-  /** The configured databases, for a look at what prepared branches hold up there. */
+  /** The configured databases, for inspecting what prepared branches block there. */
   get databases(): readonly InspectedDatabase[] {
     const { cluster } = this.#config
     return this.#configured.sources
@@ -286,8 +286,8 @@ export class CoordinatorServer {
   }
 
   /**
-   * @internal Puts new access rules into force, also for open connections. Closes those that would be refused now.
-   * @throws ConfigError if the rules exclude this coordinator itself; nothing was changed then
+   * @internal Applies new access rules, also to open connections, and closes those that are no longer allowed.
+   * @throws ConfigError if the rules exclude this coordinator itself; the old rules then remain
    */
   setAccess(rules: ServerConfig['access']): void {
     if (this.#tls !== undefined) checkOwnCertificate(this.#tls, rules)
@@ -304,8 +304,8 @@ export class CoordinatorServer {
   }
 
   /**
-   * Before `stop`: waits until the other coordinators are a majority without this one, at the latest for `timeoutMs`. It
-   * works on meanwhile. Does not wait when that protects nothing, as when all are being stopped.
+   * Call before `stop`. Waits up to `timeoutMs` until the other coordinators form a majority without this one, and
+   * keeps serving meanwhile. Returns at once if waiting would protect nothing, as when all are being stopped.
    */
   waitToStop(timeoutMs: number): Promise<StopReason> {
     return this.#replica.waitToStop(timeoutMs)
@@ -313,7 +313,7 @@ export class CoordinatorServer {
 
   /**
    * Hands over the leadership, so that no caller waits for an election. Then refuses new transactions, waits up to 5 s
-   * for decisions under way, and closes everything.
+   * for pending decisions, and closes everything.
    */
   async stop(): Promise<void> {
     // First, because the new leader continues open transactions within a round trip, while draining can take seconds.
@@ -436,7 +436,7 @@ export class CoordinatorServer {
     return session
   }
 
-  /** Disconnects are normal; only a protocol error is worth a warning, because it means a wrong setup. */
+  /** Disconnects are normal; only a protocol error is worth a warning, because it means a misconfiguration. */
   #logEnd(connection: Connection, reason: Error): void {
     const { name, role } = connection.remote as Hello
     const { code } = reason as { readonly code?: string }
@@ -460,7 +460,7 @@ export class CoordinatorServer {
     return leader === undefined || address === undefined ? undefined : { nodeId: leader, address }
   }
 
-  /** Where this fleet's coordinators are. */
+  /** The hosts of this fleet's coordinators. */
   #hosts(): readonly string[] {
     const { members } = this.#replica.members()
     return members.flatMap(({ address }) => (address === undefined ? [] : [parseEndpoint(address).host]))
@@ -496,7 +496,7 @@ function noStore(name: string): Rejected {
 /**
  * Creates the configured databases for the resolver, without connecting to them.
  *
- * @throws ConfigError when a URL's scheme does not fit its kind, DriverMissingError when a driver is not installed
+ * @throws ConfigError when a URL's scheme does not match its kind, DriverMissingError when a driver is not installed
  */
 async function openResources(resources: ServerConfig['resources']): Promise<readonly Resource<unknown>[]> {
   return await Promise.all(

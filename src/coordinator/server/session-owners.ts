@@ -23,7 +23,10 @@ export class ConnectedOwners implements SessionOwners {
     }
   }
 
-  /** Tells every application; only the one that began the transaction reacts. @returns whether any message was sent */
+  /**
+   * Sends to every application; only the one that began the transaction reacts.
+   * @returns whether any message was sent
+   */
   abortVictim(verdict: DeadlockVictim): boolean {
     const applications = [...this.#sessions].filter((session) => session instanceof ClientSession)
     return applications.filter((session) => session.abortVictim(verdict)).length > 0

@@ -5,14 +5,14 @@ import { address, checkedBy } from '../../config/index.ts'
 const txid = checkedBy(z.string(), parseTxid)
 const branch = checkedBy(z.number(), parseBranchId)
 const node = checkedBy(z.number(), parseNodeId)
-/** That of a gid, so that a transaction of another cluster is refused. */
+/** The cluster in a gid, so that a transaction of another cluster can be refused. */
 const cluster = z.string().optional()
 const limit = z.int().min(1).max(1_000).default(50)
 /** How long to wait for each answer of a database or the log. */
 const waitMs = z.int().min(1).max(60_000).default(2_000)
-/** Any coordinator answers, with its own view. */
+/** If true, any coordinator answers from its local state, not only the leader. */
 const own = z.boolean().default(false)
-/** Without control characters, because the text is printed on other operators' terminals. */
+/** Control characters are rejected, because the string is printed on other operators' terminals. */
 const printableString = (max: number) =>
   z
     .string()
@@ -28,10 +28,10 @@ const state = z.string().pipe(z.enum(['open', 'preparing', 'committed', 'aborted
 const backup = z.strictObject({ id: z.string() })
 const nothing = z.unknown()
 
-/** Every request that a coordinator answers, with its parameters. inbound-access.ts says which roles may send it. */
+/** The parameters of every admin method. access/authorization.ts lists the roles that may call it. */
 export const REQUEST_SCHEMAS = {
   status: nothing,
-  /** From an application, not an operator: it can't connect to the leader that this coordinator named. */
+  /** Sent by an application that can't connect to the leader that this coordinator named. */
   'leader.missed': z.object({ node }),
   outcome: z.object({ txid: z.string(), cluster, settle: z.boolean().default(false) }),
   list: z.object({ state: state.default('open'), limit }),
@@ -52,7 +52,7 @@ export const REQUEST_SCHEMAS = {
     txid,
     branch,
     action: z.enum(['commit', 'abort']),
-    /** Allows an order against the decision, or without one. */
+    /** Allows an override against the decision, or without one. */
     mean: z.enum(['asDecided', 'againstDecision', 'withoutDecision']).default('asDecided'),
     ...who,
     waitMs,
@@ -65,5 +65,5 @@ export const REQUEST_SCHEMAS = {
 
 export type AdminMethod = keyof typeof REQUEST_SCHEMAS
 
-/** A request's checked parameters, with their defaults. */
+/** A request's validated parameters, with defaults applied. */
 export type AdminParameters<M extends AdminMethod> = z.output<(typeof REQUEST_SCHEMAS)[M]>

@@ -13,19 +13,22 @@ import { withTimeout } from '../with-timeout.ts'
 import { withCommittedSiblings } from './sibling-evidence.ts'
 import { unlistedBranches } from './unlisted-branches.ts'
 
+/** The maximum number of open transactions to scan. */
+const SCANNED_MAX = 10_000
+
 export interface InDoubtSurveyParts {
   readonly coordinator: Coordinator
   readonly log: Pick<DecisionLog, 'readBarrier'>
   readonly resolver: Pick<Resolver, 'status' | 'startedMs'>
   readonly resources: readonly Resource<unknown>[]
-  /** Returns the places that may hold branches; they change as participants connect and disconnect. */
+  /** Returns the current sources, which change as participants connect and disconnect. */
   readonly sources: () => readonly InDoubtSource[]
   readonly clusterId: ClusterId
   readonly node: number
   readonly clock: Clock
 }
 
-/** One place's report, or the error. */
+/** One source's report, or the error. */
 interface SourceReport {
   readonly source: Pick<InDoubtSource, 'name' | 'participant' | 'obstacle'> & { readonly kind: InDoubtResource['kind'] }
   readonly report: InDoubtReport | undefined
@@ -34,12 +37,15 @@ interface SourceReport {
 
 type Where = Pick<InDoubtBranch, 'resource' | 'endedBy' | 'isListed'>
 
-/** Reads the branches in doubt from every place, and adds from the log those in places that could not be read. */
+/**
+ * Lists the branches in doubt in every database and participant. For those that can't be read, it takes the branches
+ * from the log.
+ */
 export class InDoubtSurvey {
   readonly #parts: InDoubtSurveyParts
   /**
-   * At most one query per place, because a database's sessions are few and the resolver needs them. Concurrent callers
-   * share its result.
+   * The queries in progress, at most one per source, because the resolver needs the same small pool of sessions.
+   * Concurrent callers share the result.
    */
   readonly #reading = new Map<string, Promise<InDoubtReport>>()
 
@@ -74,8 +80,8 @@ export class InDoubtSurvey {
   }
 
   /**
-   * The branches of one transaction that are in doubt, with current decisions. `unseen` lists the places that could not
-   * be read.
+   * The branches of one transaction that are in doubt, with current decisions. `unseen` lists the sources that could
+   * not be read.
    *
    * @throws Error if no majority answers within `waitMs`
    */
@@ -128,7 +134,7 @@ export class InDoubtSurvey {
   }
 
   /**
-   * Whether decisions are current. Without a leader the barrier times out, which only matters without `own`.
+   * Whether decisions are current. Without a leader the read barrier times out, which is an error unless `own` is set.
    */
   async #isCurrent(own: boolean, waitMs: number): Promise<boolean> {
     try {
@@ -165,7 +171,7 @@ export class InDoubtSurvey {
   #mayRunElsewhere({ cluster, txid, ageMs }: BranchInDoubt, asked: Txid | undefined): boolean {
     const { coordinator, clusterId, clock, resolver } = this.#parts
     const { startedMs } = resolver
-    // With this cluster's name and from before this start, it is probably from a log that this one has replaced.
+    // A branch with this cluster's name that predates this process probably belongs to a log that this one replaced.
     if (cluster === clusterId && (txid === asked || txidTimeMs(txid) < startedMs || !coordinator.isForeign(txid)))
       return false
     const nowMs = clock.wallMs()
@@ -227,7 +233,7 @@ function participantOf({ name, participant = name }: SourceReport['source']): st
   return participant
 }
 
-/** The place of a branch that is known only from the log. */
+/** A stand-in report for the source of a branch that is known only from the log. */
 function unreadSource({ resource: name, endedBy }: InDoubtBranch): SourceReport {
   const [kind, error] =
     endedBy === 'participant' ? (['participant', NOT_CONNECTED] as const) : (['unconfigured', UNCONFIGURED] as const)
@@ -236,9 +242,6 @@ function unreadSource({ resource: name, endedBy }: InDoubtBranch): SourceReport 
 
 const UNCONFIGURED =
   'it is missing in `resources`, so the coordinators neither find nor settle its branches; add it on every coordinator'
-
-/** Limit of the open transactions that are searched. */
-const SCANNED_MAX = 10_000
 
 /**
  * Transactions with a heuristic branch. The coordinator lists finished ones with such a branch before all other

@@ -3,10 +3,13 @@ import { committedSiblings } from '../../../databases/sql/index.ts'
 import type { WitnessEvidence } from '../../../protocol/index.ts'
 import type { InDoubtBranch } from '../../admin-api/index.ts'
 
-/** Limit of the transactions to look up, because each takes a query in every database. */
+/** The maximum number of transactions to look up, because each takes a query in every database. */
 const LOOKED_UP_MAX = 50
 
-/** Adds to each guarded branch what witness rows prove about its transaction. What is not answered within `waitMs` is left out. */
+/**
+ * Adds to each guarded branch what witness rows prove about its transaction. Evidence that does not arrive within
+ * `waitMs` is omitted.
+ */
 export async function withCommittedSiblings(
   branches: readonly InDoubtBranch[],
   { resources, clock }: { readonly resources: Parameters<typeof committedSiblings>[0]; readonly clock: Clock },
@@ -16,7 +19,7 @@ export async function withCommittedSiblings(
   if (gids.size === 0) return branches
   const found = new Map<Txid, WitnessEvidence>()
   const untilMs = clock.monotonicMs() + waitMs
-  // One after the other, because the resolver needs sessions of the same pools.
+  // Sequentially, because the resolver needs sessions from the same pools.
   for (const [txid, gid] of [...gids].slice(0, LOOKED_UP_MAX)) {
     const leftMs = untilMs - clock.monotonicMs()
     if (leftMs <= 0) break

@@ -13,19 +13,17 @@ export interface UnlistedBranch {
 
 interface UnlistedBranchesParts {
   readonly coordinator: Pick<Coordinator, 'list' | 'awaited'>
-  /** Whether a place could be read; undefined if it is neither configured nor connected. */
+  /** Whether a source could be read; undefined if it is neither configured nor connected. */
   readonly wasSeen: (source: string) => boolean | undefined
-  /**
-   * Unconfigured databases with old branches. Undefined if this coordinator does not know their age.
-   */
+  /** Unconfigured databases with old branches. Undefined if this coordinator does not know their age. */
   readonly unconfigured: ReadonlySet<string> | undefined
 }
 
-/** Limit of the open transactions that are searched. */
+/** The maximum number of open transactions to scan. */
 const SCANNED_MAX = 10_000
 
 /**
- * Finds open branches in the log whose place could not be read: a disconnected participant, or a database that is down
+ * Finds open branches in the log whose source could not be read: a disconnected participant, or a database that is down
  * or not configured. Includes branches whose participant answers but has not acknowledged the decision: it may have
  * lost them.
  */
@@ -50,7 +48,7 @@ function isInDoubt(
   const source = sourceOf(record)
   const seen = wasSeen(source)
   if (endedByOf(record) === 'participant') return seen !== true || isAwaited
-  // Young branches don't count: a running application acknowledges a moment after it has ended its branch.
+  // Young branches don't count: a running application acknowledges a moment after it has finished its branch.
   return seen === undefined ? (unconfigured?.has(source) ?? true) : !seen
 }
 

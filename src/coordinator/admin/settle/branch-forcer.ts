@@ -20,17 +20,18 @@ import { withTimeout } from '../with-timeout.ts'
 import { evidenceJson, nameIn } from './settle-evidence.ts'
 import { notRecordedError, SettleLog, type SettleParts } from './settle-log.ts'
 
-/** An operator's order for one branch. */
+/** An operator's override for one branch. */
 type Force = AdminParameters<'settle.force'>
 
 /**
- * Ends branches on an operator's order.
+ * Settles branches on an operator's command (an override).
  *
- * 1. P2: no decision changes. An unknown transaction is aborted (P5) before one of its branches is ended.
- * 2. The order is in the log before it reaches the database, with operator, reason and evidence.
- * 3. A branch ends against the decision, or without one, only if the operator explicitly asked for that.
+ * Invariants:
+ * 1. P2: no decision changes. An unknown transaction is presumed aborted (P5) before one of its branches is settled.
+ * 2. The override is in the log before it reaches the database, with operator, reason and evidence.
+ * 3. A branch is settled against the decision, or without one, only if the operator explicitly asked for that.
  * 4. "Unknown gid" is never success: evidence proves how the branch ended, or the result stays unknown.
- * 5. Each branch has at most one order under way.
+ * 5. Each branch has at most one override in progress.
  */
 export class BranchForcer {
   readonly #parts: SettleParts
@@ -43,7 +44,7 @@ export class BranchForcer {
   }
 
   /**
-   * Ends one branch. Calls `requireApproval` before an order against, or without, a decision.
+   * Settles one branch. Calls `requireApproval` before an override against, or without, a decision.
    *
    * @throws the errors of settle-errors.ts, NotLeaderError
    */
@@ -51,7 +52,7 @@ export class BranchForcer {
     const key = `${force.txid}/${force.branch}`
     if (this.#inProgress.has(key))
       throw new SettleUnfinishedError(
-        'another order for this branch is under way. Wait for its result, then repeat this one if it is still needed',
+        'another override for this branch is in progress. Wait for its result, then repeat this one if it is still needed',
       )
     this.#inProgress.add(key)
     try {
@@ -81,11 +82,11 @@ export class BranchForcer {
       if (held?.isPromised === false && action === 'commit') throw unvotedError(txid, branch, held.resource)
       if (held === undefined && unseen.length > 0) throw unseenError(branch, unseen)
       if (held === undefined) await this.#completeEarlierOverride(force)
-      // The participant keeps asking for the decision. If that is lost, it gets this order as the answer.
+      // The participant keeps inquiring. If the decision is lost, it receives this override as the answer.
       else await this.#recordOverride(force, held, surveyed.branches, approved())
     } else {
       const by = approved()
-      // P5: from here on the transaction can't commit, even if ending the branch fails.
+      // P5: from here on the transaction can't commit, even if settling the branch fails.
       if (isPresumed(known())) await this.#presumeAbort(txid)
       // A decision may have been made in the meantime.
       assertMeant(known(), action, mean)
@@ -177,7 +178,8 @@ export class BranchForcer {
   }
 
   /**
-   * The branch is gone. If an earlier order for it exists, this call is a repeat and finds out how the branch ended.
+   * The branch is no longer prepared. If it has a pending override, this call is a retry and determines how the branch
+   * ended.
    */
   async #completeEarlierOverride({ txid, branch, action, waitMs }: Force): Promise<void> {
     const { coordinator, resources } = this.#parts
@@ -196,9 +198,9 @@ export class BranchForcer {
   }
 
   /**
-   * Closes an order by evidence. In an aborted transaction, a branch without evidence aborted too, except after an
-   * order to commit: that order may have succeeded and its answer got lost. Then it stays open until an operator
-   * acknowledges it (P1).
+   * Records an override's result from the database's evidence. In an aborted transaction, a branch without evidence
+   * counts as rolled back, except after an override to commit, which may have succeeded although its response was lost.
+   * That override stays pending until an operator acknowledges it (P1).
    */
   async #completeByEvidence(
     ordered: Settlement['action'],
@@ -212,7 +214,7 @@ export class BranchForcer {
     await this.#recordResult(txid, branch, found)
   }
 
-  /** In this order, because the log must say how the branch ended before it says `completed`. */
+  /** Records the result before the acknowledgement, because the result must precede `completed` in the log. */
   async #recordResult(txid: Txid, branch: BranchId, found: 'committed' | 'aborted' | 'none'): Promise<void> {
     await this.#settleLog.record({ kind: 'settled', txid, branch, found })
     this.#parts.coordinator.ack(txid, [branch])

@@ -6,7 +6,7 @@ import type { AdminParameters } from '../../admin-api/schemas/index.ts'
 import { assertLeading } from '../assert-leading.ts'
 import { SettleLog, type SettleParts } from './settle-log.ts'
 
-/** Shows, lists and acknowledges settlements by hand. BranchForcer makes them. */
+/** Shows a transaction, and lists and acknowledges overrides. BranchForcer executes them. */
 export class SettleHandler {
   readonly #parts: SettleParts & { readonly settleLog: SettleLog }
 
@@ -89,7 +89,10 @@ class WrongClusterError extends ConcordatError {
   readonly code = 'WRONG_CLUSTER'
 }
 
-/** @param theirs the cluster in a gid; undefined for a txid @throws WrongClusterError */
+/**
+ * @param theirs the cluster in a gid; undefined for a txid
+ * @throws WrongClusterError
+ */
 export function assertOwnCluster(theirs: string | undefined, ours: ClusterId): void {
   if (theirs === undefined || theirs === ours) return
   throw new WrongClusterError(

@@ -10,7 +10,7 @@ import type { TransactionTimes } from '../status/transaction-times.ts'
 import { withTimeout } from '../with-timeout.ts'
 import { nameIn } from './settle-evidence.ts'
 
-/** What settling by hand works with. */
+/** The dependencies of the `settle` handlers. */
 export interface SettleParts {
   readonly coordinator: Coordinator
   readonly log: Pick<DecisionLog, 'readBarrier'>
@@ -18,10 +18,10 @@ export interface SettleParts {
   readonly resources: readonly Resource<unknown>[]
   readonly clusterId: ClusterId
   readonly node: number
-  /** Undefined where no console shows them. */
+  /** Undefined if no console is configured. */
   readonly times?: Pick<TransactionTimes, 'of' | 'sinceMs'> | undefined
   readonly clock: Clock
-  /** Asks whether each other coordinator supports these records. */
+  /** Asks the other coordinators whether they support settlement records. */
   readonly probeSupport: () => Promise<readonly FeatureSupport[]>
 }
 
@@ -42,7 +42,9 @@ export class SettleLog {
     return { txid, decision, guarded, siblingsEnded: guarded ? this.#siblingsEnded(txid, prepared) : undefined }
   }
 
-  /** A commit counts before a rollback, because a committed transaction may have had a branch without a vote. */
+  /**
+   * Evidence of a commit takes precedence, because even a committed transaction may have had a branch that never voted.
+   */
   #siblingsEnded(txid: Txid, prepared: readonly InDoubtBranch[]): Decision | undefined {
     const ends = this.#parts.coordinator.settlements.filter((each) => each.txid === txid).map(({ found }) => found)
     if (ends.includes('committed') || prepared.some(({ committedSiblings = [] }) => committedSiblings.length > 0))
@@ -50,7 +52,7 @@ export class SettleLog {
     return ends.includes('aborted') || prepared.some(({ isPromised }) => isPromised === false) ? 'abort' : undefined
   }
 
-  /** The cluster of a transaction: this one, unless its branches or an earlier order name another. */
+  /** The cluster of a transaction: this one, unless its branches or an earlier override name another. */
   clusterOf(txid: Txid, prepared: readonly InDoubtBranch[]): ClusterId {
     const { coordinator, clusterId } = this.#parts
     if (prepared[0] !== undefined) return parseGid(prepared[0].gid)!.cluster
@@ -58,7 +60,7 @@ export class SettleLog {
     return (override && (nameIn(override.evidence, 'otherCluster') as ClusterId | undefined)) ?? clusterId
   }
 
-  /** The last order for a branch. */
+  /** The latest override for a branch. */
   lastOf(txid: Txid, branch: BranchId): Settlement | undefined {
     return this.#parts.coordinator.settlements.findLast(
       (each) => each.txid === txid && each.branch === branch && each.action !== 'acknowledge',
@@ -79,7 +81,8 @@ export class SettleLog {
   }
 
   /**
-   * An older coordinator stops when it reads such a record, and a majority of them would stop the fleet.
+   * Checks that no member runs an older release. Such a member stops when it reads a settlement record, and a majority
+   * of them would stop the fleet.
    *
    * @returns the addresses that do not answer
    * @throws SettleMixedVersionsError
@@ -95,9 +98,9 @@ export class SettleLog {
   }
 }
 
-/** The leadership was lost, so a repeated command must find out what is in the log. */
+/** The error for a lost leadership: the record may or may not be in the log. */
 export function notRecordedError(): SettleNotRecordedError {
   return new SettleNotRecordedError(
-    'this coordinator lost the leadership, so the order may or may not be in the log. Check with concordat settle TXID, then repeat the command',
+    'this coordinator lost the leadership, so the override may or may not be in the log. Check with concordat settle TXID, then repeat the command',
   )
 }

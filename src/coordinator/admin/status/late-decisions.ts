@@ -4,7 +4,7 @@ import type { Coordinator } from '../../commit/index.ts'
 
 /** A decision is normally acknowledged within milliseconds, and resent several times a second. */
 const LATE_MS = 1_000
-/** Limit of the decided transactions that are searched. */
+/** The maximum number of decided transactions to scan. */
 const SCANNED_MAX = 10_000
 
 /**

@@ -4,7 +4,9 @@ import { resourceOfJoined } from '../../../protocol/index.ts'
 import type { ParticipantRegistry } from '../../participants/index.ts'
 import type { ResourceChecks } from './resource-checks.ts'
 
-/** How long a report counts that an application can't reach a member. Until then, that member is a worse leader. */
+/**
+ * How long an application's report of an unreachable member is valid. Meanwhile that member ranks lower as a leader.
+ */
 const REPORT_MS = 60_000
 const REPORTS_MAX = 10_000
 
@@ -40,7 +42,7 @@ export class Reachability {
   now(): ExternalConnectivity {
     const { clock, checks, participants, clients } = this.#parts
     const nowMs = clock.monotonicMs()
-    // Not joined participants: they connect and disconnect with their application.
+    // Joined participants are skipped: they connect and disconnect with their application.
     for (const { name, instances } of participants.list())
       if (instances > 0 && resourceOfJoined(name) === undefined) this.#connectedMs.set(name, nowMs)
     const services = [...this.#connectedMs].map(([name, atMs]) => [name, nowMs - atMs] as const)

@@ -5,7 +5,7 @@ import type { CoordinatorObserver } from '../../commit/index.ts'
 
 const SLOT_MS = 10_000
 const SLOTS = 6
-/** Each bucket is a ninth larger than the one before. */
+/** The buckets of the latency histogram grow by a factor of 2^(1/6), about 12%. */
 const BUCKETS_PER_DOUBLING = 6
 const BUCKETS = 160
 
@@ -65,7 +65,7 @@ function bucketOf(ms: number): number {
   return Math.min(BUCKETS - 1, Math.max(0, Math.ceil(Math.log2(ms * 100) * BUCKETS_PER_DOUBLING)))
 }
 
-/** The upper end of the bucket below which `share` of all values are. */
+/** The upper bound of the bucket that contains the quantile `share`. */
 function percentile(counts: readonly number[], share: number): number | undefined {
   let left = Math.ceil(counts.reduce((a, b) => a + b, 0) * share)
   if (left === 0) return undefined

@@ -2,8 +2,8 @@ import { type Clock, type Logger, type Timer, toError } from '../../../base/inde
 import type { Resource, SetupProblem } from '../../../databases/sql/index.ts'
 
 /**
- * One small query for each database, so that changed settings are noticed soon. The members compare when each database
- * last answered; their limit (consensus/replica/health/rules/diagnosis.ts) must stay above this.
+ * A check is one small query per database, so changed settings are noticed soon. The members compare when each database
+ * last answered; their threshold (consensus/replica/health/rules/diagnosis.ts) must stay above this interval.
  */
 const CHECK_EVERY_MS = 3_000
 
@@ -14,9 +14,9 @@ export interface ResourceChecksParts {
 }
 
 /**
- * Periodically checks the configured databases for settings that make transactions fail: feature off, wrong version,
- * missing rights. The resolver would not notice: with `max_prepared_transactions = 0`, a server simply lists no
- * prepared branches.
+ * Periodically checks the configured databases for settings that make transactions fail: two-phase commit disabled,
+ * unsupported version, missing privileges. The resolver would not notice: with `max_prepared_transactions = 0`, a
+ * server simply lists no prepared branches.
  */
 export class ResourceChecks {
   readonly #parts: ResourceChecksParts
@@ -24,7 +24,7 @@ export class ResourceChecks {
   readonly #lastMessages = new Map<string, string>()
   readonly #fatal = new Map<string, string>()
   readonly #busy = new Set<string>()
-  /** When each database last answered; without databases that failed their last check. */
+  /** When each database last answered. Databases that failed their last check are omitted. */
   readonly #answeredMs = new Map<string, number>()
   #timer: Timer | undefined
   #closed = false
@@ -33,7 +33,7 @@ export class ResourceChecks {
     this.#parts = parts
   }
 
-  /** Checks now and then periodically. */
+  /** Checks immediately, and then periodically. */
   start(): void {
     this.#timer = this.#parts.clock.every(CHECK_EVERY_MS, () => this.#checkAll())
     this.#checkAll()

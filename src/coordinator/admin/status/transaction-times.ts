@@ -3,11 +3,11 @@ import type { BranchRecord, Outcome, Vote } from '../../../protocol/index.ts'
 import type { TransactionTimesView } from '../../admin-api/index.ts'
 import type { CoordinatorObserver } from '../../commit/index.ts'
 
-/** A committed transaction that ended sooner is forgotten at once. */
+/** The timeline of a committed transaction that finished faster is discarded. */
 const SLOW_MS = 250
-/** Ended transactions, some 4 MB. */
+/** The maximum number of finished timelines to keep, about 4 MB. */
 const KEPT_MAX = 10_000
-/** A leader takes no more at the same time. */
+/** Equal to the leader's default limit of open transactions. */
 const OPEN_MAX = 100_000
 
 interface BranchTimes {
@@ -26,8 +26,8 @@ interface Times {
 }
 
 /**
- * Remembers when things happened to the open transactions, and to the last ones that were slow or aborted. The log keeps no
- * times, because no replica reads a clock. So a new leader knows only what happens from then on.
+ * Records the timelines of open transactions, and of recent ones that were slow or aborted. The log contains no such
+ * times, because no replica reads a clock. So a new leader has timelines only from the start of its term.
  */
 export class TransactionTimes implements CoordinatorObserver {
   readonly #clock: Clock
@@ -52,7 +52,7 @@ export class TransactionTimes implements CoordinatorObserver {
   requested(txid: Txid, branches: readonly BranchRecord[]): void {
     if (this.#open.has(txid) || this.#ended.has(txid)) return
     const times = branches.map(({ branch, participant, vote }) => {
-      // A branch that only read has nothing to carry out.
+      // A read-only branch takes no part in phase two.
       const endedMs = vote === 'readOnly' ? 0 : undefined
       return { branch, participant, votedMs: vote === undefined ? undefined : 0, endedMs }
     })
@@ -84,12 +84,12 @@ export class TransactionTimes implements CoordinatorObserver {
     this.#closeIfEnded(txid, times)
   }
 
-  /** Since when this coordinator has watched, in ms since 1970; undefined unless it leads. */
+  /** When this leader began to record timelines, in ms since 1970; undefined on a follower. */
   get sinceMs(): number | undefined {
     return this.#sinceMs
   }
 
-  /** Undefined for a transaction that was quick, is long over, or began under another leader. */
+  /** Undefined for a transaction that was fast, has been evicted, or began under another leader. */
   of(txid: Txid): TransactionTimesView | undefined {
     const times = this.#open.get(txid) ?? this.#ended.get(txid)
     if (times === undefined) return undefined

@@ -34,7 +34,7 @@ export interface HttpAnswer {
   readonly body: unknown
 }
 
-/** The status is neither 200 nor 409, so it is no answer to the question. */
+/** The status is neither 200 nor 409, so the response is not a valid answer. */
 export class HttpStatusError extends Error {
   readonly status: number
 
@@ -71,7 +71,7 @@ export class HttpCaller {
     }
   }
 
-  /** Makes open calls fail. */
+  /** Fails the calls in progress. */
   close(): void {
     this.#exchange.close()
   }
@@ -124,13 +124,13 @@ function problemIn(headers: HttpResponse['headers'], text: string): string {
   }
 }
 
-/** ` (CODE: message)` from a body with an error code; otherwise an empty text. */
+/** ` (CODE: message)` from a body with an error code; otherwise an empty string. */
 export function problemOf(body: unknown): string {
   const { code, message } = Object(body) as { readonly code?: unknown; readonly message?: unknown }
   return typeof code === 'string' ? ` (${short(`${code}: ${String(message)}`)})` : ''
 }
 
-/** Shortens foreign text and removes control characters, so that it is safe in logs and on terminals. */
+/** Truncates an untrusted string and removes control characters, so that it is safe in logs and on terminals. */
 function short(text: string): string {
   return text.slice(0, 200).replace(/\p{C}/gu, '?')
 }

@@ -33,7 +33,7 @@ export interface HttpPlace {
   readonly url: string
   /** PEM text or file: the service's certificate authority. Default: the machine's authorities. */
   readonly ca: string | undefined
-  /** Limit of idle connections that are kept open. */
+  /** The maximum number of idle connections to keep open. */
   readonly idleMax: number
 }
 
@@ -41,7 +41,7 @@ export interface HttpPlace {
 export interface HttpExchange {
   /** @throws Error with a readable reason if there is no complete answer */
   send(request: HttpRequest): Promise<HttpResponse>
-  /** Makes open requests fail. */
+  /** Fails the requests in progress. */
   close(): void
 }
 
@@ -89,7 +89,7 @@ export class NodeHttpExchange implements HttpExchange {
   }
 }
 
-/** A request of a command. */
+/** A one-off request, as CLI commands send it. */
 interface SingleRequest extends Pick<RequestOptions, 'method' | 'headers' | 'ca' | 'cert' | 'key'> {
   readonly body?: string
   /** From the request to the last byte of its answer. */

@@ -29,7 +29,7 @@ import { type HttpAnswer, HttpCaller, type HttpCallerOptions, problemOf } from '
 /** The service's answer to a decision. */
 export type DecisionResult =
   | { readonly kind: 'done' }
-  /** The branch had already ended otherwise; `none`: no instance of the service has a record of it. */
+  /** The branch had already ended against the decision; `none`: no instance of the service has a record of it. */
   | { readonly kind: 'endedOtherwise'; readonly found: 'committed' | 'aborted' | 'none' }
 
 /** One instance of a service: its URL and participant name. */
