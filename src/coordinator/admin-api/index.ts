@@ -11,7 +11,7 @@ export {
   CoordinatorUnreachableError,
   connect,
 } from './admin-client.ts'
-export type { ApprovalsAnswer, OverrideSummary, PendingApproval } from './confirmation.ts'
+export type { ApprovalsAnswer, PendingApproval } from './confirmation.ts'
 export { confirmationPhrase, summarizeOverride } from './confirmation.ts'
 export type { FeatureSupport } from './feature-probe.ts'
 export { probeSettlementSupport, SETTLEMENTS } from './feature-probe.ts'

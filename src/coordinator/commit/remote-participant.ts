@@ -12,7 +12,7 @@ import type { Decision, Vote } from '../../protocol/index.ts'
  * A participant's answer to a decision. `endedOtherwise`: the branch had already ended against it, or in an unknown way
  * (`none`).
  */
-export type DecisionAnswer = SettleResult | { readonly kind: 'endedOtherwise'; readonly found: Evidence }
+export type PhaseTwoResult = SettleResult | { readonly kind: 'endedOtherwise'; readonly found: Evidence }
 
 /**
  * A participant that the coordinators call: a database, or a service with a URL. It is the counterpart of
@@ -35,7 +35,7 @@ export interface RemoteParticipant {
     trace?: TraceContext,
   ): Promise<{ readonly vote: Vote; readonly evidence?: string | undefined }>
   /** Phase two. Repeats are harmless. */
-  decide(branch: BranchIdentity, decision: Decision, trace?: TraceContext): Promise<DecisionAnswer>
+  decide(branch: BranchIdentity, decision: Decision, trace?: TraceContext): Promise<PhaseTwoResult>
   /**
    * The branches of `cluster` that wait for a decision. A database also lists those of other clusters, which may be
    * orphans.

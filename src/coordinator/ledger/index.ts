@@ -2,8 +2,5 @@
 export { decodeCommands, encodeCommands } from './command-codec.ts'
 export * from './commands.ts'
 export { Ledger } from './ledger.ts'
-export type { LedgerRestore } from './ledger-restore.ts'
-export type { LedgerSnapshot } from './ledger-snapshot.ts'
 export type { ListFilter } from './views.ts'
-export type { WatermarkPolicy } from './watermark.ts'
 export type { WitnessedBranch } from './witnessed.ts'
