@@ -91,7 +91,7 @@ export class ContractInstance<Sql> {
       seed: 1,
     })
     instance.endpoint = new ParticipantEndpoint({
-      holder: instance.manager,
+      participant: instance.manager,
       clock,
       logger,
       options: { closeMs: 200 },
@@ -103,7 +103,7 @@ export class ContractInstance<Sql> {
   /** Ends the process: running work finishes, and nothing new begins. */
   async stop(): Promise<void> {
     this.manager.stop()
-    await this.endpoint.settled()
+    await this.endpoint.drain()
     await this.manager.close()
   }
 

@@ -34,6 +34,11 @@ function show(value: unknown): string {
   return String(value)
 }
 
+/** The configuration is invalid. The message names file, line and key of each mistake. */
+export class ConfigError extends ConcordatError {
+  readonly code = 'CONFIG_INVALID'
+}
+
 /** Converts any thrown value to an Error. */
 export function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown))

@@ -5,9 +5,8 @@ export { packed, readAtMost } from './buffers.ts'
 export { ByteReader, ByteWriter, CodecError } from './bytes.ts'
 export { ChurnMap } from './churn-map.ts'
 export { awake, type Clock, sleep, systemClock, type Timer, waitAtMost, withinTime } from './clock.ts'
-export { ConfigError } from './config-error.ts'
 export { type Deferred, deferred } from './deferred.ts'
-export { ConcordatError, InvalidOptionsError, toError, withCauses } from './errors.ts'
+export { ConcordatError, ConfigError, InvalidOptionsError, toError, withCauses } from './errors.ts'
 export {
   type Failpoint,
   type FailpointComponent,

@@ -7,7 +7,7 @@ import { type BranchId, systemClock, type Txid } from '../base/index.ts'
 import { KeyValueStore, KV_LISTENER_LIMITS, KvBranchRegistry, KvSession, LocalChannel } from '../databases/kv/index.ts'
 import { outside } from '../databases/sql/index.ts'
 import { branchKey } from '../participant/endpoint/branch-key.ts'
-import { KvHolder } from '../participant/kv/kv-branch-manager.ts'
+import { KvBranchManager } from '../participant/kv/kv-branch-manager.ts'
 import { Concordat } from './concordat.ts'
 import type { TransactionAbortedError } from './errors.ts'
 
@@ -48,7 +48,7 @@ async function failure(work: Promise<unknown>): Promise<TransactionAbortedError>
 /** The coordinators ask the participant for its vote, and tell it what they decided. */
 function coordinate(): void {
   const logger = { debug() {}, info() {}, warn() {}, error() {} }
-  const holder = new KvHolder({ kv: at.kv, branches, clock: systemClock, logger })
+  const holder = new KvBranchManager({ kv: at.kv, branches, clock: systemClock, logger })
   coordinators.onCommit = async ({ txid, branches }, decide) => {
     const { branch } = branches.find(({ kind }) => kind === 'kv')!
     const key = branchKey(coordinators.cluster, txid, branch)
@@ -171,7 +171,7 @@ test('a refused commit request rolls the branch back from here', async () => {
 test('a vote that was given before a refusal is the coordinators’ to settle: they are told', async () => {
   coordinators.onCommit = async ({ txid }) => {
     await at.kv.prepare(txid)
-    branches.over(txid)
+    branches.remove(txid)
     return refuse('OVERLOADED', true)
   }
   await failure(

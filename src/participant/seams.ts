@@ -17,7 +17,7 @@ export interface ParticipantSeams {
   readonly later: (task: () => void) => void
 }
 
-/** Fills in the machine's own implementation for each seam that is missing. */
+/** Fills in the real implementation for each seam that is missing. */
 export function participantSeams<Given extends Partial<ParticipantSeams>>(given: Given): ParticipantSeams & Given {
   return {
     ...given,
@@ -30,20 +30,20 @@ export function participantSeams<Given extends Partial<ParticipantSeams>>(given:
 }
 
 /** Returns 16 random bytes for a new store id. */
-export function drawId({ randomFill }: Pick<ParticipantSeams, 'randomFill'>): Uint8Array {
+export function randomId({ randomFill }: Pick<ParticipantSeams, 'randomFill'>): Uint8Array {
   const bytes = new Uint8Array(16)
   randomFill(bytes)
   return bytes
 }
 
 /** A random whole number below 2^47. */
-export function drawNumber({ randomFill }: Pick<ParticipantSeams, 'randomFill'>): number {
+export function randomNumber({ randomFill }: Pick<ParticipantSeams, 'randomFill'>): number {
   const bytes = Buffer.alloc(6)
   randomFill(bytes)
   return bytes.readUIntBE(0, 6) % 2 ** 47
 }
 
 /** A random number from 0 to below 1, for jitter. */
-export function drawFraction(seams: Pick<ParticipantSeams, 'randomFill'>): number {
-  return drawNumber(seams) / 2 ** 47
+export function randomFraction(seams: Pick<ParticipantSeams, 'randomFill'>): number {
+  return randomNumber(seams) / 2 ** 47
 }

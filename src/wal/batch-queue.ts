@@ -7,24 +7,21 @@ import { type Segment, segmentOf } from './segment.ts'
 const BATCH_BYTES_MAX = 1024 * 1024
 const BATCH_MEMORY_BYTES = 64 * 1024
 
-export interface LayoutOptions {
-  /** The place directly after the last durable batch. */
+export interface BatchQueueOptions {
+  /** The position directly after the last durable batch. */
   readonly begin: BatchPosition
   readonly salt: number
   readonly clock: Clock
   readonly segmentBytesMax: number
   /** All segments in order, including spares. */
   readonly segments: readonly Segment[]
-  /** Called when the layout continues in the segment of this number, which may not be ready yet. */
+  /** Called when the queue continues in the segment of this number, which may not be ready yet. */
   readonly onRollOver: (segment: number) => void
 }
 
-/**
- * Assigns places to records before they are written, in the batches of the next writes. So a record has its position as
- * soon as it is appended.
- */
-export class Layout {
-  readonly #options: LayoutOptions
+/** The batches that wait to be written. It assigns each record its position as soon as it is appended. */
+export class BatchQueue {
+  readonly #options: BatchQueueOptions
   /** Batches that take no more records, in order. The open one follows them. */
   readonly #sealed: Batch[] = []
   #sealedBytes = 0
@@ -33,7 +30,7 @@ export class Layout {
   #next: BatchPosition
   readonly #memory: Buffer[] = []
 
-  constructor(options: LayoutOptions) {
+  constructor(options: BatchQueueOptions) {
     this.#options = options
     this.#next = options.begin
   }

@@ -1,5 +1,5 @@
 import type { WalFailedError } from './errors.ts'
-import { EMPTY_BATCH_BYTES, encodeFrameOfBatch, encodeRecord, MARK_BYTES, RECORD_HEAD_BYTES } from './format.ts'
+import { EMPTY_BATCH_BYTES, encodeFramedRecord, encodeFrameOfBatch, MARK_BYTES, RECORD_HEAD_BYTES } from './format.ts'
 
 /** The beginning of a batch, and the size of its segment. */
 export interface BatchPosition {
@@ -20,7 +20,7 @@ interface Waiter {
  * in progress. Mark and end are filled in last, when the end of the previous write is known to be durable.
  */
 export class Batch {
-  readonly place: BatchPosition
+  readonly start: BatchPosition
   /** The time of its beginning, by the log's clock. */
   readonly sinceMs: number
   readonly #salt: number
@@ -31,8 +31,8 @@ export class Batch {
   readonly waiters: Waiter[] = []
 
   /** @param bytes the initial memory; replaced by a larger buffer when needed */
-  constructor(place: BatchPosition, sinceMs: number, salt: number, bytes: Buffer) {
-    this.place = place
+  constructor(start: BatchPosition, sinceMs: number, salt: number, bytes: Buffer) {
+    this.start = start
     this.sinceMs = sinceMs
     this.#salt = salt
     this.#bytes = bytes
@@ -49,7 +49,7 @@ export class Batch {
 
   /** The offset in the segment directly after the batch. */
   get end(): number {
-    return this.place.offset + this.#length
+    return this.start.offset + this.#length
   }
 
   /** The memory, for reuse after the write. */
@@ -59,22 +59,22 @@ export class Batch {
 
   /** Whether a record of `length` payload bytes still fits in the segment. */
   fits(length: number): boolean {
-    return this.end + RECORD_HEAD_BYTES + length <= this.place.size
+    return this.end + RECORD_HEAD_BYTES + length <= this.start.size
   }
 
   /** Copies a record in and returns its position. */
   add(type: number, payload: Uint8Array): number {
     const at = MARK_BYTES + this.#length - EMPTY_BATCH_BYTES
     this.#reserve(RECORD_HEAD_BYTES + payload.length)
-    const position = this.place.base + this.place.offset + at
-    encodeRecord(this.#bytes, at, position, this.#salt, type, payload)
+    const position = this.start.base + this.start.offset + at
+    encodeFramedRecord(this.#bytes, at, position, this.#salt, type, payload)
     this.#count++
     return position
   }
 
   /** Fills in mark and end, and returns the bytes to write. */
   finish(syncedUpTo: number): Buffer {
-    const position = this.place.base + this.place.offset
+    const position = this.start.base + this.start.offset
     const frame = { syncedUpTo, length: this.#length, count: this.#count }
     encodeFrameOfBatch(this.#bytes, 0, position, this.#salt, frame)
     return this.#bytes.subarray(0, this.#length)

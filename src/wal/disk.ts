@@ -4,7 +4,7 @@ export interface OpenOptions {
   /** Each write is on disk before its callback runs (`O_DSYNC`). */
   readonly durable?: boolean
   /** A write starts, and is reported as done, only while this lease is valid. It comes from the same disk's `lock`. */
-  readonly lease?: Lease
+  readonly lease?: DirectoryLease
 }
 
 /** One open file. Offsets and sizes are in bytes. Every failure is an Error with a POSIX `code` such as `EIO`. */
@@ -31,7 +31,7 @@ export interface DiskFile {
 }
 
 /**
- * The interface to the file system. `nodeDisk` is the machine's own; `MemoryDisk` is simulated and can crash and fail.
+ * The interface to the file system. `nodeDisk` is the real one; `MemoryDisk` is simulated and can crash and fail.
  *
  * Paths are absolute or relative to the working directory, with `/` between names. A call for a name in a missing
  * directory fails with `ENOENT`. An open file remains usable after its name was removed.
@@ -41,7 +41,7 @@ export interface DiskFile {
  * them back proves nothing, because the page cache may contain bytes that the disk does not have.
  */
 export interface Disk {
-  /** Makes the directory and its missing parents, and makes their names durable. No error when it exists. */
+  /** Creates the directory and its missing parents, and makes their names durable. No error when it exists. */
   makeDirectory(path: string): Promise<void>
   /** The names of the files and directories in a directory, in any order. */
   list(path: string): Promise<readonly string[]>
@@ -65,11 +65,11 @@ export interface Disk {
 /** Call it to release the lock. It has a lease if another process can take it over while the holder is paused. */
 export interface DirectoryLock {
   (): Promise<void>
-  readonly lease?: Lease
+  readonly lease?: DirectoryLease
 }
 
 /** The period during which no other process can have taken over a lock. */
-export interface Lease {
+export interface DirectoryLease {
   readonly isValid: boolean
   /** Renews the lease unless it is valid. Rejects if the lock is lost or cannot be renewed. */
   confirm(): Promise<void>
@@ -90,7 +90,7 @@ export function writeAll(file: DiskFile, bytes: Uint8Array, offset: number): Pro
   })
 }
 
-/** Opens a file for the time of `use`. */
+/** Opens a file for the duration of `use`. */
 export async function withFile<T>(
   disk: Disk,
   path: string,

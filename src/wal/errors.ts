@@ -1,15 +1,15 @@
 import { ConcordatError } from '../base/index.ts'
 
 /**
- * The place of the damage. `beforeLastMark`: a mark on disk proves that the bytes were there, so acknowledged records
+ * Where the damage is. `beforeLastMark`: a mark on disk proves that the bytes were there, so acknowledged records
  * are lost. `behindLastMark`: no mark covers them; the last write may or may not have been acknowledged. `unknown`: a
  * header, a mark or a whole file is bad.
  */
-export type DamagePlace = 'beforeLastMark' | 'behindLastMark' | 'unknown'
+export type DamageLocation = 'beforeLastMark' | 'behindLastMark' | 'unknown'
 
 /**
  * Bytes that were certainly on disk are bad or missing. The log is never truncated because of it, since that could lose
- * a promise that this node gave. The node must not start with this log as if nothing had happened.
+ * a vote or an entry that this node has acknowledged. The node must not start with this log as if nothing had happened.
  */
 export class WalDamagedError extends ConcordatError {
   readonly code = 'WAL_DAMAGED'
@@ -17,15 +17,15 @@ export class WalDamagedError extends ConcordatError {
   readonly file: string
   /** Where in the file the damage begins, in bytes. */
   readonly offset: number
-  readonly place: DamagePlace
-  /** The finding and its place, without the advice. */
+  readonly place: DamageLocation
+  /** The finding and its location, without the advice. */
   readonly finding: string
 
-  constructor(file: string, offset: number, what: string, place: DamagePlace = 'unknown') {
+  constructor(file: string, offset: number, what: string, place: DamageLocation = 'unknown') {
     const finding = `the log is damaged: ${file}, byte ${offset}: ${what}. This is not a torn last write, so it is not repaired.`
     super(
       `${finding} Nothing was changed. Do not delete or edit the file by hand, and do not put an older copy in its ` +
-        'place. Check the disk; concordat recover tells what can still be read. Then restore a backup, or replace ' +
+        'place. Check the disk; concordat recover shows what can still be read. Then restore a backup, or replace ' +
         'the node by one with a new node id.',
     )
     this.file = file
@@ -73,7 +73,7 @@ export class RecoveryUnfinishedError extends ConcordatError {
   constructor(directory: string) {
     super(
       `a recovery of ${directory} was begun and has not ended: its log may lack entries that can still be read. ` +
-        'Nothing was changed. Give the command (concordat recover --force-new-cluster) again, and until it has ended ' +
+        'Nothing was changed. Run the command (concordat recover --force-new-cluster) again, and until it has ended ' +
         'keep the copy that it made beside the directory.',
     )
   }
@@ -99,7 +99,7 @@ export class WalNotEmptyError extends ConcordatError {
 
   constructor(directory: string, found: string) {
     super(
-      `${directory} is no log directory, but it is not empty (it holds ${found}). Nothing was changed. ` +
+      `${directory} is not a log directory, but it is not empty (it holds ${found}). Nothing was changed. ` +
         'Use an empty directory, or the one that this node used before.',
     )
     this.found = found

@@ -1,13 +1,13 @@
-import { type Disk, diskWith, type Lease } from './disk.ts'
+import { type DirectoryLease, type Disk, diskWith } from './disk.ts'
 
 /**
  * A disk that changes files only while `lease` is valid, so that a process that lost its lock during a pause does not
  * overwrite the log of its successor.
  *
- * The lease is checked again after each change. If it is still valid, no successor has started to read, so any successor
- * will see the change, and it is safe to acknowledge.
+ * The lease is checked again after each change. If it is still valid, no successor has started to read, so any
+ * successor will see the change, and it is safe to acknowledge.
  */
-export function fencedDisk(disk: Disk, lease: Lease): Disk {
+export function fencedDisk(disk: Disk, lease: DirectoryLease): Disk {
   const fenced = async (change: () => Promise<void>): Promise<void> => {
     await lease.confirm()
     await change()

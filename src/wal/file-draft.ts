@@ -7,7 +7,7 @@ const PIECE_BYTES = 256 * 1024
 const SYNC_EVERY_BYTES = 4 * 1024 * 1024
 
 /**
- * A file that is written in pieces and gets its name only when it is complete and on disk. Until then its name ends in
+ * A file that is written in pieces and is renamed only when it is complete and on disk. Until then its name ends in
  * `.draft`, so a file without that suffix is complete after any crash.
  *
  * Failures are those of the disk (an Error with a POSIX `code`). After one, discard the draft. After `EIO`, nothing
@@ -24,7 +24,7 @@ export class FileDraft {
   readonly #file: DiskFile
   #length = 0
   #unsyncedBytes = 0
-  #underWay: Promise<void> | undefined
+  #inFlight: Promise<void> | undefined
   #ended = false
 
   private constructor(disk: Disk, path: string, file: DiskFile) {
@@ -80,7 +80,7 @@ export class FileDraft {
     })
   }
 
-  /** As `append`, but syncs every few MiB: beside a running log, one large sync at the end would delay its writes. */
+  /** Like `append`, but syncs every few MiB: beside a running log, one large sync at the end would delay its writes. */
   async appendGradually(bytes: Uint8Array): Promise<void> {
     await this.append(bytes)
     this.#unsyncedBytes += bytes.length
@@ -113,7 +113,7 @@ export class FileDraft {
   async close(): Promise<void> {
     if (this.#ended) return
     this.#ended = true
-    await this.#underWay?.catch(() => undefined)
+    await this.#inFlight?.catch(() => undefined)
     await this.#file.close()
   }
 
@@ -124,12 +124,12 @@ export class FileDraft {
   }
 
   async #exclusively(action: () => Promise<void>): Promise<void> {
-    assert(!this.#ended && this.#underWay === undefined, 'calls to a draft do not overlap, and none follows its end')
-    this.#underWay = action()
+    assert(!this.#ended && this.#inFlight === undefined, 'calls to a draft do not overlap, and none follows its end')
+    this.#inFlight = action()
     try {
-      await this.#underWay
+      await this.#inFlight
     } finally {
-      this.#underWay = undefined
+      this.#inFlight = undefined
     }
   }
 }
@@ -173,7 +173,7 @@ export async function writeDrafted<T>(disk: Disk, path: string, fill: (draft: Fi
   }
 }
 
-/** The same for a small file. */
+/** Atomically writes a small file. */
 export function writeWhole(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   return writeDrafted(disk, path, (draft) => draft.append(bytes))
 }

@@ -4,8 +4,8 @@ import { IDENTITY } from '../../lab/support/wal/fixture.ts'
 import {
   decodeMark,
   decodeSegmentHeader,
+  encodeFramedRecord,
   encodeMark,
-  encodeRecord,
   encodeSegmentHeader,
   findMark,
   recordSize,
@@ -17,7 +17,7 @@ const salt = storeSalt(storeId)
 
 test('a record has the bytes that docs/internals/disk.md draws', () => {
   const bytes = Buffer.alloc(13)
-  encodeRecord(bytes, 0, 4121, salt, 7, Buffer.from('vote'))
+  encodeFramedRecord(bytes, 0, 4121, salt, 7, Buffer.from('vote'))
   expect(bytes.subarray(0, 5).toString('hex')).toBe('0000000407')
   expect(bytes.subarray(9).toString()).toBe('vote')
   const seed = (crc32(Buffer.from(storeId, 'hex')) ^ 4121) >>> 0
@@ -26,7 +26,7 @@ test('a record has the bytes that docs/internals/disk.md draws', () => {
 
 test('every changed bit of a record makes it invalid', () => {
   const bytes = Buffer.alloc(13)
-  encodeRecord(bytes, 0, 4121, salt, 7, Buffer.from('vote'))
+  encodeFramedRecord(bytes, 0, 4121, salt, 7, Buffer.from('vote'))
   expect(recordSize(bytes, 0, 13, 4121, salt)).toBe(13)
   for (let bit = 0; bit < 13 * 8; bit++) {
     bytes[bit >> 3] = bytes[bit >> 3]! ^ (1 << (bit & 7))

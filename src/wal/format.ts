@@ -183,7 +183,7 @@ function crcOfHead(length: number, type: number, seed: number): number {
 }
 
 /** Writes a framed record at `at`. The caller has reserved RECORD_HEAD_BYTES and the payload's length. */
-export function encodeRecord(
+export function encodeFramedRecord(
   target: Buffer,
   at: number,
   position: number,
@@ -225,7 +225,7 @@ export function encodeMark(target: Buffer, at: number, position: number, salt: n
   writer.u53(mark.syncedUpTo)
   writer.u32(mark.bytes)
   writer.u32(mark.count)
-  encodeRecord(target, at, position, salt, MARK_TYPE, writer.finish())
+  encodeFramedRecord(target, at, position, salt, MARK_TYPE, writer.finish())
 }
 
 /**
@@ -240,7 +240,7 @@ export function encodeFrameOfBatch(
 ): void {
   encodeMark(target, at, position, salt, { syncedUpTo, bytes: length - MARK_BYTES, count })
   const toEnd = length - END_BYTES
-  encodeRecord(target, at + toEnd, position + toEnd, salt, END_TYPE, END_PAYLOAD)
+  encodeFramedRecord(target, at + toEnd, position + toEnd, salt, END_TYPE, END_PAYLOAD)
 }
 
 /** The valid mark at `at`, or undefined. */

@@ -6,7 +6,7 @@ import { DIRECTORY, IDENTITY, settle, strings, TextLog } from '../../lab/support
 import { ConcordatError, Prng } from '../base/index.ts'
 import { Batch } from './batch.ts'
 import { WalDamagedError } from './errors.ts'
-import { DATA_OFFSET, encodeMark, encodeRecord, encodeSegmentHeader, type Position, storeSalt } from './format.ts'
+import { DATA_OFFSET, encodeFramedRecord, encodeMark, encodeSegmentHeader, type Position, storeSalt } from './format.ts'
 import { setAsideDamagedLog } from './set-aside.ts'
 
 const ROUNDS = isLongRun ? 1_000 : 80
@@ -144,11 +144,11 @@ function forge(content: Buffer, at: number, base: number, prng: Prng): number {
     }
     case 1: {
       const payload = randomBytes(prng, prng.below(30))
-      encodeRecord(content, at, position, SALT, 1 + prng.below(255), payload)
+      encodeFramedRecord(content, at, position, SALT, 1 + prng.below(255), payload)
       return 9 + payload.length
     }
     case 2:
-      encodeRecord(content, at, position, SALT, 240 + prng.below(3), Buffer.alloc(8, prng.below(256)))
+      encodeFramedRecord(content, at, position, SALT, 240 + prng.below(3), Buffer.alloc(8, prng.below(256)))
       return 17
     case 3:
       return prng.below(20)

@@ -1,6 +1,7 @@
+/** A write-ahead log on one disk: group commit, recovery and the directory lock; also atomic file writes. */
 export { type Disk, type DiskFile, diskWith, isOutOfSpace, type OpenOptions, writeAll } from './disk.ts'
 export {
-  type DamagePlace,
+  type DamageLocation,
   RecoveryUnfinishedError,
   WalClosedError,
   WalDamagedError,
@@ -30,7 +31,7 @@ export { UNFINISHED } from './open-log.ts'
 export { salvageLog } from './salvage.ts'
 export type { WalIdentity } from './segment.ts'
 export type { StoredRecord } from './segment-scanner.ts'
-export { type SetAside, type SetAsideOptions, segmentPlaces, setAsideDamagedLog } from './set-aside.ts'
+export { type SetAside, type SetAsideOptions, segmentPaths, setAsideDamagedLog } from './set-aside.ts'
 export { type LogSurvey, surveyLog } from './survey.ts'
 export { Wal } from './wal.ts'
 export type { WalOptions, WalRecord } from './wal-options.ts'

@@ -2,7 +2,7 @@ import { close, constants, fstat, fsync, open, type PathLike, read, write } from
 import { mkdir, readdir, rename, unlink } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import type { Disk, DiskFile, Lease, OpenOptions } from './disk.ts'
+import type { DirectoryLease, Disk, DiskFile, OpenOptions } from './disk.ts'
 import { writeAll } from './disk.ts'
 import { lockDirectory } from './lock/directory-lock.ts'
 
@@ -13,7 +13,7 @@ const closeAsync = promisify(close)
 
 const ZEROS = Buffer.alloc(1024 * 1024)
 
-/** The machine's own file system. */
+/** The real file system. */
 export const nodeDisk: Disk = {
   async makeDirectory(path) {
     const first = await mkdir(path, { recursive: true })
@@ -50,7 +50,7 @@ async function openNodeFile(path: string, options: OpenOptions = {}): Promise<Di
 }
 
 /** Calls `done` outside the promise chain, so that an exception from it is as fatal as in any other I/O callback. */
-function afterRenewal(lease: Lease, done: (error: Error | null) => void): void {
+function afterRenewal(lease: DirectoryLease, done: (error: Error | null) => void): void {
   lease.confirm().then(
     () => process.nextTick(done, null),
     (error) => process.nextTick(done, error),
@@ -59,9 +59,9 @@ function afterRenewal(lease: Lease, done: (error: Error | null) => void): void {
 
 class NodeFile implements DiskFile {
   readonly #fd: number
-  readonly #lease: Lease | undefined
+  readonly #lease: DirectoryLease | undefined
 
-  constructor(fd: number, lease: Lease | undefined) {
+  constructor(fd: number, lease: DirectoryLease | undefined) {
     this.#fd = fd
     this.#lease = lease
   }

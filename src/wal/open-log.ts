@@ -25,7 +25,7 @@ import type { StoredRecord } from './segment-scanner.ts'
 export const UNFINISHED = 'recovery.unfinished'
 
 /** A log that is ready for appends. */
-export interface OpenedStore {
+export interface OpenedLog {
   readonly store: LogDirectory
   readonly segments: Segment[]
   /** The index of the segment to append to. This one and all later ones are open for durable writes. */
@@ -33,19 +33,19 @@ export interface OpenedStore {
 }
 
 /**
- * Opens the log in a locked directory, or makes one if the directory is empty.
+ * Opens the log in a locked directory, or creates one if the directory is empty.
  *
- * The first segment's header is the directory's identity. The file gets its name in one step, so a directory has either
+ * The first segment's header is the directory's identity. The file is renamed atomically, so a directory has either
  * both an identity and a log, or neither.
  */
-export async function openStore(
+export async function openLog(
   disk: Disk,
   directory: string,
   identity: WalIdentity,
   segmentBytesMax: number,
   newStoreId: () => string,
   onRecord: (record: StoredRecord) => void,
-): Promise<OpenedStore> {
+): Promise<OpenedLog> {
   const names = await disk.list(directory)
   if (names.includes(UNFINISHED)) throw new RecoveryUnfinishedError(directory)
   const aside = names.find(isAside)
@@ -53,13 +53,13 @@ export async function openStore(
     throw new WalDamagedError(`${directory}/${aside}`, 0, 'a damaged log was being set aside, and it was not finished')
   }
   const numbers = names.flatMap((name) => segmentNumber(name) ?? []).sort((a, b) => a - b)
-  const place = { disk, directory, identity }
+  const location = { disk, directory, identity }
   const first = numbers[0]
   if (first === undefined) {
     const foreignFile = names.find((name) => !isOurs(name))
     if (foreignFile !== undefined) throw new WalNotEmptyError(directory, foreignFile)
     await removeUnfinished(disk, directory)
-    const store = logDirectory(place, newStoreId())
+    const store = logDirectory(location, newStoreId())
     const segment: Segment = { number: 1, base: 0, size: segmentBytesMax, dataEnd: DATA_OFFSET, file: undefined }
     await makeSegment(store, segment)
     return opened(store, [segment], 0)
@@ -69,7 +69,7 @@ export async function openStore(
   await removeUnfinished(disk, directory)
   // A rename of the previous run may not be on disk yet.
   await disk.syncDirectory(directory)
-  const store = logDirectory(place, storeId)
+  const store = logDirectory(location, storeId)
   const { segments, active } = await recover(store, numbers, segmentBytesMax, onRecord)
   return opened(store, segments, active)
 }
@@ -79,7 +79,7 @@ function isOurs(name: string): boolean {
   return isLockFile(name) || isUnfinished(name) || name === 'lost+found'
 }
 
-async function opened(store: LogDirectory, segments: Segment[], active: number): Promise<OpenedStore> {
+async function opened(store: LogDirectory, segments: Segment[], active: number): Promise<OpenedLog> {
   for (const segment of segments.slice(active)) {
     segment.file = await store.disk.openFile(segmentPath(store.directory, segment.number), { durable: true })
   }

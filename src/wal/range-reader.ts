@@ -9,10 +9,10 @@ import type { StoredRecord } from './segment-scanner.ts'
 const READ_BYTES = 256 * 1024
 
 /** Reads and checks durable records of a running log, while writing continues. */
-export class Reader {
+export class RangeReader {
   readonly #store: LogDirectory
   readonly #segments: readonly Segment[]
-  readonly #underWay = new Set<Promise<unknown>>()
+  readonly #inFlight = new Set<Promise<unknown>>()
   /** Everything before this position is removed, or is about to be. */
   #begin = 0
 
@@ -24,17 +24,17 @@ export class Reader {
   /** Refuses reads before `position` from now on; resolves when earlier reads have ended. */
   async forget(position: number): Promise<void> {
     this.#begin = Math.max(this.#begin, position)
-    await Promise.allSettled(this.#underWay)
+    await Promise.allSettled(this.#inFlight)
   }
 
   /** Visits records in order from `position` on; see Wal.readRange. */
   async readRange(position: Position, bytesMax: number, visit: (record: StoredRecord) => boolean): Promise<void> {
     const reading = this.#readRange(position, bytesMax, visit)
-    this.#underWay.add(reading)
+    this.#inFlight.add(reading)
     try {
       await reading
     } finally {
-      this.#underWay.delete(reading)
+      this.#inFlight.delete(reading)
     }
   }
 
@@ -46,7 +46,8 @@ export class Reader {
     for (const segment of this.#segments.slice(this.#segments.indexOf(first))) {
       if (left <= 0) return
       const path = segmentPath(this.#store.directory, segment.number)
-      // The file is opened for this read only. So nothing is shared with the writer, and no file is closed during a read.
+      // The file is opened for this read only. So nothing is shared with the writer, and no file is closed during a
+      // read.
       if (segment.dataEnd > offset)
         left = await withFile(this.#store.disk, path, (file) => this.#visitSegment(file, segment, offset, left, visit))
       offset = DATA_OFFSET

@@ -16,7 +16,7 @@ import {
   DATA_OFFSET,
   decodeMark,
   EMPTY_BATCH_BYTES,
-  encodeRecord,
+  encodeFramedRecord,
   MARK_BYTES,
   RECORD_HEAD_BYTES,
   storeSalt,
@@ -236,7 +236,7 @@ test('a segment of another store, or under another number, is damage', async () 
 test('stale bytes of another segment or place never validate', () => {
   const salt = storeSalt('00'.repeat(16))
   const bytes = Buffer.alloc(MARK_BYTES)
-  encodeRecord(bytes, 0, 5000, salt, 240, Buffer.alloc(16))
+  encodeFramedRecord(bytes, 0, 5000, salt, 240, Buffer.alloc(16))
   expect(decodeMark(bytes, 0, 5000, salt)).toBeDefined()
   expect(decodeMark(bytes, 0, 5000 + SMALL_SEGMENT_BYTES, salt)).toBeUndefined()
   expect(decodeMark(bytes, 0, 5000 + 2 ** 32, salt)).toBeUndefined()

@@ -11,7 +11,7 @@ import {
   segmentName,
   segmentPath,
 } from './segment.ts'
-import { LogReader, type Scan, type StoredRecord } from './segment-scanner.ts'
+import { type Scan, SegmentScanner, type StoredRecord } from './segment-scanner.ts'
 
 /** The log after recovery has repaired a torn end. */
 export interface Recovered {
@@ -42,10 +42,10 @@ export async function recover(
   segmentBytesMax: number,
   onRecord: (record: StoredRecord) => void,
 ): Promise<Recovered> {
-  const { segments, reader, last } = await readLog(store, numbers, onRecord)
+  const { segments, scanner, last } = await readLog(store, numbers, onRecord)
   const active = segments.indexOf(last.segment)
   // This precedes the repair of the torn end, so that a crash here changes nothing about the end.
-  await dropUnusableSpares(store, segments, active, segmentBytesMax, reader.allSparesBlank)
+  await dropUnusableSpares(store, segments, active, segmentBytesMax, scanner.allSparesBlank)
   await repairEnd(store, segments, last)
   return { segments, active }
 }
@@ -61,10 +61,10 @@ export async function readLog(
   onRecord: (record: StoredRecord) => void,
 ) {
   const segments = await readHeaders(store, numbers)
-  const reader = new LogReader(store, onRecord)
-  for (const segment of segments) await reader.next(segment)
-  checkBegin(store, segments[0]!, reader.begin)
-  return { segments, reader, last: reader.finish() }
+  const scanner = new SegmentScanner(store, onRecord)
+  for (const segment of segments) await scanner.next(segment)
+  checkBegin(store, segments[0]!, scanner.begin)
+  return { segments, scanner, last: scanner.finish() }
 }
 
 async function readHeaders(store: LogDirectory, numbers: readonly number[]): Promise<Segment[]> {
@@ -110,8 +110,8 @@ function checkBegin(store: LogDirectory, first: Segment, begin: number): void {
 }
 
 /**
- * Removes all spares if one of them contains the rest of a torn write, or has another size than new segments. They are
- * made again later.
+ * Removes all spares if one of them contains the remains of a torn write, or differs in size from new segments. They
+ * are recreated later.
  */
 async function dropUnusableSpares(
   store: LogDirectory,
@@ -130,7 +130,7 @@ async function dropUnusableSpares(
  *
  * Nothing proves that the last batch is on disk. After a failed write it may exist only in the page cache, which
  * returns the right bytes until the power fails (fsyncgate). And bytes that a torn write left after the end could
- * become valid data once new batches reach them. So recovery copies the segment to a new file, without the torn rest
+ * become valid data once new batches reach them. So recovery copies the segment to a new file, without the torn tail
  * and with a mark that proves its end. When the copy is synced, it replaces the old file.
  *
  * A last batch that consists only of a mark contains nothing that could be lost, so it is only written again in place.
@@ -157,7 +157,7 @@ async function repairEnd(store: LogDirectory, segments: Segment[], scan: Scan): 
 }
 
 /**
- * Writes bytes again that already read back correctly, so that they are not only in the page cache. A crash in the
+ * Rewrites bytes that already read back correctly, so that they are not only in the page cache. A crash in the
  * middle does no harm.
  */
 function writeAgain({ disk, directory }: LogDirectory, segment: Segment, bytes: Buffer, offset: number): Promise<void> {

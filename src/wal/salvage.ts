@@ -14,10 +14,10 @@ import {
 } from './format.ts'
 import { readAnyHeader } from './segment.ts'
 import type { StoredRecord } from './segment-scanner.ts'
-import { segmentPlaces } from './set-aside.ts'
+import { segmentPaths } from './set-aside.ts'
 
 /**
- * Passes on, in order, every valid record of a damaged log, including those after the damage, and changes nothing. A
+ * Emits, in order, every valid record of a damaged log, including those after the damage, and changes nothing. A
  * record's checksum depends on its store and its position, so each of these records was once written there. But others
  * are missing, and the last ones may never have been acknowledged. So they are only hints; a node must not continue
  * from them.
@@ -29,10 +29,10 @@ export async function salvageLog(
   directory: string,
   onRecord: (record: StoredRecord) => void,
 ): Promise<void> {
-  const places = await segmentPlaces(disk, directory)
+  const paths = await segmentPaths(disk, directory)
   // Names sort in the order of their numbers.
-  for (const name of [...places.keys()].sort()) {
-    const path = places.get(name)!
+  for (const name of [...paths.keys()].sort()) {
+    const path = paths.get(name)!
     const decoded = await readAnyHeader(disk, path)
     if (decoded.kind !== 'header') continue
     await withFile(disk, path, async (file) => {

@@ -1,12 +1,12 @@
 import { hit } from '../base/index.ts'
-import type { Reader } from './range-reader.ts'
+import type { RangeReader } from './range-reader.ts'
 import { type LogDirectory, type Segment, segmentPath } from './segment.ts'
 
-export interface RemovalOptions {
+export interface SegmentRemovalOptions {
   readonly store: LogDirectory
   /** All segments in order; removal takes them from the beginning. */
   readonly segments: Segment[]
-  readonly reader: Reader
+  readonly reader: RangeReader
   /** The number of the segment with the last durable batch. This one and all later ones stay. */
   readonly activeNumber: () => number
   /** Appends a record which says that the log now begins at `begin`; resolves when it is on disk. */
@@ -29,11 +29,11 @@ export interface RemovalOptions {
  * The files are not reused as spares. A spare must contain zeros, because they reveal a lost sector (see
  * hasLostSector), and overwriting old bytes with zeros costs as much as a new file.
  */
-export class Removal {
-  readonly #options: RemovalOptions
+export class SegmentRemoval {
+  readonly #options: SegmentRemovalOptions
   #running: Promise<void> = Promise.resolve()
 
-  constructor(options: RemovalOptions) {
+  constructor(options: SegmentRemovalOptions) {
     this.#options = options
   }
 

@@ -1,6 +1,6 @@
 import { assert } from '../base/index.ts'
 import { withFile } from './disk.ts'
-import { type DamagePlace, WalDamagedError } from './errors.ts'
+import { type DamageLocation, WalDamagedError } from './errors.ts'
 import {
   BEGIN_TYPE,
   DATA_OFFSET,
@@ -21,7 +21,7 @@ import { type LogDirectory, type Segment, segmentName, segmentPath } from './seg
 
 export interface StoredRecord {
   readonly type: number
-  /** A view of the read buffer: copy it to keep it for long, otherwise the whole buffer stays in memory. */
+  /** A view of the read buffer: copy it to retain it; otherwise the whole buffer stays in memory. */
   readonly payload: Buffer
   readonly position: Position
 }
@@ -43,10 +43,10 @@ export interface Scan {
 }
 
 /**
- * Reads the segments once, in order, passes on their records, and keeps the information that decides whether the end is
+ * Reads the segments once, in order, emits their records, and determines whether the end is
  * torn or damaged.
  */
-export class LogReader {
+export class SegmentScanner {
   readonly #store: LogDirectory
   readonly #onRecord: (record: StoredRecord) => void
   /** The last segment with a complete batch, or the first segment while there is none. */
@@ -130,8 +130,8 @@ export class LogReader {
   }
 
   /**
-   * Nothing is ever written between the header and the first batch. Bytes found there are missing at their proper
-   * place.
+   * Nothing is ever written between the header and the first batch. Bytes found there come from a misdirected write,
+   * and are missing where they belong.
    */
   #checkGap(segment: Segment, bytes: Buffer): void {
     if (isBlank(bytes, SEGMENT_HEADER_BYTES, DATA_OFFSET)) return
@@ -154,7 +154,7 @@ export class LogReader {
       const from = at + MARK_BYTES
       bad = this.#firstBad(segment, bytes, from, from + mark.bytes)
       if (bad >= 0) break
-      this.#handOut(segment, bytes, from, from + mark.bytes)
+      this.#emitRecords(segment, bytes, from, from + mark.bytes)
       batches++
       lastAt = at
       lastCount = mark.count
@@ -207,7 +207,7 @@ export class LogReader {
     return -1
   }
 
-  #handOut(segment: Segment, bytes: Buffer, from: number, end: number): void {
+  #emitRecords(segment: Segment, bytes: Buffer, from: number, end: number): void {
     for (let at = from; at < end; ) {
       const next = at + RECORD_HEAD_BYTES + bytes.readUInt32BE(at)
       const type = bytes[at + 4]!
@@ -228,8 +228,8 @@ export class LogReader {
     this.begin = begin
   }
 
-  #damage(segment: Segment, offset: number, what: string, place?: DamagePlace): WalDamagedError {
-    return new WalDamagedError(segmentPath(this.#store.directory, segment.number), offset, what, place)
+  #damage(segment: Segment, offset: number, what: string, location?: DamageLocation): WalDamagedError {
+    return new WalDamagedError(segmentPath(this.#store.directory, segment.number), offset, what, location)
   }
 }
 
@@ -245,8 +245,8 @@ function isBlank(bytes: Buffer, from: number, to = bytes.length): boolean {
 
 const SECTOR_BYTES = 512
 /**
- * A mark's length field begins with three zeros. When a mark begins at the end of a sector, so few zeros do not prove a
- * lost sector.
+ * A mark's length field begins with three zeros. When a mark begins at the end of a sector, these zeros alone do not
+ * prove a lost sector.
  */
 const MARK_LEADING_ZEROS = 3
 

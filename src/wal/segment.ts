@@ -69,7 +69,7 @@ export function segmentNumber(name: string): number | undefined {
   return match === null ? undefined : Number(match[1])
 }
 
-/** Whether this is the name of a segment that was still being made. Its content was never used. */
+/** Whether this is the name of a segment that was still being created. Its content was never used. */
 export function isUnfinished(name: string): boolean {
   return TEMPORARY_NAME.test(name)
 }
@@ -92,9 +92,9 @@ function temporaryPath(directory: string, number: number): string {
 }
 
 /**
- * Makes or replaces a segment file. Zeros, header and `content` go to a temporary file, which is synced before it gets
- * the segment's name; the name is synced before this resolves. So a file with a segment's name is always complete, and
- * a crash at any step leaves the old state or the new one.
+ * Creates or replaces a segment file. Zeros, header and `content` go to a temporary file, which is synced before it
+ * gets the segment's name; the name is synced before this resolves. So a file with a segment's name is always complete,
+ * and a crash at any step leaves the old state or the new one.
  *
  * @param content the bytes from DATA_OFFSET on; none for a new segment
  * @param path its name, if not the usual one
@@ -181,7 +181,7 @@ function checkHeader(
   identity: WalIdentity,
 ): void {
   if (header.clusterId !== identity.clusterId || header.nodeId !== identity.nodeId) {
-    throw new WalIdentityError(directory, nameOf(header), nameOf(identity))
+    throw new WalIdentityError(directory, describeIdentity(header), describeIdentity(identity))
   }
   if (header.number !== number) {
     throw new WalDamagedError(path, 0, `this is segment ${header.number} under another's name`)
@@ -192,6 +192,6 @@ function checkHeader(
 }
 
 /** For messages. */
-export function nameOf(identity: WalIdentity): string {
+export function describeIdentity(identity: WalIdentity): string {
   return `node ${identity.nodeId} of cluster ${identity.clusterId}`
 }

@@ -1,24 +1,14 @@
 import { assert, ConcordatError, toError } from '../base/index.ts'
-import { Batch } from './batch.ts'
 import type { Disk } from './disk.ts'
 import { type WalDamagedError, WalFailedError, WalIdentityError, WalVersionError } from './errors.ts'
-import {
-  BEGIN_TYPE,
-  DATA_OFFSET,
-  EMPTY_BATCH_BYTES,
-  encodeBegin,
-  FORMAT_MAJOR,
-  MARK_TYPE,
-  SEGMENT_BYTES_MAX,
-  type SegmentHeader,
-} from './format.ts'
+import { FORMAT_MAJOR, SEGMENT_BYTES_MAX, type SegmentHeader } from './format.ts'
+import { firstContent } from './make-log.ts'
 import {
   asidePath,
+  describeIdentity,
   isAside,
-  type LogDirectory,
   logDirectory,
   makeSegment,
-  nameOf,
   readAnyHeader,
   removeUnfinished,
   segmentNumber,
@@ -31,16 +21,16 @@ import { newStoreId, segmentBytesOf, type WalOptions, type WalRecord } from './w
 export interface SetAsideOptions
   extends Pick<WalOptions, 'disk' | 'directory' | 'identity' | 'segmentBytesMax' | 'random'> {
   /**
-   * The first records of the fresh log, which must include the owner's note that the node forgot its promises. The log
-   * is created together with them, so no crash leaves a log that looks as if nothing had been lost.
+   * The first records of the fresh log, which must include the owner's record that the node lost its votes and entries.
+   * The log is created together with them, so no crash leaves a log that looks as if nothing had been lost.
    */
   readonly firstRecords: readonly WalRecord[]
 }
 
 export interface SetAside {
   /**
-   * That of the damaged log, unless none of its headers was readable. Then the peers see an unknown directory under a
-   * known node id.
+   * The store id of the damaged log, unless none of its headers was readable. Then the peers see an unknown directory
+   * under a known node id.
    */
   readonly storeId: string
   /** The directory with the damaged files. */
@@ -52,11 +42,11 @@ export interface SetAside {
  * fresh log. That log keeps the store id and begins with `firstRecords`. Nothing is deleted. The owner must make sure
  * that a node that forgot votes and entries does no harm.
  *
- * 1. The directory `damaged-<n>` is made.
+ * 1. The directory `damaged-<n>` is created.
  * 2. The fresh log's first segment is written completely as `<number>.aside`. While such a file exists, Wal.open
  *    refuses.
  * 3. All segments are moved, and both directories synced.
- * 4. `<number>.aside` gets its proper name: from then on there is a log again.
+ * 4. `<number>.aside` is renamed to a segment: from then on there is a log again.
  *
  * A crash at any step leaves either a directory that Wal.open refuses with WalDamagedError, or the fresh log. A second
  * call continues where the first one stopped. Numbers and positions of the fresh log are above all older ones, so no
@@ -84,7 +74,7 @@ async function setAside(options: SetAsideOptions): Promise<SetAside> {
   const { disk, directory } = options
   const names = await disk.list(directory)
   const last = lastDamaged(names)
-  // An interrupted run makes its directory before its segment, so its directory is the last one.
+  // An interrupted run creates its directory before its segment, so its directory is the last one.
   const interrupted = last > 0 && names.some(isAside)
   const survey = await HeaderSurvey.of(options, interrupted ? [directory, damagedPath(directory, last)] : [directory])
   await removeUnfinished(disk, directory)
@@ -115,7 +105,7 @@ class HeaderSurvey {
       for (const name of [...(await disk.list(each))].sort()) await survey.#add(disk, each, name, identity)
     }
     if (survey.#foreign !== undefined && survey.#prepared === undefined && survey.#ours.length === 0) {
-      throw new WalIdentityError(directory, nameOf(survey.#foreign), nameOf(identity))
+      throw new WalIdentityError(directory, describeIdentity(survey.#foreign), describeIdentity(identity))
     }
     return survey
   }
@@ -167,8 +157,8 @@ class HeaderSurvey {
 }
 
 /**
- * Makes the fresh log's only segment, under a name that Wal.open does not read yet. `unreadable` files of earlier runs
- * contain nothing of value.
+ * Creates the fresh log's only segment, under a name that Wal.open does not read yet. `unreadable` files of earlier
+ * runs contain nothing of value.
  */
 async function prepare(
   options: SetAsideOptions,
@@ -187,27 +177,6 @@ async function prepare(
     if (path !== asidePath(directory, segment.number)) await disk.remove(path)
   }
   return made
-}
-
-/**
- * The first content of a log: a record which says that the log begins here, the given records, and a mark that proves
- * them.
- */
-export function firstContent(
-  store: LogDirectory,
-  segment: { readonly number: number; readonly base: number; readonly size: number },
-  records: readonly WalRecord[],
-): Buffer {
-  const place = { segment: segment.number, base: segment.base, size: segment.size, offset: DATA_OFFSET }
-  const batch = new Batch(place, 0, store.salt, Buffer.allocUnsafeSlow(1024))
-  batch.add(BEGIN_TYPE, encodeBegin(segment.base))
-  for (const { type, payload } of records) {
-    assert(type >= 1 && type < MARK_TYPE, 'a record type is 1 to 239')
-    batch.add(type, payload)
-  }
-  assert(batch.end + EMPTY_BATCH_BYTES <= segment.size, 'the first records fit into one segment')
-  const proof = new Batch({ ...place, offset: batch.end }, 0, store.salt, Buffer.allocUnsafeSlow(EMPTY_BATCH_BYTES))
-  return Buffer.concat([batch.finish(segment.base + DATA_OFFSET), proof.finish(segment.base + batch.end)])
 }
 
 const DAMAGED_NAME = /^damaged-(\d{1,9})$/
@@ -231,15 +200,16 @@ async function nextDamaged(disk: Disk, directory: string, last: number): Promise
  * The paths of all segments of a directory's log, by their file names. If setting the log aside was interrupted, some
  * of them have already moved.
  */
-export async function segmentPlaces(disk: Disk, directory: string): Promise<ReadonlyMap<string, string>> {
+export async function segmentPaths(disk: Disk, directory: string): Promise<ReadonlyMap<string, string>> {
   const names = await disk.list(directory)
   const last = lastDamaged(names)
-  const homes = last > 0 && names.some(isAside) ? [damagedPath(directory, last), directory] : [directory]
-  const places = new Map<string, string>()
-  for (const home of homes) {
-    for (const name of await disk.list(home)) if (segmentNumber(name) !== undefined) places.set(name, `${home}/${name}`)
+  const parents = last > 0 && names.some(isAside) ? [damagedPath(directory, last), directory] : [directory]
+  const paths = new Map<string, string>()
+  for (const parent of parents) {
+    for (const name of await disk.list(parent))
+      if (segmentNumber(name) !== undefined) paths.set(name, `${parent}/${name}`)
   }
-  return places
+  return paths
 }
 
 async function moveSegments(disk: Disk, directory: string, movedTo: string): Promise<void> {

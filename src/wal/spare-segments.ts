@@ -4,15 +4,15 @@ import { DATA_OFFSET } from './format.ts'
 import { type LogDirectory, makeSegment, removeUnfinished, type Segment, segmentPath } from './segment.ts'
 
 /**
- * The number of empty segments kept ready. Two: when the second one cannot be made, space is low, and the rest of the
- * current segment and the first spare can still take decisions.
+ * The number of empty segments kept ready. Two: when the second one cannot be created, space is low, and the rest of
+ * the current segment and the first spare can still take decisions.
  */
 export const SPARES = 2
 
 const BACK_OFF_MS_MIN = 100
 const BACK_OFF_MS_MAX = 5000
 
-export interface SparesOptions {
+export interface SpareSegmentsOptions {
   readonly store: LogDirectory
   readonly clock: Clock
   readonly segmentBytesMax: number
@@ -20,15 +20,15 @@ export interface SparesOptions {
   readonly segments: Segment[]
   /** Called when a new segment is ready. */
   readonly onReady: () => void
-  /** Called for any other error than a lack of space. Final. */
+  /** Called for any error other than a lack of space. Fatal. */
   readonly onError: (error: unknown) => void
-  /** Called when there is no space for a segment that a write is waiting for. Final too. */
+  /** Called when there is no space for a segment that a write is waiting for. Fatal. */
   readonly onExhausted: (error: unknown) => void
 }
 
-/** Makes segments in advance, in the background, so that the log never waits for the next one. */
-export class Spares {
-  readonly #options: SparesOptions
+/** Preallocates segments, in the background, so that the log never waits for the next one. */
+export class SpareSegments {
+  readonly #options: SpareSegmentsOptions
   #wanted = 0
   #urgent = 0
   #running: Promise<void> | undefined
@@ -37,7 +37,7 @@ export class Spares {
   #low = false
   #closed = false
 
-  constructor(options: SparesOptions) {
+  constructor(options: SpareSegmentsOptions) {
     this.#options = options
   }
 
@@ -46,21 +46,21 @@ export class Spares {
     return this.#low
   }
 
-  /** Ensures that all segments up to `number`, and SPARES more, are made. */
+  /** Ensures that all segments up to `number`, and SPARES more, are created. */
   want(number: number): void {
     this.#wanted = Math.max(this.#wanted, number + SPARES)
     if (this.#timer === undefined) this.#run()
   }
 
   /** Tries again at once, because files were removed and there may be space now. */
-  roomMayBeBack(): void {
+  retryNow(): void {
     if (this.#timer === undefined) return
     this.#options.clock.cancel(this.#timer)
     this.#timer = undefined
     this.#run()
   }
 
-  /** Makes segment `number` at once, because a write is waiting for it. A lack of space is then final. */
+  /** Creates segment `number` at once, because a write is waiting for it. A lack of space is then fatal. */
   need(number: number): void {
     this.#urgent = number
     if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer)
@@ -96,7 +96,7 @@ export class Spares {
     } catch (error) {
       this.#closed ||= !isOutOfSpace(error)
       if (!isOutOfSpace(error)) return this.#options.onError(error)
-      await this.#onNoRoom(error)
+      await this.#onOutOfSpace(error)
     }
   }
 
@@ -112,7 +112,7 @@ export class Spares {
     this.#options.onReady()
   }
 
-  async #onNoRoom(error: unknown): Promise<void> {
+  async #onOutOfSpace(error: unknown): Promise<void> {
     const { store, clock } = this.#options
     try {
       // An unfinished spare is useless and takes space that others need.

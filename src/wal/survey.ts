@@ -4,7 +4,7 @@ import { WalDamagedError } from './errors.ts'
 import { readLog } from './recovery.ts'
 import { isAside, logDirectory, readAnyHeader, segmentNumber, segmentPath, type WalIdentity } from './segment.ts'
 import type { StoredRecord } from './segment-scanner.ts'
-import { segmentPlaces } from './set-aside.ts'
+import { segmentPaths } from './set-aside.ts'
 
 /** The description of a log, read without changing it. */
 export interface LogSurvey {
@@ -26,9 +26,9 @@ export async function surveyLog(
   directory: string,
   onRecord: (record: StoredRecord) => void,
 ): Promise<LogSurvey | undefined> {
-  const places = await segmentPlaces(disk, directory)
-  const numbers = [...places.keys()].map((name) => segmentNumber(name)!).sort((a, b) => a - b)
-  const view = withMovedSegments(disk, directory, places)
+  const paths = await segmentPaths(disk, directory)
+  const numbers = [...paths.keys()].map((name) => segmentNumber(name)!).sort((a, b) => a - b)
+  const view = withMovedSegments(disk, directory, paths)
   const owner = await findOwner(view, directory, numbers)
   if (owner === undefined) return undefined
   const { identity, storeId } = owner
@@ -45,8 +45,8 @@ export async function surveyLog(
 }
 
 /** The disk as if all segments were in their directory, including those that have already moved. */
-function withMovedSegments(disk: Disk, directory: string, places: ReadonlyMap<string, string>): Disk {
-  const byPath = new Map([...places].map(([name, path]) => [`${directory}/${name}`, path]))
+function withMovedSegments(disk: Disk, directory: string, paths: ReadonlyMap<string, string>): Disk {
+  const byPath = new Map([...paths].map(([name, path]) => [`${directory}/${name}`, path]))
   return diskWith(disk, { openFile: (path, options) => disk.openFile(byPath.get(path) ?? path, options) })
 }
 

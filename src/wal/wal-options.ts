@@ -28,7 +28,7 @@ export interface WalOptions {
   readonly onFailure: (error: WalFailedError) => void
   /** Called for each record on disk, in order, before `open` resolves. The payload is a view: copy it to keep it. */
   readonly onRecord: (record: StoredRecord) => void
-  /** The clock for the back-off and the idle mark. Default: the machine's. */
+  /** The clock for the back-off and the idle mark. Default: the system clock. */
   readonly clock?: Clock
   /**
    * Runs a task at the end of the current turn of the event loop, so that all appends of a turn share a write. Default:
@@ -36,7 +36,7 @@ export interface WalOptions {
    * its owner controls everything that it does.
    */
   readonly defer?: ((task: () => void) => void) | undefined
-  /** 16 random bytes for the id of a new store. Default: from the machine's secure generator. */
+  /** 16 random bytes for the id of a new store. Default: `crypto.randomBytes`. */
   readonly random?: (() => Uint8Array) | undefined
 }
 

@@ -1,7 +1,8 @@
+import type { SeamPoints } from '../base/index.ts'
 import { assert, type Clock, ConcordatError, systemClock, type Timer, toError, withPoints } from '../base/index.ts'
 import type { Batch } from './batch.ts'
-import { Layout } from './batch-queue.ts'
-import type { DirectoryLock } from './disk.ts'
+import { BatchQueue } from './batch-queue.ts'
+import type { DirectoryLock, DiskFile } from './disk.ts'
 import { WalClosedError, WalFailedError, WalRecordTooLargeError } from './errors.ts'
 import { fencedDisk } from './fenced-disk.ts'
 import {
@@ -13,13 +14,12 @@ import {
   type Position,
   RECORD_HEAD_BYTES,
 } from './format.ts'
-import { type OpenedStore, openStore } from './open-log.ts'
-import { Reader } from './range-reader.ts'
-import { BATCH_POINTS } from './seam-points.ts'
+import { type OpenedLog, openLog } from './open-log.ts'
+import { RangeReader } from './range-reader.ts'
 import { type LogDirectory, type Segment, segmentOf, segmentPath } from './segment.ts'
-import { Removal } from './segment-removal.ts'
+import { SegmentRemoval } from './segment-removal.ts'
 import type { StoredRecord } from './segment-scanner.ts'
-import { Spares } from './spare-segments.ts'
+import { SpareSegments } from './spare-segments.ts'
 import { newStoreId, segmentBytesOf, type WalOptions, type WalRecord } from './wal-options.ts'
 
 /**
@@ -27,6 +27,16 @@ import { newStoreId, segmentBytesOf, type WalOptions, type WalRecord } from './w
  * mistaken for a torn write.
  */
 const IDLE_MARK_MS = 50
+
+/** The crash points of a batch: around its write, and around the write's completion. */
+export const BATCH_POINTS: SeamPoints<DiskFile> = {
+  write: () => ({
+    before: 'wal.batch.before-write',
+    after: 'wal.batch.under-way',
+    callback: (error) =>
+      error === null ? { before: 'wal.batch.durable', after: 'wal.batch.acknowledged' } : undefined,
+  }),
+}
 
 /**
  * A durable log of records with one writer and group commit. It stops at the first failure. format.ts describes the
@@ -47,9 +57,9 @@ export class Wal {
 
   readonly #store: LogDirectory
   readonly #segments: Segment[]
-  readonly #reader: Reader
-  readonly #spares: Spares
-  readonly #removal: Removal
+  readonly #reader: RangeReader
+  readonly #spares: SpareSegments
+  readonly #removal: SegmentRemoval
   readonly #clock: Clock
   readonly #defer: (task: () => void) => void
   readonly #onFailure: (error: WalFailedError) => void
@@ -57,7 +67,7 @@ export class Wal {
   readonly #segmentBytesMax: number
 
   /** The batches that wait for the current write. */
-  readonly #layout: Layout
+  readonly #queue: BatchQueue
   #writing: Batch | undefined
   /** The position directly after the last durable batch. */
   #durableEnd: number
@@ -75,11 +85,11 @@ export class Wal {
   /** Called when the current write has ended; `close` waits for it. */
   #onIdle: (() => void) | undefined
 
-  private constructor(options: WalOptions, opened: OpenedStore, release: DirectoryLock) {
+  private constructor(options: WalOptions, opened: OpenedLog, release: DirectoryLock) {
     this.#store = opened.store
     this.storeId = opened.store.storeId
     this.#segments = opened.segments
-    this.#reader = new Reader(opened.store, opened.segments)
+    this.#reader = new RangeReader(opened.store, opened.segments)
     this.#clock = options.clock ?? systemClock
     this.#defer = options.defer ?? setImmediate
     this.#onFailure = options.onFailure
@@ -87,7 +97,7 @@ export class Wal {
     this.#segmentBytesMax = segmentBytesOf(options)
     const active = opened.segments[opened.active]!
     this.#durableEnd = active.base + active.dataEnd
-    this.#spares = new Spares({
+    this.#spares = new SpareSegments({
       store: opened.store,
       clock: this.#clock,
       segmentBytesMax: this.#segmentBytesMax,
@@ -96,7 +106,7 @@ export class Wal {
       onError: (error) => this.#fail('the next segment could not be made', error),
       onExhausted: (error) => this.#fail('the disk is full and the reserve is used up', error),
     })
-    this.#layout = new Layout({
+    this.#queue = new BatchQueue({
       begin: { segment: active.number, base: active.base, size: active.size, offset: active.dataEnd },
       salt: opened.store.salt,
       clock: this.#clock,
@@ -104,7 +114,7 @@ export class Wal {
       segments: opened.segments,
       onRollOver: (segment) => this.#spares.want(segment),
     })
-    this.#removal = new Removal({
+    this.#removal = new SegmentRemoval({
       store: opened.store,
       segments: opened.segments,
       reader: this.#reader,
@@ -135,7 +145,7 @@ export class Wal {
       release = await disk.lock(directory)
       const storeId = () => newStoreId(options)
       const fenced = release.lease === undefined ? disk : fencedDisk(disk, release.lease)
-      const opened = await openStore(fenced, directory, options.identity, size, storeId, options.onRecord)
+      const opened = await openLog(fenced, directory, options.identity, size, storeId, options.onRecord)
       return new Wal(options, opened, release)
     } catch (error) {
       await release?.().catch(() => undefined)
@@ -156,8 +166,8 @@ export class Wal {
   }
 
   /**
-   * Whether there was no space to make the next segments. Meanwhile the reserve (the rest of the current segment and one
-   * more) still takes records: refuse new work then, but not decisions.
+   * Whether there was no space to create the next segments. Meanwhile the reserve (the rest of the current segment and
+   * one more) still takes records: refuse new work then, but not decisions.
    */
   get spaceLow(): boolean {
     return this.#spares.low
@@ -169,7 +179,7 @@ export class Wal {
    * its choice.
    */
   get pendingBytes(): number {
-    return this.#layout.bytes + (this.#writing?.length ?? 0)
+    return this.#queue.bytes + (this.#writing?.length ?? 0)
   }
 
   /**
@@ -177,14 +187,14 @@ export class Wal {
    * a write hangs, so a slow disk is noticed before it answers.
    */
   get oldestWriteAgeMs(): number {
-    const oldest = this.#writing ?? this.#layout.first
+    const oldest = this.#writing ?? this.#queue.first
     return oldest === undefined ? 0 : Math.max(0, this.#clock.monotonicMs() - oldest.sinceMs)
   }
 
   /**
-   * Whether the owner may append this number of bytes. When there is no space for another segment, half a segment must be
-   * left before them, and a quarter after them. That rest is for small, urgent records: when nothing is left, the log
-   * fails.
+   * Whether the owner may append this number of bytes. When there is no space for another segment, half a segment must
+   * be left before them, and a quarter after them. The remainder is reserved for small, urgent records: when nothing is
+   * left, the log fails.
    */
   hasRoomFor(bytes: number): boolean {
     if (!this.#spares.low) return true
@@ -210,16 +220,17 @@ export class Wal {
   ): readonly Position[] {
     this.#checkRunning()
     for (const record of records) this.#check(record)
-    const positions = records.map(({ type, payload }) => this.#layout.add(type, payload) as Position)
+    const positions = records.map(({ type, payload }) => this.#queue.add(type, payload) as Position)
     // An append without records is durable when everything before it is, so it joins the open batch.
-    this.#layout.open.waiters.push({ onDurable, onFailed })
+    this.#queue.open.waiters.push({ onDurable, onFailed })
     this.#schedule()
     return positions
   }
 
   /**
    * Reads durable records in order, beginning with the one at `from`, until `visit` returns false, their payloads reach
-   * `bytesMax`, or the log ends. Waits until the first one is durable, and always visits it. Appends continue meanwhile.
+   * `bytesMax`, or the log ends. Waits until the first one is durable, and always visits it. Appends continue
+   * meanwhile.
    *
    * @throws WalDamagedError when a record is unreadable; WalRemovedError, WalClosedError, WalFailedError
    */
@@ -248,14 +259,14 @@ export class Wal {
     assert(position <= this.#endOfPending(), 'a position comes from append or replay')
     if (position > this.begin) await this.#durable(position - 1)
     await this.#removal.before(position)
-    this.#spares.roomMayBeBack()
+    this.#spares.retryNow()
     this.#checkRunning()
   }
 
   /** Appends an internal record of the log; resolves when it is on disk. */
   #appendOwn(type: number, payload: Buffer): Promise<void> {
     this.#checkRunning()
-    const position = this.#layout.add(type, payload)
+    const position = this.#queue.add(type, payload)
     this.#schedule()
     return this.#durable(position)
   }
@@ -290,12 +301,12 @@ export class Wal {
   }
 
   #hasWork(): boolean {
-    return this.#writing !== undefined || this.#layout.first !== undefined
+    return this.#writing !== undefined || this.#queue.first !== undefined
   }
 
   #endOfPending(): number {
-    const last = this.#layout.last ?? this.#writing
-    return last === undefined ? this.#durableEnd : last.place.base + last.end
+    const last = this.#queue.last ?? this.#writing
+    return last === undefined ? this.#durableEnd : last.start.base + last.end
   }
 
   #checkRunning(): void {
@@ -321,17 +332,17 @@ export class Wal {
   /** Starts the next write, unless one is in progress, no batch is waiting, or its segment is not ready. */
   #write(): void {
     if (this.#writing !== undefined || this.#failure !== undefined || this.#state === 'closed') return
-    const batch = this.#layout.seal()
+    const batch = this.#queue.seal()
     if (batch === undefined) return
-    const segment = segmentOf(this.#segments, batch.place.segment)
+    const segment = segmentOf(this.#segments, batch.start.segment)
     if (segment?.file === undefined) {
-      this.#spares.need(batch.place.segment)
+      this.#spares.need(batch.start.segment)
       return
     }
-    this.#layout.shift()
+    this.#queue.shift()
     this.#writing = batch
     const bytes = batch.finish(this.#durableEnd)
-    withPoints(segment.file, BATCH_POINTS).write(bytes, batch.place.offset, (error) => {
+    withPoints(segment.file, BATCH_POINTS).write(bytes, batch.start.offset, (error) => {
       assert(this.#writing === batch, 'at most one write is in progress')
       this.#writing = undefined
       if (error === null) this.#written(batch, segment)
@@ -350,7 +361,7 @@ export class Wal {
     // cannot stop the log.
     this.#write()
     this.#writtenMs = this.#clock.monotonicMs()
-    this.#layout.recycle(batch)
+    this.#queue.recycle(batch)
     this.#closeOlder(segment.number)
     this.#armMark()
     for (const { onDurable } of batch.waiters) onDurable()
@@ -385,7 +396,7 @@ export class Wal {
   #writeMark(): void {
     if (!this.#unproven || this.#failure !== undefined || this.#hasWork()) return
     // If there is no room left for it, the first batch of the next segment will prove this one.
-    if (this.#layout.addMark()) this.#write()
+    if (this.#queue.addMark()) this.#write()
   }
 
   /** Resolves when the log is durable up to and including `position`. */
@@ -393,14 +404,14 @@ export class Wal {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     if (this.#state === 'closed') return Promise.reject(new WalClosedError())
     if (position < this.#durableEnd) return Promise.resolve()
-    const batch = this.#pending().find(({ place, end }) => position < place.base + end)
+    const batch = this.#pending().find(({ start, end }) => position < start.base + end)
     assert(batch !== undefined, 'a position comes from append or replay')
     return new Promise((onDurable, onFailed) => batch.waiters.push({ onDurable, onFailed }))
   }
 
   /** The batches that are not on disk yet, in order. */
   #pending(writing = this.#writing): readonly Batch[] {
-    return writing === undefined ? this.#layout.batches : [writing, ...this.#layout.batches]
+    return writing === undefined ? this.#queue.batches : [writing, ...this.#queue.batches]
   }
 
   /** @param failed the batch whose write has just failed */

@@ -129,7 +129,7 @@ test.runIf(isLongRun)(
     expect(offset).toBeGreaterThanOrEqual(4096)
     expect(offset).toBeLessThanOrEqual(4096 + 200)
     expect(words).toContain(`the log is damaged: ${file}, byte ${offset}`)
-    expect(words).toMatch(/Nothing was changed.*Check the disk; concordat recover tells.*restore a backup/)
+    expect(words).toMatch(/Nothing was changed.*Check the disk; concordat recover shows.*restore a backup/)
     expect(words).toMatch(/\[WAL_DAMAGED\]/)
     expect(snapshot(fleet.dataOf(1))).toEqual(before)
     // With its bytes restored it is what it was.
@@ -145,7 +145,7 @@ test('a directory that holds something else is left alone', async () => {
   mkdirSync(fleet.dataOf(1))
   writeFileSync(join(fleet.dataOf(1), 'thesis.txt'), 'three years of work')
   const words = await refusal(fleet, 1, 2)
-  expect(words).toMatch(/is no log directory, but it is not empty \(it holds thesis.txt\). Nothing was changed/)
+  expect(words).toMatch(/is not a log directory, but it is not empty \(it holds thesis.txt\). Nothing was changed/)
   expect(words).toMatch(/\[WAL_NOT_EMPTY\]/)
   expect(readFileSync(join(fleet.dataOf(1), 'thesis.txt'), 'utf8')).toBe('three years of work')
 })

@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto'
 import { makeTxid, parseClusterId, parseNodeId } from '../../src/base/index.ts'
-import { KvParticipant } from '../../src/databases/kv/index.ts'
+import { KvEngine } from '../../src/databases/kv/index.ts'
 
 /** The accounts between which money moves; their sum is always 0. @internal */
 export const ACCOUNTS = Array.from({ length: 40 }, (_, index) => `account/${index}`)
 
 /** @internal */
-export function openIn(directory: string): Promise<KvParticipant> {
-  return KvParticipant.open({
+export function openIn(directory: string): Promise<KvEngine> {
+  return KvEngine.open({
     directory,
     identity: { clusterId: parseClusterId('trips'), nodeId: parseNodeId(1) },
     segmentBytesMax: 64 * 1024,

@@ -18,14 +18,14 @@ export const PARTICIPANT_MUTANTS: readonly Mutant[] = [
     'kv-locks-not-taken-back',
     'after a restart branches in doubt do not have their locks again when the port opens',
     'src/databases/kv/engine/kv-engine.ts',
-    '      kv.#branches.takeBack(opened.state.inDoubt.values())\n',
+    '      kv.#branches.restoreLocks(opened.state.inDoubt.values())\n',
     '',
   ),
   mutant(
     'kv-loses-prepared-branches',
     'a key-value store forgets its branches in doubt when it restarts (P4)',
     'src/databases/kv/engine/kv-engine.ts',
-    '      kv.#branches.takeBack(opened.state.inDoubt.values())\n',
+    '      kv.#branches.restoreLocks(opened.state.inDoubt.values())\n',
     '      opened.state.inDoubt.clear()\n',
   ),
   mutant(
@@ -60,8 +60,8 @@ export const PARTICIPANT_MUTANTS: readonly Mutant[] = [
     'service-vote-before-durable',
     'an instance of a service votes "commit" before that is on its disk (P4)',
     'src/participant/service/local-journal.ts',
-    '    await this.#note(key, STATE_OF[vote])\n',
-    '    void this.#note(key, STATE_OF[vote])\n',
+    '    await this.#append(key, STATE_OF[vote])\n',
+    '    void this.#append(key, STATE_OF[vote])\n',
   ),
   mutant(
     'service-loses-prepared-branches',
@@ -74,7 +74,7 @@ export const PARTICIPANT_MUTANTS: readonly Mutant[] = [
     'service-abort-beside-work',
     'an abort does not wait for the work that is under way, which then sets aside what will never be ended',
     'src/participant/service/branch-manager.ts',
-    '    open.decision = decision\n    await open.settled()\n',
+    '    open.decision = decision\n    await open.drain()\n',
     '    open.decision = decision\n',
   ),
   mutant(

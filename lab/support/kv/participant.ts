@@ -1,5 +1,5 @@
 import { parseClusterId, parseNodeId } from '../../../src/base/index.ts'
-import { KvParticipant } from '../../../src/databases/kv/engine/kv-engine.ts'
+import { KvEngine } from '../../../src/databases/kv/engine/kv-engine.ts'
 import type { KvOptions } from '../../../src/databases/kv/engine/options.ts'
 import { DiskStore } from '../../fakes/disk-store.ts'
 import { MemoryDisk } from '../../fakes/memory-disk.ts'
@@ -8,7 +8,7 @@ import { VirtualClock } from '../base/virtual-clock.ts'
 
 /** A participant on a simulated disk. @internal */
 export interface TestParticipant {
-  readonly kv: KvParticipant
+  readonly kv: KvEngine
   readonly clock: VirtualClock
   readonly failures: Error[]
 }
@@ -18,7 +18,7 @@ export async function openOn(disk: MemoryDisk, overrides: Partial<KvOptions> = {
   const clock = new VirtualClock(1_760_000_000_000)
   const failures: Error[] = []
   let random = 0
-  const kv = await KvParticipant.open({
+  const kv = await KvEngine.open({
     directory: '/kv',
     identity: { clusterId: parseClusterId('trips'), nodeId: parseNodeId(1) },
     disk,

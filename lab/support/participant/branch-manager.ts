@@ -97,10 +97,10 @@ export class TestInstance {
       isAskedAlone: false,
       seed: 1,
     })
-    instance.endpoint = new ParticipantEndpoint({ ...shared, holder: instance.manager })
+    instance.endpoint = new ParticipantEndpoint({ ...shared, participant: instance.manager })
     instance.inquirer = new Inquirer({
       ...shared,
-      holder: instance.manager,
+      participant: instance.manager,
       decide: ({ txid }, decision, isForgotten) => instance.decide(decision, txid, isForgotten),
       coordinators: { inquire: (request) => instance.#answer(request) },
     })
@@ -134,7 +134,7 @@ export class TestInstance {
 
   async close(): Promise<void> {
     this.manager.stop()
-    await this.endpoint.settled()
+    await this.endpoint.drain()
   }
 
   /** Moves the clock a little, and lets all work finish. The end of a branch is written after a short delay. */

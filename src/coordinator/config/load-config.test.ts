@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
-import { ConfigError } from '../../base/config-error.ts'
+import { ConfigError } from '../../base/errors.ts'
 import { loadConfig } from './load-config.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'cdt-config-'))

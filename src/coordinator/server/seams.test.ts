@@ -1,9 +1,9 @@
 import { afterEach, expect, test } from 'vitest'
 import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { memoryNetwork } from '../../../lab/fakes/memory-network.ts'
+import { ConfigError } from '../../base/errors.ts'
 import { parseClusterId, parseNodeId, sleep, systemClock } from '../../base/index.ts'
 import { configSchema, type ServerConfig } from '../config/config.ts'
-import { ConfigError } from '../../base/config-error.ts'
 import type { ServerSeams } from './seams.ts'
 import { CoordinatorServer } from './server.ts'
 

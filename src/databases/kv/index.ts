@@ -1,10 +1,11 @@
+/** The built-in key-value store: its engine, its server and its client. */
 export { askKvStatus, type KvStatus } from './client/ask-status.ts'
 export { KeyValueBranch, KeyValueStore, type KvClientOptions, KvError, kv, type OnePhaseEnd } from './client/index.ts'
 export { LocalChannel } from './client/local-channel.ts'
 export type { KvValue, Rule } from './constraints/index.ts'
 export type { ScanOptions, ScanResult } from './engine/branch.ts'
 export { KvInvalidError } from './engine/errors.ts'
-export { KvParticipant } from './engine/kv-engine.ts'
+export { KvEngine } from './engine/kv-engine.ts'
 export { LmdbStore } from './engine/lmdb-store.ts'
 export { KV_ENGINE_LIMITS, type KvOptions } from './engine/options.ts'
 export type { KvStore } from './engine/store.ts'

@@ -5,7 +5,7 @@ export interface BranchKey {
   readonly txid: Txid
   readonly branch: BranchId
   /**
-   * Cluster, txid and branch in one text of at most 56 plain characters. Store the branch's pending changes under it.
+   * Cluster, txid and branch in one string of at most 56 plain characters. Store the branch's pending changes under it.
    */
   readonly gid: string
 }

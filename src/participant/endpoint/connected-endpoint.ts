@@ -3,10 +3,10 @@ import { type ConcordatOptions, connectParticipant, type ParticipantOrder } from
 import type { Decision } from '../../protocol/index.ts'
 import type { Connection } from '../../protocol/wire/index.ts'
 import { INQUIRY_POINTS } from '../crash-points.ts'
-import { drawFraction, type ParticipantSeams } from '../seams.ts'
+import { type ParticipantSeams, randomFraction } from '../seams.ts'
 import { type BranchKey, branchKey } from './branch-key.ts'
 import { Inquirer } from './inquirer.ts'
-import type { CastVote, Holder } from './local-participant.ts'
+import type { CastVote, LocalParticipant } from './local-participant.ts'
 import { ENDPOINT_DEFAULTS, type EndpointOptions } from './options.ts'
 import { type DecisionAnswer, ParticipantEndpoint } from './participant-endpoint.ts'
 
@@ -26,7 +26,7 @@ export class ConnectedEndpoint {
   readonly #clusterId: ClusterId
   readonly #logger: Logger
   readonly #seams: ParticipantSeams
-  #holder: Holder | undefined
+  #participant: LocalParticipant | undefined
   #endpoint: ParticipantEndpoint | undefined
   #inquirer: Inquirer | undefined
 
@@ -43,18 +43,18 @@ export class ConnectedEndpoint {
         ...(tls !== undefined && { tls }),
         ...(token !== undefined && { token }),
       },
-      (order, connection) => this.#take(order, connection),
-      { clock, network, random: () => drawFraction(seams) },
+      (message, connection) => this.#receive(message, connection),
+      { clock, network, random: () => randomFraction(seams) },
     )
     this.#clusterId = parseClusterId(clusterId)
     this.#logger = logger
     this.#seams = seams
   }
 
-  /** Connects, and answers the coordinators with what `holder` does. */
-  start(holder: Holder, options: EndpointOptions = ENDPOINT_DEFAULTS): void {
-    const shared = { holder, clock: this.#seams.clock, logger: this.#logger, options }
-    this.#holder = holder
+  /** Connects, and forwards the coordinators' messages to `participant`. */
+  start(participant: LocalParticipant, options: EndpointOptions = ENDPOINT_DEFAULTS): void {
+    const shared = { participant, clock: this.#seams.clock, logger: this.#logger, options }
+    this.#participant = participant
     this.#endpoint = new ParticipantEndpoint(shared)
     const decide = this.#decide.bind(this)
     const coordinators = withPoints(this.coordinators, INQUIRY_POINTS)
@@ -69,27 +69,27 @@ export class ConnectedEndpoint {
     return this.coordinators.close()
   }
 
-  /** Waits for votes and decisions under way, and disconnects. */
+  /** Waits for votes and decisions in progress, and disconnects. */
   async close(): Promise<void> {
     this.#inquirer?.stop()
-    await this.#endpoint?.settled()
+    await this.#endpoint?.drain()
     await this.coordinators.close()
   }
 
-  #take(order: ParticipantOrder, connection: Connection): void {
-    if (order.kind === 'askInDoubt') {
-      const held = this.#holder?.held() ?? { count: 0, branches: [] }
-      connection.send({ kind: 'inDoubt', requestId: order.requestId, ...held })
+  #receive(message: ParticipantOrder, connection: Connection): void {
+    if (message.kind === 'askInDoubt') {
+      const held = this.#participant?.held() ?? { count: 0, branches: [] }
+      connection.send({ kind: 'inDoubt', requestId: message.requestId, ...held })
       return
     }
-    const { txid, branch, trace } = order
+    const { txid, branch, trace } = message
     const key = branchKey(this.#clusterId, txid, branch)
-    if (order.kind === 'decision') return this.#decide(key, order.decision, false, trace)
+    if (message.kind === 'decision') return this.#decide(key, message.decision, false, trace)
     const reply = (cast: CastVote | undefined): void => {
       // If the connection is broken, the coordinator asks for the vote again.
       if (cast !== undefined) connection.send({ kind: 'vote', txid, branch, vote: cast.vote, evidence: cast.evidence })
     }
-    this.#endpoint?.prepare(key, order.timeoutMs, connection, reply, trace)
+    this.#endpoint?.prepare(key, message.timeoutMs, connection, reply, trace)
   }
 
   #decide(key: BranchKey, decision: Decision, isForgotten?: boolean, trace?: TraceContext): void {

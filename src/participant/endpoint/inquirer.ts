@@ -1,12 +1,12 @@
 import { type Clock, type ClusterId, type Logger, type Timer, toError } from '../../base/index.ts'
 import type { CoordinatorClient, Decision, Reply } from '../../protocol/index.ts'
 import type { BranchKey } from './branch-key.ts'
-import type { Holder, OpenBranchState } from './local-participant.ts'
+import type { LocalParticipant, OpenBranchState } from './local-participant.ts'
 import type { EndpointOptions } from './options.ts'
 
 export interface InquirerParts {
-  readonly holder: Pick<Holder, 'inDoubt'>
-  /** Carries out what the coordinators answered. See `Holder.decide` for `isForgotten`. */
+  readonly participant: Pick<LocalParticipant, 'inDoubt'>
+  /** Carries out what the coordinators answered. See `LocalParticipant.decide` for `isForgotten`. */
   readonly decide: (branch: BranchKey, decision: Decision, isForgotten: boolean) => void
   readonly coordinators: Pick<CoordinatorClient, 'inquire'>
   readonly clusterId: ClusterId
@@ -15,11 +15,11 @@ export interface InquirerParts {
   readonly options: EndpointOptions
 }
 
-/** When to ask about a branch next. It starts anew with each phase. */
+/** When to ask about a branch next. It resets with each phase. */
 interface InquirySchedule {
   readonly phase: OpenBranchState['phase']
   asks: number
-  /** Monotonic time; Infinity while an inquiry is under way. */
+  /** Monotonic time; Infinity while an inquiry is in flight. */
   askMs: number
 }
 
@@ -51,7 +51,7 @@ export class Inquirer {
 
   #scan(): void {
     const nowMs = this.#parts.clock.monotonicMs()
-    for (const branch of this.#parts.holder.inDoubt()) {
+    for (const branch of this.#parts.participant.inDoubt()) {
       if (this.#asking >= ASKING_MAX) return
       if (branch.phase !== 'joined' && branch.phase !== 'voted') continue
       const schedule = this.#scheduleOf(branch)
@@ -86,7 +86,7 @@ export class Inquirer {
       // decision.
       if (decision === undefined || (decision === 'commit' && !hasPromised(branch))) return
       const isForgotten = reply.kind === 'outcome' && reply.outcome.kind === 'forgotten'
-      // P4: the branch voted while the inquiry was under way, so the answer does not cover that vote. Ask again later.
+      // P4: the branch voted while the inquiry was in flight, so the answer does not cover that vote. Ask again later.
       if (isForgotten && !hadPromised && hasPromised(branch)) return
       decide(key, decision, isForgotten)
     } catch (thrown) {

@@ -27,7 +27,7 @@ export interface OpenBranchState {
   readonly vote: Vote | undefined
   /** Monotonic time at which its phase began; -Infinity if that was in an earlier process. */
   readonly sinceMs: number
-  /** Monotonic time until which it waits for PREPARE. After that, an inquiry settles it. */
+  /** Monotonic time until which it waits for PREPARE. After that, an inquiry makes the coordinators presume abort. */
   readonly dueMs: number
 }
 
@@ -38,10 +38,11 @@ export interface SendPoints {
 }
 
 /**
- * Holds the branches of one kind of participant, and carries out the two phases. ParticipantEndpoint talks to the
- * coordinators, and calls `vote` and `decide` at most once at a time for each branch.
+ * The participant in this process (a service, a key-value store, or joined calls): it holds branches and carries out
+ * the two phases. ParticipantEndpoint talks to the coordinators, and calls `vote` and `decide` at most once at a time
+ * for each branch.
  */
-export interface Holder {
+export interface LocalParticipant {
   readonly points: SendPoints
   /**
    * Phase one. Resolves when the vote is durable (P4); a repeated call gets the same vote. Undefined if there is no
@@ -57,8 +58,10 @@ export interface Holder {
    * @param isForgotten the coordinators have forgotten the transaction, so the abort only cleans up
    */
   decide(branch: BranchKey, decision: Decision, isForgotten: boolean): Promise<BranchEnd | 'lost' | undefined>
-  /** The open branches. The endpoint asks the coordinators about those that hear nothing. */
+  /** The open branches. The endpoint asks the coordinators about those that receive no decision. */
   inDoubt(): Iterable<OpenBranchState>
-  /** The branches that voted commit and have not ended, for operators. `unvoted`: those that are overdue without a vote. */
+  /**
+   * The branches that voted commit and have not ended, for operators. `unvoted`: those that are overdue without a vote.
+   */
   held(): { readonly count: number; readonly branches: readonly HeldBranch[]; readonly unvoted?: readonly HeldBranch[] }
 }

@@ -2,27 +2,41 @@ import { type Clock, hit, type Logger, type TraceContext, toError, waitAtMost } 
 import { type TracedStep, traceStep } from '../../client/index.ts'
 import type { Decision } from '../../protocol/index.ts'
 import type { BranchKey } from './branch-key.ts'
-import { CONTRADICTIONS } from './contradictions.ts'
-import { type BranchEnd, type CastVote, type Holder, VOTE_OF } from './local-participant.ts'
+import { type BranchEnd, type CastVote, type LocalParticipant, VOTE_OF } from './local-participant.ts'
 import type { EndpointOptions } from './options.ts'
 import { type OnResult, SingleFlight } from './single-flight.ts'
 
 /** The answer to a decision: it is carried out, or how the branch had ended before (`none`: that is unknown). */
 export type DecisionAnswer = 'done' | 'committed' | 'aborted' | 'none'
 
+/** Why a branch did not end as decided. `lost`: its vote to commit is missing. */
+export type Contradiction = Exclude<BranchEnd, 'readOnly'> | 'lost'
+
+const ENDED = 'the branch had already ended otherwise than decided, so the decision was not carried out'
+const SHOWN =
+  'concordat in-doubt shows the branch to operators. Check whether a database was restored, or failed over to a replica that lacked the branch'
+
+/** The error that is logged for each contradiction. */
+export const CONTRADICTIONS: Readonly<Record<Contradiction, string>> = {
+  committed: ENDED,
+  aborted: ENDED,
+  unknown: `the transaction committed, but there is no record of this branch here: its work is lost, or was committed and forgotten. ${SHOWN}`,
+  lost: `the transaction committed, but the branch’s vote is missing in the journal, which can’t have forgotten it yet. Nothing was changed. ${SHOWN}`,
+}
+
 export interface ParticipantEndpointParts {
-  readonly holder: Holder
+  readonly participant: LocalParticipant
   readonly clock: Clock
   readonly logger: Logger
   readonly options: Pick<EndpointOptions, 'closeMs'>
 }
 
 /**
- * Takes PREPARE and decisions for a participant, over a connection or behind HTTP, and replies when its holder has
- * carried them out.
+ * Receives PREPARE and decisions for a participant, over a connection or behind HTTP, and replies when the
+ * LocalParticipant has carried them out.
  *
- * 1. P4: a vote, and the acknowledgement of a decision, leave only after the holder has them on disk.
- * 2. While the holder votes or decides about a branch, a repeated message waits for the same answer.
+ * 1. P4: a vote, and the acknowledgement of a decision, are sent only after the participant has them on disk.
+ * 2. While a branch is voting or ending, a repeated message waits for the same answer.
  */
 export class ParticipantEndpoint {
   readonly #parts: ParticipantEndpointParts
@@ -41,16 +55,16 @@ export class ParticipantEndpoint {
    * @param trace the coordinator's span
    */
   prepare(branch: BranchKey, limitMs: number, asker: object, reply: OnResult<CastVote>, trace?: TraceContext): void {
-    const { holder } = this.#parts
+    const { participant } = this.#parts
     const answer = (cast: CastVote | undefined): void => {
       if (cast === undefined) reply(undefined)
-      else send(holder.points.vote, branch, () => reply(cast))
+      else send(participant.points.vote, branch, () => reply(cast))
     }
-    const vote = () => this.#guard(branch, holder.vote(branch, limitMs))
+    const vote = () => this.#guard(branch, participant.vote(branch, limitMs))
     this.#votes.ask(branch.gid, asker, answer, traced('prepare', branch, trace, vote))
   }
 
-  /** Handles a decision, from a message or an inquiry. See `Holder.decide` for `isForgotten`. */
+  /** Handles a decision, from a message or an inquiry. See `LocalParticipant.decide` for `isForgotten`. */
   decide(
     branch: BranchKey,
     decision: Decision,
@@ -59,16 +73,16 @@ export class ParticipantEndpoint {
     isForgotten = false,
     trace?: TraceContext,
   ): void {
-    const { holder, logger } = this.#parts
+    const { participant, logger } = this.#parts
     const answer = (end: BranchEnd | 'lost' | undefined): void => {
       if (end === undefined) return reply(undefined)
       if (isForgotten || end === 'readOnly' || (end !== 'lost' && VOTE_OF[end] === decision)) {
-        return send(holder.points.ack, branch, () => reply('done'))
+        return send(participant.points.ack, branch, () => reply('done'))
       }
       logger.error({ gid: branch.gid, end }, CONTRADICTIONS[end])
       reply(end === 'committed' || end === 'aborted' ? end : 'none')
     }
-    const end = () => this.#guard(branch, holder.decide(branch, decision, isForgotten))
+    const end = () => this.#guard(branch, participant.decide(branch, decision, isForgotten))
     this.#ends.ask(branch.gid, asker, answer, traced(decision === 'commit' ? 'commit' : 'rollback', branch, trace, end))
   }
 
@@ -78,8 +92,8 @@ export class ParticipantEndpoint {
     this.#ends.withdraw(gid, asker)
   }
 
-  /** Waits for votes and decisions under way. */
-  async settled(): Promise<void> {
+  /** Waits for votes and decisions in progress. */
+  async drain(): Promise<void> {
     const { clock, options } = this.#parts
     const idle = Promise.all([this.#votes.idle(), this.#ends.idle()])
     await waitAtMost(clock, options.closeMs, idle)
@@ -101,7 +115,7 @@ function traced<T>(step: TracedStep, { txid }: BranchKey, trace: TraceContext | 
   return () => traceStep({ name: `concordat.${step}`, attributes: { 'concordat.txid': txid }, ...trace }, work)
 }
 
-function send([before, sent]: Holder['points']['vote'], { txid }: BranchKey, reply: () => void): void {
+function send([before, sent]: LocalParticipant['points']['vote'], { txid }: BranchKey, reply: () => void): void {
   hit(before, txid)
   reply()
   hit(sent, txid)

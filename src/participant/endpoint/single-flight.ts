@@ -1,4 +1,4 @@
-/** Takes a result; undefined if there is none. */
+/** Receives a result; undefined if there is none. */
 export type OnResult<Result> = (result: Result | undefined) => void
 
 interface Flight<Result> {

@@ -1,9 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { readAtMost } from '../../base/index.ts'
 import { BODY_BYTES_MAX } from '../../protocol/http/index.ts'
-import { headerOf, signedTargetOf } from './service-messages.ts'
+import { ANSWER_HEADERS, errorResponse, headerOf, type ServiceResponse, signedTargetOf } from './service-messages.ts'
 import type { ServiceRequestHandler } from './service-request-handler.ts'
-import { ANSWER_HEADERS, problem, type ServiceResponse } from './service-response.ts'
 
 /** A handler for `http.createServer` and for frameworks that pass on Node's request and response. */
 export type NodeHandler = (request: IncomingMessage, response: ServerResponse) => void
@@ -100,7 +99,7 @@ async function answerFetch(
   { method, url, headers, body: given }: Request,
 ): Promise<ServiceResponse> {
   const body = await readAll(given ?? [], headers.get('content-length'))
-  if (body === undefined) return problem(400, 'SERVICE_BAD_REQUEST', TOO_LONG)
+  if (body === undefined) return errorResponse(400, 'SERVICE_BAD_REQUEST', TOO_LONG)
   return handler.answer({ method, url, body, header: (name) => headers.get(name) ?? undefined })
 }
 
@@ -119,10 +118,10 @@ async function answerIncoming(handler: ServiceRequestHandler, request: IncomingM
   const { method = '', url = '', headers } = request
   const { rawBody } = request as { rawBody?: unknown }
   if (request.readableEnded && method === 'POST' && !Buffer.isBuffer(rawBody)) {
-    return problem(400, 'SERVICE_BAD_REQUEST', BODY_GONE)
+    return errorResponse(400, 'SERVICE_BAD_REQUEST', BODY_GONE)
   }
   const body = Buffer.isBuffer(rawBody) ? rawBody : await readAll(request, headers['content-length'])
-  if (body === undefined) return problem(400, 'SERVICE_BAD_REQUEST', TOO_LONG)
+  if (body === undefined) return errorResponse(400, 'SERVICE_BAD_REQUEST', TOO_LONG)
   return handler.answer({ method, url, body, header: (name) => headerOf(headers, name) })
 }
 

@@ -3,8 +3,7 @@ import type { ServiceCredentials } from '../../protocol/http/index.ts'
 import { type BranchTicket, parseBranchTicket } from '../../protocol/index.ts'
 import { participantSeams } from '../seams.ts'
 import { INSTANCE_OPTIONS, type InstanceOptions, type InstanceSeams } from '../service/instance-options.ts'
-import { type OpenedInstance, openInstance } from '../service/open-instance.ts'
-import { ServiceInstance } from '../service/service-instance.ts'
+import { type OpenedInstance, openInstance, ServiceInstance } from '../service/service-instance.ts'
 import {
   type ExpressHandler,
   expressHandler,
@@ -15,9 +14,8 @@ import {
   type NodeHandler,
   nodeHandler,
 } from './frameworks.ts'
-import type { ServiceRequest } from './service-messages.ts'
+import type { ServiceRequest, ServiceResponse } from './service-messages.ts'
 import { ServiceRequestHandler } from './service-request-handler.ts'
-import type { ServiceResponse } from './service-response.ts'
 
 /** Options of a service that the coordinators call at its URL. */
 export interface HttpParticipantOptions<Sql = undefined> extends InstanceOptions<Sql> {
@@ -39,7 +37,7 @@ const WAIT_MS = 4_000
 
 const CREDENTIAL_CHARACTERS_MIN = 16
 
-/** One instance of a service that the coordinators call. Made by `httpParticipant`. */
+/** One instance of a service that the coordinators call. Created by `httpParticipant`. */
 export class HttpParticipant<Sql = undefined> extends ServiceInstance<Sql> {
   readonly #handler: ServiceRequestHandler
 

@@ -24,8 +24,25 @@ export function operationOf(method: string, target: string): ServiceOperation | 
   return found !== undefined && method === (found === 'inDoubt' ? 'GET' : 'POST') ? found : undefined
 }
 
-/** A header of Node's. A repeated one becomes one text with a comma, which is then refused as malformed. */
+/** Reads a header of a Node.js request. A repeated header is joined with commas, which is then refused as malformed. */
 export function headerOf(headers: IncomingHttpHeaders, name: string): string | undefined {
   const value = headers[name]
   return Array.isArray(value) ? value.join(', ') : value
+}
+
+export interface ServiceResponse {
+  readonly status: number
+  readonly body: object
+}
+
+/** The headers of every answer. `no-store`, because a proxy must not reuse it for another request. */
+export const ANSWER_HEADERS = { 'content-type': 'application/json', 'cache-control': 'no-store' } as const
+
+export function okResponse(body: object): ServiceResponse {
+  return { status: 200, body }
+}
+
+/** An error: nothing was done, or not yet. */
+export function errorResponse(status: number, code: string, message: string): ServiceResponse {
+  return { status, body: { code, message } }
 }

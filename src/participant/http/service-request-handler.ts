@@ -30,8 +30,14 @@ import { type DecisionAnswer, ParticipantEndpoint } from '../endpoint/participan
 import type { OnResult } from '../endpoint/single-flight.ts'
 import type { BranchManager } from '../service/branch-manager.ts'
 import type { OpenBranch } from '../service/branch-table.ts'
-import { operationOf, type ServiceRequest, signedTargetOf } from './service-messages.ts'
-import { done, problem, type ServiceResponse } from './service-response.ts'
+import {
+  errorResponse,
+  okResponse,
+  operationOf,
+  type ServiceRequest,
+  type ServiceResponse,
+  signedTargetOf,
+} from './service-messages.ts'
 
 export interface ServiceRequestHandlerParts {
   readonly name: string
@@ -55,7 +61,7 @@ export class ServiceRequestHandler {
 
   constructor(parts: ServiceRequestHandlerParts) {
     this.#parts = parts
-    this.#endpoint = new ParticipantEndpoint({ ...parts, holder: parts.manager, options: ENDPOINT_DEFAULTS })
+    this.#endpoint = new ParticipantEndpoint({ ...parts, participant: parts.manager, options: ENDPOINT_DEFAULTS })
   }
 
   /** Votes before the coordinators ask, and returns the header that proves it. No headers without a vote to commit. */
@@ -74,10 +80,10 @@ export class ServiceRequestHandler {
     this.#isRefusing = true
   }
 
-  /** Refuses new requests, and waits for those under way. */
+  /** Refuses new requests, and waits for those in progress. */
   close(): Promise<void> {
     this.refuse()
-    return this.#endpoint.settled()
+    return this.#endpoint.drain()
   }
 
   /** Never rejects. */
@@ -86,12 +92,13 @@ export class ServiceRequestHandler {
     const target = signedTargetOf(request.url)
     const operation = target === undefined ? undefined : operationOf(request.method, target)
     if (target === undefined || operation === undefined) {
-      return problem(404, 'SERVICE_PATH_UNKNOWN', `unknown path: ${request.method} ${request.url.slice(0, 200)}`)
+      return errorResponse(404, 'SERVICE_PATH_UNKNOWN', `unknown path: ${request.method} ${request.url.slice(0, 200)}`)
     }
     const signed = { method: request.method, target, body: request.body }
-    const objection = checkCredentials(credentials, clock.wallMs() / 1_000, signed, request.header)
-    if (objection !== undefined) return problem(401, 'SERVICE_UNAUTHORIZED', objection)
-    if (this.#isRefusing) return problem(503, 'PARTICIPANT_BUSY', 'this instance is closing, or has lost its journal')
+    const failure = checkCredentials(credentials, clock.wallMs() / 1_000, signed, request.header)
+    if (failure !== undefined) return errorResponse(401, 'SERVICE_UNAUTHORIZED', failure)
+    if (this.#isRefusing)
+      return errorResponse(503, 'PARTICIPANT_BUSY', 'this instance is closing, or has lost its journal')
     return this.#carryOut(operation, target, request)
   }
 
@@ -119,25 +126,25 @@ export class ServiceRequestHandler {
     const parsed = schema.safeParse(jsonOf(body))
     if (!parsed.success) {
       const [issue] = parsed.error.issues
-      return problem(400, 'SERVICE_BAD_REQUEST', `${issue?.path.join('.') || 'the body'}: ${issue?.message}`)
+      return errorResponse(400, 'SERVICE_BAD_REQUEST', `${issue?.path.join('.') || 'the body'}: ${issue?.message}`)
     }
     const { cluster, participant, txid, branch, gid } = parsed.data
     const { name, clusterId } = this.#parts
     if (cluster !== clusterId || participant !== name) return this.#wrong(participant, cluster)
     const key = branchKey(clusterId, parseTxid(txid), parseBranchId(branch))
-    if (key.gid !== gid) return problem(400, 'SERVICE_BAD_REQUEST', 'gid: does not match txid and branch')
+    if (key.gid !== gid) return errorResponse(400, 'SERVICE_BAD_REQUEST', 'gid: does not match txid and branch')
     return work(key, parsed.data)
   }
 
   async #prepare(key: BranchKey, timeoutMs: number, trace?: TraceContext): Promise<ServiceResponse> {
     const { manager } = this.#parts
     if (!manager.mayVote(key.gid)) {
-      return problem(404, 'BRANCH_UNKNOWN', 'this instance does not have the branch; another one may')
+      return errorResponse(404, 'BRANCH_UNKNOWN', 'this instance does not have the branch; another one may')
     }
     const open = manager.table.open(key.gid)
     if (open !== undefined) open.isEarly = false
     const vote = await this.#vote(key, timeoutMs, trace)
-    return vote === undefined ? still('the vote') : done({ ...key, vote })
+    return vote === undefined ? stillWorking('the vote') : okResponse({ ...key, vote })
   }
 
   async #vote(key: BranchKey, timeoutMs: number, trace?: TraceContext): Promise<Vote | undefined> {
@@ -151,8 +158,8 @@ export class ServiceRequestHandler {
     const answer = await this.#replyOf<DecisionAnswer>(key, (asker, reply) =>
       this.#endpoint.decide(key, decision, asker, reply, false, trace),
     )
-    if (answer === undefined) return still(`the ${decision}`)
-    if (answer === 'done') return done({ ...key, outcome: OUTCOMES[decision] })
+    if (answer === undefined) return stillWorking(`the ${decision}`)
+    if (answer === 'done') return okResponse({ ...key, outcome: OUTCOMES[decision] })
     const [outcome, message] =
       answer === 'none'
         ? ['unknown', 'the service has no record of the branch']
@@ -186,13 +193,13 @@ export class ServiceRequestHandler {
       .map((open) => listed(open, nowMs))
       .sort((one, other) => one.dueInMs - other.dueInMs)
       .slice(0, LISTED_MAX)
-    return done({ participant: name, branches } satisfies OpenBranchesAnswer)
+    return okResponse({ participant: name, branches } satisfies OpenBranchesAnswer)
   }
 
   #wrong(participant: string, cluster: string): ServiceResponse {
     const { name, clusterId } = this.#parts
     const message = `the request is for ${participant} of cluster ${cluster}, but this is ${name} of ${clusterId}`
-    return problem(409, 'BRANCH_WRONG_TICKET', message)
+    return errorResponse(409, 'BRANCH_WRONG_TICKET', message)
   }
 }
 
@@ -205,8 +212,8 @@ function listed({ key, phase, vote, dueMs, isEarly }: OpenBranch, nowMs: number)
   return { ...key, state: vote === 'abort' ? 'refused' : 'prepared', dueInMs: isEarly ? dueInMs : 0 }
 }
 
-function still(what: string): ServiceResponse {
-  return problem(503, 'BRANCH_STILL_WORKING', `${what} is not finished yet; repeat the request`)
+function stillWorking(what: string): ServiceResponse {
+  return errorResponse(503, 'BRANCH_STILL_WORKING', `${what} is not finished yet; repeat the request`)
 }
 
 function jsonOf(body: Uint8Array): unknown {

@@ -7,7 +7,7 @@ import {
   parseCallTicket,
   REPORT_HEADER,
 } from '../../protocol/index.ts'
-import { ANSWER_HEADERS } from '../http/service-response.ts'
+import { ANSWER_HEADERS } from '../http/service-messages.ts'
 import type { JoinedCalls } from './joined-calls.ts'
 
 /** The answer to a refused call, whose handler does not run. */
@@ -20,13 +20,13 @@ export interface RefusedCall {
 
 type JoinRefusal = 'JOIN_BAD_HEADER' | 'JOIN_WRONG_CLUSTER' | 'JOIN_REPEATED' | 'JOIN_OVER' | 'JOIN_BUSY'
 
-/** The gate's decision on a call. `plain`: it is not part of a transaction. */
+/** Whether a call is admitted. `plain`: it is not part of a transaction. */
 export type Admitted =
   | { readonly kind: 'plain' }
   | { readonly kind: 'joined'; readonly joined: JoinedTransaction }
   | RefusedCall
 
-export interface GateParts {
+export interface CallAdmissionParts {
   readonly clusterId: ClusterId
   readonly calls: JoinedCalls
 
@@ -38,20 +38,20 @@ export interface GateParts {
 }
 
 /**
- * Decides on each call by its header. A call with the header is joined or refused, never handled as a plain one:
+ * Admits or refuses each call by its header. A call with the header is joined or refused, never handled as a plain one:
  * otherwise its effects would stay when the caller's transaction aborts.
  */
-export class Gate {
-  readonly #parts: GateParts
+export class CallAdmission {
+  readonly #parts: CallAdmissionParts
   readonly #byRequest = new WeakMap<object, JoinedTransaction>()
 
-  constructor(parts: GateParts) {
+  constructor(parts: CallAdmissionParts) {
     this.#parts = parts
   }
 
   /** The call that `request` has joined. Accepts Node's request and a framework's wrapper around it. */
   joinedBy(request: object): JoinedTransaction | undefined {
-    // A WeakMap answers undefined for keys that are no objects.
+    // A WeakMap returns undefined for keys that are not objects.
     return this.#byRequest.get(request) ?? this.#byRequest.get((request as { raw: object }).raw)
   }
 
@@ -63,10 +63,10 @@ export class Gate {
       const message = `the header ${BRANCH_HEADER} is malformed, so the call was refused; pass it on exactly as tx.fetch or tx.headers() created it`
       return this.#refuse(400, 'JOIN_BAD_HEADER', message, undefined)
     }
-    return this.#objection(ticket) ?? this.#join(request, ticket)
+    return this.#refusalFor(ticket) ?? this.#join(request, ticket)
   }
 
-  #objection(ticket: CallTicket): RefusedCall | undefined {
+  #refusalFor(ticket: CallTicket): RefusedCall | undefined {
     const { clusterId, calls, openMax, isClosing } = this.#parts
     const report = formatCallReport({ txid: ticket.txid, call: ticket.call, state: 'failed', branches: [] })
     if (ticket.cluster !== clusterId) {

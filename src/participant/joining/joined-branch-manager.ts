@@ -1,13 +1,19 @@
 import type { JoinedTransaction } from '../../client/index.ts'
 import type { Decision } from '../../protocol/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import type { BranchEnd, CastVote, Holder, OpenBranchState, SendPoints } from '../endpoint/local-participant.ts'
+import type {
+  BranchEnd,
+  CastVote,
+  LocalParticipant,
+  OpenBranchState,
+  SendPoints,
+} from '../endpoint/local-participant.ts'
 import type { JoinedCalls } from './joined-calls.ts'
 
 type WorkingBranch = JoinedTransaction['branches'][number]
 
 /** The branches that this process joined in one of its databases. */
-export class JoinedHolder implements Holder {
+export class JoinedBranchManager implements LocalParticipant {
   readonly points: SendPoints = {
     vote: ['joining.vote.before-send', 'joining.vote.sent'],
     ack: ['joining.ack.before-send', 'joining.ack.sent'],
@@ -27,7 +33,9 @@ export class JoinedHolder implements Holder {
     return { vote: await joined.vote(branch), evidence: joined.evidence(branch) }
   }
 
-  /** Without an end, because the client acknowledges by itself when the database has let the branch end. */
+  /**
+   * Returns no end for a known branch, because the client sends the ACK itself once the database has ended the branch.
+   */
   async decide({ txid, branch }: BranchKey, decision: Decision): Promise<BranchEnd | undefined> {
     const joined = this.#calls.find(txid, branch)
     await joined?.decide(branch, decision)
@@ -49,7 +57,7 @@ export class JoinedHolder implements Holder {
   }
 
   /** Always empty, because the coordinators read the prepared branches in the database. */
-  held(): ReturnType<Holder['held']> {
+  held(): ReturnType<LocalParticipant['held']> {
     return { count: 0, branches: [] }
   }
 

@@ -5,7 +5,7 @@ import { JOINING_DEFAULTS } from './options.ts'
 
 /**
  * The open calls that this process joined. In memory only: if the process dies, the databases roll back what was not
- * prepared, and the coordinators' resolver finishes the rest.
+ * prepared, and the coordinators' resolver settles the rest.
  */
 export class JoinedCalls {
   readonly #work: JoinedWork

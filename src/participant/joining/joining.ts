@@ -4,9 +4,9 @@ import { joinedName } from '../../protocol/index.ts'
 import { JOINED_ACK_POINTS } from '../crash-points.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
 import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'
-import { drawFraction, drawId, type ParticipantSeams, participantSeams } from '../seams.ts'
-import { Gate } from './call-admission.ts'
-import { JoinedHolder } from './joined-branch-manager.ts'
+import { type ParticipantSeams, participantSeams, randomFraction, randomId } from '../seams.ts'
+import { CallAdmission } from './call-admission.ts'
+import { JoinedBranchManager } from './joined-branch-manager.ts'
 import { JoinedCalls } from './joined-calls.ts'
 import {
   type ExpressMiddleware,
@@ -16,16 +16,16 @@ import {
   fetchJoining,
   type HonoMiddleware,
   honoMiddleware,
+  type JoiningNodeHandler,
   joinNode,
-  type NodeHandler,
 } from './middleware.ts'
 import { checkJoiningOptions, type JoiningOptions } from './options.ts'
-import { SelfWaits } from './self-deadlock-detector.ts'
+import { SelfDeadlockDetector } from './self-deadlock-detector.ts'
 
 /** Random bytes in the process's participant names. */
 const INSTANCE_BYTES = 6
 
-/** Soon, because an unprepared branch keeps its locks until it is known that its transaction has ended. */
+/** Short intervals, because an unprepared branch keeps its locks until it is known that its transaction has ended. */
 const ENDPOINT_OPTIONS = { ...ENDPOINT_DEFAULTS, scanMs: 250, joinedAskMs: 1_000 }
 
 /** Lets a service join the transactions of its callers. Created by `joining`. */
@@ -34,8 +34,8 @@ export class Joining {
   readonly #calls: JoinedCalls
   /** One per database, because the participant name in its hello determines which branches it may vote for. */
   readonly #endpoints = new Map<string, ConnectedEndpoint>()
-  readonly #gate: Gate
-  readonly #selfWaits: SelfWaits
+  readonly #admission: CallAdmission
+  readonly #selfDeadlocks: SelfDeadlockDetector
   readonly #waits: LockWaitReporter
   readonly #closeTimeoutMs: number
   readonly #clock: Clock
@@ -50,8 +50,8 @@ export class Joining {
     const clusterId = parseClusterId(options.clusterId)
     this.#closeTimeoutMs = closeTimeoutMs
     this.#clock = clock
-    this.#work = new JoinedWork(clock, () => drawFraction(seams), logger)
-    const instance = Buffer.from(drawId(seams)).toString('hex', 0, INSTANCE_BYTES)
+    this.#work = new JoinedWork(clock, () => randomFraction(seams), logger)
+    const instance = Buffer.from(randomId(seams)).toString('hex', 0, INSTANCE_BYTES)
     const joinedResources = new Map<string, JoinedResource>()
     this.#calls = new JoinedCalls(this.#work, joinedResources)
     for (const resource of resources) {
@@ -68,14 +68,14 @@ export class Joining {
     const [first] = this.#endpoints.values()
     const waits = new LockWaitReporter({ coordinators: first!.coordinators, clock, running: calls })
     this.#waits = waits
-    this.#gate = new Gate({ clusterId, calls, waits, openMax, timeoutMaxMs, isClosing, logger })
-    this.#selfWaits = new SelfWaits({ calls: () => calls.values(), clock, logger })
+    this.#admission = new CallAdmission({ clusterId, calls, waits, openMax, timeoutMaxMs, isClosing, logger })
+    this.#selfDeadlocks = new SelfDeadlockDetector({ calls: () => calls.values(), clock, logger })
   }
 
   /** @internal See `joining`. */
   async start(): Promise<this> {
     for (const [database, endpoint] of this.#endpoints) {
-      endpoint.start(new JoinedHolder(this.#calls, database), ENDPOINT_OPTIONS)
+      endpoint.start(new JoinedBranchManager(this.#calls, database), ENDPOINT_OPTIONS)
     }
     return this
   }
@@ -88,32 +88,32 @@ export class Joining {
    * `c.req.raw`)
    */
   transaction(request: object): Transaction | undefined {
-    return this.#gate.joinedBy(request)?.tx
+    return this.#admission.joinedBy(request)?.tx
   }
 
   /** For Express (and Connect): `app.use(joining.express())`, before the routes. */
   express(): ExpressMiddleware {
-    return (request, response, next) => void joinNode(this.#gate, request, response, next)
+    return (request, response, next) => void joinNode(this.#admission, request, response, next)
   }
 
   /** For Fastify: `app.register(joining.fastify())`, before the routes. */
   fastify(): FastifyJoining {
-    return fastifyJoining(this.#gate)
+    return fastifyJoining(this.#admission)
   }
 
   /** For Hono: `app.use(joining.hono())`, before the routes. */
   hono(): HonoMiddleware {
-    return honoMiddleware(this.#gate)
+    return honoMiddleware(this.#admission)
   }
 
   /** For `node:http`: `createServer(joining.node((request, response) => …))`. */
-  node(handler: NodeHandler): NodeHandler {
-    return (request, response) => joinNode(this.#gate, request, response, () => handler(request, response))
+  node(handler: JoiningNodeHandler): JoiningNodeHandler {
+    return (request, response) => joinNode(this.#admission, request, response, () => handler(request, response))
   }
 
   /** For every other framework with `Request` and `Response`. */
   fetch(handler: FetchHandler): FetchHandler {
-    return fetchJoining(this.#gate, handler)
+    return fetchJoining(this.#admission, handler)
   }
 
   /** The number of joined calls that have not ended. */
@@ -123,7 +123,7 @@ export class Joining {
 
   /**
    * Refuses new calls, waits up to `closeTimeoutMs` until the joined ones have ended, abandons the rest, and
-   * disconnects. The coordinators' resolver finishes branches that are still prepared. Your pools stay open.
+   * disconnects. The coordinators' resolver settles branches that are still prepared. Your pools stay open.
    */
   close(): Promise<void> {
     this.#closing ??= awake(this.#clock, () => this.#close())
@@ -138,8 +138,8 @@ export class Joining {
     const { background } = this.#work
     const dueMs = this.#clock.monotonicMs() + this.#closeTimeoutMs
     // The endpoints' inquiries remove ended calls.
-    while (this.#calls.size > 0 && this.#clock.monotonicMs() < dueMs) await sleep(this.#clock, CLOSE_LOOK_MS)
-    this.#selfWaits.stop()
+    while (this.#calls.size > 0 && this.#clock.monotonicMs() < dueMs) await sleep(this.#clock, CLOSE_POLL_MS)
+    this.#selfDeadlocks.stop()
     this.#waits.stop()
     for (const joined of this.#calls.values()) joined.leave()
     background.stop()
@@ -148,7 +148,7 @@ export class Joining {
   }
 }
 
-const CLOSE_LOOK_MS = 20
+const CLOSE_POLL_MS = 20
 
 /**
  * Lets a service join the transactions of its callers: the handler of a call with the header `concordat-tx` runs inside

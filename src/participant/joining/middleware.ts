@@ -2,10 +2,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { JoinedTransaction } from '../../client/index.ts'
 import { BRANCH_HEADER, REPORT_HEADER } from '../../protocol/index.ts'
 import { headerOf } from '../http/service-messages.ts'
-import type { Admitted, Gate } from './call-admission.ts'
+import type { Admitted, CallAdmission } from './call-admission.ts'
 
 /** A handler for `http.createServer`. */
-export type NodeHandler = (request: IncomingMessage, response: ServerResponse) => unknown
+export type JoiningNodeHandler = (request: IncomingMessage, response: ServerResponse) => unknown
 /** A middleware of Express (and of Connect). */
 export type ExpressMiddleware = (
   request: IncomingMessage,
@@ -16,49 +16,52 @@ export type ExpressMiddleware = (
 export type FetchHandler = (request: Request) => Promise<Response> | Response
 
 /** The part of Hono's context that is used. */
-export interface HonoContext {
+export interface JoiningHonoContext {
   readonly req: { readonly raw: Request }
   res: Response
   readonly error: Error | undefined
 }
 /** A middleware of Hono. */
-export type HonoMiddleware = (context: HonoContext, next: () => Promise<void>) => Promise<Response | undefined>
+export type HonoMiddleware = (context: JoiningHonoContext, next: () => Promise<void>) => Promise<Response | undefined>
 
 /** The part of a Fastify instance that is used. */
-export interface FastifyInstance {
-  addHook(name: 'onRequest', hook: (request: FastifyRequest, reply: FastifyReply) => Promise<unknown>): unknown
+export interface JoiningFastifyInstance {
+  addHook(
+    name: 'onRequest',
+    hook: (request: JoiningFastifyRequest, reply: JoiningFastifyReply) => Promise<unknown>,
+  ): unknown
   addHook(
     name: 'preValidation',
-    hook: (request: FastifyRequest, reply: FastifyReply, done: () => void) => void,
+    hook: (request: JoiningFastifyRequest, reply: JoiningFastifyReply, done: () => void) => void,
   ): unknown
   addHook(
     name: 'onSend',
-    hook: (request: FastifyRequest, reply: FastifyReply, payload: unknown) => Promise<unknown>,
+    hook: (request: JoiningFastifyRequest, reply: JoiningFastifyReply, payload: unknown) => Promise<unknown>,
   ): unknown
 }
 /** The part of a Fastify request that is used. */
-export interface FastifyRequest {
+export interface JoiningFastifyRequest {
   readonly raw: IncomingMessage
 }
 /** The part of a Fastify reply that is used. */
-export interface FastifyReply {
+export interface JoiningFastifyReply {
   readonly raw: ServerResponse
   readonly statusCode: number
-  code(status: number): FastifyReply
-  header(name: string, value: string): FastifyReply
+  code(status: number): JoiningFastifyReply
+  header(name: string, value: string): JoiningFastifyReply
   send(body: string): unknown
 }
 /** A plugin of Fastify. */
-export type FastifyJoining = (instance: FastifyInstance) => Promise<void>
+export type FastifyJoining = (instance: JoiningFastifyInstance) => Promise<void>
 
 /** From this status on, the call has failed and its work is rolled back. */
 const FAILED_STATUS = 400
 
 /** For Fastify. */
-export function fastifyJoining(gate: Gate): FastifyJoining {
+export function fastifyJoining(admission: CallAdmission): FastifyJoining {
   const plugin: FastifyJoining = async (instance) => {
     instance.addHook('onRequest', async ({ raw }, reply) => {
-      const admitted = gate.admit(raw, headerOf(raw.headers, BRANCH_HEADER))
+      const admitted = admission.admit(raw, headerOf(raw.headers, BRANCH_HEADER))
       if (admitted.kind === 'refused') {
         for (const [name, value] of Object.entries(admitted.headers)) reply.header(name, value)
         return reply.code(admitted.status).send(admitted.body)
@@ -68,12 +71,12 @@ export function fastifyJoining(gate: Gate): FastifyJoining {
     })
     // Reading the body loses the context of the hooks before it.
     instance.addHook('preValidation', ({ raw }, _reply, done) => {
-      const joined = gate.joinedBy(raw)
+      const joined = admission.joinedBy(raw)
       if (joined === undefined) done()
       else joined.call(done)
     })
     instance.addHook('onSend', async ({ raw }, reply, payload) => {
-      const joined = gate.joinedBy(raw)
+      const joined = admission.joinedBy(raw)
       if (joined !== undefined) reply.header(REPORT_HEADER, joined.seal(reply.statusCode < FAILED_STATUS))
       return payload
     })
@@ -83,9 +86,9 @@ export function fastifyJoining(gate: Gate): FastifyJoining {
 }
 
 /** For Hono. */
-export function honoMiddleware(gate: Gate): HonoMiddleware {
+export function honoMiddleware(admission: CallAdmission): HonoMiddleware {
   return async (context, next) => {
-    const admitted = admitFetch(gate, context.req.raw)
+    const admitted = admitFetch(admission, context.req.raw)
     if (admitted.kind === 'refused') return new Response(admitted.body, admitted)
     if (admitted.kind === 'plain') {
       await next()
@@ -105,9 +108,9 @@ export function honoMiddleware(gate: Gate): HonoMiddleware {
 }
 
 /** For every other framework with `Request` and `Response`. */
-export function fetchJoining(gate: Gate, handler: FetchHandler): FetchHandler {
+export function fetchJoining(admission: CallAdmission, handler: FetchHandler): FetchHandler {
   return async (request) => {
-    const admitted = admitFetch(gate, request)
+    const admitted = admitFetch(admission, request)
     if (admitted.kind === 'refused') return new Response(admitted.body, admitted)
     if (admitted.kind === 'plain') return handler(request)
     const { joined } = admitted
@@ -120,23 +123,28 @@ export function fetchJoining(gate: Gate, handler: FetchHandler): FetchHandler {
   }
 }
 
-function admitFetch(gate: Gate, request: Request): Admitted {
-  const admitted = gate.admit(request, request.headers.get(BRANCH_HEADER) ?? undefined)
+function admitFetch(admission: CallAdmission, request: Request): Admitted {
+  const admitted = admission.admit(request, request.headers.get(BRANCH_HEADER) ?? undefined)
   if (admitted.kind === 'joined')
     request.signal.addEventListener('abort', () => admitted.joined.hungUp(), { once: true })
   return admitted
 }
 
 /** For `node:http` and Express. Refuses the call, or continues it inside its transaction. */
-export function joinNode(gate: Gate, request: IncomingMessage, response: ServerResponse, goOn: () => unknown): unknown {
-  const admitted = gate.admit(request, headerOf(request.headers, BRANCH_HEADER))
+export function joinNode(
+  admission: CallAdmission,
+  request: IncomingMessage,
+  response: ServerResponse,
+  proceed: () => unknown,
+): unknown {
+  const admitted = admission.admit(request, headerOf(request.headers, BRANCH_HEADER))
   if (admitted.kind === 'refused') {
     return response.writeHead(admitted.status, admitted.headers).end(admitted.body)
   }
-  if (admitted.kind === 'plain') return goOn()
+  if (admitted.kind === 'plain') return proceed()
   const { joined } = admitted
   reportIn(response, joined)
-  return joined.call(goOn)
+  return joined.call(proceed)
 }
 
 /** Adds the report to the headers in `writeHead`, which every way to send an answer calls first, in Node too. */

@@ -5,13 +5,13 @@ import { JOINED_RESOURCE_CHARACTERS_MAX } from '../../protocol/index.ts'
 
 /** Options of `joining`. */
 export interface JoiningOptions {
-  /** `host:port` of some or all coordinators, as an array or with commas between. They report the others. */
+  /** `host:port` of some or all coordinators, as an array or a comma-separated string. The others are discovered. */
   readonly coordinators: ConcordatOptions['coordinators']
   /** The fleet's cluster id. Calls inside transactions of another fleet are refused. */
   readonly clusterId: string
   /**
    * The databases that handlers may enlist, 1 to 16. Use the names of the coordinators' configuration, so that the
-   * resolver can finish branches that this process leaves behind; at most 44 characters of `A-Z a-z 0-9 . _ -`.
+   * resolver can settle branches that this process leaves behind; at most 44 characters of `A-Z a-z 0-9 . _ -`.
    */
   readonly resources: readonly Resource<unknown>[]
   /** TLS to the coordinators; mutual with `key` and `cert`. */
@@ -66,7 +66,7 @@ function checkResources(resources: unknown): void {
     const name: unknown = (resource as Partial<Resource<unknown>> | null)?.name
     const isName = typeof name === 'string' && name.length <= JOINED_RESOURCE_CHARACTERS_MAX && RESOURCE_NAME.test(name)
     if (!isName || names.has(name)) {
-      const rule = `a database whose name is its own and has 1 to ${JOINED_RESOURCE_CHARACTERS_MAX} characters of A-Z a-z 0-9 . _ -`
+      const rule = `a database with a unique name of 1 to ${JOINED_RESOURCE_CHARACTERS_MAX} characters of A-Z a-z 0-9 . _ -`
       throw new InvalidOptionsError(`resources[${index}]`, rule, name ?? resource)
     }
     names.add(name)

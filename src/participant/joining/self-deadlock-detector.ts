@@ -3,11 +3,11 @@ import { type Clock, type Timer, type Txid, toError } from '../../base/index.ts'
 import { type JoinedTransaction, TransactionAbortedError } from '../../client/index.ts'
 
 /** A statement that is still running at the next check may be waiting for a lock. */
-const LOOK_EVERY_MS = 250
+const CHECK_EVERY_MS = 250
 
 type WorkingBranch = JoinedTransaction['branches'][number]
 
-export interface SelfWaitsParts {
+export interface SelfDeadlockDetectorParts {
   readonly calls: () => Iterable<JoinedTransaction>
   readonly clock: Clock
   readonly logger: Logger
@@ -18,30 +18,30 @@ export interface SelfWaitsParts {
  * deadline, and no other process can detect it: to the database the other session is idle, and to the coordinators both
  * are one transaction. The waiting call is aborted and its statement cancelled.
  */
-export class SelfWaits {
-  readonly #parts: SelfWaitsParts
+export class SelfDeadlockDetector {
+  readonly #parts: SelfDeadlockDetectorParts
   readonly #timer: Timer
   /** The running statement of each branch at the last check. */
   readonly #seen = new WeakMap<WorkingBranch, number>()
-  #isLooking = false
+  #isScanning = false
 
-  constructor(parts: SelfWaitsParts) {
+  constructor(parts: SelfDeadlockDetectorParts) {
     this.#parts = parts
-    this.#timer = parts.clock.every(LOOK_EVERY_MS, () => void this.#look())
+    this.#timer = parts.clock.every(CHECK_EVERY_MS, () => void this.#scan())
   }
 
   stop(): void {
     this.#parts.clock.cancel(this.#timer)
   }
 
-  async #look(): Promise<void> {
-    if (this.#isLooking) return
-    this.#isLooking = true
+  async #scan(): Promise<void> {
+    if (this.#isScanning) return
+    this.#isScanning = true
     for (const call of this.#parts.calls()) {
       if (call.phase !== 'working') continue
       for (const waiting of call.branches) if (this.#isLong(waiting)) await this.#examine(call, waiting)
     }
-    this.#isLooking = false
+    this.#isScanning = false
   }
 
   /** Whether the same statement was already running at the last check. */

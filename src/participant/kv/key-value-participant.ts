@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 import {
   awake,
+  ConcordatError,
   deferred,
   parseClusterId,
   parseNodeId,
@@ -13,19 +14,19 @@ import {
   KeyValueStore,
   KV_LISTENER_LIMITS,
   KvBranchRegistry,
-  KvParticipant,
+  KvEngine,
   KvSession,
   type KvStatus,
   LocalChannel,
   listenForKv,
 } from '../../databases/kv/index.ts'
 import type { Listener } from '../../protocol/wire/index.ts'
+import { type Disk, readWhole, writeWhole } from '../../wal/index.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
-import { drawId, drawNumber, participantSeams } from '../seams.ts'
-import { KvHolder } from './kv-branch-manager.ts'
-import { claimDirectory } from './name-file.ts'
+import { participantSeams, randomId, randomNumber } from '../seams.ts'
+import { KvBranchManager } from './kv-branch-manager.ts'
+import type { KeyValueSeams } from './options.ts'
 import { type CheckedKeyValueOptions, checkKeyValueOptions, type KeyValueParticipantOptions } from './options.ts'
-import type { KeyValueSeams } from './seams.ts'
 import { WaitReporter } from './wait-reporter.ts'
 
 /**
@@ -35,7 +36,7 @@ import { WaitReporter } from './wait-reporter.ts'
 const FORGET_EVERY_MS = { min: 1_000, max: 60_000 }
 /** How long `close` waits for open branches. */
 const DRAIN_MS = 5_000
-const DRAIN_LOOK_MS = 20
+const DRAIN_POLL_MS = 20
 /** Timeout of calls to `store` outside of transactions. */
 const STORE_TIMEOUT_MS = 15_000
 
@@ -45,10 +46,10 @@ const NODE_ID = parseNodeId(1)
 interface Parts {
   readonly seams: KeyValueSeams
   readonly options: CheckedKeyValueOptions
-  readonly kv: KvParticipant
+  readonly kv: KvEngine
   readonly time: TrustedTime
   readonly branches: KvBranchRegistry
-  readonly holder: KvHolder
+  readonly manager: KvBranchManager
   readonly endpoint: ConnectedEndpoint
   readonly waits: WaitReporter
   readonly failed: Promise<Error>
@@ -115,10 +116,10 @@ export class KeyValueParticipant {
     const { promise: failed, resolve: onFailure } = deferred<Error>()
     await claimDirectory(disk, directory, name)
     const store = await seams.openStore?.(`${directory}/data`)
-    const machine = { clock, disk, defer, random: () => drawId(seams), store, segmentBytesMax }
+    const machine = { clock, disk, defer, random: () => randomId(seams), store, segmentBytesMax }
     const identity = { clusterId, nodeId: NODE_ID }
     // Must finish before the port opens, so that branches in doubt have their locks again.
-    const kv = await KvParticipant.open({ ...limits, ...machine, directory, identity, rules, onFailure })
+    const kv = await KvEngine.open({ ...limits, ...machine, directory, identity, rules, onFailure })
     const time = new TrustedTime(clock, kv.forgottenBeforeMs > 0 ? kv.forgottenBeforeMs + keepMs : undefined)
     const branches = new KvBranchRegistry({
       kv,
@@ -127,12 +128,12 @@ export class KeyValueParticipant {
       clock,
       limits: { ...KV_LISTENER_LIMITS, ...limits },
       status: () => participant.status(),
-      heard: (txid) => time.observe(txidTimeMs(txid)),
+      onBegin: (txid) => time.observe(txidTimeMs(txid)),
     })
-    const holder = new KvHolder({ kv, branches, clock, logger })
+    const manager = new KvBranchManager({ kv, branches, clock, logger })
     const waits = new WaitReporter({ kv, coordinators: endpoint.coordinators, clock })
     const startedMs = clock.monotonicMs()
-    const parts = { seams, options: checked, kv, time, branches, holder, endpoint, waits, failed, startedMs }
+    const parts = { seams, options: checked, kv, time, branches, manager, endpoint, waits, failed, startedMs }
     const participant: KeyValueParticipant = new KeyValueParticipant(parts)
     try {
       await participant.#open()
@@ -150,7 +151,7 @@ export class KeyValueParticipant {
 
   /** Open branches, branches in doubt, and resources in use. */
   status(): KvStatus {
-    const { options, kv, branches, holder, startedMs, seams } = this.#parts
+    const { options, kv, branches, manager, startedMs, seams } = this.#parts
     return {
       name: options.name,
       cluster: options.clusterId,
@@ -160,7 +161,7 @@ export class KeyValueParticipant {
       transactions: kv.transactions,
       log: { bytesOnDisk: kv.logBytesOnDisk, spaceLow: kv.spaceLow },
       residentBytes: process.memoryUsage.rss(),
-      ...holder.status(),
+      ...manager.status(),
     }
   }
 
@@ -178,19 +179,19 @@ export class KeyValueParticipant {
   }
 
   async #open(): Promise<void> {
-    const { options, branches, kv, holder, endpoint, waits, seams } = this.#parts
+    const { options, branches, kv, manager, endpoint, waits, seams } = this.#parts
     const { listen, tls, logger } = options
     if (listen !== undefined) {
       this.#listener = await listenForKv({
         branches,
-        incarnation: drawNumber(seams),
+        incarnation: randomNumber(seams),
         network: seams.network,
         ...listen,
         tls: tls?.ca === undefined ? tls : { ...tls, requestClientCertificate: true },
         logger,
       })
     }
-    endpoint.start(holder)
+    endpoint.start(manager)
     waits.start()
     this.#isOpen = true
     const { inDoubtCount } = kv
@@ -219,7 +220,7 @@ export class KeyValueParticipant {
     const { clock } = seams
     const dueMs = clock.monotonicMs() + DRAIN_MS
     while (branches.openCount + kv.inDoubtCount > 0 && clock.monotonicMs() < dueMs) {
-      await sleep(clock, DRAIN_LOOK_MS)
+      await sleep(clock, DRAIN_POLL_MS)
     }
   }
 }
@@ -242,4 +243,27 @@ export function keyValueParticipant(
   seams: Partial<KeyValueSeams> = {},
 ): Promise<KeyValueParticipant> {
   return awake(seams.clock, () => KeyValueParticipant.start(options, seams))
+}
+
+/**
+ * The data belongs to a participant with another name. The coordinators send decisions for its branches to that name.
+ */
+export class KvNameChangedError extends ConcordatError {
+  readonly code = 'KV_NAME_CHANGED'
+
+  constructor(directory: string, found: string, wanted: string) {
+    super(
+      `${directory} has the data of participant ${found}, but this is ${wanted}. Nothing was changed. Start it with its ` +
+        'old name, because decisions for its branches in doubt go to that name, or use another directory',
+    )
+  }
+}
+
+/** Stores the participant's name in its directory, or checks it. @throws KvNameChangedError, and errors of the disk */
+export async function claimDirectory(disk: Disk, directory: string, name: string): Promise<void> {
+  await disk.makeDirectory(directory)
+  const path = `${directory}/name`
+  if (!(await disk.list(directory)).includes('name')) return writeWhole(disk, path, Buffer.from(name))
+  const found = (await readWhole(disk, path)).toString()
+  if (found !== name) throw new KvNameChangedError(directory, found, name)
 }

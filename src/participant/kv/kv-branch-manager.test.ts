@@ -10,7 +10,7 @@ import { branchKey } from '../endpoint/branch-key.ts'
 import { Inquirer } from '../endpoint/inquirer.ts'
 import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'
 import { ParticipantEndpoint } from '../endpoint/participant-endpoint.ts'
-import { KvHolder } from './kv-branch-manager.ts'
+import { KvBranchManager } from './kv-branch-manager.ts'
 
 const [A, B] = TXIDS as [Txid, Txid]
 const clusterId = parseClusterId('trips')
@@ -19,7 +19,7 @@ const branch = parseBranchId(3)
 let disk: MemoryDisk
 let at: TestParticipant
 let branches: KvBranchRegistry
-let holder: KvHolder
+let participant: KvBranchManager
 let endpoint: ParticipantEndpoint
 const acks: [Txid, readonly BranchId[]][] = []
 const heuristics: [Txid, BranchId, string][] = []
@@ -37,8 +37,8 @@ function open(given: TestParticipant): void {
     limits: KV_LISTENER_LIMITS,
     status: () => ({}),
   })
-  holder = new KvHolder({ kv, branches, clock, logger })
-  endpoint = new ParticipantEndpoint({ holder, clock, logger, options: ENDPOINT_DEFAULTS })
+  participant = new KvBranchManager({ kv, branches, clock, logger })
+  endpoint = new ParticipantEndpoint({ participant, clock, logger, options: ENDPOINT_DEFAULTS })
 }
 
 beforeEach(async () => {
@@ -138,7 +138,7 @@ test('P7: a branch in doubt after a restart asks at once, keeps its locks meanwh
   const asked: InquireRequest[] = []
   let answer: (txid: Txid) => Reply = () => ({ kind: 'outcome', outcome: { kind: 'preparing' } })
   const inquirer = new Inquirer({
-    holder,
+    participant,
     decide: ({ txid }, decision) => decide(txid, decision),
     coordinators: {
       inquire: async (request) => {
@@ -207,7 +207,7 @@ test('closing waits for orders that are under way', async () => {
   void prepare(A).then((given) => {
     vote = given
   })
-  await endpoint.settled()
+  await endpoint.drain()
   await settle()
   expect(vote).toBe('commit')
 })

@@ -1,12 +1,18 @@
 import type { Clock, Logger, Txid } from '../../base/index.ts'
-import { type KvBranchRegistry, type KvParticipant, type KvStatus, refusalOfVote } from '../../databases/kv/index.ts'
+import { type KvBranchRegistry, type KvEngine, type KvStatus, refusalOfVote } from '../../databases/kv/index.ts'
 import type { Decision } from '../../protocol/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../protocol/wire/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import type { BranchEnd, CastVote, Holder, OpenBranchState, SendPoints } from '../endpoint/local-participant.ts'
+import type {
+  BranchEnd,
+  CastVote,
+  LocalParticipant,
+  OpenBranchState,
+  SendPoints,
+} from '../endpoint/local-participant.ts'
 
-export interface KvHolderParts {
-  readonly kv: KvParticipant
+export interface KvBranchManagerParts {
+  readonly kv: KvEngine
   readonly branches: KvBranchRegistry
   readonly clock: Clock
   readonly logger: Logger
@@ -18,19 +24,19 @@ export interface KvHolderParts {
  * Unlike an instance of a service, it is the only process with its name. So it votes abort at once for an unknown
  * branch, and a transaction that lost its branch in a restart need not wait for its deadline.
  */
-export class KvHolder implements Holder {
+export class KvBranchManager implements LocalParticipant {
   readonly points: SendPoints = {
     vote: ['kv.vote.before-send', 'kv.vote.sent'],
     ack: ['kv.ack.before-send', 'kv.ack.sent'],
   }
-  readonly #parts: KvHolderParts
+  readonly #parts: KvBranchManagerParts
   readonly #inDoubt = new Map<Txid, OpenBranchState>()
 
-  constructor(parts: KvHolderParts) {
+  constructor(parts: KvBranchManagerParts) {
     this.#parts = parts
     const { clusterId } = parts.branches.parts
     for (const { txid, branch } of parts.kv.inDoubt()) {
-      this.#doubt(branchKey(clusterId, txid, branch), Number.NEGATIVE_INFINITY)
+      this.#markInDoubt(branchKey(clusterId, txid, branch), Number.NEGATIVE_INFINITY)
     }
   }
 
@@ -47,35 +53,35 @@ export class KvHolder implements Holder {
     }
     branches.refuseUnawaited(txid)
     const vote = await kv.prepare(txid)
-    branches.over(txid)
+    branches.remove(txid)
     if (vote.kind === 'abort') {
-      branches.note(txid, refusalOfVote(vote))
+      branches.recordReason(txid, refusalOfVote(vote))
       logger.info({ txid, branch, reason: vote.reason }, 'a branch voted abort')
     }
-    if (vote.kind === 'commit' && kv.evidence(txid) === 'none') this.#doubt(key, clock.monotonicMs())
+    if (vote.kind === 'commit' && kv.evidence(txid) === 'none') this.#markInDoubt(key, clock.monotonicMs())
     return { vote: vote.kind }
   }
 
   async decide({ txid }: BranchKey, decision: Decision): Promise<BranchEnd> {
     const { kv, branches } = this.#parts
     if (decision === 'abort') branches.abort(txid, 'its transaction was aborted')
-    const settled = await (decision === 'commit' ? kv.commit(txid) : kv.abort(txid))
+    const result = await (decision === 'commit' ? kv.commit(txid) : kv.abort(txid))
     // Branches in doubt are never forgotten, so a forgotten branch has ended as the coordinators decided.
-    if (settled.kind === 'done' || settled.known === 'forgotten') {
-      branches.over(txid)
+    if (result.kind === 'done' || result.known === 'forgotten') {
+      branches.remove(txid)
       this.#inDoubt.delete(txid)
       return decision === 'commit' ? 'committed' : 'aborted'
     }
     // A branch that never got PREPARE is still open, and nothing else would end it.
     branches.abort(txid, 'its transaction was decided without its vote')
-    return settled.known === 'nothing' ? 'unknown' : settled.known
+    return result.known === 'nothing' ? 'unknown' : result.known
   }
 
   inDoubt(): Iterable<OpenBranchState> {
     return this.#inDoubt.values()
   }
 
-  held(): ReturnType<Holder['held']> {
+  held(): ReturnType<LocalParticipant['held']> {
     const { inDoubt, inDoubtCount: count } = this.status()
     const branches = inDoubt.map(({ txid, branch, ageMs, locks, blocksCount: waiting }) => {
       return { txid, branch, ageMs, holds: { locks, waiting } }
@@ -94,7 +100,7 @@ export class KvHolder implements Holder {
     }
   }
 
-  #doubt(key: BranchKey, sinceMs: number): void {
+  #markInDoubt(key: BranchKey, sinceMs: number): void {
     if (this.#inDoubt.has(key.txid)) return
     this.#inDoubt.set(key.txid, { key, phase: 'voted', vote: 'commit', sinceMs, dueMs: sinceMs })
   }

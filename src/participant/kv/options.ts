@@ -8,6 +8,7 @@ import {
   silentLogger,
 } from '../../base/index.ts'
 import type { ConcordatOptions } from '../../client/index.ts'
+import type { KvStore } from '../../databases/kv/index.ts'
 import {
   KV_ENGINE_LIMITS,
   KV_LISTENER_LIMITS,
@@ -15,6 +16,7 @@ import {
   type KvOptions,
   type Rule,
 } from '../../databases/kv/index.ts'
+import type { ParticipantSeams } from '../seams.ts'
 
 /** Limits of one key-value store. */
 export interface KeyValueLimits
@@ -25,7 +27,7 @@ export interface KeyValueLimits
 export interface KeyValueParticipantOptions {
   /** The name with which applications enlist it, unique in the fleet. 1 to 64 characters of `A-Z a-z 0-9 . _ -`. */
   readonly name: string
-  /** `host:port` of some or all coordinators, as an array or with commas between. They report the others. */
+  /** `host:port` of some or all coordinators, as an array or a comma-separated string. The others are discovered. */
   readonly coordinators: ConcordatOptions['coordinators']
   /** The fleet's cluster id. The data belongs to it. */
   readonly clusterId: string
@@ -47,6 +49,14 @@ export interface KeyValueParticipantOptions {
   readonly keepMs?: number
   /** Receives problems that no call can report. Default: no logging. */
   readonly logger?: Logger
+}
+
+/** See ParticipantSeams. @internal */
+export interface KeyValueSeams extends ParticipantSeams {
+  /** Replaces LMDB as the store of committed data. */
+  readonly openStore?: (directory: string) => Promise<KvStore>
+  /** Size of the log's files. */
+  readonly segmentBytesMax?: number
 }
 
 /** The defaults of the options, and of the configuration file. */

@@ -1,10 +1,10 @@
 import type { Clock, Timer } from '../../base/index.ts'
-import type { KvParticipant } from '../../databases/kv/index.ts'
+import type { KvEngine } from '../../databases/kv/index.ts'
 import type { TransactionWait } from '../../protocol/index.ts'
 import { WAITS_MAX } from '../../protocol/wire/index.ts'
 
 export interface WaitReporterParts {
-  readonly kv: Pick<KvParticipant, 'lockWaits'>
+  readonly kv: Pick<KvEngine, 'lockWaits'>
   readonly coordinators: { lockWaits(waits: readonly TransactionWait[]): void }
   readonly clock: Clock
 }

@@ -29,16 +29,16 @@ test('a branch that another instance holds is left to it: PREPARE has no answer'
 
 test('P4: a vote is on disk before it is sent', async () => {
   await mail.join()
-  const { note } = mail.journal
+  const { append } = mail.journal
   let onDisk: (() => void) | undefined
-  mail.journal.note = () =>
+  mail.journal.append = () =>
     new Promise((resolve) => {
       onDisk = resolve
     })
   mail.prepare()
   await mail.settle()
   expect(mail).toMatchObject({ votes: [], calls: ['prepare'] })
-  mail.journal.note = note
+  mail.journal.append = append
   onDisk?.()
   await mail.settle()
   expect(mail.votes).toEqual(['commit'])

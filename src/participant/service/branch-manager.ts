@@ -2,14 +2,20 @@ import { type Clock, type ClusterId, hit, type Logger, RecentMap } from '../../b
 import type { BranchTicket, Decision, Vote } from '../../protocol/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../protocol/wire/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import { type BranchEnd, type CastVote, type Holder, type SendPoints, VOTE_OF } from '../endpoint/local-participant.ts'
-import { SharedBranches } from './branch-recovery.ts'
+import {
+  type BranchEnd,
+  type CastVote,
+  type LocalParticipant,
+  type SendPoints,
+  VOTE_OF,
+} from '../endpoint/local-participant.ts'
+import { BranchRecovery } from './branch-recovery.ts'
 import { BranchTable, OpenBranch } from './branch-table.ts'
+import { branchOver, participantBusy, wrongTicket } from './errors.ts'
 import { HandlerCalls } from './handler-calls.ts'
 import type { ServiceHandlers } from './handlers.ts'
 import type { BranchTimeouts, Journal } from './journal.ts'
 import type { BranchManagerOptions } from './options.ts'
-import { busy, over, wrongTicket } from './refusals.ts'
 
 export interface BranchManagerParts {
   readonly name: string
@@ -35,7 +41,7 @@ export interface BranchManagerParts {
  *    because another instance may have voted for the same branch.
  * 3. At most one handler at a time works on a branch of this instance.
  */
-export class BranchManager implements Holder {
+export class BranchManager implements LocalParticipant {
   readonly points: SendPoints = {
     vote: ['service.vote.durable', 'service.vote.sent'],
     ack: ['service.ended.durable', 'service.ack.sent'],
@@ -43,17 +49,17 @@ export class BranchManager implements Holder {
   readonly table: BranchTable
   readonly #parts: BranchManagerParts
   readonly #calls: HandlerCalls
-  readonly #shared: SharedBranches
+  readonly #recovery: BranchRecovery
   /** Branches of other instances for which one PREPARE has arrived. */
-  readonly #askedOnce: RecentMap<string, true>
+  readonly #seenOnce: RecentMap<string, true>
   #isClosing = false
 
   constructor(parts: BranchManagerParts) {
     this.#parts = parts
     this.#calls = new HandlerCalls(parts)
-    this.#askedOnce = new RecentMap(parts.options.openMax)
+    this.#seenOnce = new RecentMap(parts.options.openMax)
     this.table = new BranchTable(parts.options.endedMax)
-    this.#shared = new SharedBranches({ ...parts, table: this.table })
+    this.#recovery = new BranchRecovery({ ...parts, table: this.table })
     hit('service.start.journal-read')
   }
 
@@ -73,19 +79,19 @@ export class BranchManager implements Holder {
   }
 
   /**
-   * Runs a call's work for a branch. First notes the branch on disk, so that its outcome is looked up after a crash.
+   * Runs a call's work for a branch. First records the branch on disk, so that its outcome is looked up after a crash.
    * PREPARE and decisions wait until the work has ended; otherwise its changes could be left behind.
    */
   async work<T>(ticket: BranchTicket, work: (key: BranchKey, sql: unknown) => Promise<T> | T): Promise<T> {
     const { journal, options } = this.#parts
     const workMs = Math.min(ticket.timeoutMs, options.ticketMaxMs)
-    const lease: BranchTimeouts = { workMs, dueInMs: workMs + options.joinedSlackMs }
-    const open = this.#join(ticket, lease)
+    const timeouts: BranchTimeouts = { workMs, dueInMs: workMs + options.joinedSlackMs }
+    const open = this.#join(ticket, timeouts)
     return open.run(async () => {
       try {
         await open.joined
-        if (open.decision !== undefined) throw over(open.key)
-        return await journal.work(open.key, lease, (sql) => work(open.key, sql))
+        if (open.decision !== undefined) throw branchOver(open.key)
+        return await journal.work(open.key, timeouts, (sql) => work(open.key, sql))
       } catch (thrown) {
         await this.#markAbortOnly(open)
         throw thrown
@@ -95,10 +101,10 @@ export class BranchManager implements Holder {
 
   /** Durably marks the branch abort-only before the caller sees the error, because the caller might swallow it. */
   async #markAbortOnly(open: OpenBranch): Promise<void> {
-    const isNoted = open.isAbortOnly || open.decision !== undefined
+    const isRecorded = open.isAbortOnly || open.decision !== undefined
     open.isAbortOnly = true
     const { journal } = this.#parts
-    if (isNoted || journal.refuse === undefined) return
+    if (isRecorded || journal.refuse === undefined) return
     // A failed journal is reported through `failed`.
     await journal.refuse(open.key).catch(() => undefined)
   }
@@ -107,10 +113,10 @@ export class BranchManager implements Holder {
     const end = this.table.endOf(key.gid)
     if (end !== undefined) return { vote: VOTE_OF[end] }
     if (this.#isClosing) return undefined
-    const open = this.table.open(key.gid) ?? this.#vouchFor(key)
+    const open = this.table.open(key.gid) ?? this.#openShared(key)
     if (open === undefined) return undefined
     open.isAsked = true
-    const worked = open.settled()
+    const worked = open.drain()
     const vote = open.vote ?? (await open.run(() => worked.then(() => this.#prepare(open, limitMs))))
     return vote === undefined ? undefined : { vote }
   }
@@ -123,7 +129,7 @@ export class BranchManager implements Holder {
     const open = this.table.open(key.gid) ?? this.#adopt(key)
     if (open === undefined || open.decision !== undefined) return undefined
     open.decision = decision
-    await open.settled()
+    await open.drain()
     return this.table.endOf(key.gid) ?? this.#carryOut(open, decision, isForgotten)
   }
 
@@ -131,7 +137,7 @@ export class BranchManager implements Holder {
     return this.table.all()
   }
 
-  held(): ReturnType<Holder['held']> {
+  held(): ReturnType<LocalParticipant['held']> {
     const all = [...this.table.all()]
     const held = all.filter(({ phase, vote }) => phase === 'ending' || (phase === 'voted' && vote !== 'abort'))
     // An overdue branch normally ends within seconds. If it stays, it is an orphan.
@@ -145,11 +151,11 @@ export class BranchManager implements Holder {
     return { count: held.length, branches: list(held), ...(overdue.length > 0 && { unvoted: list(overdue) }) }
   }
 
-  /** Begins nothing new, and retries no handler any more. */
+  /** Refuses new work and stops retrying handlers. */
   stop(): void {
     this.#isClosing = true
     this.#calls.stop()
-    this.#shared.stop()
+    this.#recovery.stop()
   }
 
   close(): Promise<void> {
@@ -161,9 +167,9 @@ export class BranchManager implements Holder {
     if (ticket.cluster !== clusterId || ticket.participant !== name) throw wrongTicket(ticket, name, clusterId)
     const key = branchKey(clusterId, ticket.txid, ticket.branch)
     const open = this.table.open(key.gid)
-    if (open?.takesWork === false || this.table.endOf(key.gid) !== undefined) throw over(key)
+    if (open?.takesWork === false || this.table.endOf(key.gid) !== undefined) throw branchOver(key)
     if (open !== undefined) return open
-    if (this.#isClosing || journal.spaceLow || this.table.openCount >= options.openMax) throw busy(name)
+    if (this.#isClosing || journal.spaceLow || this.table.openCount >= options.openMax) throw participantBusy(name)
     const nowMs = clock.monotonicMs()
     const branch = new OpenBranch(key, 'joined', nowMs)
     branch.dueMs = nowMs + dueInMs
@@ -173,14 +179,14 @@ export class BranchManager implements Holder {
   }
 
   /**
-   * Opens a branch of the shared journal that is not in memory. The journal then tells whether it exists, and its
+   * Opens a branch of the shared journal that is not in memory. The journal then shows whether it exists, and its
    * state.
    */
-  #vouchFor(key: BranchKey): OpenBranch | undefined {
+  #openShared(key: BranchKey): OpenBranch | undefined {
     const { journal, isAskedAlone, options, clock } = this.#parts
     if (!journal.isShared || this.table.openCount >= options.openMax) return undefined
-    if (!isAskedAlone && !this.#askedOnce.delete(key.gid)) {
-      this.#askedOnce.set(key.gid, true)
+    if (!isAskedAlone && !this.#seenOnce.delete(key.gid)) {
+      this.#seenOnce.set(key.gid, true)
       return undefined
     }
     const nowMs = clock.monotonicMs()

@@ -4,7 +4,7 @@ import { type BranchTable, OpenBranch } from './branch-table.ts'
 import { isOver, type Journal, type JournalEntry, type SharedEntry } from './journal.ts'
 import type { BranchManagerOptions } from './options.ts'
 
-export interface SharedBranchesParts {
+export interface BranchRecoveryParts {
   readonly clusterId: ClusterId
   readonly table: BranchTable
   readonly journal: Journal<unknown>
@@ -15,17 +15,17 @@ export interface SharedBranchesParts {
 
 /**
  * Loads branches from the journal. At the start, all of them. Later, from a shared journal, those that another instance
- * has left open for long, because that instance may be gone for good. Several instances may safely handle the same
+ * has left open for a long time, because that instance may never return. Several instances may safely handle the same
  * branch.
  */
-export class SharedBranches {
-  readonly #parts: SharedBranchesParts
+export class BranchRecovery {
+  readonly #parts: BranchRecoveryParts
   #timer: Timer | undefined
-  #isLooking = false
+  #isScanning = false
 
-  constructor(parts: SharedBranchesParts) {
+  constructor(parts: BranchRecoveryParts) {
     this.#parts = parts
-    for (const entry of parts.journal.found) this.#takeUp(entry)
+    for (const entry of parts.journal.found) this.#load(entry)
     if (parts.journal.open === undefined) return
     this.#timer = parts.clock.every(parts.options.refreshMs, () => void this.refresh())
   }
@@ -38,8 +38,8 @@ export class SharedBranches {
   /** Scans the journal once. Never rejects. */
   async refresh(): Promise<void> {
     const { journal, clock, logger } = this.#parts
-    if (this.#isLooking || journal.open === undefined) return
-    this.#isLooking = true
+    if (this.#isScanning || journal.open === undefined) return
+    this.#isScanning = true
     const askedMs = clock.monotonicMs()
     try {
       const { entries, isComplete } = await journal.open()
@@ -50,7 +50,7 @@ export class SharedBranches {
         'the journal could not be scanned for branches that other instances left open; trying again',
       )
     } finally {
-      this.#isLooking = false
+      this.#isScanning = false
     }
   }
 
@@ -61,7 +61,7 @@ export class SharedBranches {
       const { gid } = branchKey(clusterId, entry.txid, entry.branch)
       listed.add(gid)
       if (table.open(gid) === undefined && table.endOf(gid) === undefined && entry.ageMs >= options.foreignMs) {
-        this.#takeUp(entry)
+        this.#load(entry)
       }
     }
     if (!isComplete) return
@@ -73,13 +73,13 @@ export class SharedBranches {
     }
   }
 
-  #takeUp({ txid, branch, state, dueInMs }: JournalEntry): void {
+  #load({ txid, branch, state, dueInMs }: JournalEntry): void {
     const { clusterId, clock, options, table } = this.#parts
     const key = branchKey(clusterId, txid, branch)
     if (isOver(state)) return table.end(key.gid, state)
     if (this.#parts.journal.isShared && table.openCount >= options.openMax) return
     const nowMs = clock.monotonicMs()
-    // It may have been in doubt for long, so the first inquiry is due at once.
+    // It may have been in doubt for a long time, so the first inquiry is due at once.
     const open = new OpenBranch(key, state === 'joined' ? 'joined' : 'voted', Number.NEGATIVE_INFINITY)
     if (state === 'prepared') open.vote = 'commit'
     if (state === 'refused') open.vote = 'abort'

@@ -54,7 +54,7 @@ export class OpenBranch implements OpenBranchState {
   }
 
   /** Resolves when the steps that are running now have ended. */
-  async settled(): Promise<void> {
+  async drain(): Promise<void> {
     await Promise.allSettled(this.#steps)
   }
 }

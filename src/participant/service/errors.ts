@@ -1,4 +1,7 @@
+import type { ClusterId } from '../../base/index.ts'
 import { ConcordatError } from '../../base/index.ts'
+import type { BranchTicket } from '../../protocol/index.ts'
+import type { BranchKey } from '../endpoint/branch-key.ts'
 
 /** A call arrived for a branch whose transaction is ending or over. Answer the caller with an error. */
 export class BranchOverError extends ConcordatError {
@@ -19,4 +22,26 @@ export class WrongTicketError extends ConcordatError {
 export class ParticipantBusyError extends ConcordatError {
   readonly code = 'PARTICIPANT_BUSY'
   override readonly retryable = true
+}
+
+export function wrongTicket(
+  { participant, cluster }: BranchTicket,
+  name: string,
+  clusterId: ClusterId,
+): WrongTicketError {
+  return new WrongTicketError(
+    `the call is for ${participant} of cluster ${cluster}, but this is ${name} of cluster ${clusterId}. Nothing was changed. Check the URL that the application calls`,
+  )
+}
+
+export function branchOver({ txid, branch }: Pick<BranchKey, 'txid' | 'branch'>): BranchOverError {
+  return new BranchOverError(
+    `branch ${branch} of transaction ${txid} accepts no more calls, because the transaction is ending or branchOver. Answer the caller with an error`,
+  )
+}
+
+export function participantBusy(name: string): ParticipantBusyError {
+  return new ParticipantBusyError(
+    `this instance of ${name} refuses new branches: too many are open, its disk is nearly full, or it is closing. Nothing was changed. Use another instance, or try again later`,
+  )
 }

@@ -5,7 +5,6 @@ import type { BranchEnd } from '../endpoint/local-participant.ts'
 import type { ServiceHandlers } from './handlers.ts'
 import { type Journal, JournalOverError, type RecordedVote } from './journal.ts'
 import type { BranchManagerOptions } from './options.ts'
-import { Semaphore } from './semaphore.ts'
 
 export interface HandlerCallsParts {
   readonly handlers: ServiceHandlers<unknown>
@@ -72,7 +71,7 @@ export class HandlerCalls {
   /**
    * Carries out a decision, with retries until it succeeds. Undefined if it was stopped first.
    *
-   * @param isForgotten see Holder.decide
+   * @param isForgotten see LocalParticipant.decide
    * @throws JournalOverError
    */
   async outcome(key: BranchKey, decision: Decision, isForgotten: boolean): Promise<BranchEnd | 'lost' | undefined> {
@@ -105,8 +104,8 @@ export class HandlerCalls {
     const { handlers, journal, logger } = this.#parts
     try {
       return await journal.end(key, decision, async (sql) => {
-        const said: unknown = await this.#ending.inside(async () => handlers[decision](key, sql))
-        if (decision === 'commit') return said === 'unknown' ? 'unknown' : 'committed'
+        const result: unknown = await this.#ending.inside(async () => handlers[decision](key, sql))
+        if (decision === 'commit') return result === 'unknown' ? 'unknown' : 'committed'
         // Another instance may have committed it, which only a shared journal would know.
         return isForgotten && !journal.isShared ? 'unknown' : 'aborted'
       })
@@ -142,5 +141,29 @@ class ConcurrencyLimit {
 
   inside<T>(work: () => Promise<T>): Promise<T> {
     return this.#isShared ? work() : this.#turns.run(work)
+  }
+}
+
+/** Limits concurrent work; waiters run in FIFO order. */
+export class Semaphore {
+  #free: number
+  readonly #waiting: (() => void)[] = []
+
+  /** @param atOnce limit of concurrent work */
+  constructor(atOnce: number) {
+    this.#free = atOnce
+  }
+
+  /** Runs `work` as soon as the limit allows, and returns its result. */
+  async run<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#free > 0) this.#free -= 1
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    try {
+      return await work()
+    } finally {
+      const next = this.#waiting.shift()
+      if (next === undefined) this.#free += 1
+      else next()
+    }
   }
 }

@@ -24,9 +24,7 @@ export interface RecordedVote {
   readonly end?: BranchEnd | undefined
 }
 
-/**
- * How long a branch's work may take, and how long the branch waits for PREPARE, in ms.
- */
+/** How long a branch's work may take, and how long the branch waits for PREPARE, in ms. */
 export interface BranchTimeouts {
   readonly workMs: number
   readonly dueInMs: number
@@ -50,7 +48,7 @@ export interface Journal<Sql> {
    *
    * @throws BranchOverError if the branch has ended or voted, without running `work`; the errors of `work`
    */
-  work<T>(key: BranchKey, lease: BranchTimeouts, work: (sql: Sql) => Promise<T> | T): Promise<T>
+  work<T>(key: BranchKey, timeouts: BranchTimeouts, work: (sql: Sql) => Promise<T> | T): Promise<T>
   /**
    * Marks a branch as abort-only after failed work, if `work` does not do that itself. Resolves when that is on disk.
    */
@@ -87,7 +85,7 @@ export interface SharedEntry extends JournalEntry {
   readonly ageMs: number
 }
 
-/** The journal is closed or has failed for good, so no more votes are possible. */
+/** The journal is closed or has failed permanently, so no more votes are possible. */
 export class JournalOverError extends Error {}
 
 /** Whether a branch in this state has ended. */

@@ -33,15 +33,15 @@ export class LocalJournal implements Journal<undefined> {
   }
 
   join(key: BranchKey): Promise<void> {
-    return this.#note(key, 'joined')
+    return this.#append(key, 'joined')
   }
 
-  async work<T>(_key: BranchKey, _lease: BranchTimeouts, work: (sql: undefined) => Promise<T> | T): Promise<T> {
+  async work<T>(_key: BranchKey, _timeouts: BranchTimeouts, work: (sql: undefined) => Promise<T> | T): Promise<T> {
     return work(undefined)
   }
 
   refuse(key: BranchKey): Promise<void> {
-    return this.#note(key, 'refused')
+    return this.#append(key, 'refused')
   }
 
   async vote(
@@ -52,13 +52,13 @@ export class LocalJournal implements Journal<undefined> {
   ): Promise<RecordedVote | undefined> {
     const vote = await ask(undefined)
     if (!isWanted()) return undefined
-    await this.#note(key, STATE_OF[vote])
+    await this.#append(key, STATE_OF[vote])
     return { vote, end: vote === 'readOnly' ? 'readOnly' : undefined }
   }
 
   async end(key: BranchKey, _decision: Decision, carryOut: (sql: undefined) => Promise<BranchEnd>): Promise<BranchEnd> {
     const end = await carryOut(undefined)
-    await this.#note(key, end)
+    await this.#append(key, end)
     return end
   }
 
@@ -66,9 +66,9 @@ export class LocalJournal implements Journal<undefined> {
     return this.#log.close()
   }
 
-  async #note({ txid, branch }: BranchKey, state: BranchState): Promise<void> {
+  async #append({ txid, branch }: BranchKey, state: BranchState): Promise<void> {
     try {
-      await this.#log.note({ txid, branch, state })
+      await this.#log.append({ txid, branch, state })
     } catch (thrown) {
       throw new JournalOverError(
         'the journal is closed or has failed, so this instance can’t vote any more; restart the process',

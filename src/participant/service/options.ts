@@ -7,8 +7,8 @@ export interface BranchManagerOptions {
   /** Limit of concurrent `prepare` handlers, and of concurrent `commit` and `abort` handlers. */
   readonly concurrency: number
   /**
-   * How long after the deadline a branch without a vote waits until it is settled, because the commit request may be
-   * late.
+   * How long after the deadline a branch without a vote waits until abort is presumed, because the commit request may
+   * be late.
    */
   readonly joinedSlackMs: number
   /**

@@ -3,12 +3,11 @@ import type { ConcordatOptions } from '../../client/index.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
 import { participantSeams } from '../seams.ts'
 import { INSTANCE_OPTIONS, type InstanceOptions, type InstanceSeams } from './instance-options.ts'
-import { openInstance } from './open-instance.ts'
-import { ServiceInstance } from './service-instance.ts'
+import { openInstance, ServiceInstance } from './service-instance.ts'
 
 /** Options of a service that connects to the coordinators. */
 export interface ParticipantOptions<Sql = undefined> extends InstanceOptions<Sql> {
-  /** `host:port` of some or all coordinators, as an array or with commas between. They report the others. */
+  /** `host:port` of some or all coordinators, as an array or a comma-separated string. The others are discovered. */
   readonly coordinators: ConcordatOptions['coordinators']
   /** TLS to the coordinators; mutual with `key` and `cert`. */
   readonly tls?: ConcordatOptions['tls']

@@ -1,9 +1,29 @@
-import { awake } from '../../base/index.ts'
+import { resolve } from 'node:path'
+import { awake, deferred, parseClusterId, withPoints } from '../../base/index.ts'
 import { type BranchTicket, parseBranchTicket } from '../../protocol/index.ts'
+import { JOURNAL_POINTS } from '../crash-points.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
-import type { BranchManager } from './branch-manager.ts'
-import { type OpenBranchView, openBranchViewOf } from './open-branch-view.ts'
-import type { OpenedInstance } from './open-instance.ts'
+import { randomId, randomNumber } from '../seams.ts'
+import { BranchManager } from './branch-manager.ts'
+import type { OpenBranch } from './branch-table.ts'
+import type { ServiceHandlers } from './handlers.ts'
+import type { CheckedInstanceOptions, InstanceOptions, InstanceSeams } from './instance-options.ts'
+import type { Journal } from './journal.ts'
+import { LocalJournal } from './local-journal.ts'
+import { BRANCH_MANAGER_DEFAULTS } from './options.ts'
+import { WalJournal } from './wal-journal.ts'
+
+/** An open branch, for status pages. */
+export interface OpenBranchView extends BranchKey {
+  /** `joined`: has not voted; `inDoubt`: voted and waits for the decision; `ending`: carries out the decision. */
+  readonly state: 'joined' | 'preparing' | 'inDoubt' | 'ending'
+}
+
+/** An instance's branches, and `failed` of ServiceInstance. */
+export interface OpenedInstance {
+  readonly manager: BranchManager
+  readonly failed: Promise<Error>
+}
 
 /** The common interface of a service's instances, with or without a URL. */
 export abstract class ServiceInstance<Sql> {
@@ -21,7 +41,7 @@ export abstract class ServiceInstance<Sql> {
   }
 
   /**
-   * Runs the work of one call. First notes on disk that this instance has the branch. Then runs `work`, which must
+   * Runs the work of one call. First records on disk that this instance has the branch. Then runs `work`, which must
    * store its pending changes under `branch.gid` in one local transaction. PREPARE and decisions wait until it has
    * ended. If `work` throws, the branch can only abort, and this method throws the same error.
    *
@@ -58,4 +78,38 @@ export abstract class ServiceInstance<Sql> {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }
+}
+
+export function openBranchViewOf({ key, phase }: OpenBranch): OpenBranchView {
+  return { ...key, state: phase === 'voted' ? 'inDoubt' : phase }
+}
+
+/** Opens an instance's journal and the branches in it. @throws what `WalJournal.open` and `SqlJournal.open` throw */
+export async function openInstance<Sql>(
+  instance: InstanceOptions<Sql>,
+  { concurrency, logger }: CheckedInstanceOptions,
+  isAskedAlone: boolean,
+  seams: InstanceSeams,
+): Promise<OpenedInstance> {
+  const { clock, disk, later, journal: tuning } = seams
+  const options = { ...BRANCH_MANAGER_DEFAULTS, concurrency }
+  const shared = { name: instance.name, clusterId: parseClusterId(instance.clusterId), clock, logger }
+  const { promise: failed, resolve: fail } = deferred<Error>()
+  const openLocal = async (directory: string): Promise<LocalJournal> => {
+    const location = { directory: resolve(directory), clusterId: shared.clusterId, disk }
+    const seed = { clock, defer: later, random: () => randomId(seams), endedMax: options.endedMax }
+    return new LocalJournal(await WalJournal.open({ ...location, ...seed, ...tuning, onFailure: fail }))
+  }
+  const journal = await (typeof instance.journal === 'string'
+    ? openLocal(instance.journal)
+    : instance.journal.open({ ...shared, openMax: options.openMax }))
+  const manager = new BranchManager({
+    ...shared,
+    handlers: instance as ServiceHandlers<unknown>,
+    journal: withPoints(journal as Journal<unknown>, JOURNAL_POINTS),
+    isAskedAlone,
+    seed: randomNumber(seams),
+    options,
+  })
+  return { manager, failed }
 }

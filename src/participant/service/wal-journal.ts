@@ -36,7 +36,7 @@ const NODE_ID = parseNodeId(1)
 export interface JournalTuning {
   /** Compact the journal after this many records. Default 20,000. */
   readonly rewriteRecords?: number
-  /** Size of the log's files. Default 1 MiB. */
+  /** Size of the log's segments. Default 1 MiB. */
   readonly segmentBytesMax?: number
 }
 
@@ -105,7 +105,7 @@ export class WalJournal {
   }
 
   /** Resolves when the entry is on disk; rejects if the log is closed or has failed. */
-  note(entry: JournalEntry): Promise<void> {
+  append(entry: JournalEntry): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#lingering.push({ record: encode(entry), durable: resolve, fail: reject })
       if (entry.state !== 'committed' && entry.state !== 'aborted') this.#write()

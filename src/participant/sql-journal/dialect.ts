@@ -1,5 +1,9 @@
+import { GID_PREFIX, txidTimeMs } from '../../base/index.ts'
 import { nowOf } from '../../databases/sql/index.ts'
+import type { BranchKey } from '../endpoint/branch-key.ts'
+import type { BranchState } from '../service/journal.ts'
 import { mysqlSchema, postgresSchema, type TableNames, tableNames } from './schema.ts'
+import type { JournalOwner } from './service-journal.ts'
 
 /** A row to insert, unless it exists. */
 export interface NewRow {
@@ -29,7 +33,7 @@ export interface Dialect {
   /** Settings that protect data in a crash, as rows of `name` and `value`, with the expected values. */
   readonly settings: { readonly sql: string; readonly wanted: Readonly<Record<string, string>> }
   /** Returns a row for each table of a type that loses data in a crash. */
-  readonly misfits: string
+  readonly unsafeTables: string
   /** Returns a row if the server's settings prevent the journal's writes, with advice. */
   readonly obstacle: { readonly sql: string; readonly message: string } | undefined
   /** Error codes for a missing table or missing privileges. */
@@ -57,7 +61,7 @@ export function postgresDialect(table: string, names: TableNames = tableNames('p
       sql: "SELECT name, setting AS value FROM pg_settings WHERE name IN ('fsync', 'full_page_writes')",
       wanted: { fsync: 'on', full_page_writes: 'on' },
     },
-    misfits: `SELECT relname AS name FROM pg_class WHERE oid IN ('${names.table}'::regclass, '${names.meta}'::regclass) AND relpersistence <> 'p'`,
+    unsafeTables: `SELECT relname AS name FROM pg_class WHERE oid IN ('${names.table}'::regclass, '${names.meta}'::regclass) AND relpersistence <> 'p'`,
     obstacle: undefined,
     missing: new Set(['42P01', '3F000', '42501', '42703']),
   }
@@ -79,7 +83,7 @@ export function mysqlDialect(table: string, names: TableNames = tableNames('mysq
       sql: "SELECT 'innodb_flush_log_at_trx_commit' AS name, CAST(@@innodb_flush_log_at_trx_commit AS CHAR) AS value",
       wanted: { innodb_flush_log_at_trx_commit: '1' },
     },
-    misfits: `SELECT table_name AS name FROM information_schema.tables WHERE table_schema = ${database} AND table_name IN ('${plain}', '${plain}_meta') AND engine <> 'InnoDB'`,
+    unsafeTables: `SELECT table_name AS name FROM information_schema.tables WHERE table_schema = ${database} AND table_name IN ('${plain}', '${plain}_meta') AND engine <> 'InnoDB'`,
     // InnoDB then refuses writes at READ COMMITTED (error 1665), and other levels lock gaps between the rows of all
     // instances.
     obstacle: {
@@ -88,5 +92,43 @@ export function mysqlDialect(table: string, names: TableNames = tableNames('mysq
         'binlog_format is STATEMENT, so the server refuses writes at READ COMMITTED, which the journal needs. Set binlog_format to ROW or MIXED in the server, and let the pool open new connections',
     },
     missing: new Set([1146, 1049, 1142, 1044, 1054]),
+  }
+}
+
+/** Builds the statements for one service's rows. */
+export class JournalTable {
+  readonly #dialect: Dialect
+  readonly #owner: JournalOwner
+
+  constructor(dialect: Dialect, owner: JournalOwner) {
+    this.#dialect = dialect
+    this.#owner = owner
+  }
+
+  /** Inserts a row, unless it exists; waits for a transaction that is inserting it. */
+  insert({ gid, txid }: BranchKey, state: BranchState, dueInMs: number): string {
+    const { name: participant } = this.#owner
+    return this.#dialect.insert({ gid, participant, state, txidMs: txidTimeMs(txid), dueInMs })
+  }
+
+  /** Selects the row's newest state and locks the row until this transaction has ended. */
+  lock({ gid }: BranchKey): string {
+    return `SELECT state FROM ${this.#dialect.names.table} WHERE gid = '${gid}' FOR UPDATE`
+  }
+
+  update({ gid }: BranchKey, state: BranchState): string {
+    const { names, now } = this.#dialect
+    return `UPDATE ${names.table} SET state = '${state}', changed_ms = ${now} WHERE gid = '${gid}'`
+  }
+
+  /** Selects the open branches of this service and cluster. */
+  open(): string {
+    const { names, now } = this.#dialect
+    const { name, clusterId, openMax } = this.#owner
+    const prefix = `${GID_PREFIX}${clusterId}_`
+    // LEAST limits the time to the original one, in case the clock was ahead when the row was written.
+    return `SELECT gid, state, LEAST(due_ms - ${now}, due_ms - changed_ms) AS due_in_ms, ${now} - changed_ms AS age_ms FROM ${names.table}
+      WHERE participant = '${name}' AND state IN ('joined', 'prepared', 'refused') AND LEFT(gid, ${prefix.length}) = '${prefix}'
+      ORDER BY changed_ms LIMIT ${openMax}`
   }
 }

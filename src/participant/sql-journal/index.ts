@@ -1,3 +1,3 @@
-export { JournalUnusableError } from './errors.ts'
-export { mysqlJournal, postgresJournal, type SqlJournalOptions } from './open-journal.ts'
+/** A service's journal in its own PostgreSQL or MySQL database. */
+export { JournalUnusableError, mysqlJournal, postgresJournal, type SqlJournalOptions } from './open-journal.ts'
 export type { ServiceJournal } from './service-journal.ts'

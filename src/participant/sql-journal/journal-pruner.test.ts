@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { systemClock } from '../../base/index.ts'
-import { Forgetting, type ForgettingParts } from './journal-pruner.ts'
+import { JournalPruner, type JournalPrunerParts } from './journal-pruner.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -15,10 +15,10 @@ test('the mark does not follow a database whose clock is a day ahead', async () 
   const owner = { name: 'mail', clock: systemClock, logger: console }
   const dialect = { now: 'now()', names: { table: 'j', meta: 'm' } }
   const parts = { database: { run }, dialect, owner, localMs: 1_000, rememberMs: HOUR_MS }
-  const forgetting = new Forgetting(parts as unknown as ForgettingParts)
-  await forgetting.round()
+  const pruner = new JournalPruner(parts as unknown as JournalPrunerParts)
+  await pruner.round()
   expect(forgottenMs).toBeGreaterThan(0)
   aheadMs = 24 * HOUR_MS
-  await forgetting.round()
+  await pruner.round()
   expect(forgottenMs).toBeLessThan(Date.now())
 })

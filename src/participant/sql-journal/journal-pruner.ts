@@ -3,7 +3,7 @@ import type { LocalDatabase } from '../../databases/local/index.ts'
 import type { Dialect } from './dialect.ts'
 import type { JournalOwner } from './service-journal.ts'
 
-export interface ForgettingParts {
+export interface JournalPrunerParts {
   readonly database: LocalDatabase<unknown>
   readonly dialect: Dialect
   readonly owner: JournalOwner
@@ -24,23 +24,23 @@ const BATCHES_MAX = 200
  * A round first deletes rows before the current watermark and then raises it. So a reader that finds no row always
  * finds a watermark that covers it.
  */
-export class Forgetting {
+export class JournalPruner {
   static readonly everyMs = 60_000
   /** Selects the watermark (`forgotten_ms`), the `version` and the database's time. */
-  readonly reading: string
-  readonly #parts: ForgettingParts
+  readonly selectMeta: string
+  readonly #parts: JournalPrunerParts
   #time: TrustedTime | undefined
-  #isAtWork = false
+  #isRunning = false
 
-  constructor(parts: ForgettingParts) {
+  constructor(parts: JournalPrunerParts) {
     this.#parts = parts
-    this.reading = `SELECT forgotten_ms, version, ${parts.dialect.now} AS now_ms FROM ${parts.dialect.names.meta} WHERE one = 1`
+    this.selectMeta = `SELECT forgotten_ms, version, ${parts.dialect.now} AS now_ms FROM ${parts.dialect.names.meta} WHERE one = 1`
   }
 
   /** Runs one round. Never rejects; the next round continues after an error. */
   async round(): Promise<void> {
-    if (this.#isAtWork) return
-    this.#isAtWork = true
+    if (this.#isRunning) return
+    this.#isRunning = true
     try {
       if (await this.correct()) return
       const { watermarkMs, databaseMs } = await this.#read()
@@ -54,7 +54,7 @@ export class Forgetting {
         'old rows of the journal could not be removed; the next round tries again',
       )
     } finally {
-      this.#isAtWork = false
+      this.#isRunning = false
     }
   }
 
@@ -92,7 +92,7 @@ export class Forgetting {
 
   async #read(): Promise<{ readonly watermarkMs: number; readonly databaseMs: number }> {
     const { database, localMs } = this.#parts
-    const [row] = await database.run([this.reading], localMs)
+    const [row] = await database.run([this.selectMeta], localMs)
     return { watermarkMs: Number(row?.forgotten_ms ?? 0), databaseMs: Number(row?.now_ms ?? 0) }
   }
 

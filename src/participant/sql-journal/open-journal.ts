@@ -1,4 +1,4 @@
-import { option } from '../../base/index.ts'
+import { ConcordatError, option } from '../../base/index.ts'
 import {
   LocalDatabase,
   type LocalDriver,
@@ -11,8 +11,7 @@ import type { PostgresPool, PostgresSession } from '../../databases/postgres/ind
 import { readFacts, type SqlKind, TableLocation, tableOptions } from '../../databases/sql/index.ts'
 import type { Journal } from '../service/journal.ts'
 import { type Dialect, mysqlDialect, postgresDialect } from './dialect.ts'
-import { JournalUnusableError } from './errors.ts'
-import { DEFAULT_TABLE, SCHEMA_VERSION, type TableNames } from './schema.ts'
+import { JOURNAL_TABLE, SCHEMA_VERSION, type TableNames } from './schema.ts'
 import type { JournalOwner, ServiceJournal } from './service-journal.ts'
 import { SqlJournal } from './sql-journal.ts'
 
@@ -35,6 +34,11 @@ export interface SqlJournalOptions {
    * How long to remember ended branches, in ms, at least one hour. Longer transactions are refused. Default one day.
    */
   readonly rememberMs?: number
+}
+
+/** The tables of a service's journal are missing or unsuitable. Nothing was changed. */
+export class JournalUnusableError extends ConcordatError {
+  readonly code = 'JOURNAL_UNUSABLE'
 }
 
 const LOCAL_MS = 30_000
@@ -78,7 +82,7 @@ export function mysqlJournal<Pool extends MysqlPool>(
 }
 
 const checkOptions = option.object({
-  ...tableOptions(DEFAULT_TABLE),
+  ...tableOptions(JOURNAL_TABLE),
   localMs: option.withDefault(option.milliseconds(1_000, MS_MAX), LOCAL_MS),
   rememberMs: option.withDefault(option.milliseconds(HOUR_MS, MS_MAX), DAY_MS),
 } satisfies option.ChecksOf<SqlJournalOptions>)
@@ -94,7 +98,7 @@ function serviceJournal<Sql>(
     const run = (...statements: string[]): Promise<Rows> => database.run(statements, localMs)
     // Only if they are missing: CREATE INDEX IF NOT EXISTS in PostgreSQL takes a lock that waits for writers and blocks
     // new ones.
-    if (create && !(await areThere(dialect, run))) await run(...dialect.create)
+    if (create && !(await tablesExist(dialect, run))) await run(...dialect.create)
     await check(dialect, owner, run)
     const names = await qualifiedNames(driver.kind, dialect.names, run)
     return SqlJournal.open({ database, dialect: dialectOf(table, names), owner, localMs, rememberMs })
@@ -102,7 +106,10 @@ function serviceJournal<Sql>(
   return { kind: driver.kind, schema: textOf(dialect), open }
 }
 
-/** With their schema, because the service's handlers may change the search path or the default database of their session. */
+/**
+ * With their schema, because the service's handlers may change the search path or the default database of their
+ * session.
+ */
 async function qualifiedNames(
   kind: SqlKind,
   names: TableNames,
@@ -123,9 +130,9 @@ async function check(dialect: Dialect, owner: JournalOwner, run: (sql: string) =
   }
   if (dialect.obstacle !== undefined && (await run(dialect.obstacle.sql)).length > 0)
     throw new JournalUnusableError(dialect.obstacle.message)
-  const misfits = await run(dialect.misfits)
-  if (misfits.length > 0) {
-    const names = misfits.map(({ name, NAME }) => String(name ?? NAME)).join(', ')
+  const unsafeTables = await run(dialect.unsafeTables)
+  if (unsafeTables.length > 0) {
+    const names = unsafeTables.map(({ name, NAME }) => String(name ?? NAME)).join(', ')
     throw new JournalUnusableError(
       `${names} can lose votes in a crash; change it to a logged table (PostgreSQL) or to InnoDB (MySQL, MariaDB)`,
     )
@@ -140,7 +147,7 @@ async function check(dialect: Dialect, owner: JournalOwner, run: (sql: string) =
   }
 }
 
-async function areThere(dialect: Dialect, run: (sql: string) => Promise<Rows>): Promise<boolean> {
+async function tablesExist(dialect: Dialect, run: (sql: string) => Promise<Rows>): Promise<boolean> {
   try {
     return (await versionIn(dialect, run)).length > 0
   } catch (thrown) {

@@ -2,7 +2,7 @@ import { quoted, type SqlKind } from '../../databases/sql/index.ts'
 
 /** The version of the tables, stored in the single row of `…_meta`. A release refuses any other version. */
 export const SCHEMA_VERSION = 1
-export const DEFAULT_TABLE = 'concordat_journal'
+export const JOURNAL_TABLE = 'concordat_journal'
 
 /** The names of a journal's tables, quoted for their database. */
 export interface TableNames {

@@ -3,7 +3,7 @@ import type { LocalDatabase, LocalEnd, LocalTransaction } from '../../databases/
 import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import { type BranchEnd, VOTE_OF } from '../endpoint/local-participant.ts'
-import { BranchOverError } from '../service/errors.ts'
+import { BranchOverError, branchOver } from '../service/errors.ts'
 import {
   type BranchState,
   type BranchTimeouts,
@@ -12,10 +12,9 @@ import {
   type RecordedVote,
   type SharedEntry,
 } from '../service/journal.ts'
-import { over } from '../service/refusals.ts'
 import type { Dialect } from './dialect.ts'
-import { Forgetting } from './journal-pruner.ts'
-import { JournalTable } from './journal-table.ts'
+import { JournalTable } from './dialect.ts'
+import { JournalPruner } from './journal-pruner.ts'
 import type { JournalOwner } from './service-journal.ts'
 
 export interface SqlJournalParts<Sql> {
@@ -38,7 +37,7 @@ const REFUSE_MS = 2_000
  * 1. Each step first locks the row, or inserts it, which waits in the same way. Once it has the lock, every earlier
  *    step has committed or never will, even if its answer was lost or its instance hangs.
  * 2. The row's state tells a step what is left to do, so a repeated step does nothing.
- * 3. Without a row, the branch has done nothing, or has ended and was forgotten (forgetting.ts). Open branches are
+ * 3. Without a row, the branch has done nothing, or has ended and was forgotten (journal-pruner.ts). Open branches are
  *    never forgotten.
  */
 export class SqlJournal<Sql> implements Journal<Sql> {
@@ -47,48 +46,48 @@ export class SqlJournal<Sql> implements Journal<Sql> {
   readonly found: readonly SharedEntry[]
   readonly #parts: SqlJournalParts<Sql>
   readonly #table: JournalTable
-  readonly #forgetting: Forgetting
+  readonly #pruner: JournalPruner
   readonly #timer: Timer
 
   private constructor(
     parts: SqlJournalParts<Sql>,
     table: JournalTable,
-    forgetting: Forgetting,
+    pruner: JournalPruner,
     found: readonly SharedEntry[],
   ) {
     this.#parts = parts
     this.#table = table
-    this.#forgetting = forgetting
+    this.#pruner = pruner
     this.found = found
-    this.#timer = parts.owner.clock.every(Forgetting.everyMs, () => void forgetting.round())
+    this.#timer = parts.owner.clock.every(JournalPruner.everyMs, () => void pruner.round())
   }
 
   /** @throws ResourceUnavailableError, and other errors of the database */
   static async open<Sql>(parts: SqlJournalParts<Sql>): Promise<SqlJournal<Sql>> {
     const table = new JournalTable(parts.dialect, parts.owner)
-    const forgetting = new Forgetting(parts)
+    const pruner = new JournalPruner(parts)
     const found = await parts.database.run([table.open()], parts.localMs)
-    return new SqlJournal(parts, table, forgetting, entriesOf(found))
+    return new SqlJournal(parts, table, pruner, entriesOf(found))
   }
 
   /** Does nothing: work() inserts the row. */
   async join(): Promise<void> {}
 
-  async work<T>(key: BranchKey, lease: BranchTimeouts, work: (sql: Sql) => Promise<T> | T): Promise<T> {
+  async work<T>(key: BranchKey, timeouts: BranchTimeouts, work: (sql: Sql) => Promise<T> | T): Promise<T> {
     let hasNoRow = false
     try {
-      return await this.#transact(key, lease.workMs, async (transaction) => {
-        await transaction.run(this.#table.insert(key, 'joined', lease.dueInMs))
+      return await this.#transact(key, timeouts.workMs, async (transaction) => {
+        await transaction.run(this.#table.insert(key, 'joined', timeouts.dueInMs))
         const state = await this.#lock(transaction, key)
         if (state === undefined) hasNoRow = true
-        if (state !== 'joined') throw over(key)
+        if (state !== 'joined') throw branchOver(key)
         return { kind: 'commit', value: await work(await transaction.client()) }
       })
     } catch (thrown) {
       // The call failed, or its result is unknown. Mark the branch in the row, so that every instance votes abort.
       if (!(thrown instanceof BranchOverError)) await this.#refuseSoon(key)
       // A wrong watermark may be the reason: correct it now, so that the next transaction is accepted.
-      if (hasNoRow) await this.#forgetting.correct().catch(() => {})
+      if (hasNoRow) await this.#pruner.correct().catch(() => {})
       throw thrown
     }
   }
@@ -126,7 +125,7 @@ export class SqlJournal<Sql> implements Journal<Sql> {
       const state = await (decision === 'commit' ? this.#lock(transaction, key) : this.#lockOrEnd(transaction, key))
       if (state !== undefined && isOver(state)) return { kind: 'commit', value: state }
       if (state === undefined) {
-        const [row] = await transaction.run(this.#forgetting.reading)
+        const [row] = await transaction.run(this.#pruner.selectMeta)
         const isForgotten = txidTimeMs(key.txid) <= Number(row?.forgotten_ms)
         return { kind: 'commit', value: isForgotten ? 'committed' : 'lost' }
       }
@@ -164,7 +163,7 @@ export class SqlJournal<Sql> implements Journal<Sql> {
       const { logger } = this.#parts.owner
       logger.warn(
         { gid: key.gid, err: toError(thrown) },
-        'failed work could not be noted in the journal; the branch may still vote commit without it',
+        'failed work could not be recorded in the journal; the branch may still vote commit without it',
       )
     }
   }

@@ -22,7 +22,9 @@ export interface HolderFile {
   readonly path: string
   /** The process's `pidScope`. */
   readonly scope: string
-  /** Besides sending heartbeats, the process holds a `flock` on the file, listens on a `socket` beside it, or neither. */
+  /**
+   * Besides sending heartbeats, the process holds a `flock` on the file, listens on a `socket` beside it, or neither.
+   */
   readonly kind: 'flock' | 'socket' | 'lease'
 }
 

@@ -32,8 +32,8 @@ export async function isOnLocalFileSystem(directory: string): Promise<boolean> {
 /**
  * Tries flock(2) and reports the state that it found: after `free`, the caller holds the lock until it closes `file`.
  *
- * Node.js has no binding, so the flock(1) command makes the call on an inherited descriptor. The lock belongs to the open
- * file and therefore outlasts the command.
+ * Node.js has no binding, so the flock(1) command makes the call on an inherited descriptor. The lock belongs to the
+ * open file and therefore outlasts the command.
  */
 export async function tryFlock(command: string, file: FileHandle, mode: 'exclusive' | 'shared'): Promise<KernelState> {
   try {

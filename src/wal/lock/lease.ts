@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deferred, toError } from '../../base/index.ts'
-import type { Lease } from '../disk.ts'
+import type { DirectoryLease } from '../disk.ts'
 import { type HolderFile, lastHeartbeat } from './holder-file.ts'
 
 // Periods, in heartbeat intervals. Each side measures them on its own clock, so clocks need not agree.
@@ -13,7 +13,7 @@ const SILENT_INTERVALS = 7
 const GRACE_INTERVALS = 3
 
 /** The holder's side of a lease: renews it periodically, and on demand after a pause. */
-export class RenewedLease implements Lease {
+export class RenewedLease implements DirectoryLease {
   readonly #renew: () => Promise<Error | undefined>
   readonly #validMs: number
   readonly #timer: NodeJS.Timeout
@@ -24,7 +24,9 @@ export class RenewedLease implements Lease {
   #renewedWallMs = 0
   #isStopped = false
 
-  /** @param renew sends a heartbeat; resolves to an error if the lock is lost, and rejects if it cannot tell */
+  /**
+   * @param renew sends a heartbeat; resolves to an error if the lock is lost, and rejects if that cannot be determined
+   */
   constructor(heartbeatMs: number, renew: () => Promise<Error | undefined>) {
     this.#renew = renew
     this.#validMs = VALID_INTERVALS * heartbeatMs

@@ -9,7 +9,7 @@ import {
 } from '../../../protocol/wire/index.ts'
 import type { KvInDoubtBranch } from '../engine/in-doubt.ts'
 import { type KvError, unavailable } from './errors.ts'
-import { RemoteLine } from './remote-connection.ts'
+import { RemoteConnection } from './remote-connection.ts'
 
 /** The status of a key-value store. */
 export interface KvStatus {
@@ -35,16 +35,16 @@ export async function askKvStatus(
   { timeoutMs, tls }: { readonly timeoutMs: number; readonly tls?: TlsOptions | undefined },
 ): Promise<KvStatus> {
   const connection = await connect(endpoint, timeoutMs, tls)
-  const line = new RemoteLine('', connection)
-  connection.onMessage = (message) => line.receive(message)
-  connection.onClose = (reason) => line.lost(reason)
+  const kvConnection = new RemoteConnection('', connection)
+  connection.onMessage = (message) => kvConnection.receive(message)
+  connection.onClose = (reason) => kvConnection.lost(reason)
   const timer = systemClock.after(timeoutMs, () => connection.close(`it did not answer within ${timeoutMs} ms`))
   try {
-    const answer = await line.call({ kind: 'status' })
+    const answer = await kvConnection.call({ kind: 'status' })
     if (answer.kind !== 'text') throw new Error(`it answered "${answer.kind}"`)
     return JSON.parse(answer.text) as KvStatus
   } catch (thrown) {
-    throw unreached(endpoint, thrown)
+    throw unreachableStore(endpoint, thrown)
   } finally {
     systemClock.cancel(timer)
     connection.close('the question is answered')
@@ -63,10 +63,10 @@ async function connect({ host, port }: Endpoint, timeoutMs: number, tls: TlsOpti
       hello: helloOf({ role: 'kv', name: '' }),
     })
   } catch (thrown) {
-    throw unreached({ host, port }, thrown)
+    throw unreachableStore({ host, port }, thrown)
   }
 }
 
-function unreached({ host, port }: Endpoint, cause: unknown): KvError {
+function unreachableStore({ host, port }: Endpoint, cause: unknown): KvError {
   return unavailable('', `${host}:${port}`, toError(cause).message, cause)
 }

@@ -1,13 +1,13 @@
 import { randomFillSync } from 'node:crypto'
 import { type Clock, makeTxid, sleep, systemClock, type Txid, waitAtMost } from '../../../base/index.ts'
 import type { KvAnswer, KvOutcome, KvStatement } from '../wire/index.ts'
-import { type KvChannel, LineLostError } from './channel.ts'
+import { type KvChannel, KvConnectionLostError } from './channel.ts'
 import { branchLost, KvError, outcomeUnknown, unavailable } from './errors.ts'
-import { checked } from './statements.ts'
+import { checkedStatement } from './statements.ts'
 
 const SETTLE_MS = 5_000
 /** The pause between two attempts. */
-const SETTLE_PAUSE_MS = 100
+const RETRY_PAUSE_MS = 100
 
 /** @internal */
 export interface KeyValueStoreParts {
@@ -20,12 +20,12 @@ export interface KeyValueStoreParts {
   /** How long to ask for the outcome after a lost answer, at least. Default 5,000. */
   readonly settleMs?: number
   readonly clock?: Clock
-  /** For txids. Default: the machine's secure generator. */
+  /** For txids. Default: `crypto.randomFillSync`. */
   readonly randomFill?: (bytes: Uint8Array) => void
 }
 
 /** Calls outside of transactions: each statement is a transaction of its own. */
-export class SingleCalls {
+export class Autocommit {
   readonly #parts: KeyValueStoreParts
   readonly #clock: Clock
 
@@ -41,18 +41,18 @@ export class SingleCalls {
 
   async read(statement: KvStatement): Promise<KvAnswer> {
     const { name, timeoutMs, channel } = this.#parts
-    const request = { kind: 'alone', txid: this.newTxid(), statement: checked(statement) } as const
+    const request = { kind: 'alone', txid: this.newTxid(), statement: checkedStatement(statement) } as const
     const dueMs = this.#clock.monotonicMs() + timeoutMs
     for (let leftMs = timeoutMs; leftMs > 0; leftMs = dueMs - this.#clock.monotonicMs()) {
-      const line = await channel.line(leftMs)
+      const connection = await channel.connection(leftMs)
       try {
-        const answer = await this.until(dueMs, line.call(request))
+        const answer = await this.until(dueMs, connection.call(request))
         if (answer === undefined) throw this.late(timeoutMs)
         if (answer.kind === 'refused') throw new KvError(name, answer)
         return answer
       } catch (thrown) {
         // Repeating a read is safe.
-        if (!(thrown instanceof LineLostError)) throw thrown
+        if (!(thrown instanceof KvConnectionLostError)) throw thrown
       }
     }
     throw this.late(timeoutMs)
@@ -62,17 +62,17 @@ export class SingleCalls {
   async write(statement: KvStatement, done: KvAnswer): Promise<KvAnswer> {
     const { name, timeoutMs, channel } = this.#parts
     const txid = this.newTxid()
-    const request = { kind: 'alone', txid, statement: checked(statement) } as const
+    const request = { kind: 'alone', txid, statement: checkedStatement(statement) } as const
     const dueMs = this.#clock.monotonicMs() + timeoutMs
-    const line = await channel.line(timeoutMs)
+    const connection = await channel.connection(timeoutMs)
     let cause: unknown
     try {
-      const answer = await this.until(dueMs, line.call(request))
+      const answer = await this.until(dueMs, connection.call(request))
       if (answer?.kind === 'refused') throw new KvError(name, answer, { txid })
       if (answer !== undefined) return answer
       cause = this.late(timeoutMs)
     } catch (thrown) {
-      if (!(thrown instanceof LineLostError)) throw thrown
+      if (!(thrown instanceof KvConnectionLostError)) throw thrown
       cause = thrown
     }
     const outcome = await this.settle(txid, Math.max(this.settleMs, dueMs - this.#clock.monotonicMs()))
@@ -84,13 +84,15 @@ export class SingleCalls {
   async settle(txid: Txid, timeoutMs: number): Promise<KvOutcome> {
     const dueMs = this.#clock.monotonicMs() + timeoutMs
     for (let leftMs = timeoutMs; leftMs > 0; leftMs = dueMs - this.#clock.monotonicMs()) {
-      const asked = this.#parts.channel.line(leftMs).then((line) => line.call({ kind: 'settle', txid }))
+      const asked = this.#parts.channel
+        .connection(leftMs)
+        .then((connection) => connection.call({ kind: 'settle', txid }))
       const answer = await this.until(dueMs, asked).catch((error: { readonly code?: string }) => error)
       // The application closed the store, so stop asking.
       if (answer !== undefined && 'code' in answer && answer.code === 'KV_CLOSED') break
       if (answer !== undefined && 'kind' in answer && answer.kind === 'outcome' && answer.outcome !== 'unknown')
         return answer.outcome
-      await sleep(this.#clock, SETTLE_PAUSE_MS)
+      await sleep(this.#clock, RETRY_PAUSE_MS)
     }
     return 'unknown'
   }

@@ -64,7 +64,7 @@ test('P7: the commit that a connection full of waiting transactions waits for is
 test('P8: a commit that was not sent is an abort, known as such, and its branch is told', async () => {
   const asked: string[] = []
   const busy = new KvError('stock', { code: 'KV_BUSY', message: 'too much', retryable: true })
-  const line = {
+  const connection = {
     isOpen: true,
     clusterId,
     call: async ({ kind }: KvRequest): Promise<KvAnswer> => {
@@ -73,13 +73,13 @@ test('P8: a commit that was not sent is an abort, known as such, and its branch 
       return { kind: 'done' }
     },
   }
-  const channel = { line: async () => line, close: async () => {} }
+  const channel = { connection: async () => connection, close: async () => {} }
   const store = new KeyValueStore({ name: 'stock', address: 'kv', channel, timeoutMs: 5_000 })
   expect(await store.commitOnePhase(await begin(store), 2_000)).toEqual({ kind: 'aborted', cause: busy })
   expect(asked).toEqual(['begin', 'commit', 'abort'])
 })
 
-test('P8: a commit after the application closed the store is an abort, for its line ended before', async () => {
+test('P8: a commit after the application closed the store is an abort, for its connection ended before', async () => {
   const { at, store } = await overTheNetwork()
   const branch = await begin(store)
   await branch.put('a', 1)

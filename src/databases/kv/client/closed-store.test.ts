@@ -6,7 +6,7 @@ import { parseClusterId, systemClock } from '../../../base/index.ts'
 import type { Listener } from '../../../protocol/wire/index.ts'
 import { KV_LISTENER_LIMITS, KvBranchRegistry, KvSession } from '../server/index.ts'
 import { listenForKv } from '../server/kv-listener.ts'
-import { type KvChannel, LineLostError } from './channel.ts'
+import { type KvChannel, KvConnectionLostError } from './channel.ts'
 import { KeyValueStore } from './key-value-store.ts'
 import { LocalChannel } from './local-channel.ts'
 import { RemoteChannel } from './remote-channel.ts'
@@ -82,8 +82,8 @@ describe.each(channels)('a store %s that was closed', (_, open) => {
   })
 })
 
-test('a read whose line is lost again and again ends in time', async () => {
-  const line = { isOpen: true, clusterId, call: () => Promise.reject(new LineLostError('it was lost')) }
-  const store = storeOver({ line: async () => line, close: async () => {} }, 100)
+test('a read whose connection is lost again and again ends in time', async () => {
+  const connection = { isOpen: true, clusterId, call: () => Promise.reject(new KvConnectionLostError('it was lost')) }
+  const store = storeOver({ connection: async () => connection, close: async () => {} }, 100)
   await expect(store.get('a')).rejects.toMatchObject({ code: 'KV_UNAVAILABLE', retryable: true })
 })

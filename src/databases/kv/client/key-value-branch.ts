@@ -2,9 +2,9 @@ import { type Txid, toError } from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { ScanOptions, ScanResult } from '../engine/branch.ts'
 import type { KvAnswer, KvStatement } from '../wire/index.ts'
-import { type KvLine, LineLostError } from './channel.ts'
+import { type KvConnection, KvConnectionLostError } from './channel.ts'
 import { branchEnded, branchLost, KvError } from './errors.ts'
-import { checked, resultOf, scanStatement } from './statements.ts'
+import { checkedStatement, scanStatement, statementResult } from './statements.ts'
 
 /**
  * A transaction's branch at a key-value store, returned by `tx.enlist(kv(…))`. Reads and writes lock their keys
@@ -15,22 +15,22 @@ import { checked, resultOf, scanStatement } from './statements.ts'
 export class KeyValueBranch {
   readonly txid: Txid
   readonly #participant: string
-  readonly #line: KvLine
+  readonly #connection: KvConnection
   #busy = 0
   #calls = 0
   #poisonedBy: Error | undefined
   #ended: string | undefined
 
   /** @internal Created by `tx.enlist`. */
-  constructor(participant: string, txid: Txid, line: KvLine) {
+  constructor(participant: string, txid: Txid, connection: KvConnection) {
     this.#participant = participant
     this.txid = txid
-    this.#line = line
+    this.#connection = connection
   }
 
   /** The value of a key, or undefined. @throws KvError */
   async get(key: string): Promise<KvValue | undefined> {
-    return resultOf.value(await this.#run({ kind: 'get', key }))
+    return statementResult.value(await this.#run({ kind: 'get', key }))
   }
 
   /**
@@ -38,7 +38,7 @@ export class KeyValueBranch {
    * @throws KvError
    */
   async scan(options: Omit<ScanOptions, 'bytes'> = {}): Promise<ScanResult> {
-    return resultOf.page(await this.#run(scanStatement(options)))
+    return statementResult.page(await this.#run(scanStatement(options)))
   }
 
   /** @throws KvError */
@@ -53,20 +53,20 @@ export class KeyValueBranch {
 
   /** Adds to a number and resolves to the sum. A missing key counts as 0. @throws KvError */
   async add(key: string, amount: number): Promise<number> {
-    return resultOf.value(await this.#run({ kind: 'add', key, amount })) as number
+    return statementResult.value(await this.#run({ kind: 'add', key, amount })) as number
   }
 
   /**
-   * Sets the key to `value` if its value is `expected`; undefined stands for a missing key. Resolves to whether it was
+   * Sets the key to `value` if its value is `expected`; undefined means a missing key. Resolves to whether it was
    * set. If not, the branch will vote abort. @throws KvError
    */
   async compareAndSet(key: string, expected: KvValue | undefined, value: KvValue | undefined): Promise<boolean> {
-    return resultOf.flag(await this.#run({ kind: 'compareAndSet', key, expected, value }))
+    return statementResult.flag(await this.#run({ kind: 'compareAndSet', key, expected, value }))
   }
 
   /** The first error, after which the branch can only abort. @internal */
   get poisonedBy(): Error | undefined {
-    if (this.#poisonedBy === undefined && this.#ended === undefined && !this.#line.isOpen) {
+    if (this.#poisonedBy === undefined && this.#ended === undefined && !this.#connection.isOpen) {
       this.#poisonedBy = branchLost(this.#participant, this.txid, undefined)
     }
     return this.#poisonedBy
@@ -91,21 +91,21 @@ export class KeyValueBranch {
   async abort(): Promise<boolean> {
     this.end('was rolled back')
     // The participant rolls back by itself when the connection ends.
-    if (!this.#line.isOpen) return true
+    if (!this.#connection.isOpen) return true
     try {
-      const { kind } = await this.#line.call({ kind: 'abort', txid: this.txid })
+      const { kind } = await this.#connection.call({ kind: 'abort', txid: this.txid })
       return kind === 'done'
     } catch {
-      return !this.#line.isOpen
+      return !this.#connection.isOpen
     }
   }
 
-  /** One-phase commit. @throws LineLostError if the outcome is unknown, KvError if it was not sent @internal */
+  /** One-phase commit. @throws KvConnectionLostError if the outcome is unknown, KvError if it was not sent @internal */
   async commit(): Promise<KvAnswer> {
     this.end('has ended')
     // The branch ended with its connection.
-    if (!this.#line.isOpen) throw branchLost(this.#participant, this.txid, undefined)
-    return this.#line.call({ kind: 'commit', txid: this.txid })
+    if (!this.#connection.isOpen) throw branchLost(this.#participant, this.txid, undefined)
+    return this.#connection.call({ kind: 'commit', txid: this.txid })
   }
 
   async #run(statement: KvStatement): Promise<KvAnswer> {
@@ -113,11 +113,16 @@ export class KeyValueBranch {
     this.#busy += 1
     this.#calls += 1
     try {
-      const answer = await this.#line.call({ kind: 'work', txid: this.txid, statement: checked(statement) })
+      const answer = await this.#connection.call({
+        kind: 'work',
+        txid: this.txid,
+        statement: checkedStatement(statement),
+      })
       if (answer.kind === 'refused') throw new KvError(this.#participant, answer, { txid: this.txid })
       return answer
     } catch (thrown) {
-      const error = thrown instanceof LineLostError ? branchLost(this.#participant, this.txid, thrown) : toError(thrown)
+      const error =
+        thrown instanceof KvConnectionLostError ? branchLost(this.#participant, this.txid, thrown) : toError(thrown)
       this.#poisonedBy ??= error
       throw error
     } finally {

@@ -106,7 +106,7 @@ test('a write that did not arrive is known to have left nothing, and never does 
 test('when the participant can’t be asked, neither success nor failure is claimed', async () => {
   // The short timeout must not end the call before the write is sent.
   const channel = channelTo('stock')
-  await channel.line(60_000)
+  await channel.connection(60_000)
   store = storeOf('stock', 1_000, 300, channel)
   const writing = failure(store.put('a', 1))
   await loseTheAnswer('a')

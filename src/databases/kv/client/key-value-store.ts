@@ -4,14 +4,14 @@ import { ambientTransaction, inBranch } from '../../sql/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { ScanOptions, ScanResult } from '../engine/branch.ts'
 import type { KvOutcome } from '../wire/index.ts'
-import { type KeyValueStoreParts, SingleCalls } from './autocommit.ts'
-import { LineLostError } from './channel.ts'
+import { Autocommit, type KeyValueStoreParts } from './autocommit.ts'
+import { KvConnectionLostError } from './channel.ts'
 import { branchLost, KvError, outcomeUnknown } from './errors.ts'
 import { KeyValueBranch } from './key-value-branch.ts'
-import { checked, resultOf, scanStatement } from './statements.ts'
+import { checkedStatement, scanStatement, statementResult } from './statements.ts'
 
 /** The branch of a call outside of transactions, which is a transaction with a single branch. */
-const ALONE = parseBranchId(0)
+const AUTOCOMMIT_BRANCH = parseBranchId(0)
 
 /** The result of a one-phase commit. @internal */
 export type OnePhaseEnd =
@@ -30,14 +30,14 @@ export class KeyValueStore {
   readonly name: string
   readonly #parts: KeyValueStoreParts
   readonly #clock: Clock
-  readonly #single: SingleCalls
+  readonly #autocommit: Autocommit
 
   /** @internal */
   constructor(parts: KeyValueStoreParts) {
     this.#parts = parts
     this.name = parts.name
     this.#clock = parts.clock ?? systemClock
-    this.#single = new SingleCalls(parts)
+    this.#autocommit = new Autocommit(parts)
   }
 
   /**
@@ -47,7 +47,7 @@ export class KeyValueStore {
   get(key: string): Promise<KvValue | undefined> {
     return this.#call(
       (branch) => branch.get(key),
-      async () => resultOf.value(await this.#single.read({ kind: 'get', key })),
+      async () => statementResult.value(await this.#autocommit.read({ kind: 'get', key })),
     )
   }
 
@@ -55,7 +55,7 @@ export class KeyValueStore {
   scan(options: Omit<ScanOptions, 'bytes'> = {}): Promise<ScanResult> {
     return this.#call(
       (branch) => branch.scan(options),
-      async () => resultOf.page(await this.#single.read(scanStatement(options))),
+      async () => statementResult.page(await this.#autocommit.read(scanStatement(options))),
     )
   }
 
@@ -63,7 +63,7 @@ export class KeyValueStore {
   put(key: string, value: KvValue): Promise<void> {
     return this.#call(
       (branch) => branch.put(key, value),
-      async () => void (await this.#single.write({ kind: 'put', key, value }, { kind: 'done' })),
+      async () => void (await this.#autocommit.write({ kind: 'put', key, value }, { kind: 'done' })),
     )
   }
 
@@ -71,7 +71,7 @@ export class KeyValueStore {
   delete(key: string): Promise<void> {
     return this.#call(
       (branch) => branch.delete(key),
-      async () => void (await this.#single.write({ kind: 'delete', key }, { kind: 'done' })),
+      async () => void (await this.#autocommit.write({ kind: 'delete', key }, { kind: 'done' })),
     )
   }
 
@@ -82,12 +82,12 @@ export class KeyValueStore {
   add(key: string, amount: number): Promise<number> {
     return this.#call(
       (branch) => branch.add(key, amount),
-      () => this.#addAlone(key, amount),
+      () => this.#addAutocommit(key, amount),
     )
   }
 
   /**
-   * Sets the key to `value` if its value is `expected`; undefined stands for a missing key. Resolves to whether it was
+   * Sets the key to `value` if its value is `expected`; undefined means a missing key. Resolves to whether it was
    * set. If not, a surrounding transaction can only abort.
    * @throws KvError; its code is KV_OUTCOME_UNKNOWN when it is unknown whether it was done
    */
@@ -95,7 +95,7 @@ export class KeyValueStore {
     const statement = { kind: 'compareAndSet', key, expected, value } as const
     return this.#call(
       (branch) => branch.compareAndSet(key, expected, value),
-      async () => resultOf.flag(await this.#single.write(statement, { kind: 'flag', flag: true })),
+      async () => statementResult.flag(await this.#autocommit.write(statement, { kind: 'flag', flag: true })),
     )
   }
 
@@ -111,20 +111,20 @@ export class KeyValueStore {
   /** Opens a branch. @throws KvError, or the reason of `signal`; then no branch is left open @internal */
   async begin(ticket: Omit<BranchTicket, 'participant'>, signal: AbortSignal): Promise<KeyValueBranch> {
     const begunMs = this.#clock.monotonicMs()
-    const line = await this.#parts.channel.line(ticket.timeoutMs, signal)
+    const connection = await this.#parts.channel.connection(ticket.timeoutMs, signal)
     const timeoutMs = ticket.timeoutMs - (this.#clock.monotonicMs() - begunMs)
     const text = formatBranchTicket({ ...ticket, timeoutMs, participant: this.name })
-    const answer = await line.call({ kind: 'begin', ticket: text }).catch((thrown) => {
-      throw thrown instanceof LineLostError ? branchLost(this.name, ticket.txid, thrown) : thrown
+    const answer = await connection.call({ kind: 'begin', ticket: text }).catch((thrown) => {
+      throw thrown instanceof KvConnectionLostError ? branchLost(this.name, ticket.txid, thrown) : thrown
     })
     if (answer.kind === 'refused') throw new KvError(this.name, answer, { txid: ticket.txid })
-    return new KeyValueBranch(this.name, ticket.txid, line)
+    return new KeyValueBranch(this.name, ticket.txid, connection)
   }
 
   /** Commits a transaction's only branch, and asks for the outcome if the answer is lost. @internal */
   async commitOnePhase(branch: KeyValueBranch, waitMs: number): Promise<OnePhaseEnd> {
     const { txid } = branch
-    let cause: Error = this.#single.late(waitMs)
+    let cause: Error = this.#autocommit.late(waitMs)
     try {
       const answer = await waitAtMost(this.#clock, Math.max(1, waitMs), branch.commit())
       if (answer?.kind === 'refused') return { kind: 'aborted', cause: new KvError(this.name, answer, { txid }) }
@@ -137,7 +137,7 @@ export class KeyValueStore {
       }
       cause = toError(thrown)
     }
-    const outcome = await this.settle(txid, this.#single.settleMs)
+    const outcome = await this.settle(txid, this.#autocommit.settleMs)
     if (outcome === 'committed') return { kind: 'committed' }
     return outcome === 'aborted'
       ? { kind: 'aborted', cause: branchLost(this.name, txid, cause) }
@@ -145,38 +145,41 @@ export class KeyValueStore {
   }
 
   /**
-   * The outcome of a one-phase transaction whose answer was lost. If it has not committed yet, this call prevents it
-   * for good. `unknown`: the participant can't be reached in time, or the transaction is in doubt there. @internal
+   * The outcome of a one-phase transaction whose answer was lost. If it has not committed yet, this call fences it, so
+   * that it never commits. `unknown`: the participant can't be reached in time, or the transaction is in doubt there.
+   * @internal
    */
   settle(txid: Txid, timeoutMs: number): Promise<KvOutcome> {
-    return this.#single.settle(txid, timeoutMs)
+    return this.#autocommit.settle(txid, timeoutMs)
   }
 
   /** Why a branch voted abort, if the participant still knows. @internal */
   async explain(txid: Txid, timeoutMs: number): Promise<KvError | undefined> {
-    const asked = this.#parts.channel.line(timeoutMs).then((line) => line.call({ kind: 'explain', txid }))
+    const asked = this.#parts.channel
+      .connection(timeoutMs)
+      .then((connection) => connection.call({ kind: 'explain', txid }))
     const answer = await waitAtMost(this.#clock, Math.max(1, timeoutMs), asked).catch(() => undefined)
     return answer?.kind === 'refused' ? new KvError(this.name, answer, { txid }) : undefined
   }
 
   /** Runs a call in the surrounding transaction, or as its own. */
-  async #call<T>(work: (branch: KeyValueBranch) => Promise<T>, alone: () => Promise<T>): Promise<T> {
+  async #call<T>(work: (branch: KeyValueBranch) => Promise<T>, autocommit: () => Promise<T>): Promise<T> {
     const tx = ambientTransaction()
-    return tx === undefined ? awake(this.#clock, alone) : inBranch(tx, this, work)
+    return tx === undefined ? awake(this.#clock, autocommit) : inBranch(tx, this, work)
   }
 
   /** Uses a branch rather than one statement, so that the sum is known even if the answer to the commit is lost. */
-  async #addAlone(key: string, amount: number): Promise<number> {
-    checked({ kind: 'add', key, amount })
+  async #addAutocommit(key: string, amount: number): Promise<number> {
+    checkedStatement({ kind: 'add', key, amount })
     const { timeoutMs } = this.#parts
     const dueMs = this.#clock.monotonicMs() + timeoutMs
     const inTime = async <T>(work: Promise<T>): Promise<T> => {
-      const result = await this.#single.until(dueMs, work)
-      if (result === undefined) throw this.#single.late(timeoutMs)
+      const result = await this.#autocommit.until(dueMs, work)
+      if (result === undefined) throw this.#autocommit.late(timeoutMs)
       return result
     }
     // A branch that opens too late has no locks, and the participant ends it.
-    const branch = await inTime(this.#beginAlone(timeoutMs))
+    const branch = await inTime(this.#beginAutocommit(timeoutMs))
     const sum = await inTime(branch.add(key, amount)).catch((error) => {
       void branch.abort()
       throw error
@@ -186,9 +189,9 @@ export class KeyValueStore {
     return sum
   }
 
-  async #beginAlone(timeoutMs: number): Promise<KeyValueBranch> {
-    const { clusterId: cluster } = await this.#parts.channel.line(timeoutMs)
-    const identity = { cluster, txid: this.#single.newTxid(), branch: ALONE }
+  async #beginAutocommit(timeoutMs: number): Promise<KeyValueBranch> {
+    const { clusterId: cluster } = await this.#parts.channel.connection(timeoutMs)
+    const identity = { cluster, txid: this.#autocommit.newTxid(), branch: AUTOCOMMIT_BRANCH }
     return this.begin({ ...identity, timeoutMs }, new AbortController().signal)
   }
 }

@@ -1,31 +1,31 @@
 import type { ClusterId } from '../../../base/index.ts'
 import type { KvSession } from '../server/index.ts'
 import type { KvAnswer, KvRequest } from '../wire/index.ts'
-import { type KvChannel, type KvLine, LineLostError } from './channel.ts'
+import { type KvChannel, type KvConnection, KvConnectionLostError } from './channel.ts'
 import { closed } from './errors.ts'
 
 /** A channel to a participant in the same process, without encoding. */
 export class LocalChannel implements KvChannel {
   readonly #participant: string
-  readonly #line: LocalLine
+  readonly #connection: LocalConnection
 
   constructor(participant: string, session: KvSession) {
     this.#participant = participant
-    this.#line = new LocalLine(session)
+    this.#connection = new LocalConnection(session)
   }
 
-  async line(_timeoutMs: number, signal?: AbortSignal): Promise<KvLine> {
-    if (!this.#line.isOpen) throw closed(this.#participant)
+  async connection(_timeoutMs: number, signal?: AbortSignal): Promise<KvConnection> {
+    if (!this.#connection.isOpen) throw closed(this.#participant)
     signal?.throwIfAborted()
-    return this.#line
+    return this.#connection
   }
 
   async close(): Promise<void> {
-    this.#line.end()
+    this.#connection.end()
   }
 }
 
-class LocalLine implements KvLine {
+class LocalConnection implements KvConnection {
   readonly #session: KvSession
   /**
    * Reads outside of transactions. The end of the session does not end them, so their callers must be rejected here.
@@ -42,20 +42,20 @@ class LocalLine implements KvLine {
   }
 
   async call(request: KvRequest): Promise<KvAnswer> {
-    if (!this.isOpen) throw new LineLostError('it was closed')
+    if (!this.isOpen) throw new KvConnectionLostError('it was closed')
     const answer = this.#session.call(request, bytesOf(request)).catch((cause: unknown) => {
-      throw new LineLostError('the participant failed', { cause })
+      throw new KvConnectionLostError('the participant failed', { cause })
     })
-    return isRead(request) ? this.#untilTheEnd(answer) : answer
+    return isRead(request) ? this.#rejectOnClose(answer) : answer
   }
 
   end(): void {
     this.isOpen = false
     this.#session.end()
-    for (const reject of this.#reads) reject(new LineLostError('it was closed'))
+    for (const reject of this.#reads) reject(new KvConnectionLostError('it was closed'))
   }
 
-  #untilTheEnd(answer: Promise<KvAnswer>): Promise<KvAnswer> {
+  #rejectOnClose(answer: Promise<KvAnswer>): Promise<KvAnswer> {
     return new Promise((resolve, reject) => {
       this.#reads.add(reject)
       answer.then(resolve, reject).finally(() => this.#reads.delete(reject))

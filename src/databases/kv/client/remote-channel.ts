@@ -7,12 +7,12 @@ import {
   type TlsOptions,
   tcpNetwork,
 } from '../../../protocol/wire/index.ts'
-import type { KvChannel, KvLine } from './channel.ts'
+import type { KvChannel, KvConnection } from './channel.ts'
 import { closed, type KvError, unavailable } from './errors.ts'
-import { RemoteLine } from './remote-connection.ts'
+import { RemoteConnection } from './remote-connection.ts'
 
 /** Reconnect interval while a caller waits. */
-const HURRY_MS = 200
+const RECONNECT_MS = 200
 
 export interface RemoteChannelParts {
   readonly name: string
@@ -27,7 +27,7 @@ export interface RemoteChannelParts {
 }
 
 interface Waiter {
-  readonly resolve: (line: KvLine) => void
+  readonly resolve: (connection: KvConnection) => void
   readonly reject: (error: Error) => void
 }
 
@@ -37,7 +37,7 @@ export class RemoteChannel implements KvChannel {
   readonly #clock: Clock
   readonly #waiters = new Set<Waiter>()
   #link: Link | undefined
-  #line: RemoteLine | undefined
+  #connection: RemoteConnection | undefined
   #lastError: Error | undefined
   #isClosed = false
 
@@ -46,24 +46,24 @@ export class RemoteChannel implements KvChannel {
     this.#clock = parts.clock ?? systemClock
   }
 
-  line(timeoutMs: number, signal?: AbortSignal): Promise<KvLine> {
+  connection(timeoutMs: number, signal?: AbortSignal): Promise<KvConnection> {
     if (this.#isClosed) return Promise.reject(closed(this.#parts.name))
     if (signal?.aborted === true) return Promise.reject(toError(signal.reason))
-    if (this.#line?.isOpen === true) return Promise.resolve(this.#line)
+    if (this.#connection?.isOpen === true) return Promise.resolve(this.#connection)
     this.#link ??= this.#dial()
     this.#link.hurry()
-    return this.#awaitLine(timeoutMs, signal)
+    return this.#awaitConnection(timeoutMs, signal)
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
     this.#link?.close('the application closed it')
-    this.#line?.lost(closed(this.#parts.name))
-    this.#line = undefined
+    this.#connection?.lost(closed(this.#parts.name))
+    this.#connection = undefined
     for (const waiter of [...this.#waiters]) waiter.reject(closed(this.#parts.name))
   }
 
-  #awaitLine(timeoutMs: number, signal: AbortSignal | undefined): Promise<KvLine> {
+  #awaitConnection(timeoutMs: number, signal: AbortSignal | undefined): Promise<KvConnection> {
     return new Promise((resolve, reject) => {
       const leave = (): void => {
         this.#waiters.delete(waiter)
@@ -77,9 +77,9 @@ export class RemoteChannel implements KvChannel {
       const cancel = (): void => fail(toError(signal?.reason))
       const timer = this.#clock.after(Math.max(1, timeoutMs), () => fail(this.#unavailable()))
       const waiter: Waiter = {
-        resolve: (line) => {
+        resolve: (connection) => {
           leave()
-          resolve(line)
+          resolve(connection)
         },
         reject: fail,
       }
@@ -100,24 +100,25 @@ export class RemoteChannel implements KvChannel {
       hello: () => helloOf({ role: 'kv', name, clusterId }),
       onUp: (connection) => this.#up(connection),
       onDown: (error) => this.#down(error),
-      onMessage: (message) => this.#line?.receive(message),
+      onMessage: (message) => this.#connection?.receive(message),
     })
   }
 
-  #up(connection: Connection): void {
-    const line = new RemoteLine(this.#parts.name, connection)
-    this.#line = line
+  #up(wire: Connection): void {
+    const connection = new RemoteConnection(this.#parts.name, wire)
+    this.#connection = connection
     this.#lastError = undefined
-    for (const waiter of [...this.#waiters]) waiter.resolve(line)
+    for (const waiter of [...this.#waiters]) waiter.resolve(connection)
   }
 
   #down(error: Error): void {
     this.#lastError = error
-    this.#line?.lost(error)
-    this.#line = undefined
+    this.#connection?.lost(error)
+    this.#connection = undefined
     if (this.#waiters.size === 0) return
     // Retry, because the participant may be restarting. A wrong name, address or certificate needs no retry.
-    if ((error as { retryable?: boolean }).retryable === true) this.#clock.after(HURRY_MS, () => this.#link?.hurry())
+    if ((error as { retryable?: boolean }).retryable === true)
+      this.#clock.after(RECONNECT_MS, () => this.#link?.hurry())
     else for (const waiter of [...this.#waiters]) waiter.reject(this.#unavailable())
   }
 

@@ -1,7 +1,7 @@
 import type { ClusterId } from '../../../base/index.ts'
 import { type Connection, FrameTooLargeError, type Message, type Welcome } from '../../../protocol/wire/index.ts'
 import { decodeAnswer, encodeRequest, isWork, type KvAnswer, type KvRequest } from '../wire/index.ts'
-import { type KvLine, LineLostError } from './channel.ts'
+import { type KvConnection, KvConnectionLostError } from './channel.ts'
 import { KvError } from './errors.ts'
 
 /** Limit of unanswered work, the same as the participant's. */
@@ -15,8 +15,8 @@ interface Pending {
   readonly reject: (error: Error) => void
 }
 
-/** One connection. */
-export class RemoteLine implements KvLine {
+/** Matches answers to requests on one network connection. */
+export class RemoteConnection implements KvConnection {
   readonly #name: string
   readonly #connection: Connection
   readonly #pending = new Map<number, Pending>()
@@ -38,7 +38,7 @@ export class RemoteLine implements KvLine {
 
   async call(request: KvRequest): Promise<KvAnswer> {
     const payload = encodeRequest(request)
-    if (!this.isOpen) throw new LineLostError('the connection has ended')
+    if (!this.isOpen) throw new KvConnectionLostError('the connection has ended')
     const work = isWork(request)
     if (work && this.#work >= CALLS_MAX) throw this.#busy(`${CALLS_MAX} requests have no answer yet`)
     const requestId = ++this.#requests
@@ -57,13 +57,13 @@ export class RemoteLine implements KvLine {
     try {
       pending.resolve(decodeAnswer(message.payload))
     } catch (error) {
-      pending.reject(new LineLostError('its answer is malformed', { cause: error }))
+      pending.reject(new KvConnectionLostError('its answer is malformed', { cause: error }))
       this.#connection.close('an answer is malformed')
     }
   }
 
   lost(cause: Error): void {
-    for (const { reject } of this.#pending.values()) reject(new LineLostError(cause.message, { cause }))
+    for (const { reject } of this.#pending.values()) reject(new KvConnectionLostError(cause.message, { cause }))
     this.#pending.clear()
   }
 

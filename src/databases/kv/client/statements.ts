@@ -2,14 +2,15 @@ import type { KvValue } from '../constraints/index.ts'
 import type { ScanOptions, ScanResult } from '../engine/branch.ts'
 import { KvInvalidError } from '../engine/errors.ts'
 import { checkScanLimit, dataKey, dataSpan } from '../engine/keys.ts'
-import { encodeValue } from '../engine/values.ts'
-import { type KvAnswer, type KvStatement, VALUE_BYTES_MAX } from '../wire/index.ts'
+import { encodeKvValue } from '../engine/values.ts'
+import type { KvAnswer, KvStatement } from '../wire/index.ts'
+import { VALUE_BYTES_MAX } from '../wire/index.ts'
 
 /**
  * Checks a statement before it is sent, because an error at the participant would roll back the branch.
  * @throws KvInvalidError
  */
-export function checked(statement: KvStatement): KvStatement {
+export function checkedStatement(statement: KvStatement): KvStatement {
   if (statement.kind === 'scan') {
     dataSpan(statement)
     if (statement.limit !== undefined) checkScanLimit(statement.limit)
@@ -31,7 +32,7 @@ export function scanStatement({ from, to, prefix, limit }: Omit<ScanOptions, 'by
 }
 
 /** Extracts a statement's result from an answer. */
-export const resultOf = {
+export const statementResult = {
   value: (answer: KvAnswer): KvValue | undefined => (answer.kind === 'value' ? answer.value : undefined),
   flag: (answer: KvAnswer): boolean => answer.kind === 'flag' && answer.flag,
   page: (answer: KvAnswer): ScanResult =>
@@ -39,7 +40,7 @@ export const resultOf = {
 }
 
 function checkValue(value: KvValue): void {
-  const { length } = encodeValue(value)
+  const { length } = encodeKvValue(value)
   if (length <= VALUE_BYTES_MAX) return
   throw new KvInvalidError(
     `the value has ${length} bytes, but the limit is ${VALUE_BYTES_MAX}. Nothing was changed. Split it over several keys`,

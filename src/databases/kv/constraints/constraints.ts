@@ -7,7 +7,7 @@ export type Rule =
   /** No two of them have the same value. */
   | { readonly kind: 'unique'; readonly prefix: string }
 
-/** A transaction's change of one key; undefined stands for a missing key. */
+/** A transaction's change of one key; undefined means a missing key. */
 export interface KeyWrite {
   readonly key: string
   readonly before: KvValue | undefined

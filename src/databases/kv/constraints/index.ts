@@ -1,3 +1,4 @@
+/** The rules that a branch must satisfy to vote commit. Pure. */
 export {
   type ChangeSet,
   type Expectation,

@@ -1,17 +1,19 @@
 import { type BranchId, type Txid, toError } from '../../../base/index.ts'
+import type { Rule } from '../constraints/index.ts'
 import { type ChangeSet, type Expectation, type KeyWrite, type KvValue, sameValue } from '../constraints/index.ts'
+import type { LockSize } from '../locks/index.ts'
 import { keySpan, type LockMode, OrderedMap, type Span } from '../locks/index.ts'
-import type { BranchHost } from './branch-host.ts'
+import type { CommittedData } from './committed-data.ts'
 import { merged } from './committed-data.ts'
 import { KvBranchEndedError, KvBranchTooLargeError, KvInvalidError } from './errors.ts'
-import { checkScanLimit, dataKey, dataSpan, type Range, uniqueKey, userKey } from './keys.ts'
-import { effectBytes, LOCK_BYTES } from './row-size.ts'
-import { decodeValue, encodeValue } from './values.ts'
+import { checkScanLimit, dataKey, dataSpan, type KeyRange, uniqueKey, userKey } from './keys.ts'
+import { effectBytes, LOCK_BYTES } from './records.ts'
+import { decodeKvValue, encodeKvValue } from './values.ts'
 
 const SCAN_LIMIT = 1000
 
 /** Selects the keys of a scan; all given bounds apply. */
-export interface ScanOptions extends Range {
+export interface ScanOptions extends KeyRange {
   /** Limit of entries per page: 1 to 10,000, default 1,000. */
   readonly limit?: number | undefined
   /** Ends the page once its keys and values reach this size. Default: no limit. */
@@ -22,6 +24,20 @@ export interface ScanResult {
   readonly entries: readonly { readonly key: string; readonly value: KvValue }[]
   /** Where to continue; undefined at the end. */
   readonly next: string | undefined
+}
+
+/** What a branch needs from the engine. */
+export interface BranchHost {
+  readonly data: CommittedData
+  readonly rules: readonly Rule[]
+  readonly branchBytesMax: number
+  lock(span: Span, mode: LockMode): Promise<void>
+  /** The size of the branch's locks. */
+  lockSize(): LockSize
+  /** Reports the new total size of the branch's writes. */
+  wrote(bytes: number): void
+  /** Makes the branch abort-only after an error, and releases its locks at once. */
+  poison(error: Error): void
 }
 
 /**
@@ -62,35 +78,35 @@ export class KvBranch {
 
   /**
    * The value of a key, or undefined.
-   * @param room awaited once the key is locked; delays a reader until there is memory for its answer
+   * @param permit awaited once the key is locked; delays a reader until there is memory for its answer
    */
-  get(key: string, room?: () => Promise<void>): Promise<KvValue | undefined> {
+  get(key: string, permit?: () => Promise<void>): Promise<KvValue | undefined> {
     return this.#run(async () => {
       const stored = dataKey(key)
       await this.#lock(keySpan(stored), 'shared')
-      if (room !== undefined) await this.#enter(room)
+      if (permit !== undefined) await this.#enter(permit)
       return this.#visible(stored)
     })
   }
 
   /**
    * Entries sorted by the bytes of their keys (UTF-8). Locks the whole range, including missing keys.
-   * @param room see `get`
+   * @param permit see `get`
    */
-  scan(options: ScanOptions = {}, room?: () => Promise<void>): Promise<ScanResult> {
+  scan(options: ScanOptions = {}, permit?: () => Promise<void>): Promise<ScanResult> {
     return this.#run(async () => {
       const { limit = SCAN_LIMIT, bytes = Number.POSITIVE_INFINITY } = options
       checkScanLimit(limit)
       const span = dataSpan(options)
       if (span === undefined) return { entries: [], next: undefined }
       await this.#lock(span, 'shared')
-      if (room !== undefined) await this.#enter(room)
+      if (permit !== undefined) await this.#enter(permit)
       return this.#collect(span, limit, bytes)
     })
   }
 
   put(key: string, value: KvValue): Promise<void> {
-    return this.#run(() => this.#write(dataKey(key), encodeValue(value)))
+    return this.#run(() => this.#write(dataKey(key), encodeKvValue(value)))
   }
 
   delete(key: string): Promise<void> {
@@ -105,19 +121,19 @@ export class KvBranch {
       const before = this.#visible(stored) ?? 0
       if (typeof before !== 'number') throw new KvInvalidError(`${key} is not a number, so add() can't be used on it`)
       const sum = before + amount
-      await this.#write(stored, encodeValue(sum))
+      await this.#write(stored, encodeKvValue(sum))
       return sum
     })
   }
 
   /**
-   * Sets the key to `value` if its value is `expected`; undefined stands for a missing key. Otherwise writes nothing,
+   * Sets the key to `value` if its value is `expected`; undefined means a missing key. Otherwise writes nothing,
    * and the branch will vote abort. Resolves to whether it was set.
    */
   compareAndSet(key: string, expected: KvValue | undefined, value: KvValue | undefined): Promise<boolean> {
     return this.#run(async () => {
       const stored = dataKey(key)
-      const bytes = value === undefined ? undefined : encodeValue(value)
+      const bytes = value === undefined ? undefined : encodeKvValue(value)
       await this.#lock(keySpan(stored), 'exclusive')
       const found = this.#visible(stored)
       if (!sameValue(expected, found)) {
@@ -194,7 +210,7 @@ export class KvBranch {
     for (const [stored, value] of merged([this.#writes.entries(span.from, span.to), this.#host.data.entries(span)])) {
       if (value === undefined) continue
       if (entries.length === limit || bytes >= bytesMax) return { entries, next: userKey(stored) }
-      entries.push({ key: userKey(stored), value: decodeValue(value) })
+      entries.push({ key: userKey(stored), value: decodeKvValue(value) })
       bytes += stored.length + value.length
     }
     return { entries, next: undefined }
@@ -206,8 +222,8 @@ export class KvBranch {
     this.#checkSize()
   }
 
-  async #enter(room: () => Promise<void>): Promise<void> {
-    await room()
+  async #enter(permit: () => Promise<void>): Promise<void> {
+    await permit()
     this.#checkOpen()
   }
 
@@ -231,5 +247,5 @@ export class KvBranch {
 }
 
 function decoded(stored: Buffer | undefined): KvValue | undefined {
-  return stored === undefined ? undefined : decodeValue(stored)
+  return stored === undefined ? undefined : decodeKvValue(stored)
 }

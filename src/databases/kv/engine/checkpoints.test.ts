@@ -7,7 +7,7 @@ import { makeTxid, parseBranchId, parseClusterId, parseNodeId, parseTxid, txidTi
 import { type Position, Wal } from '../../../wal/index.ts'
 import { keySpan } from '../locks/index.ts'
 import { KvLogMalformedError, KvRulesChangedError, KvStoreFailedError, KvStoreMismatchError } from './errors.ts'
-import type { KvParticipant } from './kv-engine.ts'
+import type { KvEngine } from './kv-engine.ts'
 import { encodeKvRecord, type KvRecord } from './records.ts'
 import { Replay } from './replay.ts'
 import type { KvState } from './state.ts'
@@ -15,7 +15,7 @@ import type { KvStore } from './store.ts'
 
 const [T0, T1] = TXIDS as unknown as [string, string]
 
-async function commit(kv: KvParticipant, txid: string, key: string, value: string): Promise<void> {
+async function commit(kv: KvEngine, txid: string, key: string, value: string): Promise<void> {
   await kv.begin(txid).put(key, value)
   expect(await kv.commitOnePhase(txid)).toEqual({ kind: 'done' })
 }
@@ -101,11 +101,11 @@ test('aborted work takes room in the log, too, and is removed from it', async ()
   expect(kv.logBytesOnDisk).toBeLessThan(20 * 8192)
 })
 
-test.each<[string, (kv: KvParticipant, txid: string) => unknown]>([
+test.each<[string, (kv: KvEngine, txid: string) => unknown]>([
   ['a rollback', (kv, txid) => kv.begin(txid) && kv.rollBack(txid, 'was rolled back')],
   ['an abort', (kv, txid) => kv.begin(txid) && kv.abort(txid)],
   ['an abort of what was never here', (kv, txid) => kv.abort(txid)],
-  ['a settled question', (kv, txid) => kv.settle(txid)],
+  ['a settled question', (kv, txid) => kv.fence(txid)],
   ['a commit of what was never here', (kv, txid) => kv.commitOnePhase(txid)],
   ['a watermark', (kv, txid) => kv.forgetBefore(txidTimeMs(parseTxid(txid)))],
 ])('%s takes room, too: it is stored like all else, and removed from the log', async (_, end) => {

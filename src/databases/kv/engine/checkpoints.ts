@@ -28,7 +28,7 @@ export class Checkpoints {
   }
 
   /** Resolves when memory has room for more committed data. */
-  async room(): Promise<void> {
+  async backpressure(): Promise<void> {
     while (this.#running !== undefined && this.#log.data.bytes >= this.#bytes * BACKLOG_MAX) await this.#running
   }
 

@@ -15,7 +15,7 @@ type Layer = OrderedMap<Buffer | undefined>
  * During a checkpoint, the data to be written is frozen in a second layer below the newest. Readers look there before
  * the store, so it does not matter how much of it the store already has.
  */
-export class Data {
+export class CommittedData {
   readonly store: KvStore
   /** Called when the store can't be read, because a participant with damaged data must stop. */
   onFailure: ((error: KvStoreFailedError) => void) | undefined

@@ -4,7 +4,7 @@ import { CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
 import { TXIDS } from '../../../../lab/support/base/txids.ts'
 import { openOn, settle, type TestParticipant } from '../../../../lab/support/kv/participant.ts'
 import { Prng, type Txid } from '../../../base/index.ts'
-import type { KvParticipant } from './kv-engine.ts'
+import type { KvEngine } from './kv-engine.ts'
 
 type Effects = Readonly<Record<string, string | undefined>>
 
@@ -158,7 +158,7 @@ async function check(disk: MemoryDisk, coordinator: Coordinator, label: string):
 
 type Status = 'inDoubt' | 'committed' | 'aborted' | 'none'
 
-function statusOf(kv: KvParticipant, inDoubt: ReadonlySet<Txid>, txid: Txid): Status {
+function statusOf(kv: KvEngine, inDoubt: ReadonlySet<Txid>, txid: Txid): Status {
   return inDoubt.has(txid) ? 'inDoubt' : kv.evidence(txid)
 }
 
@@ -172,14 +172,14 @@ function allowed({ prepare, decision, done }: Told): readonly Status[] {
 }
 
 /** The keys that a branch in doubt changes can't be read. The reads finish when the branch ends. */
-async function checkLocked(kv: KvParticipant, { effects }: Told, label: string): Promise<void> {
+async function checkLocked(kv: KvEngine, { effects }: Told, label: string): Promise<void> {
   const read: string[] = []
   for (const key of Object.keys(effects)) void kv.get(key).then(() => read.push(key))
   for (let turn = 0; turn < 10; turn++) await Promise.resolve()
   expect(read, `${label}: all of it is locked`).toEqual([])
 }
 
-async function content(kv: KvParticipant): Promise<Record<string, unknown>> {
+async function content(kv: KvEngine): Promise<Record<string, unknown>> {
   const { entries } = await kv.scan()
   return Object.fromEntries(entries.map(({ key, value }) => [key, value]))
 }

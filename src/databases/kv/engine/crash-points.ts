@@ -25,7 +25,7 @@ function recordPoints(record: KvRecord, next?: KvRecord): CallPoints | undefined
     case 'forgotten':
       return around('forgotten')
     case 'refused':
-      // A rollback and an abort before the vote write the same record, so KvParticipant names their points.
+      // A rollback and an abort before the vote write the same record, so KvEngine names their points.
       return record.reason === 'abortedBefore' ? undefined : { txid: record.txid, before: 'kv.refused.before-write' }
     default:
       return undefined

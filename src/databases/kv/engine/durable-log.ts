@@ -1,13 +1,13 @@
 import { assert, deferred } from '../../../base/index.ts'
 import { type Position, Wal, WalClosedError, WalFailedError, type WalOptions } from '../../../wal/index.ts'
 import { rangeSpan } from '../locks/index.ts'
-import { Data } from './committed-data.ts'
+import { CommittedData } from './committed-data.ts'
 import { KvStoreMismatchError } from './errors.ts'
-import { decodeStoreMark, encodeStoreMark } from './mark.ts'
 import { encodeKvRecord, type KvRecord } from './records.ts'
 import { Replay } from './replay.ts'
 import { KvState } from './state.ts'
 import type { KvStore, StoreChange } from './store.ts'
+import { decodeStoreMark, encodeStoreMark } from './store.ts'
 
 export type DurableLogOptions = Omit<WalOptions, 'onRecord'> & {
   readonly store: KvStore
@@ -17,14 +17,14 @@ export type DurableLogOptions = Omit<WalOptions, 'onRecord'> & {
 /** The participant's log with the resulting state. Appends and applies each record in one step. */
 export class DurableLog {
   readonly state: KvState
-  readonly data: Data
+  readonly data: CommittedData
   readonly #uniquePrefixes: readonly string[]
   /** Called after every `append`, to start checkpoints. */
   onAppended: (() => void) | undefined
   #wal: Wal | undefined
   #appendedBytes = 0
 
-  private constructor(data: Data, uniquePrefixes: readonly string[]) {
+  private constructor(data: CommittedData, uniquePrefixes: readonly string[]) {
     this.data = data
     this.state = new KvState(data)
     this.#uniquePrefixes = uniquePrefixes
@@ -36,7 +36,7 @@ export class DurableLog {
    * @throws KvStoreMismatchError, KvRulesChangedError, KvLogMalformedError, and what `Wal.open` throws
    */
   static async open({ store, uniquePrefixes, ...options }: DurableLogOptions): Promise<DurableLog> {
-    const log = new DurableLog(new Data(store), uniquePrefixes)
+    const log = new DurableLog(new CommittedData(store), uniquePrefixes)
     const mark = store.mark === undefined ? undefined : decodeStoreMark(store.mark)
     const replay = new Replay({ state: log.state, uniquePrefixes, mark })
 

@@ -140,6 +140,6 @@ export class KvClosedError extends ConcordatError {
   readonly code = 'KV_CLOSED'
 
   constructor() {
-    super('the participant is closed, so nothing was changed. Open it again with KvParticipant.open()')
+    super('the participant is closed, so nothing was changed. Start it again')
   }
 }

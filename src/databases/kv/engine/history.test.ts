@@ -4,7 +4,7 @@ import { fresh } from '../../../../lab/support/kv/participant.ts'
 import { Prng } from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { KvBranch } from './branch.ts'
-import type { KvParticipant } from './kv-engine.ts'
+import type { KvEngine } from './kv-engine.ts'
 
 const KEYS = [...'abcdef']
 const CLIENTS = 6
@@ -49,12 +49,12 @@ function listed({ entries }: Awaited<ReturnType<KvBranch['scan']>>): string {
 /** A client that runs random transactions, some of which abort, and single reads in between. */
 class Client {
   readonly #prng: Prng
-  readonly #kv: KvParticipant
+  readonly #kv: KvEngine
   readonly #history: History
   readonly #newTxid: () => string
   deadlocks = 0
 
-  constructor(kv: KvParticipant, history: History, seed: number, newTxid: () => string) {
+  constructor(kv: KvEngine, history: History, seed: number, newTxid: () => string) {
     this.#kv = kv
     this.#history = history
     this.#prng = new Prng(seed)

@@ -2,7 +2,7 @@ import { type Txid, txidToBytes } from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import { rangeSpan, type Span } from '../locks/index.ts'
 import { KvInvalidError } from './errors.ts'
-import { encodeValue } from './values.ts'
+import { encodeKvValue } from './values.ts'
 
 /**
  * The format of stored keys. Each character of a stored key is one byte (latin1), so that sorting strings is sorting
@@ -44,7 +44,7 @@ export function userKey(stored: string): string {
 }
 
 /** Keys from `from` on, before `to`, that begin with `prefix`. Each bound is optional. */
-export interface Range {
+export interface KeyRange {
   readonly from?: string | undefined
   readonly to?: string | undefined
   readonly prefix?: string | undefined
@@ -59,10 +59,10 @@ export function checkScanLimit(limit: number): void {
 }
 
 /** The span of stored keys; undefined if no key can be in it. @throws KvInvalidError */
-export function dataSpan({ from = '', to, prefix = '' }: Range): Span | undefined {
+export function dataSpan({ from = '', to, prefix = '' }: KeyRange): Span | undefined {
   const begin = DATA + checkedBytes(prefix, KEY_BYTES_MAX)
   const lower = DATA + checkedBytes(from, KEY_BYTES_MAX)
-  const end = behindPrefix(begin)
+  const end = prefixSuccessor(begin)
   const upper = to === undefined ? end : DATA + checkedBytes(to, KEY_BYTES_MAX)
   const [, first] = [begin, lower].sort() as [string, string]
   const [last] = [end, upper].sort() as [string, string]
@@ -71,7 +71,7 @@ export function dataSpan({ from = '', to, prefix = '' }: Range): Span | undefine
 
 /** @throws KvInvalidError when the value is too large to be unique */
 export function uniqueKey(prefix: string, value: KvValue): string {
-  const stored = encodeValue(value)
+  const stored = encodeKvValue(value)
   if (stored.length > UNIQUE_VALUE_BYTES_MAX) {
     throw new KvInvalidError(
       `a value has ${stored.length} bytes, but the unique rule of ${prefix} allows at most ` +
@@ -110,8 +110,8 @@ function checkedBytes(text: string, bytesMax: number): string {
   return bytes.toString('latin1')
 }
 
-/** The smallest text after all strings with `prefix`. It exists because stored keys begin with a letter. */
-function behindPrefix(prefix: string): string {
+/** The smallest string after all strings with `prefix`. It exists because stored keys begin with a letter. */
+function prefixSuccessor(prefix: string): string {
   const end = prefix.replace(/\xff+$/, '')
   return end.slice(0, -1) + String.fromCharCode(end.charCodeAt(end.length - 1) + 1)
 }

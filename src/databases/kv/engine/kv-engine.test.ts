@@ -2,13 +2,13 @@ import { expect, test } from 'vitest'
 import { TXIDS } from '../../../../lab/support/base/txids.ts'
 import { fresh, isPending, restarted, settle } from '../../../../lab/support/kv/participant.ts'
 import { KvBranchEndedError, KvDeadlockError, KvLockTimeoutError, KvTransactionEndedError } from './errors.ts'
-import type { KvParticipant } from './kv-engine.ts'
+import type { KvEngine } from './kv-engine.ts'
 
 const [T0, T1, T2, T3] = TXIDS as unknown as [string, string, string, string]
 const DONE = { kind: 'done' }
 
 /** Writes and commits the values in one transaction. */
-async function given(kv: KvParticipant, txid: string, values: Record<string, string | number>): Promise<void> {
+async function given(kv: KvEngine, txid: string, values: Record<string, string | number>): Promise<void> {
   const branch = kv.begin(txid)
   for (const [key, value] of Object.entries(values)) await branch.put(key, value)
   expect(await kv.prepare(txid)).toEqual({ kind: 'commit' })

@@ -15,24 +15,24 @@ import type { LockWaitView } from './lock-table.ts'
 import { OpenBranches } from './open-branches.ts'
 import { type KvOptions, limitsOf, rulesOf } from './options.ts'
 import type { PreparedRow } from './records.ts'
-import { type AbortVote, type KvSettled, type KvVote, refusedAfter } from './vote.ts'
+import { type AbortVote, type KvDecisionResult, type KvVote, refusedAfter } from './vote.ts'
 import { Voting } from './voting.ts'
 
 /**
- * The built-in participant: a durable, transactional key-value store.
+ * The engine of the built-in participant: a durable, transactional key-value store.
  *
  * Strict two-phase locking on keys and ranges makes its histories strictly serializable. A vote to commit is on disk,
  * with effects and locks, before it is sent. After a restart, branches in doubt have their locks again before `open`
  * resolves. Each transaction has at most one branch here.
  *
  * @example
- * const kv = await KvParticipant.open({ directory, identity, onFailure: () => process.exit(1) })
+ * const kv = await KvEngine.open({ directory, identity, onFailure: () => process.exit(1) })
  * const branch = kv.begin(txid)
  * await branch.put('seat/7', 'ann')
  * const vote = await kv.prepare(txid)
  * if (vote.kind === 'commit') await kv.commit(txid)   // when the coordinator has decided so
  */
-export class KvParticipant {
+export class KvEngine {
   readonly #log: DurableLog
   readonly #branches: OpenBranches
   readonly #voting: Voting
@@ -61,13 +61,13 @@ export class KvParticipant {
    * @throws KvInvalidError, KvStoreMismatchError, KvStoreFailedError, KvRulesChangedError, KvLogMalformedError, and
    * what `Wal.open` throws
    */
-  static async open(options: KvOptions): Promise<KvParticipant> {
+  static async open(options: KvOptions): Promise<KvEngine> {
     const { directory, disk = nodeDisk, onFailure } = options
     const { segmentBytesMax } = limitsOf(options)
     const unique = rulesOf(options).filter(({ kind }) => kind === 'unique')
     const uniquePrefixes = [...new Set(unique.map(({ prefix }) => prefixKey(prefix)))]
     const store = withPoints(options.store ?? (await LmdbStore.open(join(directory, 'data'))), STORE_POINTS)
-    let kv: KvParticipant | undefined
+    let kv: KvEngine | undefined
     let opened: DurableLog | undefined
     let failed = false
     const fail = (error: Error): void => {
@@ -80,8 +80,8 @@ export class KvParticipant {
       const ours = { disk, directory: `${directory}/log`, segmentBytesMax, store, uniquePrefixes, onFailure: fail }
       opened = await DurableLog.open({ ...options, ...ours })
       hit('kv.start.log-read')
-      kv = new KvParticipant(withPoints(opened, LOG_POINTS), options, fail)
-      kv.#branches.takeBack(opened.state.inDoubt.values())
+      kv = new KvEngine(withPoints(opened, LOG_POINTS), options, fail)
+      kv.#branches.restoreLocks(opened.state.inDoubt.values())
       hit('kv.start.locked')
       return kv
     } catch (error) {
@@ -123,7 +123,7 @@ export class KvParticipant {
    */
   async prepare(txid: string): Promise<KvVote> {
     const id = parseTxid(txid)
-    await this.#checkpoints.room()
+    await this.#checkpoints.backpressure()
     this.#checkUsable()
     const known = this.#voting.known(id)
     if (known !== undefined) return known
@@ -139,7 +139,7 @@ export class KvParticipant {
    */
   async commitOnePhase(txid: string): Promise<{ readonly kind: 'done' } | AbortVote> {
     const id = parseTxid(txid)
-    await this.#checkpoints.room()
+    await this.#checkpoints.backpressure()
     this.#checkUsable()
     if (this.#log.state.inDoubt.has(id)) throw new KvTransactionEndedError(id, 'has voted here')
     const known = await this.#voting.known(id)
@@ -148,9 +148,9 @@ export class KvParticipant {
       return { kind: 'done' }
     }
     if (known !== undefined) return known.kind === 'abort' ? known : { kind: 'done' }
-    const judged = this.#voting.judge(id)
-    if (judged.kind !== 'row') return judged.kind === 'abort' ? judged : { kind: 'done' }
-    await this.#log.append({ kind: 'prepared', row: judged.row }, { kind: 'committed', txid: id })
+    const evaluated = this.#voting.evaluate(id)
+    if (evaluated.kind !== 'row') return evaluated.kind === 'abort' ? evaluated : { kind: 'done' }
+    await this.#log.append({ kind: 'prepared', row: evaluated.row }, { kind: 'committed', txid: id })
     // Release the locks only now: until this decision is on disk, a crash undoes it, so no reader may see the effects.
     this.#branches.release(id, 'is committed')
     return { kind: 'done' }
@@ -160,7 +160,7 @@ export class KvParticipant {
    * Commits a prepared branch. Resolves when that is on disk; idempotent.
    * @throws WalFailedError: repeat it after the restart
    */
-  async commit(txid: string): Promise<KvSettled> {
+  async commit(txid: string): Promise<KvDecisionResult> {
     this.#checkUsable()
     const id = parseTxid(txid)
     const { state } = this.#log
@@ -175,7 +175,7 @@ export class KvParticipant {
    * Aborts a branch, before or after its vote. Resolves when it is on disk that the transaction never commits here, so
    * that late calls and PREPAREs are refused. Idempotent.
    */
-  async abort(txid: string): Promise<KvSettled> {
+  async abort(txid: string): Promise<KvDecisionResult> {
     this.#checkUsable()
     const id = parseTxid(txid)
     const { state } = this.#log
@@ -215,16 +215,16 @@ export class KvParticipant {
 
   /**
    * The outcome of a one-phase transaction, for a caller that lost the answer. If it has not committed yet, this call
-   * prevents it for good. `unknown`: it is in doubt, or its outcome is forgotten.
+   * fences it, so that it never commits. `unknown`: it is in doubt, or its outcome is forgotten.
    */
-  async settle(txid: string): Promise<'committed' | 'aborted' | 'unknown'> {
+  async fence(txid: string): Promise<'committed' | 'aborted' | 'unknown'> {
     this.#checkUsable()
     const id = parseTxid(txid)
     // P4: after its vote, only the coordinators can end the branch.
     if (this.#log.state.inDoubt.has(id)) return 'unknown'
-    const settled = await this.abort(id)
-    if (settled.kind === 'done') return 'aborted'
-    if (settled.known !== 'committed') return 'unknown'
+    const result = await this.abort(id)
+    if (result.kind === 'done') return 'aborted'
+    if (result.known !== 'committed') return 'unknown'
     // Wait until the commit is on disk before reporting it.
     return (await this.commit(id)).kind === 'done' ? 'committed' : 'unknown'
   }
@@ -271,16 +271,16 @@ export class KvParticipant {
 
   /**
    * A key's last committed value, read in its own transaction. Waits for transactions that have written the key.
-   * @param room see KvBranch
+   * @param permit see KvBranch
    * @throws KvLockTimeoutError, KvDeadlockError: try again
    */
-  get(key: string, room?: () => Promise<void>): Promise<KvValue | undefined> {
-    return this.#alone((branch) => branch.get(key, room))
+  get(key: string, permit?: () => Promise<void>): Promise<KvValue | undefined> {
+    return this.#autocommit((branch) => branch.get(key, permit))
   }
 
   /** A consistent read of a range, in its own transaction. @throws KvLockTimeoutError, KvDeadlockError: try again */
-  scan(options: ScanOptions = {}, room?: () => Promise<void>): Promise<ScanResult> {
-    return this.#alone((branch) => branch.scan(options, room))
+  scan(options: ScanOptions = {}, permit?: () => Promise<void>): Promise<ScanResult> {
+    return this.#autocommit((branch) => branch.scan(options, permit))
   }
 
   /** Writes all committed data to the store, which shortens the log and the next start. */
@@ -328,7 +328,7 @@ export class KvParticipant {
   }
 
   /** Runs a read as its own transaction, so that it queues for locks and takes part in deadlock detection. */
-  async #alone<T>(read: (branch: KvBranch) => Promise<T>): Promise<T> {
+  async #autocommit<T>(read: (branch: KvBranch) => Promise<T>): Promise<T> {
     this.#checkUsable()
     const branch = this.#branches.open(makeTxid(this.#clock.wallMs(), this.#random()), 0)
     try {

@@ -68,9 +68,7 @@ export class LockTable {
     return waiting
   }
 
-  /**
-   * Releases all locks of a transaction, and rejects its waiting requests with `error`.
-   */
+  /** Releases all locks of a transaction, and rejects its waiting requests with `error`. */
   release(owner: Txid, error: ConcordatError): void {
     this.#carryOut(this.#remove(owner, error))
   }
@@ -98,9 +96,7 @@ export class LockTable {
     return this.#locks.waitersFor(owner)
   }
 
-  /**
-   * The requests that have been waiting since `beforeMs` (monotonic) or longer, oldest first, with their blockers.
-   */
+  /** The requests that have been waiting since `beforeMs` (monotonic) or longer, oldest first, with their blockers. */
   waitsSince(beforeMs: number): LockWaitView[] {
     const old = [...this.#waits].filter(([, { sinceMs }]) => sinceMs <= beforeMs)
     return old.map(([wait, { owner }]) => ({ txid: owner, wait, blockers: this.#graph.blockersOf(owner) }))

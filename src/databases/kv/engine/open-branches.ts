@@ -1,17 +1,17 @@
 import { assert, type Clock, parseBranchId, type Txid } from '../../../base/index.ts'
 import type { Rule } from '../constraints/index.ts'
 import { KvBranch } from './branch.ts'
-import type { Data } from './committed-data.ts'
+import type { CommittedData } from './committed-data.ts'
 import { KvBranchEndedError, KvBusyError, KvLogMalformedError } from './errors.ts'
 import { LockTable } from './lock-table.ts'
 import type { PreparedRow } from './records.ts'
-import { effectBytes } from './row-size.ts'
+import { effectBytes } from './records.ts'
 
 /** Approximate memory of a lock besides its span: measured 0.7 KiB. */
 const LOCK_MEMORY_BYTES = 1024
 
 export interface OpenBranchesOptions {
-  readonly data: Data
+  readonly data: CommittedData
   readonly rules: readonly Rule[]
   readonly branchBytesMax: number
   readonly openBytesMax: number
@@ -52,7 +52,7 @@ export class OpenBranches {
    * Restores the locks of branches in doubt at the start, before any other request.
    * @throws KvLogMalformedError if they conflict with each other
    */
-  takeBack(rows: Iterable<PreparedRow>): void {
+  restoreLocks(rows: Iterable<PreparedRow>): void {
     for (const { txid, locks, effects } of rows) {
       this.#wrote(
         txid,

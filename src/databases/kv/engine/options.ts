@@ -30,15 +30,15 @@ export interface KvOptions {
    * commit are in doubt after the restart.
    */
   readonly onFailure: (error: Error) => void
-  /** Default: the machine's. */
+  /** Default: the real one. */
   readonly disk?: Disk
   /** Default: LMDB, for which the package `lmdb` must be installed. It is closed with the participant. */
   readonly store?: KvStore | undefined
-  /** Default: the machine's. */
+  /** Default: the real one. */
   readonly clock?: Clock
   /** See WalOptions. */
   readonly defer?: (task: () => void) => void
-  /** 16 random bytes. Default: from the machine's secure generator. */
+  /** 16 random bytes. Default: `crypto.randomBytes`. */
   readonly random?: () => Uint8Array
 }
 
@@ -50,7 +50,7 @@ export const KV_ENGINE_LIMITS = {
   segmentBytesMax: 16 * 1024 * 1024,
 }
 
-/** The options that are numbers, with their defaults. @throws KvInvalidError */
+/** The numeric options, with their defaults. @throws KvInvalidError */
 export function limitsOf(options: KvOptions): typeof KV_ENGINE_LIMITS {
   const limits = { ...KV_ENGINE_LIMITS }
   for (const name of Object.keys(limits) as (keyof typeof limits)[]) {

@@ -17,7 +17,7 @@ import {
   u32,
   u53,
 } from '../../../base/index.ts'
-import { type HeldLock, keySpan, rangeSpan, type Span } from '../locks/index.ts'
+import { type HeldLock, keySpan, rangeSpan, type Span, spanBytes } from '../locks/index.ts'
 import { KvLogMalformedError } from './errors.ts'
 
 /**
@@ -25,7 +25,7 @@ import { KvLogMalformedError } from './errors.ts'
  * is a u16 length and its bytes.
  *
  *     head       | format u8 = 1 | prefixes of the unique rules: count u8, then a key each |
- *     prepared   | txid 16 | branch u8 | prepared at u53, ms since 1970, for people |
+ *     prepared   | txid 16 | branch u8 | prepared at u53, ms since 1970, for display |
  *                | locks: count u32, then each  | mode u8: 0 shared, 1 exclusive | form u8 | from key | to key, if form is 1 |
  *                | effects: count u32, then each | key | put u8: 0 removes, 1 puts | value, if put: length u32, bytes |
  *     inDoubt    | as prepared |
@@ -46,7 +46,7 @@ import { KvLogMalformedError } from './errors.ts'
  * the data. Repeating them is harmless, because all later effects follow. Outcomes, refusals and the watermark become
  * keys of the data. At the end, before any request is accepted, branches in doubt get their locks back.
  */
-export const RecordType = {
+export const KvRecordType = {
   head: 1,
   prepared: 2,
   inDoubt: 3,
@@ -56,7 +56,7 @@ export const RecordType = {
   forgotten: 7,
 } as const
 
-export const FORMAT = 1
+export const KV_LOG_FORMAT = 1
 
 /** Why a branch that has not voted commit never will. The numbers are on disk. */
 export const RefusalNumber = {
@@ -153,7 +153,7 @@ const row = record<PreparedRow>((read) => ({
 
 const LAYOUTS: { readonly [Kind in KvRecord['kind']]: Field<KvRecord> } = {
   head: inFormat(
-    FORMAT,
+    KV_LOG_FORMAT,
     record((read) => ({ kind: 'head', uniquePrefixes: read(keys) })),
   ),
   prepared: record((read) => ({ kind: 'prepared', row: read(row) })),
@@ -165,13 +165,13 @@ const LAYOUTS: { readonly [Kind in KvRecord['kind']]: Field<KvRecord> } = {
 }
 
 export function encodeKvRecord(given: KvRecord): { readonly type: number; readonly payload: Buffer } {
-  return { type: RecordType[given.kind], payload: encodeField(LAYOUTS[given.kind], given) }
+  return { type: KvRecordType[given.kind], payload: encodeField(LAYOUTS[given.kind], given) }
 }
 
 /** @throws KvLogMalformedError if the record is malformed */
 export function decodeKvRecord(type: number, payload: Uint8Array): KvRecord {
   try {
-    const kind = (Object.keys(RecordType) as KvRecord['kind'][]).find((each) => RecordType[each] === type)
+    const kind = (Object.keys(KvRecordType) as KvRecord['kind'][]).find((each) => KvRecordType[each] === type)
     if (kind === undefined) throw new CodecError('the type is unknown')
     return decodeField(LAYOUTS[kind], payload)
   } catch (error) {
@@ -185,4 +185,20 @@ export function refusalReasonOf(number: number): KvRefusalReason {
   const found = Object.entries(RefusalNumber).find(([, value]) => value === number)
   if (found === undefined) throw new CodecError(`a refusal of the unknown kind ${number}`)
   return found[0] as KvRefusalReason
+}
+
+/** Largest size of a lock in a record, besides its span. */
+export const LOCK_BYTES = 6
+
+/** Size of an effect in a record. @param length of the value; undefined if it removes the key */
+export function effectBytes(key: string, length: number | undefined): number {
+  return 7 + key.length + (length ?? 0)
+}
+
+/** Upper bound of a row's size in the log. */
+export function rowBytes({ locks, effects }: PreparedRow): number {
+  let bytes = 40
+  for (const { span } of locks) bytes += LOCK_BYTES + spanBytes(span)
+  for (const { key, value } of effects) bytes += effectBytes(key, value?.length)
+  return bytes
 }

@@ -1,8 +1,8 @@
 import type { StoredRecord, Wal } from '../../../wal/index.ts'
 import { KvRulesChangedError, KvStoreMismatchError } from './errors.ts'
-import type { StoreMark } from './mark.ts'
 import { decodeKvRecord } from './records.ts'
 import type { KvState } from './state.ts'
+import type { StoreMark } from './store.ts'
 
 export interface ReplayOptions {
   readonly state: KvState
@@ -33,7 +33,7 @@ export class Replay {
     const record = decodeKvRecord(type, payload)
     if (!this.#begun && (record.kind !== 'head' || position !== (mark?.position ?? position))) throw mismatch(mark)
     this.#begun = true
-    if (record.kind === 'head' && !sameTexts(record.uniquePrefixes, uniquePrefixes)) {
+    if (record.kind === 'head' && !sameStrings(record.uniquePrefixes, uniquePrefixes)) {
       throw new KvRulesChangedError(record.uniquePrefixes, uniquePrefixes)
     }
     state.apply(record)
@@ -54,6 +54,6 @@ function mismatch(mark: StoreMark | undefined): KvStoreMismatchError {
       )
 }
 
-function sameTexts(a: readonly string[], b: readonly string[]): boolean {
+function sameStrings(a: readonly string[], b: readonly string[]): boolean {
   return a.length === b.length && a.every((text) => b.includes(text))
 }

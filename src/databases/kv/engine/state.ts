@@ -1,5 +1,5 @@
 import { assert, type Txid, txidTimeMs, unreachable } from '../../../base/index.ts'
-import type { Data } from './committed-data.ts'
+import type { CommittedData } from './committed-data.ts'
 import { KvLogMalformedError } from './errors.ts'
 import { outcomeKey, WATERMARK_KEY } from './keys.ts'
 import { type KvRecord, type KvRefusalReason, type PreparedRow, RefusalNumber, refusalReasonOf } from './records.ts'
@@ -22,11 +22,11 @@ const ABORTED = 101
  * is appended and when it is replayed after a start, so both give the same state.
  */
 export class KvState {
-  readonly #data: Data
+  readonly #data: CommittedData
   readonly #inDoubt = new Map<Txid, PreparedRow>()
   #watermarkMs: number
 
-  constructor(data: Data) {
+  constructor(data: CommittedData) {
     this.#data = data
     this.#watermarkMs = data.get(WATERMARK_KEY)?.readUIntBE(0, 6) ?? 0
   }
@@ -56,7 +56,7 @@ export class KvState {
       case 'head':
         return
       case 'prepared':
-        if (this.#inDoubt.has(record.row.txid)) throw unfit(record.kind, record.row.txid, 'is in doubt already')
+        if (this.#inDoubt.has(record.row.txid)) throw contradiction(record.kind, record.row.txid, 'is in doubt already')
         this.#inDoubt.set(record.row.txid, record.row)
         return
       case 'inDoubt':
@@ -69,7 +69,7 @@ export class KvState {
         this.#taken(record.txid, record.kind)
         return this.#keepOutcome(record.txid, ABORTED)
       case 'refused':
-        if (this.#inDoubt.has(record.txid)) throw unfit(record.kind, record.txid, 'is in doubt')
+        if (this.#inDoubt.has(record.txid)) throw contradiction(record.kind, record.txid, 'is in doubt')
         return this.#keepOutcome(record.txid, RefusalNumber[record.reason])
       case 'forgotten':
         return this.#raiseWatermark(record.beforeMs)
@@ -80,14 +80,14 @@ export class KvState {
 
   #taken(txid: Txid, kind: KvRecord['kind']): PreparedRow {
     const row = this.#inDoubt.get(txid)
-    if (row === undefined) throw unfit(kind, txid, 'is not in doubt')
+    if (row === undefined) throw contradiction(kind, txid, 'is not in doubt')
     this.#inDoubt.delete(txid)
     return row
   }
 
-  #keepOutcome(txid: Txid, word: number): void {
-    assert(word > 0 && word < 256, 'an outcome is one byte')
-    this.#data.apply([{ key: outcomeKey(txid), value: Buffer.from([word]) }])
+  #keepOutcome(txid: Txid, code: number): void {
+    assert(code > 0 && code < 256, 'an outcome is one byte')
+    this.#data.apply([{ key: outcomeKey(txid), value: Buffer.from([code]) }])
   }
 
   #raiseWatermark(beforeMs: number): void {
@@ -99,6 +99,6 @@ export class KvState {
   }
 }
 
-function unfit(kind: string, txid: Txid, what: string): KvLogMalformedError {
+function contradiction(kind: string, txid: Txid, what: string): KvLogMalformedError {
   return new KvLogMalformedError(`there is a "${kind}" record for ${txid}, which ${what}`)
 }

@@ -1,4 +1,6 @@
+import { CodecError, decodeField, encodeField, inFormat, record, text, u53 } from '../../../base/index.ts'
 import type { Span } from '../locks/index.ts'
+import { KvStoreFailedError } from './errors.ts'
 
 /**
  * Changes to store. A store may write them in several steps, but must write the mark last: a crash in between may leave
@@ -19,7 +21,7 @@ export interface StoreChange {
  * some of that.
  *
  * Reads are synchronous and see all finished writes. During a write they may see any part of it, which does not matter,
- * because readers find that data in memory first (see Data). Only one write at a time, and only one process.
+ * because readers find that data in memory first (see CommittedData). Only one write at a time, and only one process.
  */
 export interface KvStore {
   /** The mark of the last write; undefined for a new store. */
@@ -34,4 +36,32 @@ export interface KvStore {
    */
   write(change: StoreChange): Promise<void>
   close(): Promise<void>
+}
+
+/** The store's mark: how much of the log the store contains. */
+export interface StoreMark {
+  /** The log's store id. */
+  readonly storeId: string
+  /** The position of the checkpoint's head. The store has everything that was committed before it. */
+  readonly position: number
+}
+
+/** `| format u8 = 1 | position u53 | store id of the log: length u16, text |` */
+const mark = inFormat(
+  1,
+  record<StoreMark>((read) => ({ position: read(u53), storeId: read(text) })),
+)
+
+export function encodeStoreMark(given: StoreMark): Buffer {
+  return encodeField(mark, given)
+}
+
+/** @throws KvStoreFailedError if it is malformed */
+export function decodeStoreMark(bytes: Buffer): StoreMark {
+  try {
+    return decodeField(mark, bytes)
+  } catch (error) {
+    if (!(error instanceof CodecError)) throw error
+    throw new KvStoreFailedError(`its mark can't be read: ${error.message}`, { cause: error })
+  }
 }

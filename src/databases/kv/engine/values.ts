@@ -11,7 +11,7 @@ import { KvInvalidError, KvLogMalformedError } from './errors.ts'
 const Kind = { bytes: 1, text: 2, number: 3 } as const
 
 /** Encodes a value for storage. @throws KvInvalidError */
-export function encodeValue(value: KvValue): Buffer {
+export function encodeKvValue(value: KvValue): Buffer {
   if (value instanceof Uint8Array) return Buffer.concat([Buffer.from([Kind.bytes]), value])
   if (typeof value === 'string') {
     if (/\p{Surrogate}/u.test(value)) {
@@ -30,7 +30,7 @@ export function encodeValue(value: KvValue): Buffer {
 }
 
 /** Decodes a stored value into its own memory. */
-export function decodeValue(stored: Buffer): KvValue {
+export function decodeKvValue(stored: Buffer): KvValue {
   const kind = stored[0]
   switch (kind) {
     case Kind.bytes:

@@ -27,7 +27,7 @@ export type KvAbortReason =
   | 'diskFull'
 
 /** The result of a decision. */
-export type KvSettled =
+export type KvDecisionResult =
   /** Carried out and on disk; repeats get the same answer. */
   | { readonly kind: 'done' }
   /** Not carried out. `known` says how the branch ended, as far as this participant knows. */
@@ -59,7 +59,7 @@ export function voteAfter(txid: Txid, outcome: RecordedOutcome): KvVote {
 }
 
 /** The result of a decision that contradicts how the branch ended. */
-export function refusedAfter(outcome: RecordedOutcome | undefined): KvSettled {
+export function refusedAfter(outcome: RecordedOutcome | undefined): KvDecisionResult {
   if (outcome === undefined) return { kind: 'refused', known: 'nothing' }
   return { kind: 'refused', known: outcome.kind === 'refused' ? 'aborted' : outcome.kind }
 }

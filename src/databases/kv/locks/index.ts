@@ -1,3 +1,4 @@
+/** Strict two-phase locking on keys and ranges. Pure. */
 export { type LockEffect, LockManager } from './lock-manager.ts'
 export type { HeldLock, LockMode, LockSize } from './lock-request.ts'
 export { OrderedMap } from './ordered-map.ts'

@@ -1,5 +1,4 @@
 import { assert, type Txid } from '../../../base/index.ts'
-import { checkLocks } from './lock-invariants.ts'
 import {
   conflict,
   type HeldLock,
@@ -9,7 +8,7 @@ import {
   type LockSize,
   type Owner,
 } from './lock-request.ts'
-import { covers, type Span, SpanIndex, spanBytes } from './span.ts'
+import { type Span, SpanIndex, spanBytes, spanCovers } from './span.ts'
 
 /** The result of an event. */
 export type LockEffect =
@@ -166,7 +165,7 @@ export class LockManager {
 
   #holds(owner: Txid, span: Span, mode: LockMode): boolean {
     for (const lock of this.#held.overlapping(span)) {
-      if (lock.owner !== owner || !covers(lock.span, span)) continue
+      if (lock.owner !== owner || !spanCovers(lock.span, span)) continue
       if (mode === 'shared' || lock.mode === 'exclusive') return true
     }
     return false
@@ -209,7 +208,7 @@ export class LockManager {
     const owner = this.#ownerOf(lock.owner)
     // The new lock replaces the ones that it covers: the shared lock after an upgrade, single keys after their range.
     for (const own of this.#held.overlapping(lock.span)) {
-      if (own.owner !== lock.owner || !covers(lock.span, own.span)) continue
+      if (own.owner !== lock.owner || !spanCovers(lock.span, own.span)) continue
       if (lock.mode === 'shared' && own.mode === 'exclusive') continue
       this.#held.remove(own)
       owner.held.delete(own)
@@ -246,3 +245,25 @@ export class LockManager {
 }
 
 const NOTHING: Owner = { held: new Set(), waiting: new Set(), bytes: 0 }
+
+/** Checks the invariants of a LockManager. Slow, so only for tests. @throws InvariantError */
+export function checkLocks(owners: readonly Owner[], size: LockSize): void {
+  const held = owners.flatMap((owner) => [...owner.held])
+  const waiting = owners.flatMap((owner) => [...owner.waiting])
+  const bytes = held.reduce((sum, { span }) => sum + spanBytes(span), 0)
+  assert(size.locks === held.length && size.bytes === bytes, 'the size is the sum of all locks')
+  for (const [index, lock] of held.entries()) {
+    for (const other of held.slice(index + 1)) assert(!conflict(lock, other), 'no two locks conflict')
+  }
+  for (const request of waiting) {
+    const reasons = new Set(held.filter((lock) => conflict(lock, request)).map(({ owner }) => owner))
+    for (const other of request.ahead) {
+      assert(waiting.includes(other) && other.order < request.order, 'a request ahead came earlier, and waits')
+      assert(conflict(other, request), 'only conflicting requests are ahead')
+      reasons.add(other.owner)
+    }
+    assert(reasons.size > 0, 'a waiting request has a reason')
+    const same = reasons.size === request.blockers.size && [...reasons].every((owner) => request.blockers.has(owner))
+    assert(same, 'the blockers are the reasons')
+  }
+}

@@ -31,7 +31,7 @@ export function overlap(a: Span, b: Span): boolean {
 }
 
 /** Whether every key of `inner` is in `outer`. */
-export function covers(outer: Span, inner: Span): boolean {
+export function spanCovers(outer: Span, inner: Span): boolean {
   if (inner.from < outer.from) return false
   return outer.to === undefined || (inner.to !== undefined && inner.to <= outer.to)
 }

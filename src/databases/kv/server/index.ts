@@ -1,5 +1,5 @@
-export { KvBranchRegistry } from './kv-branch-registry.ts'
+/** Serves the connections and sessions of applications. */
+export { KV_LISTENER_LIMITS, KvBranchRegistry, type KvListenerLimits } from './kv-branch-registry.ts'
 export { listenForKv } from './kv-listener.ts'
 export { KvSession } from './kv-session.ts'
-export { KV_LISTENER_LIMITS, type KvListenerLimits } from './options.ts'
 export { refusalOfVote } from './refusals.ts'

@@ -7,10 +7,9 @@ import { parseBranchId, parseClusterId, type Txid } from '../../../base/index.ts
 import { formatBranchTicket } from '../../../protocol/index.ts'
 import { KvStoreFailedError } from '../engine/errors.ts'
 import type { KvAnswer, KvRequest, KvStatement } from '../wire/index.ts'
-import { KvBranchRegistry } from './kv-branch-registry.ts'
+import { KV_LISTENER_LIMITS, KvBranchRegistry, type KvListenerLimits } from './kv-branch-registry.ts'
 import { AnswerLostError, KvSession } from './kv-session.ts'
-import { KV_LISTENER_LIMITS, type KvListenerLimits } from './options.ts'
-import { AnswerRoom } from './read-throttle.ts'
+import { ReadThrottle } from './read-throttle.ts'
 
 const [A, B, C] = TXIDS as [Txid, Txid, Txid]
 const clusterId = parseClusterId('trips')
@@ -205,9 +204,9 @@ test('P7: a waiting call does not keep out the commit or the abort that it waits
 test('P7: a reader that does not take its answers loses its branch, and with it its locks', async () => {
   await begin(one, A)
   await work(one, A, put('a', 1))
-  const room = new AnswerRoom(at.clock, () => 16 * 1024 * 1024)
-  const reading = one.call({ kind: 'work', txid: A, statement: get('b') }, 10, room.place().enter)
-  const alone = two.call({ kind: 'alone', txid: B, statement: get('c') }, 10, room.place().enter)
+  const room = new ReadThrottle(at.clock, () => 16 * 1024 * 1024)
+  const reading = one.call({ kind: 'work', txid: A, statement: get('b') }, 10, room.slot().enter)
+  const alone = two.call({ kind: 'alone', txid: B, statement: get('c') }, 10, room.slot().enter)
   expect(await isPending(reading)).toBe(true)
   at.clock.leap(5_000)
   expect(await reading).toMatchObject({ kind: 'refused', code: 'KV_BUSY', retryable: true })

@@ -9,10 +9,9 @@ import {
 } from '../../../base/index.ts'
 import { parseBranchTicket } from '../../../protocol/index.ts'
 import type { KvBranch } from '../engine/branch.ts'
-import type { KvParticipant } from '../engine/kv-engine.ts'
+import type { KvEngine } from '../engine/kv-engine.ts'
 import type { KvRefusal } from '../wire/index.ts'
-import type { KvListenerLimits } from './options.ts'
-import { busy } from './refusals.ts'
+import { busyRefusal } from './refusals.ts'
 
 /** How often to look for expired branches. */
 const SCAN_MS = 500
@@ -20,11 +19,30 @@ const SCAN_MS = 500
 const REASONS_MAX = 10_000
 
 /** The branch of a statement outside of transactions, and its time limit. */
-const ALONE = parseBranchId(0)
-const ALONE_MS = 60_000
+const AUTOCOMMIT_BRANCH = parseBranchId(0)
+const AUTOCOMMIT_TIMEOUT_MS = 60_000
+
+/** Limits of a key-value store's port. */
+export interface KvListenerLimits {
+  /** Open branches. Default 10,000. */
+  readonly branchesMax: number
+  /** Unanswered begins and statements of one connection. Messages that end a transaction don't count. Default 1,000. */
+  readonly callsMax: number
+  /** Bytes of all unanswered begins and statements. Default 64 MiB. */
+  readonly callBytesMax: number
+  /** How long after its deadline a branch without PREPARE is rolled back, in ms. Default 10,000. */
+  readonly slackMs: number
+}
+
+export const KV_LISTENER_LIMITS: KvListenerLimits = {
+  branchesMax: 10_000,
+  callsMax: 1_000,
+  callBytesMax: 64 * 1024 * 1024,
+  slackMs: 10_000,
+}
 
 export interface KvBranchRegistryParts {
-  readonly kv: KvParticipant
+  readonly kv: KvEngine
   readonly name: string
   readonly clusterId: ClusterId
   readonly clock: Clock
@@ -32,7 +50,7 @@ export interface KvBranchRegistryParts {
   /** The answer to `status`. */
   readonly status: () => object
   /** Called with the txid of each new branch. */
-  readonly heard?: (txid: Txid) => void
+  readonly onBegin?: (txid: Txid) => void
 }
 
 /** An open branch with its session and queue. */
@@ -72,7 +90,7 @@ export class KvBranchRegistry {
   }
 
   /** Rolls back the open branches of a session that has ended. */
-  leave(session: object): void {
+  endSession(session: object): void {
     for (const work of [...this.#open.values()]) {
       if (work.session === session) this.#rollBack(work, 'its connection to the application ended')
     }
@@ -87,17 +105,17 @@ export class KvBranchRegistry {
   }
 
   /** Opens the branch of a single statement. @throws KvTransactionEndedError */
-  beginAlone(session: object, txid: Txid): KvRefusal | undefined {
-    return this.#admit(session, txid, ALONE, ALONE_MS)
+  beginAutocommit(session: object, txid: Txid): KvRefusal | undefined {
+    return this.#admit(session, txid, AUTOCOMMIT_BRANCH, AUTOCOMMIT_TIMEOUT_MS)
   }
 
   #admit(session: object, txid: Txid, branchId: BranchId, timeoutMs: number): KvRefusal | undefined {
-    const { kv, clock, limits, heard } = this.parts
-    if (this.#isClosing) return busy('it is closing')
-    if (kv.spaceLow) return busy('its disk is nearly full')
-    if (this.#open.size >= limits.branchesMax) return busy(`${limits.branchesMax} branches are open`)
+    const { kv, clock, limits, onBegin } = this.parts
+    if (this.#isClosing) return busyRefusal('it is closing')
+    if (kv.spaceLow) return busyRefusal('its disk is nearly full')
+    if (this.#open.size >= limits.branchesMax) return busyRefusal(`${limits.branchesMax} branches are open`)
     if (this.#open.has(txid)) return begunTwice(txid)
-    heard?.(txid)
+    onBegin?.(txid)
     const branch = kv.begin(txid, branchId)
     const dueMs = clock.monotonicMs() + timeoutMs + limits.slackMs
     this.#open.set(txid, { txid, branchId, branch, session, dueMs, queued: 0, tail: Promise.resolve() })
@@ -133,7 +151,7 @@ export class KvBranchRegistry {
   }
 
   /** Removes a branch that has voted or ended. */
-  over(txid: Txid): void {
+  remove(txid: Txid): void {
     this.#open.delete(txid)
   }
 
@@ -144,7 +162,7 @@ export class KvBranchRegistry {
   }
 
   /** Remembers why a transaction can't commit, for `explain`. */
-  note(txid: Txid, reason: KvRefusal): void {
+  recordReason(txid: Txid, reason: KvRefusal): void {
     if (this.#reasons.has(txid)) return
     this.#reasons.set(txid, reason)
   }
@@ -178,7 +196,7 @@ export class KvBranchRegistry {
     // If it has just voted, only the coordinators can end it.
     if (!this.parts.kv.rollBack(txid, `was rolled back: ${why}`)) return false
     const message = `the branch of ${txid} was rolled back: ${why}. Begin a new transaction`
-    this.note(txid, { kind: 'refused', code: 'KV_BRANCH_LOST', message, retryable: true })
+    this.recordReason(txid, { kind: 'refused', code: 'KV_BRANCH_LOST', message, retryable: true })
     return true
   }
 }

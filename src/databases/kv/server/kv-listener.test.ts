@@ -15,9 +15,8 @@ import {
   type Welcome,
 } from '../../../protocol/wire/index.ts'
 import { decodeAnswer, encodeRequest, type KvAnswer, type KvRequest } from '../wire/index.ts'
-import { KvBranchRegistry } from './kv-branch-registry.ts'
+import { KV_LISTENER_LIMITS, KvBranchRegistry } from './kv-branch-registry.ts'
 import { listenForKv } from './kv-listener.ts'
-import { KV_LISTENER_LIMITS } from './options.ts'
 
 const [A] = TXIDS as [Txid]
 const PORT = 7500

@@ -15,8 +15,8 @@ import {
 import { decodeRequest, encodeAnswer, type KvAnswer } from '../wire/index.ts'
 import type { KvBranchRegistry } from './kv-branch-registry.ts'
 import { KvSession } from './kv-session.ts'
-import { AnswerRoom } from './read-throttle.ts'
-import { refusalOf } from './refusals.ts'
+import { ReadThrottle } from './read-throttle.ts'
+import { refusalOfError } from './refusals.ts'
 
 /** After three missed heartbeats, the connection ends and its branches are rolled back. */
 export const KV_CONNECTION_LIMITS: Partial<ConnectionLimits> = { heartbeatMs: 2_000 }
@@ -30,7 +30,10 @@ export interface KvListenerParts extends Pick<ListenerOptions, 'network' | 'host
   readonly incarnation: number
 }
 
-/** Accepts connections of applications to a key-value store. @throws ConnectFailedError if the port is not available, TlsFailedError */
+/**
+ * Accepts connections of applications to a key-value store. @throws ConnectFailedError if the port is not available,
+ * TlsFailedError
+ */
 export function listenForKv({ branches, incarnation, ...port }: KvListenerParts): Promise<Listener> {
   const { name, clusterId, clock } = branches.parts
   const node = { nodeId: NODE_ID, storeId: name, durableIndex: 0, run: { incarnation, doubtful: false } }
@@ -39,12 +42,12 @@ export function listenForKv({ branches, incarnation, ...port }: KvListenerParts)
     clusterId,
     clock,
     limits: KV_CONNECTION_LIMITS,
-    accept: (hello) => objectionTo(hello, name) ?? welcomeOf({ clusterId, node }),
-    onConnection: (connection) => new KvConnection(connection, new KvSession(branches), clock),
+    accept: (hello) => rejectionFor(hello, name) ?? welcomeOf({ clusterId, node }),
+    onConnection: (connection) => new AcceptedConnection(connection, new KvSession(branches), clock),
   })
 }
 
-function objectionTo({ role, name }: Hello, ours: string): Rejected | undefined {
+function rejectionFor({ role, name }: Hello, ours: string): Rejected | undefined {
   if (role !== 'kv') {
     const message = `this is the key-value store ${ours}, not a coordinator; use the coordinators' addresses for a ${role}`
     return { kind: 'rejected', code: RejectionCode.wrongService, message }
@@ -56,20 +59,20 @@ function objectionTo({ role, name }: Hello, ours: string): Rejected | undefined 
 }
 
 /** One connection of an application. */
-class KvConnection {
+class AcceptedConnection {
   readonly #connection: Connection
   readonly #session: KvSession
-  readonly #room: AnswerRoom
+  readonly #throttle: ReadThrottle
 
   constructor(connection: Connection, session: KvSession, clock: Clock) {
     this.#connection = connection
     this.#session = session
-    this.#room = new AnswerRoom(clock, () => connection.bytesQueued)
+    this.#throttle = new ReadThrottle(clock, () => connection.bytesQueued)
     connection.onMessage = (message) => this.#receive(message)
-    connection.onDrain = () => this.#room.look()
+    connection.onDrain = () => this.#throttle.admitWaiting()
     connection.onClose = () => {
       session.end()
-      this.#room.close()
+      this.#throttle.close()
     }
   }
 
@@ -79,7 +82,7 @@ class KvConnection {
     const { requestId, payload } = message
     try {
       const request = decodeRequest(payload)
-      const { enter, leave } = this.#room.place()
+      const { enter, leave } = this.#throttle.slot()
       this.#session.call(request, payload.length, enter).then(
         (answer) => {
           this.#answer(requestId, answer)
@@ -101,7 +104,7 @@ class KvConnection {
       this.#send(requestId, answer)
     } catch (error) {
       if (!(error instanceof FrameTooLargeError)) throw error
-      this.#send(requestId, refusalOf(error))
+      this.#send(requestId, refusalOfError(error))
     }
   }
 

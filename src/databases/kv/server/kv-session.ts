@@ -3,8 +3,8 @@ import type { KvBranch, ScanOptions } from '../engine/branch.ts'
 import { KvTransactionEndedError } from '../engine/errors.ts'
 import { isWork, type KvAnswer, type KvRequest, type KvStatement, PAGE_BYTES } from '../wire/index.ts'
 import type { KvBranchRegistry } from './kv-branch-registry.ts'
-import type { Room } from './read-throttle.ts'
-import { busy, notHere, refusalOf, refusalOfVote } from './refusals.ts'
+import type { ReadPermit } from './read-throttle.ts'
+import { branchNotOpen, busyRefusal, refusalOfError, refusalOfVote } from './refusals.ts'
 
 /** The outcome of a request is unknown. The connection must end, so that the client asks again. */
 export class AnswerLostError extends Error {}
@@ -26,21 +26,21 @@ export class KvSession {
 
   /**
    * @param bytes the request's size in memory
-   * @param room delays a read until there is room for its answer
+   * @param permit delays a read until there is room for its answer
    * @throws AnswerLostError if it is unknown whether it committed
    */
-  async call(request: KvRequest, bytes: number, room?: Room): Promise<KvAnswer> {
-    if (this.#ended) return busy('this connection has ended')
+  async call(request: KvRequest, bytes: number, permit?: ReadPermit): Promise<KvAnswer> {
+    if (this.#ended) return busyRefusal('this connection has ended')
     const excess = this.#excess(request, bytes)
     if (excess !== undefined) return this.#refuse(request, excess)
     const counted = isWork(request) ? 'work' : 'ends'
     this.#calls[counted] += 1
     this.#branches.callBytes += bytes
     try {
-      return await this.#carryOut(request, room)
+      return await this.#carryOut(request, permit)
     } catch (thrown) {
       if (thrown instanceof AnswerLostError) throw thrown
-      return refusalOf(thrown)
+      return refusalOfError(thrown)
     } finally {
       this.#calls[counted] -= 1
       this.#branches.callBytes -= bytes
@@ -51,7 +51,7 @@ export class KvSession {
   end(): void {
     if (this.#ended) return
     this.#ended = true
-    this.#branches.leave(this)
+    this.#branches.endSession(this)
   }
 
   /**
@@ -74,24 +74,24 @@ export class KvSession {
     const { kind } = request
     const isOfBranch = kind === 'work' || kind === 'commit' || kind === 'abort'
     if (isOfBranch && this.#owns(request.txid)) this.#branches.abort(request.txid, `${what}, so a request was refused`)
-    return busy(what)
+    return busyRefusal(what)
   }
 
-  async #carryOut(request: KvRequest, room: Room | undefined): Promise<KvAnswer> {
+  async #carryOut(request: KvRequest, permit: ReadPermit | undefined): Promise<KvAnswer> {
     const { kv, status } = this.#branches.parts
     switch (request.kind) {
       case 'begin':
         return this.#branches.begin(this, request.ticket) ?? { kind: 'done' }
       case 'work':
-        return this.#work(request.txid, request.statement, room)
+        return this.#work(request.txid, request.statement, permit)
       case 'alone':
-        return this.#alone(request.txid, request.statement, room)
+        return this.#autocommit(request.txid, request.statement, permit)
       case 'commit':
-        return this.#owns(request.txid) ? this.#commit(request.txid) : this.#notHere(request.txid)
+        return this.#owns(request.txid) ? this.#commit(request.txid) : this.#branchNotOpen(request.txid)
       case 'abort':
         return this.#abort(request.txid)
       case 'settle':
-        return { kind: 'outcome', outcome: await kv.settle(request.txid) }
+        return { kind: 'outcome', outcome: await kv.fence(request.txid) }
       case 'explain':
         return this.#branches.reasonOf(request.txid) ?? { kind: 'done' }
       default:
@@ -103,21 +103,21 @@ export class KvSession {
     return this.#branches.open(txid)?.session === this
   }
 
-  #notHere(txid: Txid): KvAnswer {
-    return notHere(txid, this.#branches.reasonOf(txid)?.message)
+  #branchNotOpen(txid: Txid): KvAnswer {
+    return branchNotOpen(txid, this.#branches.reasonOf(txid)?.message)
   }
 
-  async #work(txid: Txid, statement: KvStatement, room: Room | undefined): Promise<KvAnswer> {
+  async #work(txid: Txid, statement: KvStatement, permit: ReadPermit | undefined): Promise<KvAnswer> {
     const work = this.#branches.open(txid)
-    if (work?.session !== this) return this.#notHere(txid)
-    return this.#branches.inOrder(work, () => carryOut(work.branch, statement, room))
+    if (work?.session !== this) return this.#branchNotOpen(txid)
+    return this.#branches.inOrder(work, () => carryOut(work.branch, statement, permit))
   }
 
   #abort(txid: Txid): KvAnswer {
-    if (!this.#owns(txid)) return this.#notHere(txid)
+    if (!this.#owns(txid)) return this.#branchNotOpen(txid)
     if (this.#branches.abort(txid, 'the application asked for it')) return { kind: 'done' }
     // P4: it may still commit, so the application must abort it through the coordinators.
-    return refusalOf(new KvTransactionEndedError(txid, 'has voted or ended here'))
+    return refusalOfError(new KvTransactionEndedError(txid, 'has voted or ended here'))
   }
 
   async #commit(txid: Txid): Promise<KvAnswer> {
@@ -125,24 +125,24 @@ export class KvSession {
     this.#branches.refuseUnawaited(txid)
     try {
       const ended = await kv.commitOnePhase(txid)
-      this.#branches.over(txid)
+      this.#branches.remove(txid)
       return ended.kind === 'done' ? ended : refusalOfVote(ended)
     } catch (cause) {
       // It was still open and had not voted, so it certainly did not commit.
-      if (this.#branches.abort(txid, 'its commit failed')) return refusalOf(cause)
+      if (this.#branches.abort(txid, 'its commit failed')) return refusalOfError(cause)
       throw new AnswerLostError('a commit has no answer', { cause })
     }
   }
 
-  async #alone(txid: Txid, statement: KvStatement, room: Room | undefined): Promise<KvAnswer> {
+  async #autocommit(txid: Txid, statement: KvStatement, permit: ReadPermit | undefined): Promise<KvAnswer> {
     const { kv } = this.#branches.parts
-    if (statement.kind === 'get') return { kind: 'value', value: await kv.get(statement.key, room) }
-    if (statement.kind === 'scan') return { kind: 'page', ...(await kv.scan(pageOf(statement), room)) }
-    const refused = this.#branches.beginAlone(this, txid)
+    if (statement.kind === 'get') return { kind: 'value', value: await kv.get(statement.key, permit) }
+    if (statement.kind === 'scan') return { kind: 'page', ...(await kv.scan(pageOf(statement), permit)) }
+    const refused = this.#branches.beginAutocommit(this, txid)
     const work = this.#branches.open(txid)
-    if (refused !== undefined || work === undefined) return refused ?? this.#notHere(txid)
+    if (refused !== undefined || work === undefined) return refused ?? this.#branchNotOpen(txid)
     try {
-      const answer = await carryOut(work.branch, statement, room)
+      const answer = await carryOut(work.branch, statement, permit)
       // Outside of transactions, a failed compareAndSet is a normal result, with nothing to commit.
       if (answer.kind === 'flag' && !answer.flag) return answer
       const ended = await this.#commit(txid)
@@ -153,12 +153,12 @@ export class KvSession {
   }
 }
 
-async function carryOut(branch: KvBranch, statement: KvStatement, room: Room | undefined): Promise<KvAnswer> {
+async function carryOut(branch: KvBranch, statement: KvStatement, permit: ReadPermit | undefined): Promise<KvAnswer> {
   switch (statement.kind) {
     case 'get':
-      return { kind: 'value', value: await branch.get(statement.key, room) }
+      return { kind: 'value', value: await branch.get(statement.key, permit) }
     case 'scan':
-      return { kind: 'page', ...(await branch.scan(pageOf(statement), room)) }
+      return { kind: 'page', ...(await branch.scan(pageOf(statement), permit)) }
     case 'put':
       await branch.put(statement.key, statement.value)
       return { kind: 'done' }

@@ -5,7 +5,7 @@ import { PAGE_BYTES, VALUE_BYTES_MAX } from '../wire/index.ts'
 /** Largest answer of one read: a page plus the entry that exceeds its size, plus lengths and keys. */
 const READ_BYTES_MAX = PAGE_BYTES + VALUE_BYTES_MAX + 128 * 1024
 /** Limit of queued read answers per connection. Below the connection's own limit, to leave room for small answers. */
-const ROOM_BYTES = 12 * 1024 * 1024
+const QUEUED_BYTES_MAX = 12 * 1024 * 1024
 /** How long a read waits for room. Limited, because it already holds its lock. */
 const WAIT_MS = 5_000
 
@@ -15,14 +15,14 @@ interface Waiter {
 }
 
 /** Delays a read until there is room for its answer. @throws KvBusyError after a timeout */
-export type Room = () => Promise<void>
+export type ReadPermit = () => Promise<void>
 
 /**
  * Limits the memory for read answers on one connection. If the queue overflows, the connection ends with all its
  * branches, so reads with large answers take turns. A read waits here only after it has its locks, and once admitted it
  * waits for nothing but sending. So reads can't deadlock here.
  */
-export class AnswerRoom {
+export class ReadThrottle {
   readonly #clock: Clock
   readonly #bytesQueued: () => number
   readonly #waiting = new Set<Waiter>()
@@ -34,8 +34,8 @@ export class AnswerRoom {
     this.#bytesQueued = bytesQueued
   }
 
-  /** For one request. It enters at most once, and leaves when its answer is queued or will never be. */
-  place(): { readonly enter: Room; readonly leave: () => void } {
+  /** The slot of one request. It enters at most once, and leaves when its answer is queued or will never be. */
+  slot(): { readonly enter: ReadPermit; readonly leave: () => void } {
     let isIn = false
     const enter = async (): Promise<void> => {
       await this.#enter()
@@ -45,13 +45,13 @@ export class AnswerRoom {
       if (!isIn) return
       isIn = false
       this.#reading -= 1
-      this.look()
+      this.admitWaiting()
     }
     return { enter, leave }
   }
 
   /** Admits waiting reads, in order, as far as there is room. */
-  look(): void {
+  admitWaiting(): void {
     for (const waiter of this.#waiting) {
       if (!this.#hasRoom) return
       this.#admit(waiter)
@@ -64,7 +64,7 @@ export class AnswerRoom {
   }
 
   get #hasRoom(): boolean {
-    return this.#bytesQueued() + (this.#reading + 1) * READ_BYTES_MAX <= ROOM_BYTES
+    return this.#bytesQueued() + (this.#reading + 1) * READ_BYTES_MAX <= QUEUED_BYTES_MAX
   }
 
   #enter(): Promise<void> {

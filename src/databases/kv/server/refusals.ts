@@ -3,7 +3,7 @@ import type { AbortVote } from '../engine/vote.ts'
 import type { KvRefusal } from '../wire/index.ts'
 
 /** Converts an error to the answer for the client. */
-export function refusalOf(thrown: unknown): KvRefusal {
+export function refusalOfError(thrown: unknown): KvRefusal {
   if (thrown instanceof CodecError) {
     const message = `the participant can't read the request (${thrown.message}), so nothing was changed. Check that it runs the same release`
     return { kind: 'refused', code: 'KV_INVALID', message, retryable: false }
@@ -16,13 +16,13 @@ export function refusalOf(thrown: unknown): KvRefusal {
 }
 
 /** The participant has reached a limit. */
-export function busy(what: string): KvRefusal {
+export function busyRefusal(what: string): KvRefusal {
   const message = `the key-value store refuses new work now: ${what}. Nothing was changed. Try again later`
   return { kind: 'refused', code: 'KV_BUSY', message, retryable: true }
 }
 
 /** The branch is not open on this connection. */
-export function notHere(txid: Txid, why: string | undefined): KvRefusal {
+export function branchNotOpen(txid: Txid, why: string | undefined): KvRefusal {
   const message = `the participant has no open branch of ${txid} on this connection: ${why ?? 'it has ended, or was lost in a restart'}. Nothing was changed. Begin a new transaction`
   return { kind: 'refused', code: 'KV_BRANCH_LOST', message, retryable: true }
 }

@@ -14,18 +14,18 @@ import {
   variants,
 } from '../../../base/index.ts'
 import type { KvValue } from '../constraints/index.ts'
-import { decodeValue, encodeValue } from '../engine/values.ts'
+import { decodeKvValue, encodeKvValue } from '../engine/values.ts'
 import type { KvAnswer, KvEntry, KvRequest, KvStatement } from './messages.ts'
 
 /** Limit of an error message, so that a refusal always fits in a frame. */
 const MESSAGE_LENGTH_MAX = 4000
 
 const value: Field<KvValue> = {
-  write: (writer, given) => writer.bytes(encodeValue(given)),
+  write: (writer, given) => writer.bytes(encodeKvValue(given)),
   read: (reader) => {
     const stored = reader.bytes()
     try {
-      return decodeValue(stored)
+      return decodeKvValue(stored)
     } catch (cause) {
       throw new CodecError('a malformed value', { cause })
     }

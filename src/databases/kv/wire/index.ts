@@ -1,8 +1,4 @@
+/** The requests and answers between an application and a key-value store, and their encoding. */
 export { decodeAnswer, decodeRequest, encodeAnswer, encodeRequest } from './codec.ts'
+export { PAGE_BYTES, VALUE_BYTES_MAX } from './limits.ts'
 export { isWork, type KvAnswer, type KvOutcome, type KvRefusal, type KvRequest, type KvStatement } from './messages.ts'
-
-/** Limit of a value on the wire; it must fit in a frame, next to a page. */
-export const VALUE_BYTES_MAX = 1024 * 1024
-
-/** Approximate size of a page: the entry that exceeds it is the last one. */
-export const PAGE_BYTES = 1024 * 1024

@@ -23,7 +23,7 @@ export type KvStatement =
 
 /** A request of an application to a key-value store. */
 export type KvRequest =
-  /** Opens a branch, which ends with this connection unless it has voted. `ticket`: see base/branch-ticket. */
+  /** Opens a branch, which ends with this connection unless it has voted. `ticket`: see protocol/branch-ticket.ts. */
   | { readonly kind: 'begin'; readonly ticket: string }
   /** A statement in a branch of this connection. */
   | { readonly kind: 'work'; readonly txid: Txid; readonly statement: KvStatement }
@@ -35,7 +35,7 @@ export type KvRequest =
   | { readonly kind: 'abort'; readonly txid: Txid }
   /**
    * Asks for the outcome of a one-phase transaction after its answer was lost. If it has not committed yet, this
-   * prevents it for good.
+   * fences it, so that it never commits.
    */
   | { readonly kind: 'settle'; readonly txid: Txid }
   /** Asks why a branch voted abort. */
