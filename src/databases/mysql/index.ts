@@ -1,7 +1,7 @@
 /** `concordat/mysql`: MariaDB and MySQL databases as participants. */
 
 export { NO_GUARD } from './branch-locks.ts'
-export type { MysqlDriver, MysqlPooledSession } from './driver.ts'
+export type { MysqlPooledSession } from './driver.ts'
 export { mysqlDriver, ownValue } from './driver.ts'
 export { errnoOf, MYSQL_ERRORS, provesNoCommit } from './errors.ts'
 export { mysqlFromUrl, mysqlInDoubtFromUrl } from './from-url.ts'

@@ -1,7 +1,7 @@
 /** `concordat/postgres`: PostgreSQL databases as participants. */
 
 export { POSTGRES_STATEMENTS } from './branch.ts'
-export type { DriverSession, PostgresDriver } from './driver.ts'
+export type { DriverSession } from './driver.ts'
 export { POSTGRES_ERRORS, sqlStateOf } from './errors.ts'
 export { postgresFromUrl, postgresInDoubtFromUrl } from './from-url.ts'
 export {
