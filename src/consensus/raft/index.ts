@@ -2,7 +2,6 @@
 export { ENTRY_OVERHEAD_BYTES, entriesBytes, entryBytes } from './log/positions.ts'
 export { TermRuns } from './log/term-runs.ts'
 export {
-  configurationFault,
   EMPTY_CONFIGURATION,
   isJoint,
   isVoterIn,

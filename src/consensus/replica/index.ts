@@ -5,12 +5,10 @@ export {
   checkRecoverable,
   type DirectoryReport,
   type Forced,
-  type ForceOptions,
   forceNewCluster,
   inspectDirectory,
   RecoveryRefusedError,
   type Restored,
-  type RestoreOptions,
   restoreBackup,
 } from './offline/index.ts'
 export type { ExternalConnectivity, RaftTap, ReplicaOptions, ReplicaTuning } from './options.ts'
