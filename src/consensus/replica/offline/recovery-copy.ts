@@ -5,7 +5,7 @@ import {
   readPieces,
   readWhole,
   removeDurably,
-  segmentPlaces,
+  segmentPaths,
   UNFINISHED,
   writeDrafted,
   writeWhole,
@@ -68,7 +68,7 @@ async function stateFilesIn(disk: Disk, folder: string): Promise<ReadonlyMap<str
   const files = (await listFiles(disk, folder)).files.filter((name) => STATE_FILES.test(name))
   const places = new Map(files.map((name) => [name, `${folder}/${name}`]))
   if (files.length === 0) return places
-  return new Map([...places, ...(await segmentPlaces(disk, folder))])
+  return new Map([...places, ...(await segmentPaths(disk, folder))])
 }
 
 async function freeName(disk: Disk, directory: string, suffix: string): Promise<string> {
