@@ -30,7 +30,7 @@ export function participantSeams<Given extends Partial<ParticipantSeams>>(given:
 }
 
 /** Returns 16 random bytes for a new store id. */
-export function randomId({ randomFill }: Pick<ParticipantSeams, 'randomFill'>): Uint8Array {
+export function randomIdBytes({ randomFill }: Pick<ParticipantSeams, 'randomFill'>): Uint8Array {
   const bytes = new Uint8Array(16)
   randomFill(bytes)
   return bytes

@@ -38,7 +38,7 @@ export interface OpenedLog {
  * The first segment's header is the directory's identity. The file is renamed atomically, so a directory has either
  * both an identity and a log, or neither.
  */
-export async function openLog(
+export async function openLogDirectory(
   disk: Disk,
   directory: string,
   identity: WalIdentity,

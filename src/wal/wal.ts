@@ -14,7 +14,7 @@ import {
   type Position,
   RECORD_HEAD_BYTES,
 } from './format.ts'
-import { type OpenedLog, openLog } from './open-log.ts'
+import { type OpenedLog, openLogDirectory } from './open-log.ts'
 import { RangeReader } from './range-reader.ts'
 import { type LogDirectory, type Segment, segmentOf, segmentPath } from './segment.ts'
 import { SegmentRemoval } from './segment-removal.ts'
@@ -145,7 +145,7 @@ export class Wal {
       release = await disk.lock(directory)
       const storeId = () => newStoreId(options)
       const fenced = release.lease === undefined ? disk : fencedDisk(disk, release.lease)
-      const opened = await openLog(fenced, directory, options.identity, size, storeId, options.onRecord)
+      const opened = await openLogDirectory(fenced, directory, options.identity, size, storeId, options.onRecord)
       return new Wal(options, opened, release)
     } catch (error) {
       await release?.().catch(() => undefined)

@@ -4,7 +4,7 @@ import { joinedName } from '../../protocol/index.ts'
 import { JOINED_ACK_POINTS } from '../crash-points.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
 import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'
-import { type ParticipantSeams, participantSeams, randomFraction, randomId } from '../seams.ts'
+import { type ParticipantSeams, participantSeams, randomFraction, randomIdBytes } from '../seams.ts'
 import { CallAdmission } from './call-admission.ts'
 import { JoinedBranchManager } from './joined-branch-manager.ts'
 import { JoinedCalls } from './joined-calls.ts'
@@ -51,7 +51,7 @@ export class Joining {
     this.#closeTimeoutMs = closeTimeoutMs
     this.#clock = clock
     this.#work = new JoinedWork(clock, () => randomFraction(seams), logger)
-    const instance = Buffer.from(randomId(seams)).toString('hex', 0, INSTANCE_BYTES)
+    const instance = Buffer.from(randomIdBytes(seams)).toString('hex', 0, INSTANCE_BYTES)
     const joinedResources = new Map<string, JoinedResource>()
     this.#calls = new JoinedCalls(this.#work, joinedResources)
     for (const resource of resources) {

@@ -23,7 +23,7 @@ import {
 import type { Listener } from '../../protocol/wire/index.ts'
 import { type Disk, readWhole, writeWhole } from '../../wal/index.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
-import { participantSeams, randomId, randomNumber } from '../seams.ts'
+import { participantSeams, randomIdBytes, randomNumber } from '../seams.ts'
 import { KvBranchManager } from './kv-branch-manager.ts'
 import type { KeyValueSeams } from './options.ts'
 import { type CheckedKeyValueOptions, checkKeyValueOptions, type KeyValueParticipantOptions } from './options.ts'
@@ -116,7 +116,7 @@ export class KeyValueParticipant {
     const { promise: failed, resolve: onFailure } = deferred<Error>()
     await claimDirectory(disk, directory, name)
     const store = await seams.openStore?.(`${directory}/data`)
-    const machine = { clock, disk, defer, random: () => randomId(seams), store, segmentBytesMax }
+    const machine = { clock, disk, defer, random: () => randomIdBytes(seams), store, segmentBytesMax }
     const identity = { clusterId, nodeId: NODE_ID }
     // Must finish before the port opens, so that branches in doubt have their locks again.
     const kv = await KvEngine.open({ ...limits, ...machine, directory, identity, rules, onFailure })

@@ -3,7 +3,7 @@ import { awake, deferred, parseClusterId, withPoints } from '../../base/index.ts
 import { type BranchTicket, parseBranchTicket } from '../../protocol/index.ts'
 import { JOURNAL_POINTS } from '../crash-points.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
-import { randomId, randomNumber } from '../seams.ts'
+import { randomIdBytes, randomNumber } from '../seams.ts'
 import { BranchManager } from './branch-manager.ts'
 import type { OpenBranch } from './branch-table.ts'
 import type { ServiceHandlers } from './handlers.ts'
@@ -97,7 +97,7 @@ export async function openInstance<Sql>(
   const { promise: failed, resolve: fail } = deferred<Error>()
   const openLocal = async (directory: string): Promise<LocalJournal> => {
     const location = { directory: resolve(directory), clusterId: shared.clusterId, disk }
-    const seed = { clock, defer: later, random: () => randomId(seams), endedMax: options.endedMax }
+    const seed = { clock, defer: later, random: () => randomIdBytes(seams), endedMax: options.endedMax }
     return new LocalJournal(await WalJournal.open({ ...location, ...seed, ...tuning, onFailure: fail }))
   }
   const journal = await (typeof instance.journal === 'string'
