@@ -10,7 +10,14 @@ import {
   toError,
 } from '../base/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
-import { Cancellation, detached, type IsolationLevel, type RawUse, type Resource } from '../databases/sql/index.ts'
+import {
+  Cancellation,
+  detached,
+  type IsolationLevel,
+  LazyBeginOptions,
+  type RawUse,
+  type Resource,
+} from '../databases/sql/index.ts'
 import type { DeadlockVictim, ReportedBranch } from '../protocol/index.ts'
 import { type Branch, databasesIn, hasSession, joinedBranch } from './branches/branch.ts'
 import { DatabaseBranch } from './branches/database-branch.ts'
@@ -24,6 +31,7 @@ import type { Service } from './calls/service.ts'
 import { refusedAbort } from './commit/abort-errors.ts'
 import { noteRawUse } from './direct-pool-calls.ts'
 import {
+  needsCoordinators,
   TooManyBranchesError,
   TransactionAbortedError,
   type TransactionAbortReason,
@@ -44,6 +52,8 @@ export interface TransactionParts {
   readonly clock: Clock
   /** Returns the cluster's id, or asks the coordinators for it. */
   readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>
+  /** The name of the deciding database; undefined if coordinators decide. */
+  readonly decideIn?: string | undefined
   /** The branch numbers that this process may use. Default: all. */
   readonly numbers?: readonly BranchId[]
 }
@@ -174,8 +184,44 @@ export class ActiveTransaction implements Transaction {
     return detached(() => this.#parts.clusterId(this.remainingMs * 0.9, this.cancellation))
   }
 
+  get decideIn(): string | undefined {
+    return this.#parts.decideIn
+  }
+
+  /**
+   * The same for a branch in a database. The claim needs a session of the deciding database, and the branches there must not take the
+   * last one first. If the claim fails, a transaction in that database alone can still commit.
+   */
+  databaseCluster(resource: string): ClusterId | Promise<ClusterId> {
+    if (resource !== this.decideIn || this.isClaimed) return this.cluster()
+    return this.#claim(this.remainingMs).then(
+      () => this.cluster(),
+      () => this.cluster(),
+    )
+  }
+
+  /** Opens one more branch in the deciding database, after the callback has ended. @throws the abort cause */
+  async openAfterEnd(resource: Resource<unknown>): Promise<DatabaseBranch> {
+    const branch = this.#numbers.take()
+    if (branch === undefined) throw tooMany()
+    const identity = { cluster: await this.cluster(), txid: this.txid, branch }
+    const options = new LazyBeginOptions(this.cancellation, undefined, true)
+    if (this.#abortCause !== undefined) throw this.#abortCause
+    const opened = new DatabaseBranch(
+      branch,
+      resource,
+      detached(() => resource.begin(identity, options)),
+    )
+    this.branches.push(opened)
+    await this.unlessAborted(
+      opened.opening.catch((error) => Promise.reject(this.#enlistFailed(resource.name, toError(error)))),
+    )
+    return opened
+  }
+
   /** The same for a ticket. A service may vote as soon as it is called, so this also waits for the claim. */
   ticketCluster(): ClusterId | Promise<ClusterId> {
+    if (this.decideIn !== undefined) return Promise.reject(needsCoordinators('a service'))
     const cluster = this.cluster()
     if (this.isClaimed) return cluster
     return Promise.resolve(cluster).then(async (known) => {

@@ -11,6 +11,7 @@ import {
   toError,
 } from '../base/index.ts'
 import type { Resource } from '../databases/sql/index.ts'
+import { detached } from '../databases/sql/index.ts'
 import type { CoordinatorClient } from '../protocol/index.ts'
 import { tcpNetwork } from '../protocol/wire/index.ts'
 import { refuseNested } from './ambient.ts'
@@ -22,9 +23,17 @@ import { IsolationWarning } from './commit/isolation-warning.ts'
 import { uncommittedBy } from './commit/uncommitted.ts'
 import { UnknownOutcomes } from './commit/unknown-outcomes.ts'
 import { RemoteCoordinators } from './connection/remote-coordinators.ts'
+import { CLAIM_LEAD_MS, DecisionClient } from './deciding-database/decision-client.ts'
+import { checkDeciding, DECIDING_CLUSTER, type DecidingDatabaseOptions } from './deciding-database/options.ts'
+import type { ResolveReport } from './deciding-database/recovery.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
-import { ConcordatClosedError, CoordinatorUnavailableError, RequestRefusedError } from './errors.ts'
+import {
+  ConcordatClosedError,
+  CoordinatorUnavailableError,
+  RequestRefusedError,
+  UnsupportedTransactionError,
+} from './errors.ts'
 import {
   type CommonOptions,
   type ConcordatOptions,
@@ -62,9 +71,9 @@ export interface ConcordatSeams {
  * Runs transactions over many databases. Create one for the process and share it. It connects when the first transaction begins.
  *
  * @example
- * const concordat = new Concordat({ coordinators: ['10.0.0.1:7400', '10.0.0.2:7400', '10.0.0.3:7400'] })
  * const flights = postgres(pgPool, { name: 'flights' })
  * const hotels = mysql(mysqlPool, { name: 'hotels' })
+ * const concordat = new Concordat({ decideIn: flights, resources: [flights, hotels], create: true })
  * await concordat.transaction(async () => {
  *   const taken = await flights.query('update seats set taken_by = $1 where id = $2 and taken_by is null', [who, seat])
  *   if (taken.rowCount === 0) throw new Error('the seat is taken') // the room is not booked either
@@ -76,6 +85,7 @@ export class Concordat {
   readonly #clock: Clock
   /** An embedded coordinator also names its databases. */
   readonly #coordinators: CoordinatorClient & { readonly databases?: readonly Resource<unknown>[] }
+  readonly #deciding: DecisionClient | undefined
   readonly #background: Background
   readonly #unknownOutcomes: UnknownOutcomes
   readonly #txids: TxidSource
@@ -84,22 +94,26 @@ export class Concordat {
   #closing: Promise<void> | undefined
 
   /**
-   * Connects to a fleet of coordinators when the first transaction begins.
+   * With `decideIn`, keeps the decisions in that database, and needs neither coordinators nor a disk. With `coordinators`, connects to
+   * a fleet when the first transaction begins.
    *
    * @throws InvalidOptionsError
    */
-  constructor(options: ConcordatOptions)
+  constructor(options: ConcordatOptions | DecidingDatabaseOptions)
   /** @internal See `Concordat.over`. */
-  constructor(options: CommonOptions, coordinators: CoordinatorClient, seams?: ConcordatSeams)
+  constructor(options: CommonOptions, coordinators: CoordinatorClient | undefined, seams?: ConcordatSeams)
   constructor(options: ConcordatOptions | CommonOptions, given?: CoordinatorClient, seams: ConcordatSeams = {}) {
     const { clock = systemClock, random = Math.random, randomFill } = seams
-    const { settings, coordinators, clusterId } = given === undefined ? overFleet(options) : overClient(options, given)
+    const { settings, coordinators, clusterId } = foundationOf(options, given, clock, random)
+    const deciding = coordinators instanceof DecisionClient ? coordinators : undefined
+    const claims = deciding && { leadMs: deciding.needsClaims ? CLAIM_LEAD_MS : undefined }
     const { logger, decisionTimeoutMs, deadlockDetection } = settings
     const tracing = new Tracing(settings.tracer)
     const background = new Background({ clock, random, logger })
     const finisher = new Finisher({ coordinators, background, clock, logger })
     const unknownOutcomes = new UnknownOutcomes({ coordinators, finisher, background })
-    const txids = new TxidSource({ coordinators, clock, logger, randomFill })
+    const txids = new TxidSource({ coordinators, clock, logger, randomFill, claims })
+    this.#deciding = deciding
     this.#txids = txids
     this.#settings = settings
     this.#clock = clock
@@ -116,6 +130,7 @@ export class Concordat {
         groupCommit: new GroupCommit(clock),
         isolationWarning: new IsolationWarning(logger),
         coordinators,
+        deciding,
         txids,
         finisher,
         unknownOutcomes,
@@ -125,6 +140,7 @@ export class Concordat {
         clusterId: () => this.#clusterId,
       }),
       deadlockDetection,
+      decideIn: deciding?.settings.decideIn.name,
       tracing,
       clusterId: (waitMs, cancellation) => this.#clusterId ?? this.#askClusterId(waitMs, cancellation.signal),
     })
@@ -188,6 +204,7 @@ export class Concordat {
       throw new InvalidOptionsError('options', 'the first argument, before the callback', second)
     refuseNested()
     const settings = checkTransaction(options, this.#settings)
+    this.#deciding?.recovery.transactionBegan()
     return awake(this.#clock, () => this.#transactions.run(settings, callback))
   }
 
@@ -228,6 +245,34 @@ export class Concordat {
   }
 
   /**
+   * With a deciding database: ends the branches that dead processes left prepared, and deletes old decisions. Running processes do this
+   * by themselves. Call it from a scheduled job if the application scales to zero, or is frozen between requests.
+   *
+   * @throws UnsupportedTransactionError without `decideIn`; ConcordatClosedError; DecisionTablesError, ResourceUnavailableError
+   * @example
+   * const { inDoubt } = await concordat.resolve()
+   */
+  async resolve(): Promise<ResolveReport> {
+    if (this.#closing !== undefined) throw new ConcordatClosedError()
+    const { recovery } = this.#decidingFor('resolve()')
+    return awake(this.#clock, () => detached(() => recovery.resolve()))
+  }
+
+  /** With a deciding database: the statements that create its tables, for a migration. @throws UnsupportedTransactionError */
+  get schema(): string {
+    return this.#decidingFor('schema').store.schema
+  }
+
+  /**
+   * With a deciding database: the age of the oldest branch that recovery could not end, or 0. Export it as a metric. A fleet has its own.
+   *
+   * @throws UnsupportedTransactionError
+   */
+  get oldestInDoubtMs(): number {
+    return this.#decidingFor('oldestInDoubtMs').recovery.oldestInDoubtMs
+  }
+
+  /**
    * Refuses new transactions, waits for running ones, finishes their branches and closes the connections to the coordinators.
    * Transactions that run longer than `closeTimeoutMs` are aborted. The coordinators' resolver ends the branches that this process
    * can't. Your own pools stay open: close them afterwards.
@@ -255,6 +300,13 @@ export class Concordat {
     return this.#clusterId ?? this.#askClusterId(DEFAULTS.outcomeTimeoutMs, new AbortController().signal)
   }
 
+  #decidingFor(member: string): DecisionClient {
+    if (this.#deciding !== undefined) return this.#deciding
+    throw new UnsupportedTransactionError(
+      `${member} needs the option decideIn; coordinators recover transactions by themselves`,
+    )
+  }
+
   async #askClusterId(timeoutMs: number, signal: AbortSignal): Promise<ClusterId> {
     this.#clusterId = await this.#coordinators.clusterId({ timeoutMs, signal })
     return this.#clusterId
@@ -272,7 +324,7 @@ export class Concordat {
       const { kind } = reply.outcome
       return kind === 'preparing' ? 'unknown' : kind
     }
-    const cause = new RequestRefusedError(reply)
+    const cause = reply.cause ?? new RequestRefusedError(reply)
     if (!reply.retryable) throw cause
     throw new CoordinatorUnavailableError(
       `no coordinator knew the outcome of ${txid} within ${timeoutMs} ms (${reply.message}); ask again`,
@@ -301,8 +353,17 @@ interface Foundation {
   readonly clusterId: ClusterId | undefined
 }
 
-function overClient(options: CommonOptions, coordinators: CoordinatorClient): Foundation {
-  return { settings: checkCommon(options), coordinators, clusterId: undefined }
+function foundationOf(
+  options: CommonOptions,
+  given: CoordinatorClient | undefined,
+  clock: Clock,
+  random: () => number,
+): Foundation {
+  if (given !== undefined) return { settings: checkCommon(options), coordinators: given, clusterId: undefined }
+  if ((options as Partial<DecidingDatabaseOptions> | undefined)?.decideIn === undefined) return overFleet(options)
+  const { settings, deciding } = checkDeciding(options as DecidingDatabaseOptions)
+  const coordinators = new DecisionClient({ settings: deciding, clock, random, logger: settings.logger })
+  return { settings, coordinators, clusterId: DECIDING_CLUSTER }
 }
 
 function overFleet(options: CommonOptions): Foundation {

@@ -126,6 +126,11 @@ export class TooManyBranchesError extends ConcordatError {
   readonly code = 'TXN_TOO_MANY_BRANCHES'
 }
 
+/** The call or the transaction needs something that this `Concordat` lacks. Nothing was prepared. The message says what to do. */
+export class UnsupportedTransactionError extends ConcordatError {
+  readonly code = 'TXN_UNSUPPORTED'
+}
+
 /** This `Concordat` is closed or closing, and takes no new transactions. */
 export class ConcordatClosedError extends ConcordatError {
   readonly code = 'CONCORDAT_CLOSED'
@@ -133,6 +138,13 @@ export class ConcordatClosedError extends ConcordatError {
   constructor() {
     super('this Concordat is closed and takes no new transactions; create a new one')
   }
+}
+
+/** @param participant for example `a service` */
+export function needsCoordinators(participant: string): UnsupportedTransactionError {
+  return new UnsupportedTransactionError(
+    `${participant} can't take part in a transaction that a database decides, because it needs coordinators to ask. Use a saga, or replace the option decideIn by coordinators`,
+  )
 }
 
 function causeOf(cause: unknown): ErrorOptions | undefined {

@@ -24,6 +24,9 @@ export type { ParticipantOrder } from './connection/coordinator-connections.ts'
 export { connectParticipant } from './connection/participant-connection.ts'
 export { RemoteCoordinators } from './connection/remote-coordinators.ts'
 export { RunningReporter } from './connection/running-reporter.ts'
+export type { UnresolvedBranch } from './deciding-database/branch-resolver.ts'
+export type { DecidingDatabaseOptions } from './deciding-database/options.ts'
+export { RECOVERY_CHANNEL, type RecoveryStatus, type ResolveReport } from './deciding-database/recovery.ts'
 export type { EmbeddedOptions } from './embedded.ts'
 export {
   ConcordatClosedError,
@@ -35,6 +38,7 @@ export {
   TransactionAbortedError,
   type TransactionAbortReason,
   TransactionEndedError,
+  UnsupportedTransactionError,
 } from './errors.ts'
 export { LockWaitReporter } from './lock-wait-reporter.ts'
 export type { CommonOptions, ConcordatOptions } from './options.ts'

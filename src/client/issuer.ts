@@ -19,15 +19,14 @@ export type ClaimTaker = Pick<CoordinatorClient, 'clusterId' | 'describe'> & Req
 export interface IssuerParts {
   readonly coordinators: ClaimTaker
   readonly clock: Clock
+  /**
+   * A claim reaches this far beyond the newest txid, and is extended when half of that is left. So a busy client never waits for one.
+   * It is short because a copy of the log owns these txids too.
+   */
+  readonly leadMs: number
   /** The coordinators answered from another log than before. */
   readonly onLogChanged: (from: string, to: string) => void
 }
-
-/**
- * A claim reaches this far beyond the newest txid, and is extended when half of that is left. So a busy client never waits for one.
- * It is short because a copy of the log owns these txids too.
- */
-const LEAD_MS = 200
 
 /** Refusals after which the claim is sent again while a transaction waits for it. */
 const REPEATED: ReadonlySet<string> = new Set<Refusal['code']>(['NOT_LEADER', 'OUTCOME_PENDING', 'OVERLOADED'])
@@ -54,6 +53,7 @@ export class Issuer {
   #claimedMs: number
   /** The end of the claims that may have reached the log without a confirmation. */
   #offeredMs = 0
+  #isRetired = false
   #request: Promise<Refusal | undefined> | undefined
 
   /** @param logId that of the log, if an earlier issuer has learned it */
@@ -69,9 +69,14 @@ export class Issuer {
     return this.#logId
   }
 
-  /** False when the clock was set back, or has not moved for too many txids. */
+  /** Makes no more txids, because the log lacks its claims. */
+  retire(): void {
+    this.#isRetired = true
+  }
+
+  /** False when it is retired, or the clock was set back or has not moved for too many txids. */
   canIssue(nowMs: number): boolean {
-    if (nowMs < this.#fromMs) return false
+    if (this.#isRetired || nowMs < this.#fromMs) return false
     return nowMs > this.#newestMs || (nowMs === this.#newestMs && this.#newestCount < SEQUENCE_COUNT)
   }
 
@@ -80,7 +85,7 @@ export class Issuer {
     this.#newestCount = nowMs === this.#newestMs ? this.#newestCount + 1 : 1
     this.#newestMs = nowMs
     this.#sequence = (this.#sequence + 1) % SEQUENCE_COUNT
-    if (nowMs + LEAD_MS / 2 >= this.#claimedMs) void this.#extend()
+    if (nowMs + this.#parts.leadMs / 2 >= this.#claimedMs) void this.#extend()
     return issueTxid(nowMs, this.id, this.#sequence)
   }
 
@@ -100,7 +105,7 @@ export class Issuer {
       const leftMs = dueMs - clock.monotonicMs()
       if (leftMs <= 0) return unavailable(coordinators.describe?.())
       const refusal = await waitAtMost(clock, leftMs, this.#extend())
-      if (refusal !== undefined && !REPEATED.has(refusal.code)) return refusal
+      if (refusal !== undefined && (refusal.cause !== undefined || !REPEATED.has(refusal.code))) return refusal
     }
     return undefined
   }
@@ -121,7 +126,7 @@ export class Issuer {
     const clusterId = await coordinators.clusterId({ timeoutMs })
     for (;;) {
       const logId = this.#logId
-      const beforeMs = this.#newestMs + LEAD_MS
+      const beforeMs = this.#newestMs + this.#parts.leadMs
       const request = { clusterId, logId, issuer: this.id, fromMs: this.#claimedMs, beforeMs }
       const reply = await coordinators.claim(request, timeoutMs)
       const isUnanswered = reply.kind === 'refused' ? reply.code === 'OUTCOME_PENDING' : reply.hasUnanswered === true
@@ -144,7 +149,8 @@ export class Issuer {
 const FOREIGN: Refusal = {
   kind: 'refused',
   code: 'TXN_FOREIGN',
-  message: 'the coordinators’ log was replaced after this transaction began; begin a new transaction',
+  message:
+    'the coordinators’ log was replaced, or the deciding database restarted, after this transaction began; begin a new transaction',
   retryable: false,
   leader: undefined,
 }

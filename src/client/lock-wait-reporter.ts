@@ -26,7 +26,7 @@ const LOOK_MS = 100
 /** A statement that still runs after this many checks (200 to 300 ms) counts as waiting. */
 const LOOKS_UNTIL_WAITING = 3
 /**
- * How long, in ms, to keep reporting a transaction after a coordinator asked which one runs a session: a few looks at
+ * How long, in ms, to keep reporting a transaction after a coordinator asked which one runs a session: a few polls of
  * databases that are slow to answer.
  */
 const ASKED_MS = 10_000

@@ -166,6 +166,11 @@ function checkAddresses(coordinators: unknown, key: string): readonly Address[] 
     .flat()
     .flatMap((each: unknown) => (typeof each === 'string' ? each.split(',').map((text) => text.trim()) : [each]))
     .filter((each) => each !== '' && each !== undefined)
-  if (list.length === 0) throw new InvalidOptionsError(key, `one or more addresses, ${ADDRESS_FORM}`, coordinators)
+  if (list.length === 0)
+    throw new InvalidOptionsError(
+      key,
+      `one or more addresses, ${ADDRESS_FORM}, unless decideIn names a database`,
+      coordinators,
+    )
   return list.map((text, index) => address(text, `${key}[${index}]`))
 }

@@ -25,6 +25,8 @@ export interface TransactionRunnerParts {
   readonly txids: TxidSource
   readonly committer: Committer
   readonly deadlockDetection: boolean
+  /** The name of the deciding database, if there is one. */
+  readonly decideIn: string | undefined
   readonly tracing: Tracing
   /** Returns the cluster's id, or asks the coordinators for it. */
   readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>
@@ -95,9 +97,9 @@ export class TransactionRunner {
 
   #begin({ timeoutMs, signal, isolation }: CheckedTransactionOptions): ActiveTransaction {
     if (this.#isClosing) throw new ConcordatClosedError()
-    const { txids, clock, clusterId } = this.#parts
+    const { txids, clock, clusterId, decideIn } = this.#parts
     const { txid, issuer } = txids.next()
-    const tx = new ActiveTransaction({ txid, issuer, timeoutMs, signal, isolation, clock, clusterId })
+    const tx = new ActiveTransaction({ txid, issuer, timeoutMs, signal, isolation, clock, clusterId, decideIn })
     this.#running.set(tx.txid, tx)
     this.#lockWaits?.start()
     this.#reporter.start()

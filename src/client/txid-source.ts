@@ -7,9 +7,13 @@ export interface TxidSourceParts {
   readonly coordinators: Pick<CoordinatorClient, 'clusterId' | 'claim' | 'describe'>
   readonly clock: Clock
   readonly logger: Logger
+  /** With a deciding database, which reports changes itself: see `IssuerParts`. No `leadMs` means that no claims are needed. */
+  readonly claims?: { readonly leadMs: number | undefined } | undefined
   /** Writes random bytes; in the simulator, seeded ones. */
   readonly randomFill?: ((bytes: Uint8Array) => void) | undefined
 }
+
+const FLEET_LEAD_MS = 200
 
 /** A new txid. No branch of it may be prepared, and no service called, before its issuer has claimed it. */
 export interface IssuedTxid {
@@ -23,24 +27,24 @@ export class TxidSource {
   readonly #parts: TxidSourceParts
   readonly #issuerParts: IssuerParts | undefined
   #issuer: Issuer | undefined
-  #isRetired = false
 
   constructor(parts: TxidSourceParts) {
-    const { coordinators, clock, logger } = parts
+    const { coordinators, clock, logger, claims } = parts
     this.#parts = parts
     const onLogChanged = (from: string, to: string): void => {
       const message = `the coordinators answer from log ${to} instead of log ${from}: their log was replaced, or the addresses lead to two fleets. Check for orphaned branches with concordat in-doubt`
-      warn(logger, { from, to }, message)
+      if (claims === undefined) warn(logger, { from, to }, message)
     }
-    if (takesClaims(coordinators)) this.#issuerParts = { coordinators, clock, onLogChanged }
+    const leadMs = claims === undefined ? FLEET_LEAD_MS : claims.leadMs
+    if (leadMs !== undefined && takesClaims(coordinators))
+      this.#issuerParts = { coordinators, clock, leadMs, onLogChanged }
   }
 
   next(): IssuedTxid {
     const nowMs = Math.floor(this.#parts.clock.wallMs())
     if (this.#issuerParts === undefined) return { txid: makeTxid(nowMs, this.#random(10)), issuer: undefined }
-    if (this.#issuer?.canIssue(nowMs) !== true || this.#isRetired) {
+    if (this.#issuer?.canIssue(nowMs) !== true) {
       this.#issuer = new Issuer(this.#issuerParts, this.#random(6), nowMs, this.#issuer?.logId)
-      this.#isRetired = false
     }
     return { txid: this.#issuer.issue(nowMs), issuer: this.#issuer }
   }
@@ -52,7 +56,7 @@ export class TxidSource {
 
   /** The log lacks the claim of `txid`, so it would also refuse the next txids of that issuer. */
   refused(txid: Txid): void {
-    if (this.issuerOf(txid) !== undefined) this.#isRetired = true
+    this.issuerOf(txid)?.retire()
   }
 
   #random(length: number): Buffer {

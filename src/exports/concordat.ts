@@ -16,10 +16,12 @@ export {
   type ConcordatOptions,
   CoordinatorUnavailableError,
   currentTransaction,
+  type DecidingDatabaseOptions,
   type EmbeddedOptions,
   NestedTransactionError,
   OutcomeUnknownError,
   RequestRefusedError,
+  type ResolveReport,
   type Service,
   ServiceBranch,
   service,
@@ -33,8 +35,10 @@ export {
   TransactionEndedError,
   type TransactionOptions,
   type TransactionOutcome,
+  type UnresolvedBranch,
+  UnsupportedTransactionError,
 } from '../client/index.ts'
-export { type IsolationLevel, outside } from '../databases/sql/index.ts'
+export { DecisionTablesError, type IsolationLevel, outside } from '../databases/sql/index.ts'
 
 // Deprecated: internals that earlier releases exported by accident. They stay because programs may import them.
 

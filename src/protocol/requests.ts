@@ -79,6 +79,8 @@ export interface Refusal {
   readonly retryable: boolean
   /** The leader to ask instead, if it is known. */
   readonly leader: NodeId | undefined
+  /** The error of a deciding database. Never sent. */
+  readonly cause?: Error
 }
 
 export type RefusalCode =

@@ -33,7 +33,7 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
     'txid-time-decreases',
     'logs',
     'an issuer continues after its clock was set back, and takes the earlier txids for claimed',
-    edit('src/client/txid-source.ts', 'this.#issuer?.canIssue(nowMs) !== true ||', 'this.#issuer === undefined ||'),
+    edit('src/client/txid-source.ts', 'this.#issuer?.canIssue(nowMs) !== true', 'this.#issuer === undefined'),
     // Without this, the issuer refuses such txids before they are prepared.
     edit(
       ISSUER,

@@ -27,7 +27,9 @@ interface EnlistingTransaction {
   readonly cancellation: Cancellation
   readonly isOpen: boolean
   readonly remainingMs: number
+  readonly decideIn: string | undefined
   cluster(): ClusterId | Promise<ClusterId>
+  databaseCluster(resource: string): ClusterId | Promise<ClusterId>
   ticketCluster(): ClusterId | Promise<ClusterId>
   isolationOf(resource: string): IsolationLevel | undefined
 }
@@ -49,8 +51,13 @@ export function openBranch(
     )
     return new StoreBranch(branch, participant, opening)
   }
-  const options = new LazyBeginOptions(cancellation, tx.isolationOf(participant.name))
-  const opening = begin(tx, branch, (identity) => participant.begin(identity, options))
+  const options = new LazyBeginOptions(cancellation, tx.isolationOf(participant.name), tx.decideIn !== undefined)
+  const opening = begin(
+    tx,
+    branch,
+    (identity) => participant.begin(identity, options),
+    tx.databaseCluster(participant.name),
+  )
   return new DatabaseBranch(branch, participant, opening)
 }
 

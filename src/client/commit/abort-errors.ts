@@ -24,6 +24,15 @@ export function votedAbort(txid: Txid, participant: string, cause: unknown): Tra
 /** The coordinators refused the claim or the commit request, and no attempt of it can take effect. */
 export function refusedAbort(txid: Txid, refusal: Refusal): TransactionAbortedError {
   const { code, message, retryable } = refusal
+  if (refusal.cause !== undefined) {
+    const what = `its txid could not be claimed (${message})`
+    return new TransactionAbortedError(what, {
+      txid,
+      reason: retryable ? 'unavailable' : 'refused',
+      retryable,
+      cause: refusal.cause,
+    })
+  }
   if (code === 'NOT_LEADER' || code === 'SHUTTING_DOWN') {
     const what = `no coordinator could be asked to decide (${message})`
     const cause = new CoordinatorUnavailableError(message)

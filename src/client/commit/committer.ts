@@ -8,12 +8,14 @@ import {
   toError,
   waitAtMost,
 } from '../../base/index.ts'
-import type { CoordinatorClient, Outcome, Refusal, Reply } from '../../protocol/index.ts'
+import type { CoordinatorClient, Decision, Outcome, Refusal, Reply } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
 import { DatabaseBranch } from '../branches/database-branch.ts'
 import type { SessionBranch } from '../branches/session-branch.ts'
 import { StoreBranch } from '../branches/store-branch.ts'
+import { DecidingBranch } from '../deciding-database/deciding-branch.ts'
+import type { DecisionClient } from '../deciding-database/decision-client.ts'
 import { DEFAULTS } from '../defaults.ts'
 import { OutcomeUnknownError, RequestRefusedError } from '../errors.ts'
 import { notAwaited } from '../not-awaited.ts'
@@ -27,6 +29,8 @@ import type { UnknownOutcomes } from './unknown-outcomes.ts'
 
 export interface CommitterParts {
   readonly coordinators: CoordinatorClient
+  /** Defined if a database decides. Then it is also `coordinators`. */
+  readonly deciding: DecisionClient | undefined
   readonly txids: Pick<TxidSource, 'refused'>
   readonly finisher: Finisher
   readonly groupCommit: GroupCommit
@@ -51,6 +55,8 @@ export interface CommitterParts {
  * - Afterwards only the coordinators' answer says how the branches must end. Without an answer the outcome is unknown, and the branches
  *   stay prepared (P5 and P8 in docs/internals/design.md).
  *
+ * With a deciding database, the commit of its branch takes the place of that record: see `#commitInDatabase`.
+ *
  * A transaction with a single database or key-value store needs no record: it is committed when that participant has committed, and only
  * that participant knows.
  */
@@ -72,15 +78,16 @@ export class Committer {
     await this.#checkWork(tx)
     const [only, second] = tx.branches
     if (only === undefined) return tx.startDecision()
-    const { tracing, finisher, groupCommit } = this.#parts
+    const { tracing, finisher, groupCommit, deciding } = this.#parts
     const { txid } = tx
     if (second === undefined && hasSession(only))
       return tracing.step('commit', txid, only.record.participant, () => this.#commitOnePhase(tx, only))
 
     this.#parts.isolationWarning.check(tx)
+    if (deciding !== undefined) return this.#commitInDatabase(tx, deciding)
     if (!tx.isClaimed && !(await tx.unlessAborted(isReadOnly(tx)))) await tx.awaitClaim(this.#parts.decisionTimeoutMs)
     hit('client.prepare.before', txid)
-    await groupCommit.join(tx.unlessAborted(this.#prepareDatabases(tx)))
+    await groupCommit.join(tx.unlessAborted(this.#prepareDatabases(txid, databasesIn(tx.branches))))
     hit('client.prepare.voted', txid)
 
     const waitMs = this.#decisionWaitMs(tx)
@@ -91,12 +98,50 @@ export class Committer {
     const outcome = await tracing.step('decide', txid, undefined, (span) =>
       this.#requestDecision(tx, undecided, waitMs, contextOf(span)),
     )
-    hit('client.decision.heard', txid)
-
-    const [step, decision] =
-      outcome.kind === 'committed' ? (['commit', 'commit'] as const) : (['rollback', 'abort'] as const)
-    await tracing.step(step, txid, undefined, () => finisher.finish(tx, decision))
+    await this.#finish(tx, outcome.kind === 'committed' ? 'commit' : 'abort')
     if (outcome.kind === 'aborted') throw await this.#explain(tx, outcome)
+  }
+
+  /** The other databases prepare while the deciding branch inserts the commit row. **Its COMMIT commits the transaction.** */
+  async #commitInDatabase(tx: ActiveTransaction, client: DecisionClient): Promise<void> {
+    const { tracing, decisionTimeoutMs } = this.#parts
+    const { txid } = tx
+    const deciding = await DecidingBranch.open(tx, client, decisionTimeoutMs)
+    const last = deciding?.branch ?? DecidingBranch.find(tx)
+    hit('client.prepare.before', txid)
+    // The row goes first, because it protects the prepared branches from other processes' recovery.
+    const row = deciding?.vote(this.#decisionWaitMs(tx))
+    const others = databasesIn(tx.branches).filter((branch) => branch !== last)
+    await tx.unlessAborted(this.#prepareDatabases(txid, others, row))
+    hit('client.prepare.voted', txid)
+    if (deciding === undefined) {
+      assert(others.every(hasEnded), 'branches that only read have ended')
+      return last === undefined
+        ? tx.startDecision()
+        : tracing.step('commit', txid, tx.decideIn, () => this.#commitOnePhase(tx, last))
+    }
+    const waitMs = this.#decisionWaitMs(tx)
+    tx.startDecision()
+    const failure = await tracing.step('decide', txid, tx.decideIn, () => this.#decideInDatabase(tx, deciding, waitMs))
+    await this.#finish(tx, failure === undefined ? 'commit' : 'abort')
+    if (failure !== undefined) throw failure
+  }
+
+  /** @returns why the transaction aborted; undefined if it is committed. @throws OutcomeUnknownError */
+  async #decideInDatabase(tx: ActiveTransaction, deciding: DecidingBranch, waitMs: number): Promise<Error | undefined> {
+    const end = await deciding.commit(waitMs, this.#parts.decisionTimeoutMs, this.#parts.clock)
+    if (end.kind !== 'unknown') return end.kind === 'aborted' ? end.error : undefined
+    const all = this.#branchesOf(tx)
+    assert(all !== undefined, 'a branch is open, so the cluster is known')
+    throw this.#unknown(all, end.what, end.cause)
+  }
+
+  #finish(tx: ActiveTransaction, decision: Decision): Promise<void> {
+    const { tracing, finisher } = this.#parts
+    hit('client.decision.heard', tx.txid)
+    return tracing.step(decision === 'commit' ? 'commit' : 'rollback', tx.txid, undefined, () =>
+      finisher.finish(tx, decision),
+    )
   }
 
   /** Rolls the transaction back, unless its decision was requested: then it may be committed. */
@@ -168,22 +213,22 @@ export class Committer {
    * Phase one: sends PREPARE to all databases at the same time. The coordinators send it to services and key-value stores. A
    * branch that only locked, and would lose locks at PREPARE, stays unprepared.
    *
+   * @param commitRow the vote of the deciding branch
    * @throws TransactionAbortedError when a database refuses or does not answer
    */
-  async #prepareDatabases(tx: ActiveTransaction): Promise<void> {
-    const { txid } = tx
-    const branches = databasesIn(tx.branches)
+  async #prepareDatabases(txid: Txid, branches: readonly DatabaseBranch[], commitRow?: Promise<void>): Promise<void> {
     const guards = branches.filter(({ losesLocksAtPrepare }) => losesLocksAtPrepare)
-    if (guards.length === 0) return this.#prepare(txid, branches)
+    if (guards.length === 0) return this.#prepare(txid, branches, commitRow)
     await this.#prepare(
       txid,
       branches.filter((branch) => !guards.includes(branch)),
+      commitRow,
     )
     // Last, so that the transaction aborts if it has lost these locks while the others prepared.
     await Promise.all(guards.map(async (guard) => (await guard.hold()) || this.#prepare(txid, [guard])))
   }
 
-  async #prepare(txid: Txid, branches: readonly DatabaseBranch[]): Promise<void> {
+  async #prepare(txid: Txid, branches: readonly DatabaseBranch[], commitRow?: Promise<void>): Promise<void> {
     const votes = branches.map((branch) => {
       const { participant } = branch.record
       return this.#parts.tracing.step('prepare', txid, participant, async () => {
@@ -191,6 +236,7 @@ export class Committer {
         if (vote.kind === 'abort' || vote.kind === 'unknown') throw votedAbort(txid, participant, vote.cause)
       })
     })
+    if (commitRow !== undefined) votes.push(commitRow)
     try {
       await Promise.all(votes)
     } catch (refusal) {

@@ -6,14 +6,18 @@ import {
   type OnApplicationShutdown,
   type Provider,
 } from '@nestjs/common'
-import { Concordat, type ConcordatOptions } from '../index.ts'
+import { Concordat, type ConcordatOptions, type DecidingDatabaseOptions } from '../index.ts'
 import { ConcordatHealth } from './concordat-health.ts'
 
 /** Databases and other participants, by the names under which classes ask for them. */
 export type Participants = Readonly<Record<string, unknown>>
 
-/** A fleet of coordinators, or a `Concordat` that the application has made. */
-export type ConcordatModuleOptions = (ConcordatOptions | { readonly concordat: Concordat }) & {
+/** A deciding database, a fleet of coordinators, or a `Concordat` that the application has made. */
+export type ConcordatModuleOptions = (
+  | ConcordatOptions
+  | DecidingDatabaseOptions
+  | { readonly concordat: Concordat }
+) & {
   readonly participants?: Participants
 }
 

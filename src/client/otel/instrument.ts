@@ -1,15 +1,17 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import {
   context,
   createTraceState,
   type MeterProvider,
   metrics,
+  type ObservableCallback,
   ROOT_CONTEXT,
   TraceFlags,
   type TracerProvider,
   trace,
 } from '@opentelemetry/api'
 import { traceIdsOf } from '../../base/index.ts'
-import { observeSteps, type Step } from '../index.ts'
+import { observeSteps, RECOVERY_CHANNEL, type RecoveryStatus, type Step } from '../index.ts'
 
 /** The SDK's own buckets are meant for milliseconds. */
 const SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30]
@@ -31,10 +33,35 @@ export interface InstrumentOptions {
  */
 export function instrument({ tracerProvider = trace, meterProvider = metrics }: InstrumentOptions = {}): () => void {
   const tracer = tracerProvider.getTracer('concordat')
-  return observeSteps(recorder(meterProvider), (step) => {
+  const stopGauge = observeRecovery(meterProvider)
+  const stopSteps = observeSteps(recorder(meterProvider), (step) => {
     const parent = step.traceparent === undefined ? context.active() : remoteContext(step.traceparent, step.tracestate)
     step.tracer ??= { startActiveSpan: (name, options, run) => tracer.startActiveSpan(name, options, parent, run) }
   })
+  return () => {
+    stopSteps()
+    stopGauge()
+  }
+}
+
+function observeRecovery(provider: MeterProvider): () => void {
+  const gauge = provider
+    .getMeter('concordat')
+    .createObservableGauge('concordat.client.in_doubt.oldest_age', { unit: 's' })
+  const latest = new Map<string, number>()
+  const onRound = (message: unknown): void => {
+    const { decideIn, oldestInDoubtMs } = message as RecoveryStatus
+    latest.set(decideIn, oldestInDoubtMs)
+  }
+  const report: ObservableCallback = (result) => {
+    for (const [name, ms] of latest) result.observe(ms / 1_000, { 'concordat.participant': name })
+  }
+  subscribe(RECOVERY_CHANNEL, onRound)
+  gauge.addCallback(report)
+  return () => {
+    unsubscribe(RECOVERY_CHANNEL, onRound)
+    gauge.removeCallback(report)
+  }
 }
 
 function remoteContext(traceparent: string, tracestate: string | undefined) {

@@ -3,6 +3,8 @@ import type {
   Access,
   BranchIdentity,
   BranchSession,
+  CommitRow,
+  InsertResult,
   PreparedSlotGate,
   PrepareResult,
   SettleResult,
@@ -21,6 +23,7 @@ import {
   withCrashPoints,
 } from '../sql/index.ts'
 import type { BranchLocks } from './branch-locks.ts'
+import { insertCommitRow } from './decisions.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { isRecoverable } from './errors.ts'
 import type { WitnessRow } from './witness.ts'
@@ -85,6 +88,8 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   readonly #own: Own<unknown>
   readonly #xid: string
   #hasRow = false
+  /** Then the commit row is the evidence, and no witness row is needed. */
+  #isDeciding = false
 
   constructor(own: Own<unknown>) {
     this.#own = own
@@ -104,8 +109,13 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     return toError(refusal)
   }
 
+  insertCommitRow(held: MysqlPooledSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
+    this.#isDeciding = true
+    return insertCommitRow(held, table, row)
+  }
+
   async commitOnePhase(held: MysqlPooledSession<unknown>): Promise<undefined> {
-    const cause = this.#own.queue.work.mayHaveWritten ? await this.writeWitness(held) : undefined
+    const cause = this.#own.queue.work.mayHaveWritten && !this.#isDeciding ? await this.writeWitness(held) : undefined
     if (cause !== undefined) throw new BranchAbortedError(this.#own.gid, { cause })
     await this.#endThen('one-phase', held, `XA COMMIT ${this.#xid} ONE PHASE`)
   }

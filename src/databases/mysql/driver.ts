@@ -24,6 +24,8 @@ export interface MysqlPooledSession<Client> extends PooledSession {
   /** The application's client in a branch. Its statements pass through `queue`. */
   guarded(queue: StatementQueue): Client
   readonly run: Run
+  /** Sends this statement before the session returns to its pool, to restore a setting. */
+  beforeRelease(statement: string): void
 }
 
 /** What Concordat needs of a MySQL driver. */
@@ -127,6 +129,10 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   async override({ apply, restore }: SessionOverrides): Promise<void> {
     this.#restore = restore
     for (const statement of apply) await this.run(statement)
+  }
+
+  beforeRelease(statement: string): void {
+    this.#restore = [statement, ...this.#restore]
   }
 
   release(): void {

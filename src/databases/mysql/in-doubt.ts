@@ -38,6 +38,13 @@ export class MysqlInDoubt implements PreparedBranches {
     return this.#run(async (run) => ownBranches(await xaRecover(run), cluster))
   }
 
+  listOnPrimary(cluster: ClusterId): Promise<readonly PreparedBranch[] | undefined> {
+    return this.#run(async (run) => {
+      const [server] = await run(`SELECT @@read_only + 0 AS replica LIMIT 1`)
+      return Number(server?.replica) === 0 ? ownBranches(await xaRecover(run), cluster) : undefined
+    })
+  }
+
   commit(identity: BranchIdentity): Promise<SettleResult> {
     return this.#run((run) => endPrepared(run, 'COMMIT', identity, this.#access.resource))
   }

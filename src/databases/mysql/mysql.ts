@@ -15,6 +15,8 @@ import {
   CALL_MS_MAX,
   checkInSession,
   checkPreparedMax,
+  type DecisionStore,
+  type DecisionStoreOptions,
   examineInSession,
   hasServerSessionId,
   isSequelize,
@@ -28,6 +30,7 @@ import {
   type PreparedSlots,
   type SequelizeShape,
   type SharedPool,
+  SqlDecisionStore,
   StatementQueue,
   sessionAllocator,
   sharedPool,
@@ -37,6 +40,7 @@ import {
 import { ambientMysqlPool, observeMysqlPool } from './ambient-pool.ts'
 import { MYSQL_STATEMENTS, mysqlBranch } from './branch.ts'
 import { BranchLocks, ServerLocks } from './branch-locks.ts'
+import { MysqlDecisions } from './decisions.ts'
 import { examineMysql, examineWitness } from './doctor-checks.ts'
 import { type MysqlPooledSession as HeldSession, isPromisePool, type MysqlDriver, mysqlDriver } from './driver.ts'
 import { MYSQL_ERRORS } from './errors.ts'
@@ -240,6 +244,10 @@ export class MysqlResource<Client> implements Resource<Client> {
         writesRowFirst: server.isMariadb && isSerializable,
       })
     })
+  }
+
+  decisionStore(options: DecisionStoreOptions): DecisionStore {
+    return new SqlDecisionStore(this.#access, ({ run }) => run, new MysqlDecisions(), options)
   }
 
   async #slots(held: HeldSession<Client>): Promise<PreparedSlots> {

@@ -3,6 +3,8 @@ import { withWitnessMark } from '../../protocol/index.ts'
 import type {
   Access,
   BranchSession,
+  CommitRow,
+  InsertResult,
   IsolationLevel,
   PreparedSlotGate,
   PreparedSlots,
@@ -21,6 +23,7 @@ import {
   type PhaseTwoVerb,
   withCrashPoints,
 } from '../sql/index.ts'
+import { insertCommitRow } from './decisions.ts'
 import type { DriverSession, PostgresDriver, PostgresResult } from './driver.ts'
 import { explainPrepare } from './errors.ts'
 import { evidenceToken, findPrepared } from './in-doubt.ts'
@@ -73,6 +76,7 @@ interface Parts<Client> {
   readonly slots?: PreparedSlotGate | undefined
   /** Reads what `SLOTS` selects. */
   readonly slotsOf: (row: Readonly<Record<string, unknown>>) => PreparedSlots
+  readonly prepareObstacle: (held: DriverSession<unknown>) => Promise<string | undefined>
   readonly phaseTwo: PostgresDriver<Client> | undefined
   /** Undefined if the branch writes no witness row. */
   readonly witness: PostgresWitness | undefined
@@ -105,7 +109,9 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly #resource: string
   readonly #gid: Gid
   readonly #queue: StatementQueue
+  readonly #resetRole: string
   readonly #disown: string
+  readonly prepareObstacle: Parts<unknown>['prepareObstacle']
   readonly #withPosition: string
   /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
   readonly #cachesPosition: boolean
@@ -113,7 +119,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly #gate: PreparedSlotGate | undefined
   readonly #slotsOf: Parts<unknown>['slotsOf']
 
-  constructor({ access, gid, queue, profile, witness, slots, slotsOf }: Parts<unknown>) {
+  constructor({ access, gid, queue, profile, witness, slots, slotsOf, prepareObstacle }: Parts<unknown>) {
     const { role, hasServerSessionId, withPosition } = profile
     this.#gate = slots
     this.#slotsOf = slotsOf
@@ -122,6 +128,8 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     this.#queue = queue
     const disown = `SET CONSTRAINTS ALL IMMEDIATE; SET LOCAL role = ${literal(role)}`
     // The application's own role may not write the row.
+    this.#resetRole = disown
+    this.prepareObstacle = prepareObstacle
     this.#disown = witness === undefined ? disown : `${disown}; ${witness.insertion(gid)}`
     this.#withPosition = withPosition
     this.#cachesPosition = hasServerSessionId && withPosition === WITH_POSITION
@@ -140,6 +148,10 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   explainPrepare(refusal: unknown): Error {
     return explainPrepare(this.#resource, this.#gid, refusal)
+  }
+
+  insertCommitRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
+    return insertCommitRow(held.run, this.#gid, this.#resetRole, table, row)
   }
 
   async commitOnePhase(held: DriverSession<unknown>): Promise<Error | undefined> {

@@ -10,7 +10,7 @@ import type {
   WitnessRows,
 } from '../sql/index.ts'
 import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
-import type { DriverSession, Run } from './driver.ts'
+import type { DriverSession, Row, Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 import { endPrepared } from './phase-two.ts'
 import { firstRowIfAllowed } from './privileges.ts'
@@ -40,16 +40,16 @@ export class PostgresInDoubt implements PreparedBranches {
   }
 
   list(cluster?: ClusterId): Promise<readonly PreparedBranch[]> {
+    return this.#run(async (run) => ownBranches((await run(PREPARED)).rows, cluster))
+  }
+
+  listOnPrimary(cluster: ClusterId): Promise<readonly PreparedBranch[] | undefined> {
     return this.#run(async (run) => {
-      // Prepared transactions of another database can't be ended from this one, so they are not listed.
+      // In one statement, because a pooler may send the next one to another server.
       const { rows } = await run(
-        `SELECT gid, (extract(epoch FROM clock_timestamp() - prepared) * 1000)::float8 AS age FROM pg_prepared_xacts WHERE database = current_database()`,
+        `SELECT pg_is_in_recovery() AS standby, gid, age FROM (SELECT) AS one LEFT JOIN (${PREPARED}) AS prepared ON true`,
       )
-      return rows.flatMap(({ gid, age }) => {
-        const identity = parseGid(String(gid))
-        if (identity === undefined || (cluster !== undefined && identity.cluster !== cluster)) return []
-        return [{ gid: gid as Gid, ...identity, ageMs: Number(age) }]
-      })
+      return rows[0]?.standby === false ? ownBranches(rows, cluster) : undefined
     })
   }
 
@@ -151,4 +151,15 @@ export function widen(xid: bigint, near: bigint): string {
   const distance = full - near
   if (distance > WRAP / 2n) return String(full - WRAP)
   return String(distance < -WRAP / 2n ? full + WRAP : full)
+}
+
+/** Prepared transactions of another database can't be ended from this one, so they are not listed. */
+const PREPARED = `SELECT gid, (extract(epoch FROM clock_timestamp() - prepared) * 1000)::float8 AS age FROM pg_prepared_xacts WHERE database = current_database()`
+
+function ownBranches(rows: readonly Row[], cluster: ClusterId | undefined): readonly PreparedBranch[] {
+  return rows.flatMap(({ gid, age }) => {
+    const identity = parseGid(String(gid))
+    if (identity === undefined || (cluster !== undefined && identity.cluster !== cluster)) return []
+    return [{ gid: gid as Gid, ...identity, ageMs: Number(age) }]
+  })
 }

@@ -17,6 +17,8 @@ import {
   CALL_MS_MAX,
   checkInSession,
   checkPreparedMax,
+  type DecisionStore,
+  type DecisionStoreOptions,
   examineInSession,
   isSequelize,
   LazyBeginOptions,
@@ -29,6 +31,7 @@ import {
   type PreparedSlots,
   type SequelizeShape,
   type SharedPool,
+  SqlDecisionStore,
   StatementQueue,
   sessionAllocator,
   sharedPool,
@@ -36,6 +39,7 @@ import {
   withSession,
 } from '../sql/index.ts'
 import { openingStatements, POSTGRES_STATEMENTS, postgresBranch, SLOTS } from './branch.ts'
+import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
 import type { DriverSession, PostgresDriver } from './driver.ts'
 import { POSTGRES_ERRORS } from './errors.ts'
@@ -258,7 +262,8 @@ export class PostgresResource<Client> implements Resource<Client> {
     return beginInSession(this.#access, identity.txid, signal, async (held) => {
       this.#profile ??= await this.#survey(held)
       // The first branch may stay the only one, and then commits without PREPARE.
-      if (!this.#canPrepare && identity.branch > 0) await this.#assertCanPrepare(held)
+      if (!this.#canPrepare && identity.branch > 0 && options.mayStayUnprepared !== true)
+        await this.#assertCanPrepare(held)
       const admission = this.#gate?.admit(() => this.#slots(held), signal)
       if (admission !== undefined) await admission
       await held.run(openingStatements(gid, options.isolation))
@@ -271,6 +276,7 @@ export class PostgresResource<Client> implements Resource<Client> {
         profile: this.#profile,
         slots: this.#gate,
         slotsOf: (row) => this.#slotsOf(row),
+        prepareObstacle: this.#prepareObstacle,
         phaseTwo: this.#phaseTwo,
         witness: this.#witness,
       })
@@ -281,6 +287,22 @@ export class PostgresResource<Client> implements Resource<Client> {
   async #assertCanPrepare(session: DriverSession<Client>): Promise<void> {
     assertUsable(this.name, await surveyPostgres(session.run))
     this.#canPrepare = true
+  }
+
+  readonly #prepareObstacle = async ({ run }: DriverSession<unknown>): Promise<string | undefined> => {
+    if (this.#canPrepare) return undefined
+    const off = (await surveyPostgres(run)).find(({ what }) => what === 'preparedTransactionsOff')
+    this.#canPrepare = off === undefined
+    return off?.message
+  }
+
+  decisionStore(options: DecisionStoreOptions): DecisionStore {
+    const access = { ...this.#access, driver: this.#phaseTwo ?? this.#access.driver }
+    const queryIn =
+      ({ run }: DriverSession<Client>) =>
+      async (sql: string) =>
+        (await run(sql)).rows
+    return new SqlDecisionStore(access, queryIn, new PostgresDecisions(), options)
   }
 
   async #slots(session: DriverSession<Client>): Promise<PreparedSlots> {

@@ -1,4 +1,5 @@
-import { type Gid, toError, waitAtMost, withinTime } from '../../base/index.ts'
+import { assert, ConcordatError, type Gid, toError, waitAtMost, withinTime } from '../../base/index.ts'
+import type { CommitRow, InsertResult } from './decisions/decision-store.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError } from './errors.ts'
 import { type Access, type PooledSession, withSession } from './pooled-session.ts'
 import type { SettleResult } from './prepared-branches.ts'
@@ -52,6 +53,10 @@ export interface BranchSteps<Session extends PooledSession> {
   isReadOnly?(held: Session): Promise<boolean>
   /** Converts a refused PREPARE into an error that explains it. */
   explainPrepare(refusal: unknown): Error
+  /** See `BranchSession`. */
+  prepareObstacle?(held: Session): Promise<string | undefined>
+  /** See `DecisionStore`. @throws what the driver threw */
+  insertCommitRow?(held: Session, table: string, row: CommitRow): Promise<InsertResult>
   /**
    * @returns an error if the result shows that the commit did not succeed
    * @throws what the driver threw: a refusal is an abort, anything else leaves the outcome unknown
@@ -117,6 +122,8 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
   #giveUp: ((cause: Error) => void) | undefined
   #finished: PhaseTwoVerb | undefined
   #closesAtEnd = false
+  /** The insert of the commit row, while it runs. */
+  #inserting: Promise<unknown> | undefined
   /** The running phase two. */
   #finishing: { readonly verb: PhaseTwoVerb; readonly result: Promise<SettleResult> } | undefined
 
@@ -185,6 +192,31 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
     if (this.#finished !== undefined) return Promise.resolve({ kind: 'abort', cause: new BranchEndedError(this.gid) })
     this.#prepared ??= this.#prepareOnce()
     return this.#prepared
+  }
+
+  async prepareObstacle(): Promise<string | undefined> {
+    return this.#held && this.#steps.prepareObstacle?.(this.#held)
+  }
+
+  async insertCommitRow(table: string, row: CommitRow): Promise<InsertResult> {
+    const running = this.#queue.end()
+    if (running !== undefined) await running
+    const held = this.#held
+    if (held === undefined || this.#prepared !== undefined || this.#finished !== undefined)
+      throw new BranchEndedError(this.gid)
+    const failure = this.poisonedBy ?? held.lost
+    if (failure !== undefined) throw failure
+    assert(this.#steps.insertCommitRow !== undefined, 'only a deciding database gets a commit row')
+    const inserting = this.#steps.insertCommitRow(held, table, row)
+    this.#inserting = inserting.catch(() => {})
+    try {
+      return await inserting
+    } catch (error) {
+      const isLost = !(error instanceof ConcordatError) && !this.#access.errors.isRefusal(error)
+      throw isLost ? this.#access.errors.explainAccess(this.#access.resource, error) : error
+    } finally {
+      this.#inserting = undefined
+    }
   }
 
   async commitOnePhase(waitMs?: number): Promise<void> {
@@ -313,9 +345,9 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
     if (this.#prepared === undefined) {
       if (verb === 'COMMIT') throw new BranchEndedError(this.gid)
       this.#finished = verb
-      const running = this.#queue.end()
+      const running = this.#queue.end() ?? this.#inserting
       if (running !== undefined) await waitAtMost(this.#access.clock, ABORT_WAIT_MS, running)
-      if (this.#queue.isBusy) this.#discard()
+      if (this.#queue.isBusy || this.#inserting !== undefined) this.#discard()
       else await this.#rollBack()
       return { kind: 'done' }
     }

@@ -91,9 +91,11 @@ export class LazyBeginOptions implements BeginOptions {
 
   declare readonly signal: AbortSignal
   readonly isolation: IsolationLevel | undefined
+  readonly mayStayUnprepared: boolean
   readonly #cancellation: Cancellation
 
-  constructor(cancellation: Cancellation, isolation: IsolationLevel | undefined) {
+  constructor(cancellation: Cancellation, isolation: IsolationLevel | undefined, mayStayUnprepared = false) {
+    this.mayStayUnprepared = mayStayUnprepared
     this.#cancellation = cancellation
     this.isolation = isolation
     // On the object itself, so that a copy (`{ ...options }`) has it too.

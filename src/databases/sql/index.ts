@@ -31,6 +31,20 @@ export { Cancellation, LazyBeginOptions } from './cancellation.ts'
 export type { CrashPointStep } from './crash-points.ts'
 export { phaseTwoStep, withCrashPoints } from './crash-points.ts'
 export {
+  type CommitRow,
+  type DecisionRow,
+  type DecisionStore,
+  type DecisionStoreOptions,
+  type DecisionTables,
+  DecisionTablesError,
+  HIDDEN_TIMELINE,
+  type History,
+  type InsertResult,
+  type StoreState,
+} from './decisions/decision-store.ts'
+export { SqlDecisionStore } from './decisions/sql-decision-store.ts'
+export { type DecisionDialect, formatNames, type Query, type TableNames } from './decisions/sql-decision-tables.ts'
+export {
   BranchAbortedError,
   BranchEscapedError,
   BranchNotPreparableError,

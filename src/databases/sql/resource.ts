@@ -1,4 +1,5 @@
 import type { Gid } from '../../base/index.ts'
+import type { DecidingSession, DecisionStore, DecisionStoreOptions } from './decisions/decision-store.ts'
 import type { DatabaseInspector } from './inspection.ts'
 import type { LockWaitSource } from './lock-waits.ts'
 import type { BranchIdentity, PreparedBranches, SettleResult } from './prepared-branches.ts'
@@ -34,6 +35,9 @@ export interface Resource<Session> {
   /** Used by the resolver and by operators. */
   readonly inDoubt: PreparedBranches
 
+  /** Absent if it can't be a deciding database. Connects at first use. */
+  decisionStore?(options: DecisionStoreOptions): DecisionStore
+
   /** Diagnostics for operators. Absent in simulated databases. */
   readonly inspection?: DatabaseInspector
 
@@ -50,6 +54,8 @@ export interface BeginOptions {
   readonly signal?: AbortSignal | undefined
   /** Default: the session's level. */
   readonly isolation?: IsolationLevel | undefined
+  /** Whether the branch may stay unprepared beside other branches. Then its caller asks `prepareObstacle` before PREPARE. */
+  readonly mayStayUnprepared?: boolean
 }
 
 /** The levels of the SQL standard, weakest first. */
@@ -74,7 +80,7 @@ export type PrepareResult =
   | { readonly kind: 'unknown'; readonly cause: Error }
 
 /** The database session that does the work of one branch, and ends it. */
-export interface BranchSession<Session> {
+export interface BranchSession<Session> extends DecidingSession {
   readonly gid: Gid
   /** The driver's own client, inside the branch. Using it after the branch has ended throws BranchEndedError. */
   readonly session: Session
@@ -115,6 +121,9 @@ export interface BranchSession<Session> {
    * unknown until `prepare`.
    */
   isReadOnly?(): Promise<boolean>
+
+  /** Why the server would refuse PREPARE, and what to do, in full sentences. If absent, it has no such setting. */
+  prepareObstacle?(): Promise<string | undefined>
 
   /** Phase one. Ends the application's use of the session. Database errors are returned, never thrown. */
   prepare(): Promise<PrepareResult>

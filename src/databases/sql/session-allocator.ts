@@ -126,7 +126,7 @@ export class SessionAllocator {
   /** For an error message. */
   describe({ key, max }: SharedPool): string {
     const { held, reservations } = this.#pools.get(key)!
-    const reserved = reservations > 0 && max() > 1 ? ', and one is reserved for the heartbeat of sagas' : ''
+    const reserved = reservations > 0 && max() > 1 ? ', and one is reserved for recovery or the heartbeat of sagas' : ''
     return `transactions hold ${held} of the ${max()} sessions in its pool${reserved}`
   }
 

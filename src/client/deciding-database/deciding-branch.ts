@@ -1,0 +1,151 @@
+import { assert, type Clock, sleep, toError } from '../../base/index.ts'
+import type { InsertResult } from '../../databases/sql/index.ts'
+import type { ActiveTransaction } from '../active-transaction.ts'
+import { databasesIn } from '../branches/branch.ts'
+import type { DatabaseBranch } from '../branches/database-branch.ts'
+import { votedAbort } from '../commit/abort-errors.ts'
+import { DEFAULTS } from '../defaults.ts'
+import { needsCoordinators, TransactionAbortedError, UnsupportedTransactionError } from '../errors.ts'
+import { type DecisionClient, serverOf } from './decision-client.ts'
+
+export type DecidingResult =
+  | { readonly kind: 'committed' }
+  | { readonly kind: 'aborted'; readonly error: Error }
+  | { readonly kind: 'unknown'; readonly what: string; readonly cause: unknown }
+
+/**
+ * The branch whose commit decides a transaction. Its vote is the insert of the commit row. It is never prepared.
+ *
+ * It is the application's own branch in the deciding database. A branch for the row alone is opened if there is none, or if the
+ * application's only took locks: those must be held until the other databases have committed.
+ */
+export class DecidingBranch {
+  readonly branch: DatabaseBranch
+  /** The names of the databases in which branches are prepared. */
+  readonly #others: readonly string[]
+  readonly #tx: ActiveTransaction
+  readonly #client: DecisionClient
+
+  private constructor(
+    tx: ActiveTransaction,
+    client: DecisionClient,
+    branch: DatabaseBranch,
+    others: readonly string[],
+  ) {
+    this.#tx = tx
+    this.#client = client
+    this.branch = branch
+    this.#others = others
+  }
+
+  /** The application's branch that can carry the commit row. */
+  static find(tx: ActiveTransaction): DatabaseBranch | undefined {
+    return databasesIn(tx.branches).find(
+      ({ resource, commitStage }) => resource.name === tx.decideIn && commitStage !== 'locks',
+    )
+  }
+
+  /**
+   * Does all that can fail or wait before anything is prepared, so that no prepared branch waits for a pool.
+   *
+   * @returns undefined if no decision is needed, because the other branches only read
+   * @throws UnsupportedTransactionError, TransactionAbortedError
+   */
+  static async open(
+    tx: ActiveTransaction,
+    client: DecisionClient,
+    claimMs: number,
+  ): Promise<DecidingBranch | undefined> {
+    const databases = databasesIn(tx.branches)
+    if (databases.length < tx.branches.length) throw needsCoordinators('a key-value store')
+    const found = DecidingBranch.find(tx)
+    const others: string[] = []
+    for (const other of databases) {
+      if (other === found || (await tx.unlessAborted(other.isReadOnly()))) continue
+      await tx.unlessAborted(assertRecoverable(other, client))
+      others.push(other.resource.name)
+    }
+    if (others.length === 0) return undefined
+    if (!tx.isClaimed) await tx.awaitClaim(claimMs)
+    return new DecidingBranch(tx, client, found ?? (await tx.openAfterEnd(client.settings.decideIn)), others)
+  }
+
+  /** Inserts the commit row. @throws TransactionAbortedError */
+  async vote(idleMsMax: number): Promise<void> {
+    const { txid, issuer } = this.#tx
+    const result = await this.#insert(idleMsMax)
+    if (result === 'inserted') return
+    if (result === 'duplicate') {
+      const what = 'another process found it prepared without a decision, and aborted it'
+      throw new TransactionAbortedError(what, { txid, reason: 'presumed', retryable: true })
+    }
+    issuer?.retire()
+    const participant = this.branch.resource.name
+    const what = `"${participant}" has restarted, or leads to another server, since the transaction began`
+    throw new TransactionAbortedError(what, { txid, reason: 'unavailable', participant, retryable: true })
+  }
+
+  /**
+   * Sends COMMIT, which decides. If no answer proves how it ended, only an inquiry can.
+   *
+   * @param inquiryMs how long to ask
+   */
+  async commit(waitMs: number, inquiryMs: number, clock: Clock): Promise<DecidingResult> {
+    const end = await this.branch.commitOnePhase(waitMs, clock)
+    if (end.kind === 'committed') return end
+    const { txid } = this.#tx
+    const { cause } = end
+    const participant = this.branch.resource.name
+    if (end.kind === 'aborted') return { kind: 'aborted', error: votedAbort(txid, participant, cause) }
+    const what = `"${participant}" did not answer to COMMIT (${toError(cause).message})`
+    const dueMs = clock.monotonicMs() + inquiryMs
+    while (clock.monotonicMs() < dueMs) {
+      const reply = await this.#client.inquire({ txid, settle: true }, dueMs - clock.monotonicMs())
+      const outcome = reply.kind === 'outcome' ? reply.outcome.kind : 'unknown'
+      if (outcome === 'committed') return { kind: 'committed' }
+      if (outcome === 'aborted') {
+        const error = new TransactionAbortedError(what, {
+          txid,
+          reason: 'presumed',
+          participant,
+          retryable: true,
+          cause,
+        })
+        return { kind: 'aborted', error }
+      }
+      // The database keeps the row locked until it notices that the session is gone.
+      if (outcome !== 'preparing') break
+      await sleep(clock, DEFAULTS.backoffMinMs)
+    }
+    return { kind: 'unknown', what, cause }
+  }
+
+  async #insert(idleMsMax: number): Promise<InsertResult> {
+    const { txid, issuer, isClaimed } = this.#tx
+    const { session, resource } = this.branch
+    assert(session !== undefined && issuer?.logId !== undefined, 'the branch is open, and its txid was claimed')
+    // The issuer may have met another server since the claim.
+    if (!isClaimed) return 'otherServer'
+    const row = { txid, others: this.#others, server: serverOf(issuer.logId), idleMsMax }
+    return this.#client.store.insertCommitRow(session, row).catch((cause: unknown) => {
+      throw votedAbort(txid, resource.name, cause)
+    })
+  }
+}
+
+async function assertRecoverable({ resource, session }: DatabaseBranch, { settings }: DecisionClient): Promise<void> {
+  const { name } = resource
+  if (!settings.resources.some((known) => known.name === name)) {
+    throw new UnsupportedTransactionError(
+      `"${name}" is not among the resources of this Concordat, so no process could end its branch after a crash. Add it to the option resources`,
+    )
+  }
+  const obstacle = await session?.prepareObstacle?.()
+  if (obstacle === undefined) return
+  const deciding = settings.decideIn.name
+  throw new UnsupportedTransactionError(
+    name === deciding
+      ? `the transaction only locks rows in "${name}", which then must prepare to keep the locks, but ${obstacle} Or update the locked rows`
+      : `only the deciding database, "${deciding}", works without PREPARE, and "${name}" can't prepare: ${obstacle} Or make "${name}" the deciding database, or use a saga`,
+  )
+}

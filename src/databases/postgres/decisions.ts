@@ -1,0 +1,125 @@
+import type { Gid } from '../../base/index.ts'
+import type { CommitRow, DecisionDialect, InsertResult, Query, TableNames } from '../sql/index.ts'
+import { BranchEscapedError, formatNames, HIDDEN_TIMELINE } from '../sql/index.ts'
+import type { Run } from './driver.ts'
+import { isRefusal, sqlStateOf } from './errors.ts'
+import { literal } from './phase-two.ts'
+
+/** Cheap enough for every commit row. A copy of a server has another start time. */
+const SERVER = `concat((extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint, '-',
+  encode(convert_to(current_database(), 'UTF8'), 'hex'))`
+
+const TIMELINE = `(SELECT concat(system_identifier, '-', left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))
+  FROM pg_control_system())`
+
+/** A COMMIT must reach the disk, and a synchronous standby if there is one. Stricter settings stay. */
+const DURABLE = `CASE WHEN current_setting('synchronous_commit') IN ('off', 'local')
+  THEN set_config('synchronous_commit', 'on', true) END`
+
+/** Its own statements follow each other at once, so a session that is idle for longer belongs to a stalled process. */
+const IDLE_MS_MAX = 5_000
+const LOCK_TIMEOUT_MS = 200
+
+/** The decision tables in PostgreSQL. */
+export class PostgresDecisions implements DecisionDialect {
+  readonly kind = 'postgres'
+  readonly randomId = 'gen_random_uuid()'
+  /** Some managed servers don't reveal it. */
+  #timeline = TIMELINE
+
+  readonly schema = ({ decision, claim, meta }: TableNames): readonly string[] => [
+    `CREATE TABLE IF NOT EXISTS ${decision} (txid uuid PRIMARY KEY, committed boolean NOT NULL, others text, asked bigint NOT NULL)`,
+    `CREATE TABLE IF NOT EXISTS ${claim} (issuer bigint, from_ms bigint, before_ms bigint NOT NULL, history text NOT NULL, others text, PRIMARY KEY (issuer, from_ms))`,
+    `CREATE TABLE IF NOT EXISTS ${meta} (one integer PRIMARY KEY, version integer NOT NULL, id uuid NOT NULL, watermark_ms bigint NOT NULL, cleaned_ms bigint NOT NULL)`,
+  ]
+
+  async locate(query: Query, table: string): Promise<string | undefined> {
+    await this.#probeTimeline(query)
+    const [row] = await query(
+      `SELECT relnamespace::regnamespace::text AS name FROM pg_class WHERE oid = to_regclass('${table}')`,
+    )
+    return row === undefined ? undefined : String(row.name)
+  }
+
+  async create(query: Query, statements: readonly string[]): Promise<void> {
+    // The statements of one string run in one transaction. IF NOT EXISTS alone fails if two processes run it at the same time.
+    await query([`SELECT pg_advisory_xact_lock(hashtext('concordat decisions'))`, ...statements].join(';\n'))
+  }
+
+  async begin(query: Query): Promise<void> {
+    // READ WRITE fails on a standby, which must decide nothing.
+    await query(`BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS};
+      SET LOCAL idle_in_transaction_session_timeout = ${IDLE_MS_MAX}; SELECT ${DURABLE}`)
+  }
+
+  /** TRUNCATE and a logical restore give the decision table another file. */
+  identity({ decision }: TableNames): string {
+    const tables = `concat(id, '-', pg_relation_filenode(${literal(decision)}))`
+    return `${SERVER} AS server, ${tables} AS tables, ${this.#timeline} AS timeline`
+  }
+
+  aliased(table: string): { readonly into: string; readonly existing: string } {
+    return { into: `${table} AS existing`, existing: 'existing' }
+  }
+
+  onConflict(key: string, assignments: string): string {
+    return `ON CONFLICT (${key}) DO UPDATE SET ${assignments}`
+  }
+
+  deleteCommitRows(table: string, txids: readonly string[]): string {
+    return `DELETE FROM ${table} WHERE txid = ANY ('{${txids.join(',')}}'::uuid[]) AND committed`
+  }
+
+  problemOf(error: unknown): 'missing' | 'denied' | 'lockTimeout' | undefined {
+    return PROBLEMS[sqlStateOf(error ?? {}) ?? '']
+  }
+
+  async #probeTimeline(query: Query): Promise<void> {
+    try {
+      await query(`SELECT ${TIMELINE}`)
+      this.#timeline = TIMELINE
+    } catch (error) {
+      // A standby refuses too, and may be promoted later.
+      if (!isRefusal(error) || (await query('SELECT pg_is_in_recovery() AS standby'))[0]?.standby === true) throw error
+      this.#timeline = `'${HIDDEN_TIMELINE}'`
+    }
+  }
+}
+
+const PROBLEMS: Readonly<Record<string, 'missing' | 'denied' | 'lockTimeout'>> = {
+  '42P01': 'missing',
+  '42501': 'denied',
+  '55P03': 'lockTimeout',
+}
+
+/**
+ * Inserts the commit row in a branch, in one round trip. If the application has ended the branch's transaction, the INSERT would commit
+ * by itself; so it writes only while `concordat.branch` is set.
+ *
+ * @param resetRole statements that return to the pool's role, because the application's own may not write the row
+ */
+export async function insertCommitRow(
+  run: Run,
+  gid: Gid,
+  resetRole: string,
+  table: string,
+  { txid, others, server, idleMsMax }: CommitRow,
+): Promise<InsertResult> {
+  const isOurs = `current_setting('concordat.branch', true) = '${gid}'`
+  const isClaimedHere = `${SERVER} = '${server}'`
+  const text = `SELECT ${isOurs} AS ours, ${isClaimedHere} AS here, ${DURABLE},
+      set_config('idle_in_transaction_session_timeout', '${idleMsMax}', true);
+    ${resetRole};
+    INSERT INTO ${table} (txid, committed, others, asked)
+    SELECT '${txid}', true, '${formatNames(others)}', 0 WHERE ${isOurs} AND ${isClaimedHere}`
+  try {
+    const { ours, here } = (await run(text)).rows[0] ?? {}
+    if (ours !== true) throw new BranchEscapedError(gid)
+    return here === true ? 'inserted' : 'otherServer'
+  } catch (error) {
+    // A deferred constraint of the application raises the same state.
+    const { table: violated, table_name = violated } = error as { table?: unknown; table_name?: unknown }
+    if (sqlStateOf(error) === '23505' && table.endsWith(`"${String(table_name)}"`)) return 'duplicate'
+    throw error
+  }
+}

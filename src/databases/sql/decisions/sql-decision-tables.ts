@@ -1,0 +1,194 @@
+import { type IssuerId, makeTxid, type Txid } from '../../../base/index.ts'
+import { nowOf, type SqlKind } from '../tables/dialect.ts'
+import {
+  type DecisionRow,
+  type DecisionTables,
+  DecisionTablesError,
+  type History,
+  type StoredClaim,
+  type StoreState,
+} from './decision-store.ts'
+
+/** The version of the tables' format. A release refuses any other. */
+export const VERSION = 1
+
+type Row = Readonly<Record<string, unknown>>
+
+/** Sends a statement without parameters. Every value in these statements is a number or plain ASCII without quotes. */
+export type Query = (sql: string) => Promise<readonly Row[]>
+
+/** Quoted. */
+export interface TableNames {
+  readonly decision: string
+  readonly claim: string
+  readonly meta: string
+}
+
+/** What differs between SQL databases. */
+export interface DecisionDialect<Session = never> {
+  readonly kind: SqlKind
+  /** An expression for a random UUID. */
+  readonly randomId: string
+  /** CREATE TABLE statements that can be repeated. */
+  readonly schema: (names: TableNames) => readonly string[]
+  /** The quoted schema in which a session finds the table; undefined if it does not exist. Called outside of transactions. */
+  locate(query: Query, table: string): Promise<string | undefined>
+  create(query: Query, statements: readonly string[]): Promise<void>
+  /** Begins a transaction with a short lock timeout and a durable commit. */
+  begin(query: Query, session: Session): Promise<void>
+  /** A SELECT list for the meta table with the columns `server`, `tables` and `timeline` of a `StoreState`. */
+  identity(names: TableNames): string
+  /** Continues an INSERT. */
+  onConflict(key: string, assignments: string): string
+  /** The table in an INSERT, and the name by which the assignments of `onConflict` refer to the existing row. */
+  aliased(table: string): { readonly into: string; readonly existing: string }
+  deleteCommitRows(table: string, txids: readonly Txid[]): string
+  problemOf(error: unknown): 'missing' | 'denied' | 'lockTimeout' | undefined
+}
+
+/** The statements of one transaction on the decision tables. */
+export class SqlDecisionTables implements DecisionTables {
+  readonly #resource: string
+  readonly #query: Query
+  readonly #dialect: DecisionDialect
+  readonly #names: TableNames
+
+  constructor(resource: string, query: Query, dialect: DecisionDialect, names: TableNames) {
+    this.#resource = resource
+    this.#query = query
+    this.#dialect = dialect
+    this.#names = names
+  }
+
+  async state(): Promise<StoreState> {
+    const identity = this.#dialect.identity(this.#names)
+    const [row] = await this.#query(`SELECT version, watermark_ms, ${identity} FROM ${this.#names.meta} LIMIT 1`)
+    if (row === undefined) throw new DecisionTablesError(this.#resource, `${this.#names.meta} is empty`)
+    if (Number(row.version) !== VERSION) {
+      const what = `they have version ${String(row.version)}, and this release needs version ${VERSION}`
+      throw new DecisionTablesError(this.#resource, what)
+    }
+    const history = { tables: String(row.tables), timeline: String(row.timeline) }
+    return { server: String(row.server), history, watermarkMs: Number(row.watermark_ms) }
+  }
+
+  async read(txid: Txid): Promise<DecisionRow | undefined> {
+    return (await this.#decisions(`txid = '${txid}' LIMIT 1`))[0]
+  }
+
+  async lock(txid: Txid): Promise<'commit' | 'abort' | 'locked'> {
+    const { into, existing } = this.#dialect.aliased(this.#names.decision)
+    const conflict = this.#dialect.onConflict('txid', `asked = ${existing}.asked + 1`)
+    try {
+      await this.#query(
+        `INSERT INTO ${into} (txid, committed, others, asked) VALUES ('${txid}', false, '', 1) ${conflict}`,
+      )
+    } catch (error) {
+      if (this.#dialect.problemOf(error) === 'lockTimeout') return 'locked'
+      throw error
+    }
+    const row = await this.read(txid)
+    if (row === undefined) throw new DecisionTablesError(this.#resource, 'a trigger or a policy hides a new row')
+    return row.isCommitted ? 'commit' : 'abort'
+  }
+
+  commitRows(after: Txid | undefined, beforeMs: number, limit: number): Promise<readonly DecisionRow[]> {
+    const from = after === undefined ? '' : `txid > '${after}' AND `
+    const before = makeTxid(Math.max(0, beforeMs), new Uint8Array(10))
+    return this.#decisions(`${from}txid < '${before}' AND committed ORDER BY txid LIMIT ${limit}`)
+  }
+
+  async deleteCommitRows(txids: readonly Txid[]): Promise<void> {
+    await this.#query(this.#dialect.deleteCommitRows(this.#names.decision, txids))
+  }
+
+  async raiseWatermark(beforeMs: number): Promise<void> {
+    await this.#query(`UPDATE ${this.#names.meta} SET watermark_ms = GREATEST(watermark_ms, ${beforeMs}) WHERE one = 1`)
+  }
+
+  async takeTurn(everyMs: number): Promise<boolean> {
+    const { meta } = this.#names
+    const now = nowOf(this.#dialect.kind)
+    // ABS, because the server's clock may have been set back.
+    const due = await this.#query(
+      `SELECT 1 FROM ${meta} WHERE one = 1 AND ABS(${now} - cleaned_ms) >= ${everyMs} LIMIT 1`,
+    )
+    if (due.length > 0) await this.#query(`UPDATE ${meta} SET cleaned_ms = ${now} WHERE one = 1`)
+    return due.length > 0
+  }
+
+  claimsOf(issuer: IssuerId): Promise<readonly StoredClaim[]> {
+    return this.#claims(`issuer = ${issuer} ORDER BY from_ms DESC LIMIT ${CLAIMS_OF_ISSUER_MAX}`)
+  }
+
+  async putClaim({ issuer, fromMs, beforeMs, history, others }: StoredClaim): Promise<void> {
+    const { into, existing } = this.#dialect.aliased(this.#names.claim)
+    const conflict = this.#dialect.onConflict(
+      'issuer, from_ms',
+      `before_ms = GREATEST(${existing}.before_ms, ${beforeMs})`,
+    )
+    const values = `${issuer}, ${fromMs}, ${beforeMs}, '${formatHistory(history)}', '${formatNames(others)}'`
+    await this.#query(
+      `INSERT INTO ${into} (issuer, from_ms, before_ms, history, others) VALUES (${values}) ${conflict}`,
+    )
+  }
+
+  endedClaims(after: IssuerId | undefined, beforeMs: number, limit: number): Promise<readonly StoredClaim[]> {
+    return this.#claims(`issuer > ${after ?? -1} AND before_ms < ${beforeMs} ORDER BY issuer LIMIT ${limit}`)
+  }
+
+  async deleteClaim({ issuer, fromMs, beforeMs }: StoredClaim): Promise<void> {
+    const key = `issuer = ${issuer} AND from_ms = ${fromMs}`
+    await this.#query(`DELETE FROM ${this.#names.claim} WHERE ${key} AND before_ms = ${beforeMs}`)
+  }
+
+  async adoptClaims(history: History): Promise<void> {
+    const text = formatHistory(history)
+    await this.#query(`UPDATE ${this.#names.claim} SET history = '${text}' WHERE issuer >= 0 AND history <> '${text}'`)
+  }
+
+  async #decisions(where: string): Promise<readonly DecisionRow[]> {
+    const rows = await this.#query(`SELECT txid, committed, others FROM ${this.#names.decision} WHERE ${where}`)
+    return rows.map(({ txid, committed, others }) => ({
+      txid: String(txid) as Txid,
+      isCommitted: Number(committed) === 1,
+      others: parseNames(others),
+    }))
+  }
+
+  async #claims(where: string): Promise<readonly StoredClaim[]> {
+    const rows = await this.#query(
+      `SELECT issuer, from_ms, before_ms, history, others FROM ${this.#names.claim} WHERE ${where}`,
+    )
+    return rows.map((row) => {
+      const [tables = '', timeline = ''] = String(row.history).split(' ')
+      const span = { fromMs: Number(row.from_ms), beforeMs: Number(row.before_ms) }
+      return {
+        issuer: Number(row.issuer) as IssuerId,
+        ...span,
+        history: { tables, timeline },
+        others: parseNames(row.others),
+      }
+    })
+  }
+}
+
+/** An issuer gets a further claim only at a failover or a restore. */
+const CLAIMS_OF_ISSUER_MAX = 1_000
+
+function formatHistory({ tables, timeline }: History): string {
+  return `${tables} ${timeline}`
+}
+
+/** Percent-encoded and separated by commas, so that no character set or SQL mode can change them. */
+export function formatNames(names: readonly string[]): string {
+  return names.map((name) => encodeURIComponent(name).replaceAll("'", '%27')).join(',')
+}
+
+/** MySQL with `sql_mode = EMPTY_STRING_IS_NULL` stores no empty string. */
+function parseNames(text: unknown): readonly string[] {
+  return String(text ?? '')
+    .split(',')
+    .filter(Boolean)
+    .map(decodeURIComponent)
+}
