@@ -1,5 +1,4 @@
 /** `concordat demo`: books trips while it kills processes, then audits the result. Start with `trip.ts`. */
 
 export { runDemo } from './demo.ts'
-export type { DemoOptions } from './demo-processes.ts'
 export type { KillSchedule } from './kill-scheduler.ts'

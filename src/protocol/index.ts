@@ -57,5 +57,4 @@ export type {
   TransactionView,
   Vote,
 } from './transaction.ts'
-export { databaseOf } from './transaction.ts'
-export { withoutWitnessMark, withWitnessMark } from './witness-mark.ts'
+export { databaseOf, withoutWitnessMark, withWitnessMark } from './transaction.ts'

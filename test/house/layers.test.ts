@@ -1,153 +1,122 @@
 import { readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, relative, resolve } from 'node:path'
+import { posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 
-const root = resolve(dirname(fileURLToPath(import.meta.url)), '../..')
-const src = join(root, 'src')
+const root = fileURLToPath(new URL('../..', import.meta.url))
+const architecture = readFileSync(`${root}ARCHITECTURE.md`, 'utf8')
+const quoted = (text: string): string[] => [...text.matchAll(/`([\w/-]+)`/g)].map(([, name]) => name!)
 
-interface Layer {
-  readonly folder: string
-  readonly pure: boolean
-  readonly mayImport: readonly string[]
+/** Rows of the table "The tree": | `folder` | `a` `b` | what it is | */
+const mayImport = new Map(
+  [...architecture.matchAll(/^\| `([a-z]+)` \|([^|]*)\|[^|]*\|$/gm)].map(([, folder, others]) => [
+    folder!,
+    quoted(others!),
+  ]),
+)
+const PURE = quoted(/^\*\*Pure cores\*\*.*?\n\n/ms.exec(architecture)?.[0] ?? '')
+const EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
+  'client/embedded.ts': ['coordinator', 'consensus', 'wal'],
+  'operator/cli/demo-command.ts': ['demo'],
 }
+/** Imported by name, so that their importers load nothing else. */
+const WITHOUT_INDEX = ['base/terminal.ts', 'base/package-files.ts', 'databases/from-url.ts']
+/** All that a pure core may import besides itself. */
+const FOR_CORES = ['base/index.ts', 'protocol/raft-messages.ts', 'protocol/transaction.ts']
 
-/** Rows of the source map's layer table: | `folder` | pure / shell / edge | `a` `b` | what it is | */
-function readLayers(): readonly Layer[] {
-  const rows = readFileSync(join(root, 'docs/internals/source-map.md'), 'utf8').matchAll(
-    /^\| `(\w+)` \| (pure|shell|edge|base) \| ([^|]*) \|/gm,
+/** Product files by their path from `src`. */
+const sources = new Map(
+  readdirSync(`${root}src`, { recursive: true, encoding: 'utf8' })
+    .filter((path) => /(?<!\.test)\.tsx?$/.test(path))
+    .map((path) => [path, readFileSync(`${root}src/${path}`, 'utf8')]),
+)
+const files = [...sources.keys()]
+
+function importsOf(file: string): string[] {
+  const specifiers = [...(sources.get(file) ?? '').matchAll(/(?:(?<![.'])\bfrom |^import |\bimport\()'([^']+)'/gm)].map(
+    ([, each]) => each!,
   )
-  return [...rows].map(([, folder, kind, imports]) => ({
-    folder: folder ?? '',
-    pure: kind === 'pure' || kind === 'base',
-    mayImport: [...(imports ?? '').matchAll(/`(\w+)`/g)].map((match) => match[1] ?? ''),
-  }))
+  return specifiers.map((each) => (each.startsWith('.') ? posix.join(posix.dirname(file), each) : `package ${each}`))
 }
 
-/** Folders inside of shells that are pure all the same. */
-function readPureInside(): readonly string[] {
-  const line = /^Inside of shells these folders are pure as well.*$/m.exec(
-    readFileSync(join(root, 'docs/internals/source-map.md'), 'utf8'),
-  )
-  return [...(line?.[0] ?? '').matchAll(/`(\w+\/[\w/]+)`/g)].map((match) => match[1] ?? '')
+const ownImportsOf = (file: string): string[] => importsOf(file).filter((path) => !path.startsWith('package '))
+const edges = files.flatMap((from) => ownImportsOf(from).map((to) => ({ from, to })))
+const topOf = (file: string): string => file.split('/')[0]!
+
+/** The folder of the first or second level whose index other modules import. `participant` is one module. */
+function moduleOf(file: string): string {
+  const [top, second, ...rest] = file.split('/')
+  const hasIndex = rest.length > 0 && (top === 'operator' || sources.has(`${top}/${second}/index.ts`))
+  return hasIndex && top !== 'participant' ? `${top}/${second}` : top!
 }
 
-function sourceFiles(folder: string): string[] {
-  return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
-    const path = join(folder, entry.name)
-    if (entry.isDirectory()) return sourceFiles(path)
-    return /\.tsx?$/.test(path) ? [path] : []
-  })
-}
-
-/** Not shipped and not layered: tests, and the helpers that only they use. */
-function isTestFile(path: string): boolean {
-  return /(\.(test|contract|support|test-support)\.ts|\/testing\/.*)$/.test(path)
-}
-
-function importsOf(path: string): string[] {
-  const text = readFileSync(path, 'utf8')
-  return [...text.matchAll(/(?:from|import)\s*\(?\s*'([^']+)'/g)].map((match) => match[1] ?? '')
-}
-
-const layers = readLayers()
-const pureInside = readPureInside()
-const byFolder = new Map(layers.map((layer) => [layer.folder, layer]))
-const files = sourceFiles(src).filter((path) => !isTestFile(path))
-
-test('the source map names every folder of src, and no other', () => {
-  const folders = readdirSync(src, { withFileTypes: true })
-    .filter((entry) => entry.isDirectory())
-    .map((entry) => entry.name)
-  expect(layers.map((layer) => layer.folder).sort()).toEqual(folders.sort())
-})
-
-test('every import points to a folder that the layer table allows, through its index', () => {
-  const wrong: string[] = []
-  for (const path of files) {
-    const folder = relative(src, path).split('/')[0] ?? ''
-    for (const specifier of importsOf(path)) {
-      if (!specifier.startsWith('.')) continue
-      const target = relative(src, resolve(dirname(path), specifier))
-      const [targetFolder = '', ...rest] = target.split('/')
-      if (targetFolder === folder) continue
-      if (!byFolder.get(folder)?.mayImport.includes(targetFolder)) {
-        wrong.push(`${relative(root, path)} imports ${targetFolder}, which its layer may not`)
-      } else if (rest.at(-1) !== 'index.ts') {
-        wrong.push(`${relative(root, path)} reaches into ${target}; use its index.ts`)
-      }
-    }
-  }
-  expect(wrong).toEqual([])
-})
-
-/** The first way from a node back to itself. */
+/** The first path from a node back to itself. */
 function cycleIn(nodes: Iterable<string>, next: (node: string) => readonly string[]): string | undefined {
   const done = new Set<string>()
   const visit = (node: string, path: readonly string[]): string | undefined => {
     if (path.includes(node)) return [...path.slice(path.indexOf(node)), node].join(' → ')
     if (done.has(node)) return undefined
-    for (const each of next(node)) {
-      const cycle = visit(each, [...path, node])
-      if (cycle !== undefined) return cycle
-    }
     done.add(node)
-    return undefined
+    return next(node).reduce<string | undefined>((cycle, each) => cycle ?? visit(each, [...path, node]), undefined)
   }
-  for (const node of nodes) {
-    const cycle = visit(node, [])
-    if (cycle !== undefined) return cycle
-  }
-  return undefined
+  return [...nodes].reduce<string | undefined>((cycle, node) => cycle ?? visit(node, []), undefined)
 }
 
-test('neither the layer table nor the imports of files have a cycle, not even of types', () => {
-  expect(cycleIn(byFolder.keys(), (folder) => byFolder.get(folder)?.mayImport ?? [])).toBeUndefined()
-  const imported = (path: string): string[] =>
-    importsOf(path)
-      .filter((specifier) => specifier.startsWith('.'))
-      .map((specifier) => resolve(dirname(path), specifier))
-  const all = sourceFiles(src).filter((path) => !/\.(test|contract|support)\.ts$/.test(path))
-  expect(cycleIn(all, imported)?.replaceAll(`${src}/`, '')).toBeUndefined()
+test('ARCHITECTURE.md names every folder of src, and there are at most twelve', () => {
+  expect([...mayImport.keys()].sort()).toEqual(readdirSync(`${root}src`).sort())
+  expect(mayImport.size).toBeLessThanOrEqual(12)
 })
 
-test('pure folders have no clock, timer, randomness, promise or I/O', () => {
+test('every import points to a folder that the table allows, and none to test code', () => {
+  const allowed = (file: string) => [
+    'base',
+    topOf(file),
+    ...(mayImport.get(topOf(file)) ?? []),
+    ...(EXCEPTIONS[file] ?? []),
+  ]
+  expect(edges.length).toBeGreaterThan(1_000)
+  expect(edges.filter(({ from, to }) => !sources.has(to) || !allowed(from).includes(topOf(to)))).toEqual([])
+})
+
+test('a module imports another one through an index', () => {
+  const isShared = ({ from, to }: (typeof edges)[number]): boolean =>
+    WITHOUT_INDEX.includes(to) ||
+    (moduleOf(to) === 'protocol' && (topOf(from) === 'protocol' || FOR_CORES.includes(to)))
+  const crossing = edges.filter((edge) => moduleOf(edge.from) !== moduleOf(edge.to) && !isShared(edge))
+  expect(crossing.filter(({ to }) => posix.basename(to) !== 'index.ts')).toEqual([])
+})
+
+test('neither the table, nor modules, nor files have a cycle, not even of types', () => {
+  expect(cycleIn(mayImport.keys(), (folder) => mayImport.get(folder) ?? [])).toBeUndefined()
+  const between = edges
+    .map(({ from, to }) => [moduleOf(from), moduleOf(to)] as const)
+    .filter(([from, to]) => from !== to)
+  const modulesBelow = (module: string) => between.filter(([from]) => from === module).map(([, to]) => to)
+  expect(cycleIn(new Set(files.map(moduleOf)), modulesBelow)).toBeUndefined()
+  expect(cycleIn(files, ownImportsOf)).toBeUndefined()
+})
+
+test.each(PURE)('%s is pure: no clock, timer, randomness, promise or I/O', (folder) => {
   const forbidden =
     /\b(Date\.now|new Date|performance\.now|setTimeout|setInterval|setImmediate|queueMicrotask|Math\.random|process\.|Promise\b|async |await )/
-  const wrong: string[] = []
-  for (const path of files) {
-    const folder = relative(src, path).split('/')[0] ?? ''
-    const inside = pureInside.some((pure) => relative(src, path).startsWith(`${pure}/`))
-    if ((!byFolder.get(folder)?.pure || folder === 'base') && !inside) continue
-    for (const specifier of importsOf(path)) {
-      if (specifier.startsWith('node:')) wrong.push(`${relative(root, path)} imports ${specifier}`)
-    }
-    for (const [number, line] of readFileSync(path, 'utf8').split('\n').entries()) {
-      const code = line.replace(/^\s*(\*|\/\/|\/\*).*$/, '').replace(/\/\/ .*$/, '')
-      if (forbidden.test(code)) wrong.push(`${relative(root, path)}:${number + 1} ${line.trim()}`)
-    }
-  }
-  expect(wrong).toEqual([])
+  const inside = files.filter((file) => file.startsWith(folder))
+  expect(inside.length).toBeGreaterThan(0)
+  expect(inside.flatMap(importsOf).filter((path) => !path.startsWith(folder) && !FOR_CORES.includes(path))).toEqual([])
+  const code = inside.flatMap((file) =>
+    sources
+      .get(file)!
+      .split('\n')
+      .map((line) => ({ file, line: line.replace(/^\s*(\*|\/\/|\/\*).*$|\/\/ .*$/, '') })),
+  )
+  expect(code.filter(({ line }) => forbidden.test(line))).toEqual([])
 })
 
-test('pure folders inside of shells exist, and import nothing but themselves and base', () => {
-  expect(pureInside.length).toBeGreaterThan(0)
-  const wrong: string[] = []
-  for (const pure of pureInside) {
-    const inside = files.filter((path) => relative(src, path).startsWith(`${pure}/`))
-    expect(inside.length, pure).toBeGreaterThan(0)
-    for (const path of inside) {
-      for (const specifier of importsOf(path)) {
-        const target = relative(src, resolve(dirname(path), specifier))
-        if (specifier.startsWith('.') && (target.startsWith(`${pure}/`) || target === 'base/index.ts')) continue
-        wrong.push(`${relative(root, path)} imports ${specifier}`)
-      }
-    }
-  }
-  expect(wrong).toEqual([])
+test('ARCHITECTURE.md names the pure cores', () => {
+  expect(PURE).toEqual(expect.arrayContaining(['consensus/raft/', 'coordinator/ledger/']))
 })
 
-test('no source file is on its way to become the file', () => {
-  const long = files.filter((path) => readFileSync(path, 'utf8').split('\n').length > 600)
-  expect(long.map((path) => relative(root, path))).toEqual([])
+test('no folder has more than 30 product files, and no file more than 600 lines', () => {
+  const folders = files.map((file) => posix.dirname(file))
+  expect([...new Set(folders)].filter((folder) => folders.filter((each) => each === folder).length > 30)).toEqual([])
+  expect(files.filter((file) => sources.get(file)!.split('\n').length > 600)).toEqual([])
 })

@@ -60,13 +60,13 @@ test('every page that the manual or the source names exists', () => {
 
 test('every source file that the manual names exists', () => {
   const ofManual = pages.flatMap((page) =>
-    [...readFileSync(page, 'utf8').matchAll(/`((?:src|test|examples|scripts|bench)\/[\w/.-]+)`/g)].map(
+    [...readFileSync(page, 'utf8').matchAll(/`((?:src|lab|test|examples|scripts|bench)\/[\w/.-]+)`/g)].map(
       ([, path = '']) => path,
     ),
   )
-  // These pages name files from `src` on; `concordat/…` is what applications import.
-  const maps = ['ARCHITECTURE.md', 'docs/internals/source-map.md'].map((page) => readFileSync(join(root, page), 'utf8'))
-  const ofMap = [...maps.join('').matchAll(/`(?!concordat\/)([\w-]+\/[\w/.-]*)`/g)].map(([, path = '']) => path)
+  // This page names files from `src` on. `concordat/…` is what applications import, and a single name is a subfolder.
+  const map = readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8')
+  const ofMap = [...map.matchAll(/`(?!concordat\/)([\w-]+\/[\w/.-]+)`/g)].map(([, path = '']) => path)
   expect(ofMap.length).toBeGreaterThan(20)
   const missing = [...ofManual, ...ofMap].filter(
     (path) => !existsSync(join(root, path)) && !existsSync(join(root, 'src', path)),

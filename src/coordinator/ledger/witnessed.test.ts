@@ -9,7 +9,7 @@ import {
   watermark,
 } from '../../../lab/support/ledger/fixtures.ts'
 import { drain, restored } from '../../../lab/support/ledger/snapshots.ts'
-import { withWitnessMark } from '../../protocol/witness-mark.ts'
+import { withWitnessMark } from '../../protocol/transaction.ts'
 import type { Ledger } from './ledger.ts'
 import { BUCKET_SPAN_MS } from './outcome-table.ts'
 import { type WitnessedBranch, witnessList } from './witnessed.ts'

@@ -1,7 +1,6 @@
 import { type BranchId, type Txid, txidTimeMs } from '../../base/index.ts'
 import type { BranchRecord } from '../../protocol/transaction.ts'
-import { databaseOf } from '../../protocol/transaction.ts'
-import { witnessTableOf } from '../../protocol/witness-mark.ts'
+import { databaseOf, witnessTableOf } from '../../protocol/transaction.ts'
 import { COMMITTED, NAME_UNITS_MAX } from './outcome-word.ts'
 import type { LedgerState } from './state.ts'
 

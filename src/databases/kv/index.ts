@@ -1,6 +1,6 @@
 /** The built-in key-value store: its engine, its server and its client. */
 export { askKvStatus, type KvStatus } from './client/ask-status.ts'
-export { KeyValueBranch, KeyValueStore, type KvClientOptions, KvError, kv, type OnePhaseEnd } from './client/index.ts'
+export { KeyValueBranch, KeyValueStore, KvError, kv } from './client/index.ts'
 export { LocalChannel } from './client/local-channel.ts'
 export type { KvValue, Rule } from './constraints/index.ts'
 export type { ScanOptions, ScanResult } from './engine/branch.ts'

@@ -9,4 +9,4 @@ export {
 } from './credentials.ts'
 export { openApiAnswer, openApiBody, openApiParameter, openApiSchemas, serviceOpenApi } from './openapi.ts'
 export * from './service-protocol.ts'
-export { type TracesConfig, tracesSchema } from './traces-config.ts'
+export { tracesSchema } from './traces-config.ts'

@@ -31,5 +31,3 @@ export const tracesSchema = z
       if (message !== undefined) context.addIssue({ code: 'custom', path: ['headers', name], message })
     }
   })
-
-export type TracesConfig = z.output<typeof tracesSchema>

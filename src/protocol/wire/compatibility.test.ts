@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
-import type { Message, RequestId } from './messages.ts'
 import { convertFor } from './compatibility.ts'
+import type { Message, RequestId } from './messages.ts'
 
 const txid = '01a292e4-b113-79c7-a630-bc4b0230660b' as Txid
 

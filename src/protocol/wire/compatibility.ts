@@ -1,4 +1,4 @@
-import { withoutWitnessMark } from '../witness-mark.ts'
+import { withoutWitnessMark } from '../transaction.ts'
 import { CLAIMS_MINOR, type Message } from './messages.ts'
 
 /**

@@ -171,7 +171,8 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     expect(await broker.has('trips', 2)).toEqual([{ word: 'one' }, { word: 'three' }])
     expect(seen[0]).toEqual(expect.arrayContaining(['one', `${driver} one`]))
     expect(broker.messages[0]).toMatchObject({ headers: { from: 'test' }, key: undefined })
-    expect(await events.list()).toEqual([])
+    // They are deleted after the broker has accepted them.
+    await expect.poll(() => events.list()).toEqual([])
     expect(await words.all()).toEqual(['one', 'three'])
   })
 

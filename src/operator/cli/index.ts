@@ -1,1 +1,0 @@
-/** The `concordat` command. It exports nothing: `main.ts` is the entry point. */
