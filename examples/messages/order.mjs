@@ -11,8 +11,7 @@ const pool = new pg.Pool({ connectionString: process.env.DATABASE ?? 'postgres:/
 const shop = postgres(pool, { name: 'shop' })
 await shop.query('create table if not exists orders (id int primary key)')
 
-// An embedded coordinator needs one process, and a disk that lasts and is never copied or shared.
-const concordat = await Concordat.embedded({ dataDir: process.env.DATA ?? './concordat-data', resources: [shop] })
+const concordat = new Concordat({ decideIn: shop })
 const events = outbox(concordat, {
   database: shop,
   create: true,

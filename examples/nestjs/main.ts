@@ -2,7 +2,6 @@
 import 'reflect-metadata'
 import { Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
-import { Concordat } from 'concordat'
 import { ConcordatModule } from 'concordat/nestjs'
 import { postgres } from 'concordat/postgres'
 import pg from 'pg'
@@ -13,14 +12,11 @@ const hotels = postgres(new pg.Pool({ connectionString: process.env.HOTELS_URL }
 
 @Module({
   imports: [
-    ConcordatModule.forRootAsync({
-      // In production: useFactory: () => ({ coordinators: ['10.0.0.1:7400', …], participants: { flights, hotels } })
-      useFactory: async () => ({
-        // An embedded coordinator needs one process, and a disk that lasts and is never copied or shared.
-        concordat: await Concordat.embedded({ dataDir: './concordat-data', resources: [flights, hotels] }),
-        participants: { flights, hotels },
-      }),
-      participants: ['flights', 'hotels'],
+    ConcordatModule.forRoot({
+      decideIn: flights,
+      resources: [flights, hotels],
+      create: true,
+      participants: { flights, hotels },
     }),
   ],
   controllers: [Trips],

@@ -11,8 +11,7 @@ const pool = new pg.Pool({ connectionString: process.env.DATABASE ?? 'postgres:/
 const flights = postgres(pool, { name: 'flights' })
 await flights.query('create table if not exists seats (id int primary key, guest text not null)')
 
-// An embedded coordinator needs one process, and a disk that lasts and is never copied or shared.
-const concordat = await Concordat.embedded({ dataDir: process.env.DATA ?? './concordat-data', resources: [flights] })
+const concordat = new Concordat({ decideIn: flights })
 const trips = sagas(concordat, { journal: flights, create: true })
 
 const bookTrip = trips.define('book-trip', async (saga, trip) => {

@@ -9,8 +9,7 @@ import pg from 'pg'
 const [what = 'ask', expense = 'lunch', person = 'Ann'] = process.argv.slice(2)
 const pool = new pg.Pool({ connectionString: process.env.DATABASE ?? 'postgres://postgres@localhost:5432/postgres' })
 const books = postgres(pool, { name: 'books' })
-// An embedded coordinator needs one process, and a disk that lasts and is never copied or shared.
-const concordat = await Concordat.embedded({ dataDir: process.env.DATA ?? './concordat-data', resources: [books] })
+const concordat = new Concordat({ decideIn: books })
 const expenses = sagas(concordat, { journal: books, create: true })
 
 const pay = expenses.define('expense', async (saga) => {

@@ -10,6 +10,7 @@ import * as prisma from '../../examples/orm/prisma/prisma.ts'
 import * as sequelize from '../../examples/orm/sequelize.ts'
 import * as typeorm from '../../examples/orm/typeorm.ts'
 import { isLongRun } from '../../lab/support/base/extent.ts'
+import { Concordat } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
 import { AmbientWorld, noMariadb } from './ambient.support.ts'
@@ -104,6 +105,18 @@ for (const { name, mariadb, takenCode = mariadb ? 'ER_DUP_ENTRY' : '23505', open
 
     const otherAdds = (key: number) => other.database.query('INSERT INTO notes VALUES ($1)', [`orm ${key}`])
     const found = (...ids: number[]) => Promise.all(ids.map((one) => orm.who(one)))
+
+    test.runIf(isLongRun)('P1: its database can decide a transaction', async () => {
+      await using concordat = new Concordat({ decideIn: database, resources: [other.database], create: true })
+      const id = freshId()
+      const txid = await concordat.transaction(async (tx) => {
+        await orm.addNested(id, 'Ann')
+        await otherAdds(id)
+        return tx.txid
+      })
+      expect([await orm.who(id), await concordat.outcome(txid)]).toEqual(['Ann', 'committed'])
+      expect((await other.database.query('SELECT * FROM notes')).rows.map(Object.values)).toEqual([[`orm ${id}`]])
+    })
 
     test('P1: its writes commit and roll back together with another database; outside of a transaction they commit by themselves', async () => {
       const kept = freshId()

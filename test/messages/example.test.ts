@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { testFolder, testServers } from '../support/fixtures.support.ts'
+import { testServers } from '../support/fixtures.support.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 
@@ -8,11 +8,10 @@ test('P7: the example is killed while it publishes, and the next process publish
   // It imports the built package.
   program()
   const servers = testServers()
-  const data = testFolder()
   // As PostgreSQL is installed.
   const DATABASE = (await servers.startPostgres({ settings: { max_prepared_transactions: '0' } })).url()
   const run = (...args: readonly string[]): TestProcess =>
-    TestProcess.node([join(root, 'examples/messages/order.mjs'), ...args], { env: { DATABASE, DATA: data } })
+    TestProcess.node([join(root, 'examples/messages/order.mjs'), ...args], { env: { DATABASE } })
   const first = run('4711')
   await first.says(/publishing/)
   await first.kill()

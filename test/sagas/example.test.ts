@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
-import { testFolder, testServers } from '../support/fixtures.support.ts'
+import { testServers } from '../support/fixtures.support.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 
@@ -10,12 +10,11 @@ test('S6, P7: the example is killed while it pays, and its next start books the 
   // It imports the built package.
   program()
   const servers = testServers()
-  const data = testFolder()
   // As PostgreSQL is installed.
   const DATABASE = (await servers.startPostgres({ settings: { max_prepared_transactions: '0' } })).url()
   const book = (guest: string, seat: number): TestProcess =>
     TestProcess.node([join(root, 'examples/sagas/book-trip.mjs'), guest, String(seat)], {
-      env: { DATABASE, DATA: data },
+      env: { DATABASE },
     })
   const first = book('Ann', 7)
   await first.says(/paying/)
@@ -39,10 +38,9 @@ test('S6, P7: the example is killed while it pays, and its next start books the 
 test.runIf(isLongRun)('an expense waits without a process until somebody approves it', async () => {
   program()
   const servers = testServers()
-  const DATA = testFolder()
   const DATABASE = (await servers.startPostgres()).url()
   const run = async (...args: string[]): Promise<string> => {
-    const expense = TestProcess.node([join(root, 'examples/sagas/expense.mjs'), ...args], { env: { DATABASE, DATA } })
+    const expense = TestProcess.node([join(root, 'examples/sagas/expense.mjs'), ...args], { env: { DATABASE } })
     await expense.ended
     return expense.stdout
   }
