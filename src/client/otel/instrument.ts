@@ -5,6 +5,7 @@ import {
   type MeterProvider,
   metrics,
   type ObservableCallback,
+  type ObservableGauge,
   ROOT_CONTEXT,
   TraceFlags,
   type TracerProvider,
@@ -44,23 +45,24 @@ export function instrument({ tracerProvider = trace, meterProvider = metrics }: 
   }
 }
 
+/** The gauge exists only in processes with a deciding database. */
 function observeRecovery(provider: MeterProvider): () => void {
-  const gauge = provider
-    .getMeter('concordat')
-    .createObservableGauge('concordat.client.in_doubt.oldest_age', { unit: 's' })
   const latest = new Map<string, number>()
-  const onRound = (message: unknown): void => {
-    const { decideIn, oldestInDoubtMs } = message as RecoveryStatus
-    latest.set(decideIn, oldestInDoubtMs)
-  }
+  let gauge: ObservableGauge | undefined
   const report: ObservableCallback = (result) => {
     for (const [name, ms] of latest) result.observe(ms / 1_000, { 'concordat.participant': name })
   }
+  const onRound = (message: unknown): void => {
+    const { decideIn, oldestInDoubtMs } = message as RecoveryStatus
+    latest.set(decideIn, oldestInDoubtMs)
+    if (gauge !== undefined) return
+    gauge = provider.getMeter('concordat').createObservableGauge('concordat.client.in_doubt.oldest_age', { unit: 's' })
+    gauge.addCallback(report)
+  }
   subscribe(RECOVERY_CHANNEL, onRound)
-  gauge.addCallback(report)
   return () => {
     unsubscribe(RECOVERY_CHANNEL, onRound)
-    gauge.removeCallback(report)
+    gauge?.removeCallback(report)
   }
 }
 
