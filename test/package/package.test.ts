@@ -105,6 +105,16 @@ test('the package has the manual that messages name', () => {
   expect(filesOf(fromFile)).toContain('docs/incidents.md')
 })
 
+test('a bundler is told to leave the optional peers alone, because an application may not have them', () => {
+  const parts = join(fromFile, 'node_modules/concordat/bin/parts')
+  const code = readdirSync(parts)
+    .flatMap((file) => (file.endsWith('.js') ? readFileSync(join(parts, file), 'utf8') : []))
+    .join('')
+  const imports = [...code.matchAll(/\bimport\(\s*(\/\*.*?\*\/)?\s*"(?:pg|postgres|mysql2|lmdb|mongodb)\b/g)]
+  expect(imports.length).toBeGreaterThan(4)
+  expect(imports.filter(([, comment]) => comment !== '/* webpackIgnore: true */').map(([text]) => text)).toEqual([])
+})
+
 test.each([
   { flags: [], frame: /bin\/parts\/client-\w+\.js:\d+/ },
   { flags: ['--enable-source-maps'], frame: /src\/client\/options\.ts:\d+/ },

@@ -14,7 +14,7 @@ const CONNECT_MS_MAX = 5_000
  * @throws DriverMissingError when mysql2 is not installed
  */
 export async function mysqlFromUrl(url: string, options: MysqlOptions): Promise<Resource<unknown>> {
-  const loaded = await import('mysql2').catch((cause: unknown) => {
+  const loaded = await import(/* webpackIgnore: true */ 'mysql2').catch((cause: unknown) => {
     throw new DriverMissingError('no MySQL driver is installed; run "npm install mysql2"', { cause })
   })
   const uri = url.replace(/^mariadb:/, 'mysql:')

@@ -40,8 +40,9 @@ export class MysqlInDoubt implements PreparedBranches {
 
   listOnPrimary(cluster: ClusterId): Promise<readonly PreparedBranch[] | undefined> {
     return this.#run(async (run) => {
-      const [server] = await run(`SELECT @@read_only + 0 AS replica LIMIT 1`)
-      return Number(server?.replica) === 0 ? ownBranches(await xaRecover(run), cluster) : undefined
+      const [server] = await run(`SELECT @@read_only AS replica LIMIT 1`)
+      // A number until MariaDB 12, and then a word.
+      return ['0', 'OFF'].includes(String(server?.replica)) ? ownBranches(await xaRecover(run), cluster) : undefined
     })
   }
 

@@ -38,7 +38,7 @@ async function openPool(url: string): Promise<OwnPool> {
 }
 
 async function openPg(url: string): Promise<OwnPool | undefined> {
-  const loaded = await import('pg').catch(() => undefined)
+  const loaded = await import(/* webpackIgnore: true */ 'pg').catch(() => undefined)
   if (loaded === undefined) return undefined
   const pool = new loaded.default.Pool({
     connectionString: url,
@@ -53,7 +53,7 @@ async function openPg(url: string): Promise<OwnPool | undefined> {
 }
 
 async function openPostgresJs(url: string): Promise<OwnPool | undefined> {
-  const loaded = await import('postgres').catch(() => undefined)
+  const loaded = await import(/* webpackIgnore: true */ 'postgres').catch(() => undefined)
   if (loaded === undefined) return undefined
   const sql = loaded.default(url, {
     max: SESSIONS_MAX,

@@ -35,7 +35,7 @@ export class LmdbStore implements KvStore {
     const file = join(directory, 'data.mdb')
     try {
       // Loaded on use, so that other processes need not install it.
-      const { open } = await import('lmdb')
+      const { open } = await import(/* webpackIgnore: true */ 'lmdb')
       await mkdir(directory, { recursive: true })
       // Without overlappingSync, a write is on disk when its promise resolves.
       const options = { path: file, noSubdir: true, overlappingSync: false, maxReaders: 16 } as const

@@ -34,7 +34,7 @@ export async function openDatabaseUrl(url: string): Promise<UrlDatabase> {
 }
 
 async function openPostgres(url: string): Promise<UrlDatabase> {
-  const pg = await import('pg').catch(() => undefined)
+  const pg = await import(/* webpackIgnore: true */ 'pg').catch(() => undefined)
   if (pg === undefined) return openPostgresJs(url)
   const pool = new pg.default.Pool({ connectionString: url, max: 1, connectionTimeoutMillis: CONNECT_MS_MAX })
   pool.on('error', () => {})
@@ -46,7 +46,7 @@ async function openPostgres(url: string): Promise<UrlDatabase> {
 }
 
 async function openPostgresJs(url: string): Promise<UrlDatabase> {
-  const js = await import('postgres').catch(() => undefined)
+  const js = await import(/* webpackIgnore: true */ 'postgres').catch(() => undefined)
   if (js === undefined) {
     throw new DriverMissingError('no PostgreSQL driver is installed; run "npm install pg" (or "npm install postgres")')
   }
@@ -59,7 +59,7 @@ async function openPostgresJs(url: string): Promise<UrlDatabase> {
 }
 
 async function openMysql(url: string): Promise<UrlDatabase> {
-  const mysql = await import('mysql2/promise').catch((cause: unknown) => {
+  const mysql = await import(/* webpackIgnore: true */ 'mysql2/promise').catch((cause: unknown) => {
     throw new DriverMissingError('no MySQL driver is installed; run "npm install mysql2"', { cause })
   })
   const uri = url.replace(/^mariadb:/, 'mysql:')
