@@ -173,6 +173,7 @@ describe.each(drivers)('messages over $driver', ({ driver, open }) => {
     expect(broker.messages[0]).toMatchObject({ headers: { from: 'test' }, key: undefined })
     // They are deleted after the broker has accepted them.
     await expect.poll(() => events.list()).toEqual([])
+    await expect(events.list({ limit: Number.NaN })).rejects.toMatchObject({ code: 'INVALID_OPTIONS' })
     expect(await words.all()).toEqual(['one', 'three'])
   })
 

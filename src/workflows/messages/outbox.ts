@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 import { awake, type Clock, InvalidOptionsError, option, systemClock } from '../../base/index.ts'
 import type { Concordat } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
-import { checkConcordat, type JoinOptions } from '../sql-tables/index.ts'
+import { checkConcordat, type JoinOptions, listLimit } from '../sql-tables/index.ts'
 import { MessageValueError } from './errors.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
 import { MissingPublisher } from './missing-publisher.ts'
@@ -19,8 +19,6 @@ export interface ListMessagesOptions {
   /** List the messages that are set aside instead of the pending ones. */
   readonly setAside?: boolean
 }
-
-const LISTED_MAX = 1_000
 
 /**
  * A transactional outbox: a message is published if and only if its transaction commits. See docs/messages.md.
@@ -144,7 +142,7 @@ export class Outbox {
   async list({ limit = 100, setAside = false }: ListMessagesOptions = {}): Promise<readonly WaitingMessage[]> {
     const isSetAside = option.flag(setAside, 'setAside')
     await this.#table.open(this.#create)
-    const most = Math.max(1, Math.min(LISTED_MAX, Math.floor(limit)))
+    const most = listLimit(limit)
     const rows = await this.#table.runPlain((send) => this.#table.waiting(send, { limit: most, isSetAside }))
     return rows.map(({ message }) => message)
   }

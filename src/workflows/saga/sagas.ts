@@ -10,7 +10,7 @@ import {
 import type { Concordat } from '../../client/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { databaseOption, tableOptions } from '../../databases/sql/index.ts'
-import { checkConcordat, type Retention, retentionOption } from '../sql-tables/index.ts'
+import { checkConcordat, listLimit, type Retention, retentionOption } from '../sql-tables/index.ts'
 import { checkSagaOptions } from './argument-checks.ts'
 import { assertNotInCheckMode, checkMode } from './code-changes/check-mode.ts'
 import { checkSagas, type SagaCheck } from './code-changes/saga-check.ts'
@@ -64,7 +64,6 @@ const checkOptions = option.object({
   logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
 } satisfies option.ChecksOf<SagasOptions>)
 const CLOSE_MS = 10_000
-const LISTED_MAX = 1_000
 
 /**
  * Long-running work that survives crashes, and compensates after a permanent failure. See docs/sagas.md.
@@ -187,9 +186,7 @@ export class Sagas {
     readonly state?: SagaState
     readonly limit?: number
   } = {}): Promise<readonly SagaView[]> {
-    const rows = await this.#journal.run((send) =>
-      this.#journal.operations.list(send, state, Math.max(1, Math.min(LISTED_MAX, Math.floor(limit)))),
-    )
+    const rows = await this.#journal.run((send) => this.#journal.operations.list(send, state, listLimit(limit)))
     return rows.map(sagaViewOf)
   }
 

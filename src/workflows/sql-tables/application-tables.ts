@@ -216,6 +216,15 @@ export function checkConcordat(concordat: Concordat): void {
   throw new InvalidOptionsError('concordat', expected, concordat)
 }
 
+const LISTED_MAX = 1_000
+
+/** The option `limit` of a `list`, as a whole number from 1 to 1,000. @throws InvalidOptionsError */
+export function listLimit(limit: number): number {
+  const bounded = Math.max(1, Math.min(LISTED_MAX, Math.floor(limit)))
+  if (Number.isNaN(bounded)) throw new InvalidOptionsError('limit', `a number from 1 to ${LISTED_MAX}`, limit)
+  return bounded
+}
+
 function answeredInTime<T>(answer: Promise<T>): Promise<T> {
   return withinTime(systemClock, ANSWER_MS_MAX, answer, noAnswer)
 }

@@ -5,6 +5,7 @@ export {
   BEAT_MS,
   checkConcordat,
   isOutcomeUnknown,
+  listLimit,
   MISSED_MS,
 } from './application-tables.ts'
 export { deleteByKey } from './delete-by-key.ts'
