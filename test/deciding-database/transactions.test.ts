@@ -1,5 +1,6 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Concordat, service } from '../../src/client/index.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { claimedTxid, connect, type Deployment, DRIVERS, Servers } from './deployment.support.ts'
@@ -16,6 +17,8 @@ async function behindProxy(app: Deployment) {
 }
 
 describe.each(DRIVERS)('%s decides', (driver) => {
+  /** `npm test` runs these with `pg` only. */
+  const again = test.runIf(isLongRun || driver === 'pg')
   const isPostgres = driver === 'pg' || driver === 'postgres.js'
   const COMMIT = isPostgres ? 'AS branch; COMMIT' : 'ONE PHASE'
 
@@ -34,14 +37,14 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect([await app.prepared(), warnings]).toEqual([0, []])
   })
 
-  test('replicas with pools of one session create the tables at the same time, and all commit', async () => {
+  again('replicas with pools of one session create the tables at the same time, and all commit', async () => {
     const app = await servers.deployment(driver)
     const replicas = [1, 2, 3].map(() => app.replica({ max: 1 }))
     await Promise.all(replicas.flatMap(({ book }, index) => [book(index * 2), book(index * 2 + 1)]))
     expect(await app.bookings()).toEqual([0, 1].map(() => [0, 1, 2, 3, 4, 5]))
   })
 
-  test('a transaction that does not use the deciding database is decided there too', async () => {
+  again('a transaction that does not use the deciding database is decided there too', async () => {
     const app = await servers.deployment(driver)
     const { flights, hotels } = app
     const cars = connect('pg', await servers.database('pg', await servers.preparing()), 'cars')
@@ -54,7 +57,7 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect(await flights.query('SELECT others FROM concordat_decision')).toEqual([{ others: 'hotels,cars' }])
   })
 
-  test('no row is written if the other databases only read', async () => {
+  again('no row is written if the other databases only read', async () => {
     const app = await servers.deployment(driver)
     const { concordat, flights, hotels } = app.replica()
     await concordat.transaction(async () => {
@@ -85,7 +88,7 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect([await app.bookings(), await app.prepared()]).toEqual([[[1], [1]], 0])
   })
 
-  test('D7: if another database refuses PREPARE, the commit row is rolled back', async () => {
+  again('D7: if another database refuses PREPARE, the commit row is rolled back', async () => {
     const app = await servers.deployment(driver)
     await app.hotels.query('ALTER TABLE bookings ADD UNIQUE (guest) DEFERRABLE INITIALLY DEFERRED')
     const { concordat, flights, hotels } = app.replica()
@@ -96,7 +99,7 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect([await app.bookings(), await app.decisions()]).toEqual([[[], []], []])
   })
 
-  test('D2, D3, D13: resolve() commits what has a commit row, and rolls back what has none', async () => {
+  again('D2, D3, D13: resolve() commits what has a commit row, and rolls back what has none', async () => {
     const app = await servers.deployment(driver)
     const dead = app.replica()
     const [committed, undecided] = [await dead.book(1), await claimedTxid(dead)]
@@ -109,23 +112,26 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect(await concordat.outcome(undecided)).toBe('aborted')
   })
 
-  test('D16, P9: new tables presume nothing about older transactions, and a running replica continues in them', async () => {
-    const app = await servers.deployment(driver)
-    const replica = app.replica()
-    const txid = await replica.book(1)
-    await app.flights.query('DROP TABLE concordat_decision, concordat_decision_claim, concordat_decision_meta')
-    await app.leavePrepared(txid, 2)
-    const { concordat } = app.replica()
-    expect((await concordat.resolve()).inDoubt).toMatchObject([{ resource: 'hotels', txid, reason: 'foreign' }])
-    expect(concordat.oldestInDoubtMs).toBeGreaterThan(0)
-    expect(await concordat.outcome(txid)).toBe('unknown')
-    // The first one may have been claimed in the old tables.
-    await replica.book(3).catch((error) => (error.retryable ? replica.book(3) : Promise.reject(error)))
-    expect(await app.decisions()).toEqual(['commit'])
-    await app.hotels.query(`ROLLBACK PREPARED 'cdt_decide-in_${txid}_9'`)
-  })
+  again(
+    'D16, P9: new tables presume nothing about older transactions, and a running replica continues in them',
+    async () => {
+      const app = await servers.deployment(driver)
+      const replica = app.replica()
+      const txid = await replica.book(1)
+      await app.flights.query('DROP TABLE concordat_decision, concordat_decision_claim, concordat_decision_meta')
+      await app.leavePrepared(txid, 2)
+      const { concordat } = app.replica()
+      expect((await concordat.resolve()).inDoubt).toMatchObject([{ resource: 'hotels', txid, reason: 'foreign' }])
+      expect(concordat.oldestInDoubtMs).toBeGreaterThan(0)
+      expect(await concordat.outcome(txid)).toBe('unknown')
+      // The first one may have been claimed in the old tables.
+      await replica.book(3).catch((error) => (error.retryable ? replica.book(3) : Promise.reject(error)))
+      expect(await app.decisions()).toEqual(['commit'])
+      await app.hotels.query(`ROLLBACK PREPARED 'cdt_decide-in_${txid}_9'`)
+    },
+  )
 
-  test('D12: old commit rows are deleted, except while a branch is prepared or its database is unknown', async () => {
+  again('D12: old commit rows are deleted, except while a branch is prepared or its database is unknown', async () => {
     const app = await servers.deployment(driver)
     const replica = app.replica()
     const txid = await replica.book(1)
@@ -140,7 +146,7 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect(await concordat.outcome(txid)).toBe('forgotten')
   })
 
-  test('without `create` the error has the statements, which a migration can run', async () => {
+  again('without `create` the error has the statements, which a migration can run', async () => {
     const app = await servers.deployment(driver)
     const { concordat, flights, book } = app.replica({ create: false })
     const error = await failure<Error>(book(1))
@@ -152,7 +158,7 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect(await app.bookings()).toEqual([[2, 3], [3]])
   })
 
-  test('a single database needs no tables', async () => {
+  again('a single database needs no tables', async () => {
     const app = await servers.deployment(driver)
     const { flights } = app
     await using concordat = new Concordat({ decideIn: flights.resource, create: true })

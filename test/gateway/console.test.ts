@@ -243,7 +243,7 @@ test.skipIf(chromiumPath === undefined || !isLongRun)(
   },
 )
 
-test.skipIf(chromiumPath === undefined)(
+test.skipIf(chromiumPath === undefined || !isLongRun)(
   'an order against the decision, given in one browser, is allowed by another operator in theirs',
   async () => {
     const tokens = ['anna', 'ben'].map((name) => {

@@ -27,7 +27,7 @@ for (const [name, language] of Object.entries(languages))
 
 const commands = Object.values(languages).flatMap((language) => ('command' in language ? [language.command] : []))
 
-test.skipIf(commands.length === 0)(
+test.skipIf(commands.length === 0 || !isLongRun)(
   'programs in Python and Go move money while leaders are killed: none is lost or made, and nothing stays in doubt',
   async () => {
     const { fleet, urls } = await gatewayFleet(3, { resources: banks.configured })

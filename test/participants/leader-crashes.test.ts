@@ -73,23 +73,26 @@ test.each([
   expect(await trip.booked()).toBe(2)
 })
 
-test('P8: with a majority of the coordinators lost, branches stay in doubt and their client hears so; they end when one is back', async () => {
-  const { fleet, orders } = await fleetWithTrap('coordinator.commit.before-propose')
-  const trip = new Trip(fleet)
-  const instances = await trip.start()
-  const { node: leader } = await fleet.leader()
-  await fleet.kill(fleet.ids.find((id) => id !== leader)!)
-  // All votes are in when the leader dies, and the one that is left decides nothing.
-  const heard = await trip.book(instances, 5_000).catch((error: unknown) => error)
-  expect(heard).toBeInstanceOf(OutcomeUnknownError)
-  expect(orders.taken('coordinator')).toMatchObject({ txid: trip.txid })
-  const open = await Promise.all(instances.map((instance) => instance.open()))
-  expect(open.flat().map(({ state }) => state)).toEqual(['inDoubt', 'inDoubt'])
-  expect((await fleet.operator('outcome', trip.txid, '--timeout', '1000')).code).toBe(3)
+test.runIf(isLongRun)(
+  'P8: with a majority of the coordinators lost, branches stay in doubt and their client hears so; they end when one is back',
+  async () => {
+    const { fleet, orders } = await fleetWithTrap('coordinator.commit.before-propose')
+    const trip = new Trip(fleet)
+    const instances = await trip.start()
+    const { node: leader } = await fleet.leader()
+    await fleet.kill(fleet.ids.find((id) => id !== leader)!)
+    // All votes are in when the leader dies, and the one that is left decides nothing.
+    const heard = await trip.book(instances, 5_000).catch((error: unknown) => error)
+    expect(heard).toBeInstanceOf(OutcomeUnknownError)
+    expect(orders.taken('coordinator')).toMatchObject({ txid: trip.txid })
+    const open = await Promise.all(instances.map((instance) => instance.open()))
+    expect(open.flat().map(({ state }) => state)).toEqual(['inDoubt', 'inDoubt'])
+    expect((await fleet.operator('outcome', trip.txid, '--timeout', '1000')).code).toBe(3)
 
-  // Another coordinator may have led by then.
-  fleet.start(fleet.ids.find((id) => fleet.pidOf(id) === orders.taken('coordinator')?.pid)!)
-  const booked = await trip.booked()
-  expect([0, 2]).toContain(booked)
-  expect(await fleet.outcome(trip.txid)).toMatchObject({ kind: booked === 2 ? 'committed' : 'aborted' })
-})
+    // Another coordinator may have led by then.
+    fleet.start(fleet.ids.find((id) => fleet.pidOf(id) === orders.taken('coordinator')?.pid)!)
+    const booked = await trip.booked()
+    expect([0, 2]).toContain(booked)
+    expect(await fleet.outcome(trip.txid)).toMatchObject({ kind: booked === 2 ? 'committed' : 'aborted' })
+  },
+)

@@ -67,7 +67,7 @@ describe.each(isLongRun ? drivers : drivers.slice(0, 1))('reservations over $dri
     expect(await application.found('locked')).toEqual(['locked'])
   })
 
-  test.runIf(driver === 'pg')(
+  test.runIf(isLongRun && driver === 'pg')(
     'P1, P7: wherever its process dies, all reservations of a saga are confirmed, or all are cancelled',
     async () => {
       const trips = application.start()
