@@ -57,14 +57,26 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect(await flights.query('SELECT others FROM concordat_decision')).toEqual([{ others: 'hotels,cars' }])
   })
 
-  again('no row is written if the other databases only read', async () => {
+  again('P8: outcome() says committed also if the other databases only read', async () => {
     const app = await servers.deployment(driver)
     const { concordat, flights, hotels } = app.replica()
-    await concordat.transaction(async () => {
+    const txid = await concordat.transaction(async ({ txid }) => {
       await hotels.query('SELECT * FROM bookings')
       await flights.query('INSERT INTO bookings (id) VALUES (1)')
+      return txid
     })
-    expect([await app.bookings(), await app.decisions()]).toEqual([[[1], []], []])
+    expect([await app.bookings(), await concordat.outcome(txid)]).toEqual([[[1], []], 'committed'])
+  })
+
+  again('a branch that only locks needs no PREPARE if the other databases only read', async () => {
+    const app = await servers.deployment(driver)
+    for (const options of [{}, { resources: [] }]) {
+      const { concordat, flights, hotels } = app.replica(options)
+      await concordat.transaction(async () => {
+        await flights.query('SELECT * FROM bookings FOR UPDATE')
+        await hotels.query('SELECT * FROM bookings')
+      })
+    }
   })
 
   test('D4, P5: after outcome() has answered aborted, the transaction can not commit', async () => {

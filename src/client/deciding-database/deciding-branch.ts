@@ -38,17 +38,15 @@ export class DecidingBranch {
     this.#others = others
   }
 
-  /** The application's branch that can carry the commit row. */
+  /** The application's branch in the deciding database. */
   static find(tx: ActiveTransaction): DatabaseBranch | undefined {
-    return databasesIn(tx.branches).find(
-      ({ resource, commitStage }) => resource.name === tx.decideIn && commitStage !== 'locks',
-    )
+    return databasesIn(tx.branches).find(({ resource }) => resource.name === tx.decideIn)
   }
 
   /**
    * Does all that can fail or wait before anything is prepared, so that no prepared branch waits for a pool.
    *
-   * @returns undefined if no decision is needed, because the other branches only read
+   * @returns undefined if no decision is needed, because all branches only read, or the application has no decision tables
    * @throws UnsupportedTransactionError, TransactionAbortedError
    */
   static async open(
@@ -58,16 +56,22 @@ export class DecidingBranch {
   ): Promise<DecidingBranch | undefined> {
     const databases = databasesIn(tx.branches)
     if (databases.length < tx.branches.length) throw needsCoordinators('a key-value store')
-    const found = DecidingBranch.find(tx)
-    const others: string[] = []
+    const own = DecidingBranch.find(tx)
+    const prepared: DatabaseBranch[] = []
     for (const other of databases) {
-      if (other === found || (await tx.unlessAborted(other.isReadOnly()))) continue
-      await tx.unlessAborted(assertRecoverable(other, client))
-      others.push(other.resource.name)
+      if (other !== own && !(await tx.unlessAborted(other.isReadOnly()))) prepared.push(other)
     }
-    if (others.length === 0) return undefined
+    // Even if nothing is prepared, a write needs the row: without it, `outcome()` would answer `aborted`.
+    const needsRow =
+      prepared.length > 0 || (own !== undefined && client.needsClaims && !(await tx.unlessAborted(own.isReadOnly())))
+    if (!needsRow) return undefined
+    const isGuard = prepared.length > 0 && own?.commitStage === 'locks'
+    if (isGuard) prepared.push(own)
+    for (const branch of prepared) await tx.unlessAborted(assertRecoverable(branch, client))
     if (!tx.isClaimed) await tx.awaitClaim(claimMs)
-    return new DecidingBranch(tx, client, found ?? (await tx.openAfterEnd(client.settings.decideIn)), others)
+    const branch = own === undefined || isGuard ? await tx.openAfterEnd(client.settings.decideIn) : own
+    const others = prepared.map(({ resource }) => resource.name)
+    return new DecidingBranch(tx, client, branch, others)
   }
 
   /** Inserts the commit row. @throws TransactionAbortedError */
