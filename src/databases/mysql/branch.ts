@@ -122,7 +122,8 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
 
   async wasCommitted(session: MysqlPooledSession<unknown>): Promise<boolean | undefined> {
     const { gid, witness } = this.#own
-    return this.#hasRow ? witness?.table.awaitEnd(session.run, gid) : undefined
+    // P9: `session` may lead to a copy or a lagging standby, which lacks the row. Only the inquiry notices that.
+    return this.#hasRow && !this.#isDeciding ? witness?.table.awaitEnd(session.run, gid) : undefined
   }
 
   async find(session: MysqlPooledSession<unknown>): Promise<PrepareResult | undefined> {
