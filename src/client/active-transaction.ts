@@ -205,7 +205,9 @@ export class ActiveTransaction implements Transaction {
     const branch = this.#numbers.take()
     if (branch === undefined) throw tooMany()
     const identity = { cluster: await this.cluster(), txid: this.txid, branch }
-    const options = new LazyBeginOptions(this.cancellation, undefined, true)
+    // With a session of this pool the transaction may use the reserved one anyway.
+    const mayUseReserved = !this.branches.some((each) => isBranchOf(each, resource))
+    const options = Object.assign(new LazyBeginOptions(this.cancellation, undefined, true), { mayUseReserved })
     if (this.#abortCause !== undefined) throw this.#abortCause
     const opened = new DatabaseBranch(
       branch,

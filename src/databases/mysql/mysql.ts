@@ -217,7 +217,8 @@ export class MysqlResource<Client> implements Resource<Client> {
   async begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
     const signal = LazyBeginOptions.signalOf(options)
-    return beginInSession(this.#access, identity.txid, signal, async (held) => {
+    const access = options.mayUseReserved === true ? { ...this.#access, pool: undefined } : this.#access
+    return beginInSession(access, identity.txid, signal, async (held) => {
       const { hasServerSessionId, server } = await this.#survey(held)
       const witness = await this.#witness?.rowFor(held.run)
       if (this.#gate !== undefined) await this.#gate.admit(() => this.#slots(held), signal)

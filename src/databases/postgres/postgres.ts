@@ -259,7 +259,8 @@ export class PostgresResource<Client> implements Resource<Client> {
     const { resource, clock } = this.#access
     const queue = new StatementQueue({ gid, resource, rules: POSTGRES_STATEMENTS, clock })
     const signal = LazyBeginOptions.signalOf(options)
-    return beginInSession(this.#access, identity.txid, signal, async (held) => {
+    const access = options.mayUseReserved === true ? { ...this.#access, pool: undefined } : this.#access
+    return beginInSession(access, identity.txid, signal, async (held) => {
       this.#profile ??= await this.#survey(held)
       // The first branch may stay the only one, and then commits without PREPARE.
       if (!this.#canPrepare && identity.branch > 0 && options.mayStayUnprepared !== true)

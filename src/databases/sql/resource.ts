@@ -56,6 +56,11 @@ export interface BeginOptions {
   readonly isolation?: IsolationLevel | undefined
   /** Whether the branch may stay unprepared beside other branches. Then its caller asks `prepareObstacle` before PREPARE. */
   readonly mayStayUnprepared?: boolean
+  /**
+   * Whether the branch may take the pool's reserved session, without waiting for its turn. For a transaction's last branch, which runs
+   * no statement of the application: the holders of all other sessions may be waiting for that transaction's locks.
+   */
+  readonly mayUseReserved?: boolean
 }
 
 /** The levels of the SQL standard, weakest first. */
