@@ -153,7 +153,8 @@ export class Recovery {
         decideIn: settings.decideIn.name,
         oldestInDoubtMs: this.oldestInDoubtMs,
       } satisfies RecoveryStatus)
-      const isQuiet = this.#isIdle && this.#inDoubt.length === 0
+      const isQuiet =
+        this.#isIdle && this.#inDoubt.every(({ reason }) => reason === 'foreign' || reason === 'otherHistory')
       this.#isIdle = true
       this.#schedule((isQuiet ? IDLE_SCAN_MS : SCAN_MS) * (1 - random() / 5))
       return scan
