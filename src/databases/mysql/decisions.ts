@@ -55,6 +55,9 @@ export class MysqlDecisions implements DecisionDialect<MysqlPooledSession<unknow
 
   /** Not READ COMMITTED, at which InnoDB refuses writes if the binary log has the format STATEMENT. */
   async begin(query: Query, session: MysqlPooledSession<unknown>): Promise<void> {
+    // A replica must decide nothing, and the server lets a privileged user write there.
+    const [server] = await query('SELECT @@read_only + 0 AS replica LIMIT 1')
+    if (Number(server?.replica) !== 0) throw new Error('it is read-only; connect to the primary')
     await setTemporarily(session, { innodb_lock_wait_timeout: 1, wait_timeout: IDLE_S_MAX })
     await query('SET TRANSACTION ISOLATION LEVEL REPEATABLE READ')
     await query('START TRANSACTION READ WRITE')
