@@ -78,6 +78,16 @@ export class Decisions {
     return this.#store.transact((tables) => tables.read(txid))
   }
 
+  /**
+   * Writes an abort row even where no abort may be presumed, before an operator rolls a branch back.
+   *
+   * @returns `committed` or `undecided` if a commit row prevented that
+   */
+  async fence(txid: Txid): Promise<Verdict> {
+    const row = await this.#store.transact((tables) => tables.lock(txid))
+    return row === 'abort' ? 'aborted' : ROWS[row]
+  }
+
   /** An operator confirms that the tables lost no commit when their history changed. */
   trustHistory(): Promise<void> {
     return this.#store.transact(async (tables) => tables.adoptClaims((await tables.state()).history))

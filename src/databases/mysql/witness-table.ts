@@ -1,6 +1,6 @@
 import { type ClusterId, GID_PREFIX, type Gid, parseGid, txidTimeMs } from '../../base/index.ts'
 import type { BranchIdentity } from '../sql/index.ts'
-import { ResourceMisconfiguredError } from '../sql/index.ts'
+import { newestWitnessRows, ResourceMisconfiguredError } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { Errno, errnoOf, isDenied, isInaccessible } from './errors.ts'
 import { NO_LIMIT, WITHOUT_SAFE_UPDATES } from './session-overrides.ts'
@@ -118,6 +118,12 @@ export class WitnessTable {
     return (await run(`SELECT gid FROM ${this.#quoted} WHERE gid IN (${names}) ${NO_LIMIT}`)).map(
       ({ gid }) => String(gid) as Gid,
     )
+  }
+
+  async newest(run: Run, cluster: ClusterId, before: Gid | undefined, limit: number): Promise<readonly Gid[]> {
+    if (!(await this.exists(run))) return []
+    const rows = await run(`SELECT gid FROM ${this.#quoted} ${newestWitnessRows(cluster, before, limit)}`)
+    return rows.map(({ gid }) => String(gid) as Gid)
   }
 
   /**

@@ -1,6 +1,6 @@
 import { type ClusterId, GID_PREFIX, type Gid } from '../../base/index.ts'
 import type { SetupProblem, WitnessRows } from '../sql/index.ts'
-import { ResourceMisconfiguredError } from '../sql/index.ts'
+import { newestWitnessRows, ResourceMisconfiguredError } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { isReadOnly, isRefusal } from './errors.ts'
 
@@ -88,6 +88,12 @@ export class PostgresWitness {
     if (!(await this.exists(run))) return []
     const missing = await this.#missing(run, gids)
     return gids.filter((gid) => !missing.includes(gid))
+  }
+
+  async newest(run: Run, cluster: ClusterId, before: Gid | undefined, limit: number): Promise<readonly Gid[]> {
+    if (!(await this.exists(run))) return []
+    const { rows } = await run(`SELECT gid FROM ${this.#table} ${newestWitnessRows(cluster, before, limit)}`)
+    return rows.map(({ gid }) => String(gid) as Gid)
   }
 
   /** Removes the rows of transactions of `cluster` made before `beforeMs`. A gid begins with the time of its txid. */

@@ -89,7 +89,7 @@ export type {
   SettleResult,
   WitnessRows,
 } from './prepared-branches.ts'
-export { committedSiblings } from './prepared-branches.ts'
+export { committedSiblings, newestWitnessRows } from './prepared-branches.ts'
 export type { PreparedSlots } from './prepared-slot-gate.ts'
 export { admissionLimit, checkPreparedMax, PreparedSlotGate } from './prepared-slot-gate.ts'
 export type {

@@ -1,5 +1,5 @@
 import type { BranchId, ClusterId, Gid, Txid } from '../../base/index.ts'
-import { BRANCHES_MAX, type Clock, makeGid, waitAtMost } from '../../base/index.ts'
+import { BRANCHES_MAX, type Clock, GID_PREFIX, makeGid, waitAtMost } from '../../base/index.ts'
 import type { WitnessEvidence } from '../../protocol/index.ts'
 
 /** Which branch of which transaction; a database adapter makes its gid or XA xid from it. */
@@ -49,6 +49,8 @@ export interface PreparedBranches {
   evidence(identity: BranchIdentity, token: string | undefined): Promise<Evidence>
   /** Those of `gids` that have a witness row, which proves that they committed. Without this method, none has. */
   witnessed?(gids: readonly Gid[]): Promise<readonly Gid[]>
+  /** Up to `limit` gids of `cluster` that have a witness row and sort before `before`, the newest first. */
+  newestWitnessed?(cluster: ClusterId, before: Gid | undefined, limit: number): Promise<readonly Gid[]>
   /** Forgets evidence kept in the database (witness rows) of transactions made before `beforeMs` (txid time). */
   forgetEvidence(cluster: ClusterId, beforeMs: number): Promise<void>
   /** Absent if branches write no witness rows that could be compared with the coordinators' log. */
@@ -66,6 +68,12 @@ export interface WitnessRows {
    * @param table the table that their evidence names; empty if the database has only one
    */
   missing(gids: readonly Gid[], table: string): Promise<readonly Gid[]>
+}
+
+/** The end of a SELECT from a witness table, for `newestWitnessed`. A txid begins with a hexadecimal digit. */
+export function newestWitnessRows(cluster: ClusterId, before: Gid | undefined, limit: number): string {
+  const prefix = `${GID_PREFIX}${cluster}_`
+  return `WHERE gid >= '${prefix}' AND gid < '${before ?? `${prefix}g`}' ORDER BY gid DESC LIMIT ${limit}`
 }
 
 /** The branches of a transaction whose witness rows prove that they committed. Never rejects. */

@@ -36,6 +36,8 @@ export interface DecisionStoreOptions {
   /** The name of the decision table. The names of the other two begin with it. */
   readonly table: string
   readonly create: boolean
+  /** Replaces the advice to create missing tables. */
+  readonly ifMissing?: string
 }
 
 export interface CommitRow {

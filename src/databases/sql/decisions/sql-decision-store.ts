@@ -119,7 +119,7 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
   }
 
   #missing(what: string, cause?: unknown): DecisionTablesError {
-    const advice = `Set the option create to true, or run these statements:\n${this.schema}`
+    const advice = this.#options.ifMissing ?? `Set the option create to true, or run these statements:\n${this.schema}`
     return new DecisionTablesError(this.#access.resource, `${what}. ${advice}`, { cause })
   }
 }
