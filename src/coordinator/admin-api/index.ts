@@ -37,8 +37,10 @@ export type {
 } from './settle.ts'
 export {
   NothingToAcknowledgeError,
+  SettleAgainstDecisionError,
   SettleBusyError,
   SettleMixedVersionsError,
+  SettleNoDecisionError,
   SettleNotPreparedError,
   SettleNotRecordedError,
   SettleTooEarlyError,

@@ -1,14 +1,13 @@
 import type { Command } from 'commander'
 import { bold, cyan, dim, green, printLine, red, yellow } from '../../base/terminal.ts'
 import type { DoctorOptions, DoctorReport, Finding, Level } from '../doctor/index.ts'
+import { addDecidingOptions, type DecidingFlags, withDeployment } from './deciding-database/options.ts'
 import { ExitCode } from './exit-code.ts'
 import { wholeNumber } from './flag-values.ts'
 import { printJson } from './output.ts'
 
-interface DoctorFlags {
-  readonly config: string
-  readonly timeout: number
-  readonly json?: boolean
+interface DoctorFlags extends DecidingFlags {
+  readonly config?: string
   readonly quiet?: boolean
 }
 
@@ -19,22 +18,29 @@ const WIDTH_DEFAULT = 100
 
 /** `concordat doctor`: finds problems of a fleet and its databases, and says how to fix them. */
 export function addDoctorCommand(program: Command): void {
-  program
+  const doctor = program
     .command('doctor')
     .description('check databases, coordinators and this machine, and say how to fix problems; changes nothing')
-    .requiredOption(
+    .option(
       '--config <file>',
       "YAML configuration of a coordinator or key-value store; run this on that process's machine",
     )
-    .option('--timeout <ms>', 'how long to wait for each coordinator or member of etcd', wholeNumber, 3_000)
+    .option('--timeout <ms>', 'how long to wait for each coordinator, member of etcd or database', wholeNumber, 3_000)
     .option('--quiet', 'print only warnings and errors')
     .option('--json', 'print one line of JSON')
-    .action(async ({ config, timeout, json, quiet }: DoctorFlags) => {
-      const diagnosis = await examine(config, { timeoutMs: timeout })
-      if (json) printJson(diagnosis)
-      else print(diagnosis, quiet === true)
-      if (!diagnosis.ok) process.exitCode = ExitCode.failed
-    })
+  addDecidingOptions(doctor).action(async (flags: DoctorFlags) => {
+    const { config, decideIn, timeout, json, quiet } = flags
+    if (config === undefined && decideIn === undefined) doctor.error('error: give --config <file> or --decide-in <url>')
+    const diagnosis = await (config === undefined ? examineDatabases(flags) : examine(config, { timeoutMs: timeout }))
+    if (json) printJson(diagnosis)
+    else print(diagnosis, quiet === true)
+    if (!diagnosis.ok) process.exitCode = ExitCode.failed
+  })
+}
+
+async function examineDatabases(flags: DecidingFlags): Promise<DoctorReport> {
+  const { diagnoseDecidingDatabase } = await import('../doctor/index.ts')
+  return withDeployment(flags, diagnoseDecidingDatabase)
 }
 
 async function examine(file: string, options: DoctorOptions): Promise<DoctorReport> {

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
 import {
   type BranchId,
+  ConfigError,
   decodeText,
   parseGid,
   parseTxid,
@@ -54,5 +55,8 @@ export interface Target {
 
 /** @throws MalformedIdError */
 export function parseTarget(text: string): Target {
+  // The usual message would repeat the URL with its password.
+  if (text.includes('://'))
+    throw new ConfigError('a URL stands in the place of the txid. Repeat the flag before each URL')
   return parseGid(text) ?? { txid: parseTxid(text) }
 }

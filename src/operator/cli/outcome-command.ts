@@ -2,13 +2,15 @@ import type { Command } from 'commander'
 import { printLine } from '../../base/terminal.ts'
 import type { Knowledge } from '../../protocol/index.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './connection-options.ts'
+import { addDecidingOptions, type DecidingFlags } from './deciding-database/options.ts'
+import { showOutcome } from './deciding-database/outcome.ts'
 import { ExitCode } from './exit-code.ts'
 import { parseTarget } from './flag-values.ts'
 import { askAfterElection } from './leader-requests.ts'
 import { printJson } from './output.ts'
 import { describeAbort } from './settle/descriptions.ts'
 
-interface OutcomeFlags extends CoordinatorFlags {
+interface OutcomeFlags extends CoordinatorFlags, DecidingFlags {
   readonly settle?: boolean
 }
 
@@ -25,11 +27,12 @@ const FOREIGN =
 
 /** `concordat outcome TXID`: shows how one transaction ended. */
 export function addOutcomeCommand(program: Command): void {
-  addCoordinatorOptions(program.command('outcome'))
+  addDecidingOptions(addCoordinatorOptions(program.command('outcome')))
     .description('show whether a transaction committed or aborted')
     .argument('<txid>', "a txid, or a branch's gid as a database shows it (cdt_…)")
-    .option('--settle', 'abort it for good if no coordinator has a record of it (presumed abort)')
+    .option('--settle', 'abort it for good if there is no record of it (presumed abort)')
     .action(async (text: string, flags: OutcomeFlags) => {
+      if (flags.decideIn !== undefined) return await showOutcome(flags, parseTarget(text), flags.settle === true)
       const { txid, cluster } = parseTarget(text)
       const found = await askAfterElection(flags, { method: 'outcome', txid, cluster, settle: flags.settle === true })
       if (flags.json) printJson({ txid, ...found })

@@ -1,4 +1,4 @@
-import { ConfigError, parseGid, systemClock, type Txid, toError, txidTimeMs } from '../../base/index.ts'
+import { type ClusterId, ConfigError, parseGid, systemClock, type Txid, toError, txidTimeMs } from '../../base/index.ts'
 import { withCommittedSiblings, withTimeout } from '../../coordinator/admin/index.ts'
 import type { InDoubtBranch, InDoubtResource } from '../../coordinator/admin-api/index.ts'
 import { SettleBusyError, SettleNotPreparedError, SettleUnfinishedError } from '../../coordinator/admin-api/index.ts'
@@ -19,15 +19,21 @@ export interface DirectAnswer {
   readonly resources: readonly InDoubtResource[]
 }
 
-/** A database, named `host:port/database`. */
+/** A database. `open` names it `host:port/database`. */
 type Database = Pick<Resource<unknown>, 'name' | 'kind' | 'inDoubt' | 'inspection'>
+
+interface DatabaseReport {
+  readonly database: Database
+  readonly report: InDoubtReport
+  readonly error: string | undefined
+}
 
 /** Lists and settles orphans without a coordinator: for an embedded coordinator, or when the fleet is lost. */
 export class DirectDatabases {
   readonly #databases: readonly Database[]
   readonly #waitMs: number
 
-  private constructor(databases: readonly Database[], waitMs: number) {
+  constructor(databases: readonly Database[], waitMs: number) {
     this.#databases = databases
     this.#waitMs = waitMs
   }
@@ -60,14 +66,10 @@ export class DirectDatabases {
     only?: { readonly txid: Txid; readonly cluster?: string | undefined },
   ): Promise<DirectAnswer> {
     const nowMs = systemClock.wallMs()
-    const reports = await Promise.all(this.#databases.map((database) => this.#reportOf(database)))
-    // A MySQL server lists its branches in each of its databases.
-    const found = new Map<string, InDoubtBranch>()
-    for (const { database, report } of reports) {
-      for (const branch of report.otherClusters ?? [])
-        if (!found.has(branch.gid)) found.set(branch.gid, toView(database.name, branch, nowMs))
-    }
-    const all = [...found.values()].filter(
+    const reports = await Promise.all(
+      this.#databases.map((database) => this.#reportOf(database, () => database.inspection!.inDoubt(undefined))),
+    )
+    const all = distinctBranches(reports, ({ otherClusters = [] }) => otherClusters, nowMs).filter(
       ({ txid, gid }) =>
         only === undefined ||
         (txid === only.txid && (only.cluster === undefined || only.cluster === parseGid(gid)?.cluster)),
@@ -80,32 +82,26 @@ export class DirectDatabases {
       branches: await withCommittedSiblings(old.slice(0, limit), evidence, this.#waitMs),
       branchCount: old.length,
       young: all.map((branch) => ({ txid: branch.txid, waitMs: waitMsOf(branch) })).filter(({ waitMs }) => waitMs > 0),
-      resources: reports.map(({ database: { name, kind }, report, error }) => {
-        const { slots, foreign, unattributed, notes, otherClusters = [] } = report
-        const inDoubt = all.filter(({ resource }) => resource === name).length
-        const elsewhere =
-          foreign.elsewhere === 0
-            ? []
-            : [
-                `other databases of its server have ${foreign.elsewhere} prepared transactions; only those named with --database are listed`,
-              ]
-        const others = { ...foreign, here: foreign.here - otherClusters.length }
-        return {
-          name,
-          kind,
-          inDoubt,
-          slots,
-          foreign: others,
-          unattributed,
-          notes: [...notes, ...elsewhere],
-          error,
-          resolverError: undefined,
-        }
-      }),
+      resources: reports.map((each) => describeDatabase(each, all, each.report.otherClusters ?? [])),
     }
   }
 
-  /** Settles a branch that `list` returned. @throws SettleBusyError, SettleNotPreparedError, SettleUnfinishedError */
+  /** The branches of one cluster, however young, the oldest first. A standby counts as unreadable, because it may lack some. */
+  async listCluster(cluster: ClusterId): Promise<Pick<DirectAnswer, 'branches' | 'resources'>> {
+    const inspect = async ({ inDoubt, inspection }: Database): Promise<InDoubtReport> => {
+      if ((await inDoubt.listOnPrimary?.(cluster)) === undefined)
+        throw new Error('it is a standby or a read-only replica; use the URL of the primary')
+      return inspection!.inDoubt(cluster)
+    }
+    const reports = await Promise.all(this.#databases.map((each) => this.#reportOf(each, () => inspect(each))))
+    const all = distinctBranches(reports, ({ branches }) => branches, systemClock.wallMs())
+    return {
+      branches: all.sort((a, b) => b.ageMs - a.ageMs),
+      resources: reports.map((each) => describeDatabase(each, all, [])),
+    }
+  }
+
+  /** Settles a listed branch. @throws SettleBusyError, SettleNotPreparedError, SettleUnfinishedError */
   async settle({ gid, resource }: InDoubtBranch, action: Decision): Promise<void> {
     const { inDoubt } = this.#databases.find(({ name }) => name === resource)!
     const identity = parseGid(gid)!
@@ -126,11 +122,9 @@ export class DirectDatabases {
     await Promise.allSettled(this.#databases.map(({ inDoubt }) => inDoubt.close()))
   }
 
-  async #reportOf(
-    database: Database,
-  ): Promise<{ readonly database: Database; readonly report: InDoubtReport; readonly error: string | undefined }> {
+  async #reportOf(database: Database, inspect: () => Promise<InDoubtReport>): Promise<DatabaseReport> {
     try {
-      const report = await withTimeout(systemClock, this.#waitMs, 'it', database.inspection!.inDoubt(undefined))
+      const report = await withTimeout(systemClock, this.#waitMs, 'it', inspect())
       return { database, report, error: undefined }
     } catch (thrown) {
       return {
@@ -139,6 +133,40 @@ export class DirectDatabases {
         error: toError(thrown).message.replace(/"database-\d+"/, `"${database.name}"`),
       }
     }
+  }
+}
+
+/** A MySQL server lists its branches in each of its databases. */
+function distinctBranches(
+  reports: readonly DatabaseReport[],
+  branchesOf: (report: InDoubtReport) => readonly BranchInDoubt[],
+  nowMs: number,
+): InDoubtBranch[] {
+  const found = new Map<string, InDoubtBranch>()
+  for (const { database, report } of reports) {
+    for (const branch of branchesOf(report))
+      if (!found.has(branch.gid)) found.set(branch.gid, toView(database.name, branch, nowMs))
+  }
+  return [...found.values()]
+}
+
+/** @param notForeign branches that the report counts as foreign, but the answer does not */
+function describeDatabase(
+  { database: { name, kind }, report: { slots, foreign, unattributed, notes }, error }: DatabaseReport,
+  branches: readonly InDoubtBranch[],
+  notForeign: readonly BranchInDoubt[],
+): InDoubtResource {
+  const elsewhere = `other databases of its server have ${foreign.elsewhere} prepared transactions; only those of the databases that you name are listed`
+  return {
+    name,
+    kind,
+    inDoubt: branches.filter(({ resource }) => resource === name).length,
+    slots,
+    foreign: { ...foreign, here: foreign.here - notForeign.length },
+    unattributed,
+    notes: foreign.elsewhere === 0 ? notes : [...notes, elsewhere],
+    error,
+    resolverError: undefined,
   }
 }
 

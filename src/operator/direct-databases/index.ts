@@ -1,4 +1,6 @@
-/** Lists and settles orphaned branches directly in the databases, without a coordinator. */
+/** Lists and settles branches directly in the databases, without a coordinator: orphans, and those of a deciding database. */
 
+export { Deployment, type DeploymentAnswer, type DeploymentBranch } from './deployment.ts'
 export type { DirectAnswer } from './direct-databases.ts'
 export { DirectDatabases } from './direct-databases.ts'
+export { findLostCommits, type LostCommit } from './lost-commits.ts'

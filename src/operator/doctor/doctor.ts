@@ -1,9 +1,12 @@
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import type { KvConfig } from '../../participant/index.ts'
+import type { Deployment } from '../direct-databases/index.ts'
 import { checkOperatorRole } from './access-checks.ts'
 import { askCoordinators } from './ask-coordinators.ts'
 import { checkServedCertificates } from './certificate-checks.ts'
 import { checkCoordinator, checkReached } from './coordinator-checks.ts'
+import { checkDatabases } from './deciding-database-checks.ts'
+import { checkDecisions } from './decision-checks.ts'
 import { askEtcd, checkEtcd } from './etcd-checks.ts'
 import type { Finding, Level } from './finding.ts'
 import { checkFleetAnswers } from './fleet-checks.ts'
@@ -79,6 +82,11 @@ export async function diagnoseKeyValue(config: KvConfig, { timeoutMs }: DoctorOp
     ...answers.flatMap((answer) => checkReached(answer, cluster).found),
     ...served,
   ])
+}
+
+/** Checks the databases of an application with a deciding database. It changes nothing. */
+export async function diagnoseDecidingDatabase(deployment: Deployment): Promise<DoctorReport> {
+  return summarize([...(await checkDatabases(deployment)), ...(await checkDecisions(deployment))])
 }
 
 function summarize(findings: readonly Finding[]): DoctorReport {

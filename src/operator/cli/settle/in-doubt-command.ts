@@ -1,6 +1,8 @@
 import type { Command } from 'commander'
 import { askOwnInDoubt, type InDoubtAnswer } from '../../../coordinator/admin-api/index.ts'
 import { addCoordinatorOptions, askOptions, type CoordinatorFlags } from '../connection-options.ts'
+import { listInDoubt } from '../deciding-database/in-doubt.ts'
+import { addDecidingOptions, type DecidingFlags } from '../deciding-database/options.ts'
 import { ExitCode } from '../exit-code.ts'
 import { wholeNumber } from '../flag-values.ts'
 import { askWithRetry, waitMsOf } from '../leader-requests.ts'
@@ -8,20 +10,21 @@ import { report } from '../output.ts'
 import { printInDoubt } from './in-doubt-output.ts'
 import { directDatabaseOption, listOrphans } from './orphans.ts'
 
-interface InDoubtFlags extends CoordinatorFlags {
+interface InDoubtFlags extends CoordinatorFlags, DecidingFlags {
   readonly limit: number
   readonly database?: readonly string[]
 }
 
 /** `concordat in-doubt`: lists prepared branches, with their decisions and what they block. */
 export function addInDoubtCommand(program: Command): void {
-  addCoordinatorOptions(program.command('in-doubt'))
+  addDecidingOptions(addCoordinatorOptions(program.command('in-doubt')))
     .description(
       'list branches in doubt in databases, services and key-value stores: age, decision, and what they block',
     )
     .option('--limit <n>', 'list at most this many branches, oldest first', wholeNumber, 50)
     .addOption(directDatabaseOption())
     .action(async (flags: InDoubtFlags) => {
+      if (flags.decideIn !== undefined) return await listInDoubt(flags, flags.limit)
       const { database } = flags
       if (database !== undefined) return await listOrphans({ ...flags, database }, flags.limit)
       const answer = await ask(flags)

@@ -64,12 +64,30 @@ export function printInDoubt(answer: InDoubtAnswer): void {
   printAttention(answer)
 }
 
-type Listing = Pick<InDoubtAnswer, 'branches' | 'branchCount' | 'resources'>
+interface Listing<Branch = InDoubtBranch> extends Pick<InDoubtAnswer, 'branchCount' | 'resources'> {
+  readonly branches: readonly Branch[]
+}
+
+/** The words of the column DECISION, and their explanation below the table. */
+export interface Legend<Branch> {
+  decisionOf(branch: Branch): string
+  printMeanings(branches: readonly Branch[]): void
+}
+
+const OF_COORDINATORS: Legend<InDoubtBranch> = {
+  decisionOf: ({ decision, orphan, guarded, isPromised }) =>
+    `${decision.kind}${orphan ? ' (orphan)' : guarded ? ' (guarded)' : ''}${isPromised === false ? ', no vote' : ''}`,
+  printMeanings,
+}
 
 /** @param nothing the message to print if there is no branch */
-export function printBranchesAndResources(listing: Listing, nothing = nothingIn(listing.resources)): void {
+export function printBranchesAndResources<Branch extends InDoubtBranch>(
+  listing: Listing<Branch>,
+  nothing = nothingIn(listing.resources),
+  legend: Legend<Branch> = OF_COORDINATORS,
+): void {
   if (listing.branches.length === 0) printLine(nothing)
-  else printBranches(listing)
+  else printBranches(listing, legend)
   printUnattributed(listing.resources)
   printLine('')
   printResources(listing.resources)
@@ -109,7 +127,10 @@ function printSection(head: string, hint: string, lines: readonly string[]): voi
   for (const line of lines) printLine(red(`  ${line}`))
 }
 
-function printBranches({ branches, branchCount }: Listing): void {
+function printBranches<Branch extends InDoubtBranch>(
+  { branches, branchCount }: Listing<Branch>,
+  legend: Legend<Branch>,
+): void {
   printTable(
     ['TXID', 'BRANCH', 'RESOURCE', 'AGE', 'DECISION', 'BLOCKS'],
     branches.map((each) => [
@@ -117,7 +138,7 @@ function printBranches({ branches, branchCount }: Listing): void {
       String(each.branch),
       each.resource,
       `${each.ageIsBound ? '< ' : ''}${describeMs(each.ageMs)}`,
-      `${each.decision.kind}${each.orphan ? ' (orphan)' : each.guarded ? ' (guarded)' : ''}${each.isPromised === false ? ', no vote' : ''}`,
+      legend.decisionOf(each),
       describeHeld(each),
     ]),
   )
@@ -125,7 +146,8 @@ function printBranches({ branches, branchCount }: Listing): void {
   for (const each of branches) if (hasDetails(each)) printDetails(`${each.txid}, branch ${each.branch}`, each)
   printSiblings(branches)
   printLine('')
-  printMeanings(branches)
+  legend.printMeanings(branches)
+  printColumnNotes(branches)
 }
 
 /** For each transaction whose decision is not known, prints the evidence from its other branches. */
@@ -189,6 +211,9 @@ function printMeanings(branches: readonly InDoubtBranch[]): void {
   }
   if (branches.some(({ orphan }) => orphan)) printLine(red(`orphan: ${ORPHAN}`))
   if (branches.some(({ guarded, orphan }) => guarded && !orphan)) printLine(red(`guarded: ${GUARDED}`))
+}
+
+function printColumnNotes(branches: readonly InDoubtBranch[]): void {
   if (branches.some(({ ageIsBound }) => ageIsBound))
     printLine(
       'AGE <: the database or service stores no prepare time, so this is the age of the transaction, by its client’s clock',

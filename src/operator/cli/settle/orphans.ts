@@ -4,6 +4,7 @@ import { printLine, printLines, red } from '../../../base/terminal.ts'
 import {
   assertMeant,
   confirmationPhrase,
+  type InDoubtBranch,
   type Meant,
   type SettleAnswer,
   SettleNotPreparedError,
@@ -40,7 +41,7 @@ export interface DirectOverride {
 }
 
 const NO_LOG =
-  'No coordinator was asked. If the log of these branches still exists, start its coordinator instead: it ends them as decided.'
+  'No coordinator was asked. If the log of these branches still exists, start its coordinator instead: it ends them as decided. If their gids begin with cdt_decide-in, use --decide-in.'
 
 /** `--database URL`, which may be repeated. */
 export function directDatabaseOption(): Option {
@@ -102,21 +103,13 @@ async function applyOverride(
   { txid, branch, action, mean }: DirectOverride & Pick<Target, 'txid'>,
   flags: DirectFlags,
 ): Promise<void> {
-  // A database that can't be read may hold the proof of a commit.
-  if (known.unseen.length > 0)
-    throw new SettleUnseenError(
-      `${known.unseen.map(({ resource }) => resource).join(', ')} could not be read. Nothing was changed. Repeat the command when it answers, or leave it out.`,
-    )
+  assertAllRead(known.unseen.map(({ resource }) => resource))
   const found = known.prepared.find((each) => each.branch === branch)
   if (found === undefined)
     throw new SettleNotPreparedError(
       `branch ${branch} of ${txid} is not prepared in these databases. Nothing was changed.`,
     )
-  const { unreadWitnesses = [] } = found
-  if (action === 'abort' && unreadWitnesses.length > 0)
-    throw new SettleUnseenError(
-      `the witness rows of ${unreadWitnesses.join(', ')} could not be read, and may prove a commit. Nothing was changed. Name a database in the URL, and a user that may read concordat_witness.`,
-    )
+  if (action === 'abort') assertWitnessesRead(found)
   assertMeant({ ...known, txid }, action, mean)
   const reason = await overrideReason(flags, `${action} branch ${branch}`, 'only in the output of this command')
   await confirmPhrase(confirmationPhrase(action, found.resource, known.forcing[action]), flags.yes === true)
@@ -135,6 +128,22 @@ async function applyOverride(
   if (flags.json) return printJson({ settlement, before: known })
   const line = `${new Date(settlement.atMs).toISOString()} ${found.gid} in ${found.resource}: ${FOUND[result]} by ${settlement.by}: ${reason}`
   printLines([red(`\n${line}`), 'No log records this, so keep this output.'])
+}
+
+/** A database that can't be read may hold the proof of a commit. @throws SettleUnseenError */
+export function assertAllRead(unread: readonly string[]): void {
+  if (unread.length === 0) return
+  throw new SettleUnseenError(
+    `${unread.join(', ')} could not be read. Nothing was changed. Repeat the command when it answers, or leave it out.`,
+  )
+}
+
+/** @throws SettleUnseenError */
+export function assertWitnessesRead({ unreadWitnesses = [] }: Pick<InDoubtBranch, 'unreadWitnesses'>): void {
+  if (unreadWitnesses.length === 0) return
+  throw new SettleUnseenError(
+    `the witness rows of ${unreadWitnesses.join(', ')} could not be read, and may prove a commit. Nothing was changed. Name a database in the URL, and a user that may read concordat_witness.`,
+  )
 }
 
 type TransactionState = Omit<SettleAnswer, 'node'>

@@ -12,6 +12,9 @@ import {
 import type { Decision } from '../../../protocol/index.ts'
 import { confirmPhrase } from '../confirmation.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from '../connection-options.ts'
+import { addDecidingOptions, type DecidingFlags } from '../deciding-database/options.ts'
+import { settleTransaction } from '../deciding-database/settle.ts'
+import { trustHistory, trustHistoryOption } from '../deciding-database/trust-history.ts'
 import { ExitCode } from '../exit-code.ts'
 import { flagValue, parseTarget, type Target, wholeNumber } from '../flag-values.ts'
 import { askOnce, askWithRetry, OVERRIDE_STEPS, waitMsOf } from '../leader-requests.ts'
@@ -21,7 +24,7 @@ import { approve, printPendingApprovals } from './approve.ts'
 import { directDatabaseOption, settleOrphan } from './orphans.ts'
 import { printForced, printSettlements, printTransaction } from './settle-output.ts'
 
-interface SettleFlags extends CoordinatorFlags {
+interface SettleFlags extends CoordinatorFlags, DecidingFlags {
   readonly branch?: BranchId
   readonly commit?: boolean
   readonly abort?: boolean
@@ -35,6 +38,7 @@ interface SettleFlags extends CoordinatorFlags {
   readonly alone?: boolean
   readonly limit: number
   readonly database?: readonly string[]
+  readonly trustHistory?: boolean
 }
 
 /** The flags of `settle` contradict each other, or one is missing. */
@@ -52,8 +56,8 @@ const REASON_STORED_IN = 'in the replicated log'
 
 /** `concordat settle`: shows a transaction, or settles one of its branches manually. */
 export function addSettleCommand(program: Command): void {
-  addCoordinatorOptions(program.command('settle'))
-    .description('show a transaction, or end one of its branches by hand')
+  addDecidingOptions(addCoordinatorOptions(program.command('settle')))
+    .description('show a transaction, or end one of its branches by hand; with --decide-in, end it as decided')
     .argument(
       '[txid]',
       "a txid, or a branch's gid as a database shows it (cdt_…); without it, list what was settled by hand",
@@ -83,7 +87,9 @@ export function addSettleCommand(program: Command): void {
     )
     .addOption(aloneOption())
     .addOption(directDatabaseOption().conflicts(['acknowledge', 'approve', 'alone']))
+    .addOption(trustHistoryOption())
     .action(async (text: string | undefined, flags: SettleFlags) => {
+      if (flags.decideIn !== undefined) return await settleWithDecidingDatabase(text, flags)
       if (flags.database !== undefined) return await settleDirectly(text, flags, flags.database)
       if (flags.approve !== undefined) return await approvePending(flags.approve, text, flags)
       if (text === undefined) return await list(flags)
@@ -93,6 +99,15 @@ export function addSettleCommand(program: Command): void {
       else if (action === undefined) await show(target, flags)
       else await force(target, action, flags)
     })
+}
+
+function settleWithDecidingDatabase(text: string | undefined, flags: SettleFlags): Promise<void> {
+  if (flags.trustHistory === true && text !== undefined)
+    throw new SettleCallError('--trust-history applies to all transactions: leave out the txid')
+  if (flags.trustHistory === true) return trustHistory(flags, meantBy(flags))
+  if (text === undefined)
+    throw new SettleCallError('this needs a transaction: give its txid or gid. concordat in-doubt lists them')
+  return settleTransaction(flags, withBranch(parseTarget(text), flags.branch), actionOf(flags), meantBy(flags))
 }
 
 async function settleDirectly(

@@ -1,0 +1,60 @@
+import { type Command, Option } from 'commander'
+import type { Deployment } from '../../direct-databases/index.ts'
+
+/** The flags of the commands that work with a deciding database. */
+export interface DecidingFlags {
+  readonly decideIn?: string
+  readonly resources?: readonly string[]
+  readonly table?: string
+  readonly synchronousFailover?: boolean
+  readonly timeout: number
+  readonly json?: boolean
+}
+
+export const HELP_GROUP = 'With a deciding database, instead of coordinators:'
+
+const NEED_DECIDE_IN = ['resources', 'table', 'synchronousFailover', 'trustHistory']
+/** Only on the command line: a shell may have the variables of a fleet. */
+const EXCLUDE_DECIDE_IN = ['coordinators', 'config', 'database', 'acknowledge', 'approve', 'alone']
+
+/** Adds `--decide-in` and its companions. URLs are checked later, because Commander's errors would repeat their passwords. */
+export function addDecidingOptions(command: Command): Command {
+  const options = [
+    new Option('--decide-in <url>', 'the deciding database: postgres://… or mysql://…, with or without NAME='),
+    new Option(
+      '--resources <name=url>',
+      "another database, with the application's name for it; repeat it for each",
+    ).argParser((text: string, earlier: readonly string[] = []) => [...earlier, text]),
+    new Option('--table <name>', 'the decision table, if it is not concordat_decision'),
+    new Option('--synchronous-failover', 'the application sets synchronousFailover'),
+  ]
+  for (const option of options) command.addOption(option.helpGroup(HELP_GROUP))
+  return command.hook('preAction', checkCombination)
+}
+
+function checkCombination(command: Command): void {
+  const isDeciding = command.getOptionValue('decideIn') !== undefined
+  const misplaced = command.options.find((option) => {
+    const key = option.attributeName()
+    return (
+      (isDeciding ? EXCLUDE_DECIDE_IN : NEED_DECIDE_IN).includes(key) && command.getOptionValueSource(key) === 'cli'
+    )
+  })
+  if (misplaced !== undefined)
+    command.error(`error: ${misplaced.long} ${isDeciding ? "can't be used with" : 'needs'} --decide-in`)
+}
+
+/** Connects to the databases for one command. */
+export async function withDeployment<T>(
+  flags: DecidingFlags,
+  work: (deployment: Deployment) => Promise<T>,
+): Promise<T> {
+  const { Deployment } = await import('../../direct-databases/index.ts')
+  const { decideIn = '', resources = [], table, synchronousFailover = false, timeout: waitMs } = flags
+  const deployment = await Deployment.open({ decideIn, resources, table, synchronousFailover, waitMs })
+  try {
+    return await work(deployment)
+  } finally {
+    await deployment.close()
+  }
+}

@@ -1,0 +1,177 @@
+import { BRANCHES_MAX, type Txid, toError } from '../../../base/index.ts'
+import { printLine, red } from '../../../base/terminal.ts'
+import {
+  assertMeant,
+  confirmationPhrase,
+  type ForceStanding,
+  type KnownDecision,
+  type Meant,
+  SettleNoDecisionError,
+  SettleNotPreparedError,
+  SettleTooEarlyError,
+  SettleUnseenError,
+  standingOf,
+} from '../../../coordinator/admin-api/index.ts'
+import type { Decision } from '../../../protocol/index.ts'
+import type { Deployment, DeploymentAnswer, DeploymentBranch } from '../../direct-databases/index.ts'
+import { confirmPhrase } from '../confirmation.ts'
+import { ExitCode, exitCodeOf } from '../exit-code.ts'
+import type { Target } from '../flag-values.ts'
+import { describeMs, report } from '../output.ts'
+import { type OperatorFlags, operatorName, overrideReason } from '../override-options.ts'
+import { FOUND } from '../settle/descriptions.ts'
+import { assertAllRead, assertWitnessesRead } from '../settle/orphans.ts'
+import { printAnswer, unreadIn } from './in-doubt.ts'
+import { type DecidingFlags, withDeployment } from './options.ts'
+
+export interface SettleFlags extends DecidingFlags, OperatorFlags {
+  readonly yes?: boolean
+}
+
+interface Intent {
+  readonly action: Decision
+  readonly standing: ForceStanding
+  readonly by: string
+  readonly reason: string | undefined
+}
+
+/** Has either `found` or `error`. */
+interface EndedBranch extends Intent, Pick<DeploymentBranch, 'txid' | 'branch' | 'gid' | 'resource'> {
+  readonly found?: 'committed' | 'aborted'
+  readonly error?: string
+  readonly atMs: number
+}
+
+export const REASON_STORED_IN = 'only in the output of this command'
+export const NOT_RECORDED = 'No log records this, so keep this output.'
+
+/**
+ * `settle --decide-in`: ends a transaction's prepared branches, or the one that `target` names.
+ *
+ * @param requested undefined: as the tables say
+ */
+export function settleTransaction(
+  flags: SettleFlags,
+  target: Target,
+  requested: Decision | undefined,
+  meant: Meant,
+): Promise<void> {
+  return withDeployment(flags, async (deployment) => {
+    const { txid, cluster } = target
+    deployment.assertOwn(cluster)
+    const before = await deployment.list(BRANCHES_MAX, txid)
+    if (!flags.json) printAnswer(before, `No branch of ${txid} was found prepared.`)
+    const branches = branchesToEnd(before, target)
+    const first = branches[0]!
+    const known = await knownDecision(deployment, first)
+    const action = requested ?? decidedAction(first)
+    if (first.guarded) assertSafeToOverride(before, branches, action)
+    assertAllowed(known, action, meant)
+
+    const standing = standingOf(known, action)
+    const isForced = standing !== 'asDecided'
+    const reason = isForced ? await overrideReason(flags, action, REASON_STORED_IN) : flags.reason
+    const places = [...new Set(branches.map(({ resource }) => resource))].join(', ')
+    await confirmPhrase(confirmationPhrase(action, places, standing), flags.yes === true)
+    await secureDecision(deployment, first, action)
+
+    const ended = await endBranches(deployment, branches, { action, standing, by: operatorName(flags), reason })
+    report(flags, { settlements: ended, before }, () => printEnded(ended))
+    if (unreadIn(before).length > 0) process.exitCode ||= ExitCode.failed
+  })
+}
+
+/** One branch that fails does not keep the others prepared. */
+async function endBranches(
+  { databases }: Deployment,
+  branches: readonly DeploymentBranch[],
+  intent: Intent,
+): Promise<readonly EndedBranch[]> {
+  const ended: EndedBranch[] = []
+  for (const each of branches) {
+    const { txid, branch, gid, resource } = each
+    const failure = await databases.settle(each, intent.action).catch(toError)
+    if (failure instanceof Error) process.exitCode = exitCodeOf(failure)
+    const found = intent.action === 'commit' ? 'committed' : 'aborted'
+    const result = failure instanceof Error ? { error: failure.message } : ({ found } as const)
+    ended.push({ txid, branch, gid, resource, ...intent, ...result, atMs: Date.now() })
+  }
+  return ended
+}
+
+function printEnded(ended: readonly EndedBranch[]): void {
+  printLine('')
+  for (const { gid, resource, found, error, standing, by, reason, atMs } of ended) {
+    const start = `${new Date(atMs).toISOString()} ${gid} in ${resource}:`
+    if (found === undefined) printLine(red(`${start} ${error}`))
+    else if (standing === 'asDecided') printLine(`${start} ${FOUND[found]}, as decided`)
+    else printLine(red(`${start} ${FOUND[found]} by ${by}: ${reason}`))
+  }
+  if (ended.some(({ standing }) => standing !== 'asDecided')) printLine(NOT_RECORDED)
+}
+
+function branchesToEnd(answer: DeploymentAnswer, { txid, branch }: Target): readonly DeploymentBranch[] {
+  if (answer.tablesError !== undefined)
+    throw new SettleUnseenError(
+      `the decision could not be read, so nothing was changed: ${answer.tablesError}\nIf the deciding database is lost for good, use --database instead of --decide-in.`,
+    )
+  const branches = answer.branches.filter((each) => branch === undefined || each.branch === branch)
+  if (branches.length > 0) return branches
+  assertAllRead(unreadIn(answer))
+  const what = branch === undefined ? `no branch of ${txid} is` : `branch ${branch} of ${txid} is not`
+  throw new SettleNotPreparedError(`${what} prepared in these databases. Nothing was changed.`)
+}
+
+/** The abort row of a guarded transaction shows that an inquiry or an operator has begun to roll it back. */
+async function knownDecision({ decisions }: Deployment, branch: DeploymentBranch): Promise<KnownDecision> {
+  const { txid, decision, guarded, committedSiblings = [] } = branch
+  if (committedSiblings.length > 0) return { txid, decision, guarded, siblingsEnded: 'commit' }
+  const hasAbortRow = guarded && (await decisions.read(txid))?.isCommitted === false
+  return { txid, decision, guarded, siblingsEnded: hasAbortRow ? 'abort' : undefined }
+}
+
+function decidedAction({ txid, verdict, guarded }: DeploymentBranch): Decision {
+  if (guarded) throw noDecision(txid)
+  return verdict === 'committed' ? 'commit' : 'abort'
+}
+
+function assertAllowed(known: KnownDecision, action: Decision, meant: Meant): void {
+  // `assertMeant` would speak of a log.
+  if (standingOf(known, action) === 'noDecision' && meant !== 'withoutDecision') throw noDecision(known.txid)
+  assertMeant(known, action, meant)
+}
+
+function noDecision(txid: Txid): Error {
+  return new SettleNoDecisionError(
+    `these tables may lack the decision on ${txid}, so the right outcome is unknown. Nothing was changed. If you know it from elsewhere, add --commit or --abort, and --without-decision`,
+  )
+}
+
+function assertSafeToOverride(answer: DeploymentAnswer, branches: readonly DeploymentBranch[], action: Decision): void {
+  const first = branches[0]!
+  const waitMs = Math.max(...answer.branches.map(({ mayRunMs }) => mayRunMs))
+  if (waitMs > 0)
+    throw new SettleTooEarlyError(
+      `${first.txid} may still be running, so nothing was changed. Try again in ${describeMs(waitMs)}`,
+    )
+  assertAllRead(unreadIn(answer))
+  if (action === 'abort') assertWitnessesRead(first)
+}
+
+/**
+ * What the operator was shown came from a read. Only a write makes it final: it waits for a synchronous standby, and its abort row
+ * refuses the commit row of a process that had stalled.
+ */
+async function secureDecision({ decisions }: Deployment, shown: DeploymentBranch, action: Decision): Promise<void> {
+  const { txid, guarded } = shown
+  // The tables can't record an operator's commit, and an abort row would contradict it.
+  if (guarded && action === 'commit') return
+  const verdict = await (guarded ? decisions.fence(txid) : decisions.inquire(txid))
+  if (verdict === 'undecided')
+    throw new SettleTooEarlyError(
+      `the application of ${txid} is still committing it, so nothing was changed. If it has stalled, wait for its timeoutMs or end its session in the deciding database`,
+    )
+  const isAborted = verdict === 'aborted' || verdict === 'forgotten'
+  if (shown.verdict === 'committed' ? verdict === 'committed' : isAborted) return
+  throw new SettleTooEarlyError(`${txid} has become "${verdict}" meanwhile, so nothing was changed. Repeat the command`)
+}

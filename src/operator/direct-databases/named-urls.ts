@@ -1,0 +1,60 @@
+import { ConfigError } from '../../base/index.ts'
+import { databaseLocationOf, readDatabaseUrl } from '../../coordinator/config/index.ts'
+
+/** A database from the command line. No message may repeat its URL, which may contain a password. */
+export interface NamedUrl {
+  /** The application's name for it; if none was given, its location. */
+  readonly name: string
+  readonly url: string
+  /** `host:port/database` */
+  readonly location: string
+}
+
+const NAMED_URL = /^(?:(?<name>[^=:]+)=)?(?<url>(?<scheme>[\w+]+):\/\/.*)$/s
+/** Without this, the second URL of a list would be read as the end of the first one's password. */
+const SEPARATOR = /[,\s]+(?=(?:[^=:,\s]+=)?[\w+]+:\/\/)/
+const SCHEMES = ['postgres', 'postgresql', 'mysql', 'mariadb']
+
+/**
+ * Reads the values of `--decide-in` and `--resources`. As in the application, `resources` may repeat the deciding database.
+ *
+ * @returns the deciding database first
+ * @throws ConfigError
+ */
+export function readNamedUrls(decideIn: string, resources: readonly string[]): readonly NamedUrl[] {
+  if (SEPARATOR.test(decideIn.trim()))
+    throw new ConfigError('--decide-in takes one database; give the others with --resources')
+  const given = [
+    readNamedUrl(decideIn, '--decide-in'),
+    ...resources
+      .flatMap((text) => text.trim().split(SEPARATOR))
+      .map((text, at) => readNamedUrl(text, `--resources number ${at + 1}`)),
+  ]
+  const byLocation = new Map<string, NamedUrl>()
+  for (const each of given) {
+    const earlier = byLocation.get(each.location) ?? each
+    if (hasName(earlier) && hasName(each) && earlier.name !== each.name)
+      throw new ConfigError(`${each.location} has two names, "${earlier.name}" and "${each.name}"; give it once`)
+    byLocation.set(each.location, hasName(each) ? { ...earlier, name: each.name } : earlier)
+  }
+  const databases = [...byLocation.values()]
+  const twin = databases.find((each) => each !== databases.find(({ name }) => name === each.name))
+  if (twin !== undefined) throw new ConfigError(`two databases are named "${twin.name}"; use the application's names`)
+  return databases
+}
+
+function hasName({ name, location }: NamedUrl): boolean {
+  return name !== location
+}
+
+function readNamedUrl(text: string, flag: string): NamedUrl {
+  const { name, url: given = '', scheme = '' } = NAMED_URL.exec(text.trim())?.groups ?? {}
+  if (scheme.startsWith('mongodb'))
+    throw new ConfigError(
+      `${flag} is a MongoDB URL, and this command supports only PostgreSQL, MariaDB and MySQL. Call resolve() and outcome() in the application instead`,
+    )
+  const url = SCHEMES.includes(scheme) ? readDatabaseUrl(given) : undefined
+  if (url === undefined) throw new ConfigError(`${flag} is not a database URL; use NAME=postgres://… or NAME=mysql://…`)
+  const location = databaseLocationOf(url)
+  return { name: name ?? location, url, location }
+}
