@@ -32,8 +32,8 @@ export class MysqlDecisions implements DecisionDialect<MysqlPooledSession<unknow
   #timeline = '@@server_id'
 
   readonly schema = ({ decision, claim, meta }: TableNames): readonly string[] => [
-    `CREATE TABLE IF NOT EXISTS ${decision} (txid CHAR(36) ${ASCII} PRIMARY KEY, committed BOOLEAN NOT NULL, others TEXT ${ASCII}, asked BIGINT NOT NULL) ENGINE=InnoDB`,
-    `CREATE TABLE IF NOT EXISTS ${claim} (issuer BIGINT, from_ms BIGINT, before_ms BIGINT NOT NULL, history TEXT ${ASCII} NOT NULL, others TEXT ${ASCII}, PRIMARY KEY (issuer, from_ms)) ENGINE=InnoDB`,
+    `CREATE TABLE IF NOT EXISTS ${decision} (txid CHAR(36) ${ASCII} PRIMARY KEY, committed BOOLEAN NOT NULL, \`others\` TEXT ${ASCII}, asked BIGINT NOT NULL) ENGINE=InnoDB`,
+    `CREATE TABLE IF NOT EXISTS ${claim} (issuer BIGINT, from_ms BIGINT, before_ms BIGINT NOT NULL, history TEXT ${ASCII} NOT NULL, \`others\` TEXT ${ASCII}, PRIMARY KEY (issuer, from_ms)) ENGINE=InnoDB`,
     `CREATE TABLE IF NOT EXISTS ${meta} (one INT PRIMARY KEY, version INT NOT NULL, id CHAR(36) ${ASCII} NOT NULL, watermark_ms BIGINT NOT NULL, cleaned_ms BIGINT NOT NULL) ENGINE=InnoDB`,
   ]
 
@@ -100,7 +100,7 @@ export async function insertCommitRow(
   await setTemporarily(session, { wait_timeout: Math.ceil(idleMsMax / 1_000) })
   try {
     await session.run(
-      `INSERT INTO ${table} (txid, committed, others, asked) VALUES ('${txid}', true, '${formatNames(others)}', 0)`,
+      `INSERT INTO ${table} (txid, committed, \`others\`, asked) VALUES ('${txid}', true, '${formatNames(others)}', 0)`,
     )
   } catch (error) {
     if (errnoOf(error) === DUPLICATE_KEY) return 'duplicate'

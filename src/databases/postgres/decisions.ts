@@ -43,7 +43,9 @@ export class PostgresDecisions implements DecisionDialect {
 
   async create(query: Query, statements: readonly string[]): Promise<void> {
     // The statements of one string run in one transaction. IF NOT EXISTS alone fails if two processes run it at the same time.
-    await query([`SELECT pg_advisory_xact_lock(hashtext('concordat decisions'))`, ...statements].join(';\n'))
+    const lock = `SELECT pg_advisory_xact_lock(hashtext('concordat decisions'))`
+    // At a higher level, the snapshot would be older than the row of the process that had the lock before.
+    await query(['SET TRANSACTION ISOLATION LEVEL READ COMMITTED', lock, ...statements].join(';\n'))
   }
 
   async begin(query: Query): Promise<void> {

@@ -69,11 +69,12 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
     try {
       await this.#dialect.begin(query, session)
       const result = await work(new SqlDecisionTables(this.#access.resource, query, this.#dialect, names))
-      await query('COMMIT')
+      // With MySQL's `completion_type = CHAIN` a plain COMMIT would begin another transaction.
+      await query('COMMIT AND NO CHAIN')
       return { result }
     } catch (error) {
       // After any other error the session is closed.
-      if (this.#access.errors.isRefusal(error)) await query('ROLLBACK')
+      if (this.#access.errors.isRefusal(error)) await query('ROLLBACK AND NO CHAIN')
       throw error
     }
   }

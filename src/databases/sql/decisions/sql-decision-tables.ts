@@ -1,5 +1,5 @@
 import { type IssuerId, makeTxid, type Txid } from '../../../base/index.ts'
-import { nowOf, type SqlKind } from '../tables/dialect.ts'
+import { nowOf, quoted, type SqlKind } from '../tables/dialect.ts'
 import {
   type DecisionRow,
   type DecisionTables,
@@ -52,12 +52,15 @@ export class SqlDecisionTables implements DecisionTables {
   readonly #query: Query
   readonly #dialect: DecisionDialect
   readonly #names: TableNames
+  /** The column's name, which is reserved in MariaDB with `sql_mode = ORACLE`. */
+  readonly #others: string
 
   constructor(resource: string, query: Query, dialect: DecisionDialect, names: TableNames) {
     this.#resource = resource
     this.#query = query
     this.#dialect = dialect
     this.#names = names
+    this.#others = quoted(dialect.kind, 'others')
   }
 
   async state(): Promise<StoreState> {
@@ -81,7 +84,7 @@ export class SqlDecisionTables implements DecisionTables {
     const conflict = this.#dialect.onConflict('txid', `asked = ${existing}.asked + 1`)
     try {
       await this.#query(
-        `INSERT INTO ${into} (txid, committed, others, asked) VALUES ('${txid}', false, '', 1) ${conflict}`,
+        `INSERT INTO ${into} (txid, committed, ${this.#others}, asked) VALUES ('${txid}', false, '', 1) ${conflict}`,
       )
     } catch (error) {
       if (this.#dialect.problemOf(error) === 'lockTimeout') return 'locked'
@@ -129,7 +132,7 @@ export class SqlDecisionTables implements DecisionTables {
     )
     const values = `${issuer}, ${fromMs}, ${beforeMs}, '${formatHistory(history)}', '${formatNames(others)}'`
     await this.#query(
-      `INSERT INTO ${into} (issuer, from_ms, before_ms, history, others) VALUES (${values}) ${conflict}`,
+      `INSERT INTO ${into} (issuer, from_ms, before_ms, history, ${this.#others}) VALUES (${values}) ${conflict}`,
     )
   }
 
@@ -148,7 +151,9 @@ export class SqlDecisionTables implements DecisionTables {
   }
 
   async #decisions(where: string): Promise<readonly DecisionRow[]> {
-    const rows = await this.#query(`SELECT txid, committed, others FROM ${this.#names.decision} WHERE ${where}`)
+    const rows = await this.#query(
+      `SELECT txid, committed, ${this.#others} FROM ${this.#names.decision} WHERE ${where}`,
+    )
     return rows.map(({ txid, committed, others }) => ({
       txid: String(txid) as Txid,
       isCommitted: Number(committed) === 1,
@@ -158,7 +163,7 @@ export class SqlDecisionTables implements DecisionTables {
 
   async #claims(where: string): Promise<readonly StoredClaim[]> {
     const rows = await this.#query(
-      `SELECT issuer, from_ms, before_ms, history, others FROM ${this.#names.claim} WHERE ${where}`,
+      `SELECT issuer, from_ms, before_ms, history, ${this.#others} FROM ${this.#names.claim} WHERE ${where}`,
     )
     return rows.map((row) => {
       const [tables = '', timeline = ''] = String(row.history).split(' ')
