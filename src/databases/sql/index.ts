@@ -27,11 +27,12 @@ export { inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from
 export { BranchLifecycle, type BranchSteps, type PhaseTwoVerb } from './branch-lifecycle.ts'
 export type { StatementRules } from './branch-work.ts'
 export { atPlace, attachCallSite, callSite, neededSite, usualSite } from './call-sites.ts'
-export { Cancellation, LazyBeginOptions } from './cancellation.ts'
+export { Cancellation, LazyBeginOptions, withSignal } from './cancellation.ts'
 export type { CrashPointStep } from './crash-points.ts'
 export { phaseTwoStep, withCrashPoints } from './crash-points.ts'
 export {
   type CommitRow,
+  type DecidingSession,
   type DecisionRow,
   type DecisionStore,
   type DecisionStoreOptions,
@@ -40,12 +41,14 @@ export {
   HIDDEN_TIMELINE,
   type History,
   type InsertResult,
+  type StoredClaim,
   type StoreState,
 } from './decisions/decision-store.ts'
 export { SqlDecisionStore } from './decisions/sql-decision-store.ts'
 export { type DecisionDialect, formatNames, type Query, type TableNames } from './decisions/sql-decision-tables.ts'
 export {
   BranchAbortedError,
+  BranchEndedError,
   BranchEscapedError,
   BranchNotPreparableError,
   BranchOutcomeUnknownError,
@@ -93,6 +96,7 @@ export { committedSiblings, newestWitnessRows } from './prepared-branches.ts'
 export type { PreparedSlots } from './prepared-slot-gate.ts'
 export { admissionLimit, checkPreparedMax, PreparedSlotGate } from './prepared-slot-gate.ts'
 export type {
+  AnyResource,
   BeginOptions,
   BranchSession,
   IsolationLevel,

@@ -10,12 +10,12 @@ import type { BranchIdentity, PreparedBranches, SettleResult } from './prepared-
  * - the application (`begin` → `BranchSession`), which works in a branch, prepares it, and later commits or aborts it;
  * - the resolver (`PreparedBranches`), which finds and settles branches that an application left behind.
  *
- * Every implementation runs the same contract suite (`lab/contracts/resource.contract.ts`).
+ * Every SQL implementation runs the same contract suite (`lab/contracts/resource.contract.ts`).
  */
-export interface Resource<Session> {
+export interface Resource<Session, Kind extends string = ResourceKind> {
   /** The name under which coordinators know this database, for example `flights`. */
   readonly name: string
-  readonly kind: ResourceKind
+  readonly kind: Kind
 
   /**
    * Opens a branch on a session of its own. Statements that the application then sends through `branch.session` belong
@@ -68,7 +68,11 @@ export const ISOLATION_LEVELS = ['read uncommitted', 'read committed', 'repeatab
 
 export type IsolationLevel = (typeof ISOLATION_LEVELS)[number]
 
+/** The SQL databases. Programs switch on this type, so it must not grow. */
 export type ResourceKind = 'postgres' | 'mysql'
+
+/** Also MongoDB, which has no SQL and can't prepare: it can only decide a transaction, or be its only participant. */
+export type AnyResource<Session> = Resource<Session, ResourceKind | 'mongodb'>
 
 /** How a branch voted, or that the vote is unknown. */
 export type PrepareResult =
