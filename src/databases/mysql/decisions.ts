@@ -7,6 +7,9 @@ import { WITHOUT_SAFE_UPDATES } from './session-overrides.ts'
 /** The server's address and files. Its start time would be too slow to read for every commit row. */
 const SERVER = `HEX(CONCAT_WS(' ', @@hostname, @@port, @@server_id, @@datadir))`
 
+/** Whether another server than this one was the last to use the tables. */
+const HAS_MOVED = 'server_id <> @@server_id'
+
 const ASCII = 'CHARACTER SET ascii COLLATE ascii_bin'
 const DUPLICATE_KEY = 1062
 const LOCK_TIMEOUT = 1205
@@ -34,7 +37,7 @@ export class MysqlDecisions implements DecisionDialect<MysqlPooledSession<unknow
   readonly schema = ({ decision, claim, meta }: TableNames): readonly string[] => [
     `CREATE TABLE IF NOT EXISTS ${decision} (txid CHAR(36) ${ASCII} PRIMARY KEY, committed BOOLEAN NOT NULL, \`others\` TEXT ${ASCII}, asked BIGINT NOT NULL) ENGINE=InnoDB`,
     `CREATE TABLE IF NOT EXISTS ${claim} (issuer BIGINT, from_ms BIGINT, before_ms BIGINT NOT NULL, history TEXT ${ASCII} NOT NULL, \`others\` TEXT ${ASCII}, PRIMARY KEY (issuer, from_ms)) ENGINE=InnoDB`,
-    `CREATE TABLE IF NOT EXISTS ${meta} (one INT PRIMARY KEY, version INT NOT NULL, id CHAR(36) ${ASCII} NOT NULL, watermark_ms BIGINT NOT NULL, cleaned_ms BIGINT NOT NULL) ENGINE=InnoDB`,
+    `CREATE TABLE IF NOT EXISTS ${meta} (one INT PRIMARY KEY, version INT NOT NULL, id CHAR(36) ${ASCII} NOT NULL, watermark_ms BIGINT NOT NULL, cleaned_ms BIGINT NOT NULL, server_id BIGINT NOT NULL DEFAULT -1, moves BIGINT NOT NULL DEFAULT 0) ENGINE=InnoDB`,
   ]
 
   async locate(query: Query, table: string): Promise<string | undefined> {
@@ -66,7 +69,13 @@ export class MysqlDecisions implements DecisionDialect<MysqlPooledSession<unknow
   identity({ decision }: TableNames): string {
     // The name includes the database, so a dump that is loaded into another one has another history.
     const name = Buffer.from(decision).toString('hex')
-    return `${SERVER} AS server, CONCAT(id, '-${name}') AS \`tables\`, ${this.#timeline} AS timeline`
+    // A server keeps its id when it is rebuilt from its successor. The count tells a failback from the time before the failover.
+    const timeline = `CONCAT(${this.#timeline}, '-', moves + (${HAS_MOVED}))`
+    return `${SERVER} AS server, CONCAT(id, '-${name}') AS \`tables\`, ${timeline} AS timeline, ${HAS_MOVED} AS has_moved`
+  }
+
+  countMove({ meta }: TableNames): string {
+    return `UPDATE ${meta} SET moves = moves + 1, server_id = @@server_id WHERE one = 1 AND ${HAS_MOVED}`
   }
 
   aliased(table: string): { readonly into: string; readonly existing: string } {

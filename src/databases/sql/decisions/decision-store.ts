@@ -106,7 +106,7 @@ export interface StoreState {
 export interface History {
   /** Changes when the tables are recreated, and stays at a failover. */
   readonly tables: string
-  /** Changes at a failover or a point-in-time recovery. `HIDDEN_TIMELINE` if the server does not reveal it. */
+  /** Changes at a failover or a point-in-time recovery, and never returns. `HIDDEN_TIMELINE` if the server does not reveal it. */
   readonly timeline: string
 }
 

@@ -38,6 +38,8 @@ export interface DecisionDialect<Session = never> {
   begin(query: Query, session: Session): Promise<void>
   /** A SELECT list for the meta table with the columns `server`, `tables` and `timeline` of a `StoreState`. */
   identity(names: TableNames): string
+  /** For servers whose own timeline can return. Runs when `identity` has a column `has_moved` that is 1. */
+  countMove?(names: TableNames): string
   /** Continues an INSERT. */
   onConflict(key: string, assignments: string): string
   /** The table in an INSERT, and the name by which the assignments of `onConflict` refer to the existing row. */
@@ -71,6 +73,8 @@ export class SqlDecisionTables implements DecisionTables {
       const what = `they have version ${String(row.version)}, and this release needs version ${VERSION}`
       throw new DecisionTablesError(this.#resource, what)
     }
+    const count = Number(row.has_moved) === 1 ? this.#dialect.countMove?.(this.#names) : undefined
+    if (count !== undefined) await this.#query(count)
     const history = { tables: String(row.tables), timeline: String(row.timeline) }
     return { server: String(row.server), history, watermarkMs: Number(row.watermark_ms) }
   }
