@@ -1,4 +1,4 @@
-// `npm run models`: checks the model of the commit protocol with Spin. See lab/models/README.md.
+// `npm run models`: checks the models of the commit protocol with Spin. See lab/models/README.md.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { ensureSpin, hasSpin, isExpected, Verifier } from './lib/spin.mjs'
 
 const USAGE = `Usage: npm run models -- [options] [name ...]
 
-Checks the model of the commit protocol. With names, runs only those checks.
+Checks the models of the commit protocol. With names, runs only those checks, or those of the model "fleet" or "deciding".
 
   --quick  only the searches that npm test runs
   --trace  print the steps of every counterexample, not only of unexpected ones
@@ -54,22 +54,27 @@ function readArguments() {
     process.exit(0)
   }
   const available = CHECKS.filter(({ isQuick }) => isQuick || !values.quick)
-  const known = new Set(available.map(({ name }) => name))
+  const known = new Set(available.flatMap(({ model, name }) => [model, name]))
   const unknown = names.find((name) => !known.has(name))
   if (unknown !== undefined) {
     fail(`no ${values.quick ? 'quick ' : ''}check is named "${unknown}". The names are: ${[...known].join(', ')}`)
   }
-  return { options: values, checks: available.filter(({ name }) => names.length === 0 || names.includes(name)) }
+  const isNamed = ({ model, name }) => names.length === 0 || names.includes(model) || names.includes(name)
+  return { options: values, checks: available.filter(isNamed) }
 }
 
 /** @returns whether every result was as expected */
 async function runChecks(verifier) {
   const startMs = performance.now()
-  console.error('models: compiling the verifier …')
-  await verifier.compile()
   if (!options.json) printRow('kind', 'name', 'states', 'seconds', 'result')
   const results = []
   for (const check of checks) {
+    const { model } = check
+    if (model !== results.at(-1)?.model) {
+      console.error(`models: compiling the verifier of the model "${model}" …`)
+      // The quick searches of the small model take less time than the optimizer.
+      await verifier.compile(model, model === 'fleet' || !options.quick)
+    }
     const result = await runCheck(verifier, check, `${results.length + 1}/${checks.length} ${check.name}`)
     results.push(result)
     if (!options.json) printResult(result)
@@ -89,8 +94,8 @@ async function runCheck(verifier, check, label) {
   clearProgress()
   const ok = isExpected(check, report)
   const trace = report.result === 'violated' && (options.trace || !ok) ? await verifier.trace(check) : undefined
-  const { kind, name, scenario, properties, expected } = check
-  return { kind, name, scenario, properties, expected, ok, ...report, seconds, trace }
+  const { model, kind, name, scenario, properties, expected } = check
+  return { model, kind, name, scenario, properties, expected, ok, ...report, seconds, trace }
 }
 
 function printResult(result) {

@@ -1,4 +1,5 @@
 export interface Check {
+  readonly model: 'fleet' | 'deciding'
   readonly kind: 'design' | 'reachable' | 'variant' | 'limit'
   readonly name: string
   readonly variant?: string

@@ -1,4 +1,6 @@
 // The searches of the model, and the result that each must have. Names are those of options.pml, in kebab case.
+import { DECIDING_CHECKS } from './deciding/checks.mjs'
+import { fails, holds, long, variant } from './searches.mjs'
 
 const SAFETY = ['p1', 'p2', 'p5', 'p8', 'p9']
 const FAULTS = ['loss', 'twin', 'copy', 'restore']
@@ -79,22 +81,7 @@ const LIMITS = [
   fails('limit', 'legacy-before-first-log', ['legacy', 'legacy-before-first-log'], 'p7'),
 ]
 
-export const CHECKS = [...DESIGN, ...REACHABLE, ...VARIANTS, ...LIMITS]
-
-function holds(name, scenario, properties) {
-  return { kind: 'design', name, scenario, properties, expected: 'holds', isQuick: true }
-}
-
-function fails(kind, name, scenario, property) {
-  return { kind, name, scenario, properties: [property], expected: 'violated', isQuick: true }
-}
-
-/** One search for each property. The first property is the one that the rule serves directly; only its search is quick. */
-function variant(name, scenario, first, ...others) {
-  const search = (property) => ({ ...fails('variant', name, scenario, property), variant: name })
-  return [search(first), ...others.map(search).map(long)]
-}
-
-function long(check) {
-  return { ...check, isQuick: false }
-}
+export const CHECKS = [
+  ...[...DESIGN, ...REACHABLE, ...VARIANTS, ...LIMITS].map((check) => ({ ...check, model: 'fleet' })),
+  ...DECIDING_CHECKS.map((check) => ({ ...check, model: 'deciding' })),
+]

@@ -1,4 +1,4 @@
-// Builds and runs Spin's verifier for the model in lab/models.
+// Builds and runs Spin's verifier for the models in lab/models.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { copyFileSync, readdirSync, readFileSync } from 'node:fs'
@@ -6,11 +6,14 @@ import { join } from 'node:path'
 import { hasProgram, installPackages } from './debian.mjs'
 import { root } from './prepare.mjs'
 
-const MODELS = join(root, 'lab/models')
+const MODELS = {
+  fleet: { folder: join(root, 'lab/models'), main: 'commit.pml' },
+  deciding: { folder: join(root, 'lab/models/deciding'), main: 'deciding.pml' },
+}
 const MEMORY_MB_MAX = 3500
 const PROGRESS_STATES_MIN = 1_000_000
 /** Breadth first, for the shortest counterexample. Every step reads shared state, so partial order reduction gains nothing. */
-const COMPILER_FLAGS = ['-w', '-O1', '-DSAFETY', '-DBFS', '-DNOREDUCE', '-DNOCOMP', `-DMEMLIM=${MEMORY_MB_MAX}`]
+const COMPILER_FLAGS = ['-w', '-DSAFETY', '-DBFS', '-DNOREDUCE', '-DNOCOMP', `-DMEMLIM=${MEMORY_MB_MAX}`]
 
 export function hasSpin() {
   return hasProgram('spin') && hasProgram('cc')
@@ -27,9 +30,9 @@ export function ensureSpin() {
 }
 
 /** The numbers that options.pml gives to the names of each group: `variant`, `scenario` and `checked`. */
-export function modelOptions() {
+export function modelOptions(model) {
   const options = { variant: new Map(), scenario: new Map(), checked: new Map() }
-  const source = readFileSync(join(MODELS, 'options.pml'), 'utf8')
+  const source = readFileSync(join(MODELS[model].folder, 'options.pml'), 'utf8')
   for (const [, name, group, number] of source.matchAll(/^#define (?:CHECK_)?(\w+) +\((\w+) (?:==|&) (\d+)\)/gm)) {
     options[group].set(name.toLowerCase().replaceAll('_', '-'), Number(number))
   }
@@ -66,7 +69,7 @@ export function isExpected(check, report) {
 export class Verifier {
   #folder
   #signal
-  #options = modelOptions()
+  #options
 
   /** @param signal kills the running program; the current call then rejects, after the program has ended */
   constructor(folder, signal) {
@@ -74,13 +77,16 @@ export class Verifier {
     this.#signal = signal
   }
 
-  async compile() {
-    for (const name of readdirSync(MODELS)) {
-      if (name.endsWith('.pml')) copyFileSync(join(MODELS, name), join(this.#folder, name))
+  /** Replaces the previous model. */
+  async compile(model, isOptimized) {
+    const { folder, main } = MODELS[model]
+    this.#options = modelOptions(model)
+    for (const name of readdirSync(folder)) {
+      if (name.endsWith('.pml')) copyFileSync(join(folder, name), join(this.#folder, name))
     }
     const steps = [
-      ['spin', ['-Pcc -E -x c', '-a', 'commit.pml']],
-      ['cc', [...COMPILER_FLAGS, '-o', 'pan', 'pan.c']],
+      ['spin', ['-Pcc -E -x c', '-a', main]],
+      ['cc', [...COMPILER_FLAGS, isOptimized ? '-O1' : '-O0', '-o', 'pan', 'pan.c']],
     ]
     for (const [program, args] of steps) {
       const { output, exitCode } = await this.#run(program, args)
@@ -102,7 +108,9 @@ export class Verifier {
   /** The steps of the counterexample that the last search found. */
   async trace(check) {
     const { output } = await this.#run('./pan', ['-r', '-S', '-w10'], this.#env(check))
-    return output.split('\n').filter((line) => /^(client|another client|database \d|log \d)\b/.test(line))
+    return output
+      .split('\n')
+      .filter((line) => /^(client|another client|database \d|log \d|tables \d|cleaner)\b/.test(line))
   }
 
   #env({ variant, scenario, properties }) {

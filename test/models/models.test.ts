@@ -39,11 +39,15 @@ test.each(['--no-such-option', 'no-such-check'])('the runner exits with code 2 f
   expect(runner.stderr).toContain(argument)
 })
 
-test('every variant of the model has a quick search, and the README names every variant and limit', () => {
-  const quick = CHECKS.filter(({ kind, isQuick }) => kind === 'variant' && isQuick).map(({ name }) => name)
-  expect(quick.toSorted()).toEqual([...modelOptions().variant.keys()].toSorted())
-  const readme = readFileSync(join(root, 'lab/models/README.md'), 'utf8')
-  const names = CHECKS.filter(({ kind }) => kind !== 'reachable').map(({ name }) => name)
+test.each([
+  ['fleet', 'lab/models/README.md'],
+  ['deciding', 'lab/models/deciding/README.md'],
+] as const)('every variant of the model %s has a quick search, and %s names every variant and limit', (model, page) => {
+  const checks = CHECKS.filter((check) => check.model === model)
+  const quick = checks.filter(({ kind, isQuick }) => kind === 'variant' && isQuick).map(({ name }) => name)
+  expect(quick.toSorted()).toEqual([...modelOptions(model).variant.keys()].toSorted())
+  const readme = readFileSync(join(root, page), 'utf8')
+  const names = checks.filter(({ kind }) => kind !== 'reachable').map(({ name }) => name)
   expect(names.filter((name) => !readme.includes(`\`${name}\``))).toEqual([])
 })
 
@@ -52,9 +56,10 @@ test('the design is checked in the scenario of every variant, so only the varian
   // These change the transaction, whereas the other options only add steps.
   const transaction = (scenario: readonly string[]) => ['legacy', 'earlier-span'].filter((o) => scenario.includes(o))
   const uncovered = CHECKS.filter(({ kind }) => kind === 'variant').filter(
-    ({ scenario, properties }) =>
+    ({ model, scenario, properties }) =>
       !designs.some(
         (design) =>
+          design.model === model &&
           transaction(design.scenario).join() === transaction(scenario).join() &&
           scenario.every((option) => design.scenario.includes(option)) &&
           properties.every((property) => design.properties.includes(property)),
