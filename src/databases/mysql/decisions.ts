@@ -3,6 +3,7 @@ import { formatNames } from '../sql/index.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { errnoOf, isDenied, isInaccessible } from './errors.ts'
 import { WITHOUT_SAFE_UPDATES } from './session-overrides.ts'
+import { isReplica } from './setup-check.ts'
 
 /** The server's address and files. Its start time would be too slow to read for every commit row. */
 const SERVER = `HEX(CONCAT_WS(' ', @@hostname, @@port, @@server_id, @@datadir))`
@@ -59,8 +60,7 @@ export class MysqlDecisions implements DecisionDialect<MysqlPooledSession<unknow
   /** Not READ COMMITTED, at which InnoDB refuses writes if the binary log has the format STATEMENT. */
   async begin(query: Query, session: MysqlPooledSession<unknown>): Promise<void> {
     // A replica must decide nothing, and the server lets a privileged user write there.
-    const [server] = await query('SELECT @@read_only + 0 AS replica LIMIT 1')
-    if (Number(server?.replica) !== 0) throw new Error('it is read-only; connect to the primary')
+    if (await isReplica(query)) throw new Error('it is read-only; connect to the primary')
     await setTemporarily(session, { innodb_lock_wait_timeout: 1, wait_timeout: IDLE_S_MAX })
     await query('SET TRANSACTION ISOLATION LEVEL REPEATABLE READ')
     await query('START TRANSACTION READ WRITE')

@@ -9,6 +9,7 @@ import type {
 } from '../sql/index.ts'
 import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
 import type { MysqlPooledSession, Run } from './driver.ts'
+import { isReplica } from './setup-check.ts'
 import type { Witness } from './witness.ts'
 import { endPrepared, isListed, ownBranches, xaRecover } from './xa.ts'
 
@@ -39,11 +40,7 @@ export class MysqlInDoubt implements PreparedBranches {
   }
 
   listOnPrimary(cluster: ClusterId): Promise<readonly PreparedBranch[] | undefined> {
-    return this.#run(async (run) => {
-      const [server] = await run(`SELECT @@read_only AS replica LIMIT 1`)
-      // A number until MariaDB 12, and then a word.
-      return ['0', 'OFF'].includes(String(server?.replica)) ? ownBranches(await xaRecover(run), cluster) : undefined
-    })
+    return this.#run(async (run) => ((await isReplica(run)) ? undefined : ownBranches(await xaRecover(run), cluster)))
   }
 
   commit(identity: BranchIdentity): Promise<SettleResult> {

@@ -81,3 +81,9 @@ async function recoverFindings(run: Run): Promise<SetupProblem[]> {
     return [{ severity: 'warning', what: 'xaRecoverRefused', message: RECOVER_REFUSED }]
   }
 }
+
+/** Whether the server is read-only, as replicas are. The setting is a number until MariaDB 12, and then a word. */
+export async function isReplica(run: Run): Promise<boolean> {
+  const [server] = await run('SELECT @@read_only AS replica LIMIT 1')
+  return !['0', 'OFF'].includes(String(server?.replica))
+}
