@@ -1,4 +1,5 @@
-import type { Endpoints } from './companies.ts'
+import type { Txid } from '../base/index.ts'
+import type { DatabaseEndpoints, Endpoints } from './companies.ts'
 
 /** The first message to a new application process. */
 export interface ApplicationConfig {
@@ -6,13 +7,21 @@ export interface ApplicationConfig {
   /** Unique in the whole run, because booking numbers begin with it. */
   readonly name: string
   readonly seed: number
-  readonly endpoints: Endpoints
+  /** Without coordinators, the database of flights decides. */
+  readonly endpoints: Endpoints | DatabaseEndpoints
   /** The number of concurrent bookings. */
   readonly concurrency: number
   /** The file to which each known outcome is appended, as a line `booking outcome`. */
   readonly outcomesFile: string
   readonly horizon: number
 }
+
+export type ApplicationMessage =
+  | ApplicationReport
+  /** From a replica, before its first booking. All its txids name the same issuer as this one. */
+  | { readonly kind: 'started'; readonly txid: Txid }
+  /** From a replica, after its last report. It keeps running, because without a fleet only replicas recover. */
+  | { readonly kind: 'finished' }
 
 /** What an application reports to the main process, several times a second. */
 export interface ApplicationReport {

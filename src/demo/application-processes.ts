@@ -1,26 +1,40 @@
 import { fileURLToPath } from 'node:url'
-import type { Prng } from '../base/index.ts'
+import { type IssuerId, issuerOf, type Prng } from '../base/index.ts'
 import { packageFile } from '../base/package-files.ts'
-import type { ApplicationConfig, ApplicationReport } from './application-messages.ts'
+import type { ApplicationConfig, ApplicationMessage, ApplicationReport } from './application-messages.ts'
 import { ServerProcess } from './local-fleet/index.ts'
 
 const PROGRAM = fileURLToPath(packageFile('bin/demo/application.js'))
 
+type CommonConfig = Omit<ApplicationConfig, 'kind' | 'name' | 'seed' | 'horizon'>
+
+interface ApplicationListeners {
+  readonly onReport: (report: ApplicationReport) => void
+  /** Called just before a replica is killed, with the issuer of its txids. */
+  readonly onReplicaKill: (issuer: IssuerId) => void
+  readonly onUnexpectedEnd: (line: string) => void
+}
+
+interface RunningApplication {
+  readonly process: ServerProcess
+  /** Resolves when it has finished its bookings, or has ended. */
+  readonly finished: Promise<unknown>
+  isBooking: boolean
+  issuer: IssuerId | undefined
+}
+
 /** Starts, kills and replaces the application processes. */
 export class ApplicationProcesses {
-  readonly #common: Omit<ApplicationConfig, 'kind' | 'name' | 'seed' | 'horizon'>
-  readonly #onReport: (report: ApplicationReport) => void
-  readonly #running = new Map<string, ServerProcess>()
+  readonly #common: CommonConfig
+  readonly #listeners: ApplicationListeners
+  readonly #running = new Map<string, RunningApplication>()
   #started = 0
   #horizon = 0
   #stopping = false
 
-  constructor(
-    common: Omit<ApplicationConfig, 'kind' | 'name' | 'seed' | 'horizon'>,
-    onReport: (report: ApplicationReport) => void,
-  ) {
+  constructor(common: CommonConfig, listeners: ApplicationListeners) {
     this.#common = common
-    this.#onReport = onReport
+    this.#listeners = listeners
   }
 
   get names(): readonly string[] {
@@ -30,35 +44,61 @@ export class ApplicationProcesses {
   start(): void {
     const number = ++this.#started
     const name = `app${number}`
-    const application = new ServerProcess({ name, args: [PROGRAM], onMessage: this.#onReport })
-    application.start()
+    let onFinished: () => void
+    const finished = new Promise<void>((resolve) => {
+      onFinished = resolve
+    })
+    const onMessage = (message: ApplicationMessage): void => {
+      if (message.kind === 'started') application.issuer = issuerOf(message.txid)
+      else if (message.kind === 'finished') onFinished()
+      else {
+        application.isBooking = true
+        this.#listeners.onReport(message)
+      }
+    }
+    const process = new ServerProcess({ name, args: [PROGRAM], onMessage })
+    const application: RunningApplication = { process, finished, isBooking: false, issuer: undefined }
+    process.start()
     this.#running.set(name, application)
-    void application.ended().then(() => this.#running.delete(name))
-    application.send({ kind: 'start', name, seed: number, horizon: this.#horizon, ...this.#common })
+    void process.ended().then(({ code, signal }) => {
+      this.#running.delete(name)
+      onFinished()
+      if (code === 0 || signal === 'SIGKILL') return
+      this.#listeners.onUnexpectedEnd(`${name} stopped unexpectedly (${signal ?? `exit code ${code}`})`)
+    })
+    process.send({ kind: 'start', name, seed: number, horizon: this.#horizon, ...this.#common })
   }
 
   /** Kills one process with SIGKILL during its bookings, and starts another. Returns its name. */
   async killOne(prng: Prng): Promise<string | undefined> {
-    if (this.#running.size === 0 || this.#stopping) return undefined
-    const name = prng.pick(this.names)
-    await this.#running.get(name)!.kill()
+    const booking = [...this.#running.values()].filter(({ isBooking }) => isBooking)
+    if (booking.length === 0 || this.#stopping) return undefined
+    const { process, issuer } = prng.pick(booking)
+    if (issuer !== undefined) this.#listeners.onReplicaKill(issuer)
+    await process.kill()
     this.start()
-    return name
+    return process.name
   }
 
   moveTo(horizon: number): void {
     this.#horizon = horizon
-    for (const each of this.#running.values()) each.send({ kind: 'horizon', horizon })
+    for (const { process } of this.#running.values()) process.send({ kind: 'horizon', horizon })
   }
 
   /** Lets every process finish its bookings. Kills those that take longer than `graceMs`. */
   async stop(graceMs: number): Promise<void> {
     this.#stopping = true
-    await Promise.all([...this.#running.values()].map((each) => each.stopBy({ kind: 'stop' }, graceMs)))
+    const stopOne = async ({ process, finished }: RunningApplication): Promise<void> => {
+      const timer = setTimeout(() => void process.kill(), graceMs)
+      process.send({ kind: 'stop' })
+      await finished
+      clearTimeout(timer)
+    }
+    await Promise.all([...this.#running.values()].map(stopOne))
   }
 
   killAll(): void {
     this.#stopping = true
-    for (const each of this.#running.values()) void each.kill()
+    for (const { process } of this.#running.values()) void process.kill()
   }
 }

@@ -3,11 +3,11 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Prng, systemClock } from '../base/index.ts'
 import { Concordat, OutcomeUnknownError } from '../client/index.ts'
 import { Refused, SagaCompensatedError } from '../workflows/saga/index.ts'
-import type { ApplicationConfig, ApplicationReport } from './application-messages.ts'
-import { openCompanies } from './companies.ts'
+import type { ApplicationConfig, ApplicationMessage, ApplicationReport } from './application-messages.ts'
+import { openCompanies, openDatabases } from './companies.ts'
 import { ACCOUNTS } from './participant-processes.ts'
 import { rollbackReason } from './rollback-reason.ts'
-import { type Bookings, bookings, type Trip } from './trip.ts'
+import { type Bookings, bookings, databaseBookings, type Trip } from './trip.ts'
 
 /**
  * One application process of the demo. It makes many bookings at a time until it is stopped or killed. It writes every
@@ -31,20 +31,32 @@ class Application {
     this.#horizon = config.horizon
     this.#prng = new Prng(config.seed)
     this.#outcomesFile = openSync(config.outcomesFile, 'a')
-    this.#concordat = new Concordat({ coordinators: config.endpoints.coordinators, name: config.name })
-    this.#book = bookings(this.#concordat, openCompanies(config.endpoints, config.concurrency + 2))
+    const { name, endpoints, concurrency } = config
+    if ('coordinators' in endpoints) {
+      this.#concordat = new Concordat({ coordinators: endpoints.coordinators, name })
+      this.#book = bookings(this.#concordat, openCompanies(endpoints, concurrency + 2))
+    } else {
+      // Recovery keeps one more session of each pool free.
+      const { concordat, ...book } = databaseBookings(openDatabases(endpoints, concurrency + 3))
+      this.#concordat = concordat
+      this.#book = book
+    }
   }
 
   async run(): Promise<void> {
+    const isReplica = !('coordinators' in this.#config.endpoints)
+    if (isReplica) send({ kind: 'started', txid: await this.#concordat.transaction(async ({ txid }) => txid) })
     const timer = setInterval(() => this.#report(), 50)
     this.#sagasStarted = untilDone(() => this.#book.sagas.start())
     await Promise.all(Array.from({ length: this.#config.concurrency }, () => this.#bookUntilStopped()))
     await this.#sagasStarted
     await untilDone(() => this.#finishSagas())
     await this.#book.sagas.close()
-    await this.#concordat.close()
     clearInterval(timer)
     this.#report()
+    if (isReplica) return send({ kind: 'finished' })
+    await this.#concordat.close()
+    process.exit(0)
   }
 
   stop(): void {
@@ -132,11 +144,15 @@ class Application {
   #report(): void {
     const { committed, aborted, unknown, inSteps, undone } = this.#pending
     if (committed.length + aborted + unknown + inSteps + undone === 0) return
-    // When the demo's main process was killed, the channel breaks before `disconnect` is emitted. Without a callback
-    // `send` would throw.
-    process.send?.(this.#pending, undefined, undefined, () => {})
+    send(this.#pending)
     this.#pending = emptyReport()
   }
+}
+
+function send(message: ApplicationMessage): void {
+  // When the demo's main process was killed, the channel breaks before `disconnect` is emitted. Without a callback
+  // `send` would throw.
+  process.send?.(message, undefined, undefined, () => {})
 }
 
 function emptyReport(): ApplicationReport {
@@ -172,12 +188,9 @@ process.on('message', (config: ApplicationConfig | { kind: 'stop' } | { kind: 'h
   else if (config.kind === 'horizon') application?.moveTo(config.horizon)
   else {
     application = new Application(config)
-    application.run().then(
-      () => process.exit(0),
-      (error: unknown) => {
-        console.error(error)
-        process.exit(1)
-      },
-    )
+    application.run().catch((error: unknown) => {
+      console.error(error)
+      process.exit(1)
+    })
   }
 })

@@ -1,16 +1,19 @@
 import { createReadStream } from 'node:fs'
 import { createInterface } from 'node:readline'
-import { type Companies, type HotelsPool, openPostgres } from './companies.ts'
+import { type Companies, type Databases, type HotelsPool, openPostgres } from './companies.ts'
 import { listPrepared } from './in-doubt-monitor.ts'
 import { MONEY } from './participant-processes.ts'
 
 /** What the databases of all companies contain at the end. */
 export interface Audit {
   /** How many bookings each company has. */
-  readonly booked: Readonly<Record<'seats' | 'rooms' | 'payments' | 'tickets' | 'policies', number>>
+  readonly booked: Readonly<
+    Record<'seats' | 'rooms', number> & Partial<Record<'payments' | 'tickets' | 'policies', number>>
+  >
   /** P1: all companies have the same bookings. */
   readonly atomic: boolean
-  readonly moneyConserved: boolean
+  /** Null with a deciding database, where no company keeps money. */
+  readonly moneyConserved: boolean | null
   /** Prepared branches that are left in any company. */
   readonly inDoubtAfter: number
   /** Outcomes that a client received and that the companies contradict. */
@@ -37,45 +40,53 @@ interface Insured extends Booked {
  * Reads the bookings of all companies, and compares them with each other and with the outcomes that the clients
  * received.
  */
-export async function audit(companies: Companies, outcomesFile: string): Promise<Audit> {
+export async function audit(companies: Companies | Databases, outcomesFile: string): Promise<Audit> {
   const findings: string[] = []
-  const { tickets: ticketing, insurance } = companies.endpoints
-  const [seats, rooms, paid, charged, tickets, insured] = await Promise.all([
+  const [seats, rooms, others] = await Promise.all([
     bookingsIn(companies.flights, 'select taken_by as booking from seats where taken_by is not null'),
     bookingsInHotels(companies.hotels),
-    amounts(companies, 'paid/'),
-    readIn<Booked>(companies.endpoints.cards.database, "select booking from charges where state = 'charged'"),
-    readIn<Booked>(ticketing.database, "select booking from tickets where state = 'issued'"),
-    readIn<Insured>(insurance.database, 'select booking, premium from policies'),
+    'endpoints' in companies ? readOtherCompanies(companies) : undefined,
   ])
-  // A trip is paid from an account or, if it is a saga, with a card. A booking with two payments is a violation.
-  const byCard = new Set(charged.map(({ booking }) => booking))
-  const payments = uniqueBookings([...charged, ...Array.from(paid.keys(), (booking) => ({ booking }))])
-  const bookings = { seats, rooms, payments, tickets: uniqueBookings(tickets), policies: uniqueBookings(insured) }
+  const bookings = { seats, rooms, ...others?.bookings }
   const atomic = sameBookings(bookings, findings)
-  const outcomes = await compareOutcomes(outcomesFile, payments, findings)
-  const premiums = insured.filter(({ booking }) => !byCard.has(booking)).map(({ premium }) => BigInt(premium))
-  const money = sum(paid.values()) + sum(premiums) + sum((await amounts(companies, 'balance/')).values())
-  const moneyConserved = money === MONEY
-  if (!moneyConserved) findings.push(`the sum of all accounts was ${MONEY} at the start and is ${money} now`)
+  const outcomes = await compareOutcomes(outcomesFile, seats, findings)
+  const moneyConserved = others === undefined ? null : others.money === MONEY
+  if (moneyConserved === false)
+    findings.push(`the sum of all accounts was ${MONEY} at the start and is ${others?.money} now`)
   const openSagas = await countOpenSagas(companies.flights)
   if (openSagas > 0) findings.push(`${openSagas} sagas have neither ended nor undone everything`)
   const prepared = await listPrepared(companies)
   if (prepared.length > 0) findings.push(`still prepared: ${prepared.slice(0, 5).join(', ')}`)
   return {
-    booked: {
-      seats: seats.size,
-      rooms: rooms.size,
-      payments: payments.size,
-      tickets: bookings.tickets.size,
-      policies: bookings.policies.size,
-    },
+    booked: Object.fromEntries(Object.entries(bookings).map(([name, { size }]) => [name, size])) as Audit['booked'],
     atomic,
     moneyConserved,
     inDoubtAfter: prepared.length,
     openSagas,
     ...outcomes,
     findings: findings.slice(0, 10),
+  }
+}
+
+/** The bookings of the companies that need a fleet, and all money that they have. */
+async function readOtherCompanies(
+  companies: Companies,
+): Promise<{ readonly bookings: Readonly<Record<string, ReadonlySet<string>>>; readonly money: bigint }> {
+  const { cards, tickets: ticketing, insurance } = companies.endpoints
+  const [paid, balances, charged, tickets, insured] = await Promise.all([
+    amounts(companies, 'paid/'),
+    amounts(companies, 'balance/'),
+    readIn<Booked>(cards.database, "select booking from charges where state = 'charged'"),
+    readIn<Booked>(ticketing.database, "select booking from tickets where state = 'issued'"),
+    readIn<Insured>(insurance.database, 'select booking, premium from policies'),
+  ])
+  // A trip is paid from an account or, if it is a saga, with a card. A booking with two payments is a violation.
+  const byCard = new Set(charged.map(({ booking }) => booking))
+  const payments = uniqueBookings([...charged, ...Array.from(paid.keys(), (booking) => ({ booking }))])
+  const premiums = insured.filter(({ booking }) => !byCard.has(booking)).map(({ premium }) => BigInt(premium))
+  return {
+    bookings: { payments, tickets: uniqueBookings(tickets), policies: uniqueBookings(insured) },
+    money: sum(paid.values()) + sum(premiums) + sum(balances.values()),
   }
 }
 

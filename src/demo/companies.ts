@@ -6,6 +6,9 @@ import { freePorts } from './local-databases/index.ts'
 /** The name of the demo's fleet. */
 export const CLUSTER = 'demo'
 
+/** Where decisions are kept: in three coordinators, or in the database of flights. */
+export type DecideIn = 'fleet' | 'database'
+
 /** The addresses of everything that a trip needs. */
 export interface Endpoints {
   /** `host:port` each. */
@@ -53,10 +56,14 @@ export type HotelsPool =
   | { readonly kind: 'mysql'; readonly pool: MysqlPool }
   | { readonly kind: 'postgres'; readonly pool: pg.Pool }
 
-/** The clients of all companies: two databases, a key-value store, and two services. */
-export interface Companies {
+/** The clients of the two companies that are databases. With a deciding database there are no others. */
+export interface Databases {
   readonly flights: pg.Pool
   readonly hotels: HotelsPool
+}
+
+/** The clients of all companies: two databases, a key-value store, and two services. */
+export interface Companies extends Databases {
   readonly payments: KeyValueStore
   readonly endpoints: Endpoints
 }
@@ -64,11 +71,17 @@ export interface Companies {
 /** Creates the clients of all companies. Nothing connects before its first use. */
 export function openCompanies(endpoints: Endpoints, connectionsMax: number): Companies {
   return {
-    flights: openPostgres(endpoints.flights, connectionsMax),
-    hotels: openHotels(endpoints.hotels, connectionsMax),
+    ...openDatabases(endpoints, connectionsMax),
     payments: kv({ name: 'payments', address: endpoints.payments, clusterId: CLUSTER }),
     endpoints,
   }
+}
+
+export function openDatabases(
+  { flights, hotels }: Pick<Endpoints, 'flights' | 'hotels'>,
+  connectionsMax: number,
+): Databases {
+  return { flights: openPostgres(flights, connectionsMax), hotels: openHotels(hotels, connectionsMax) }
 }
 
 /** A pool that survives when idle connections break. */

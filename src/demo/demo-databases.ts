@@ -1,5 +1,12 @@
 import type pg from 'pg'
-import { type DatabaseEndpoints, type HotelsPool, openHotels, openPostgres } from './companies.ts'
+import {
+  type DatabaseEndpoints,
+  type Databases,
+  type DecideIn,
+  type HotelsPool,
+  openHotels,
+  openPostgres,
+} from './companies.ts'
 import { findMariadb, type LocalServer, LocalServers } from './local-databases/index.ts'
 
 /** Seats and rooms are created in blocks of this size, before the bookings need them. */
@@ -19,15 +26,14 @@ export class DemoDatabases {
   readonly #hotels: HotelsPool
   #blocks = 0
 
-  private constructor(servers: LocalServers, flights: LocalServer, hotels: LocalServer) {
+  private constructor(servers: LocalServers, flights: LocalServer, hotels: LocalServer, decideIn: DecideIn) {
     this.#servers = servers
     this.servers = [
       ['flights', flights],
       ['hotels', hotels],
     ]
-    this.described = this.servers.map(
-      ([name, { kind, port }]) => `${name.padEnd(9)} ${kind === 'mariadb' ? 'MariaDB' : 'PostgreSQL'} on port ${port}`,
-    )
+    const role = decideIn === 'database' ? '; decides, and can’t prepare' : ''
+    this.described = [describe('flights', flights) + role, describe('hotels', hotels)]
     this.endpoints = {
       flights: flights.url(),
       hotels: { kind: hotels.kind === 'mariadb' ? 'mysql' : 'postgres', url: hotels.url() },
@@ -40,21 +46,30 @@ export class DemoDatabases {
   }
 
   /** Starts the servers and fills the tables. Takes a few seconds on a cold machine. */
-  static async start(progress: (line: string) => void): Promise<DemoDatabases> {
+  static async start(decideIn: DecideIn, progress: (line: string) => void): Promise<DemoDatabases> {
     const servers = new LocalServers()
     try {
       const postgresOptions = { settings: { max_prepared_transactions: PREPARED_MAX, max_connections: '200' } }
       progress('starting PostgreSQL for flights')
-      const flights = await servers.startPostgres(postgresOptions)
-      const databases = new DemoDatabases(servers, flights, await startHotels(servers, postgresOptions, progress))
-      progress('creating seats, rooms, tickets and policies')
+      const flights = await servers.startPostgres({
+        settings: { ...postgresOptions.settings, ...(decideIn === 'database' && { max_prepared_transactions: '0' }) },
+      })
+      const hotels = await startHotels(servers, postgresOptions, progress)
+      const databases = new DemoDatabases(servers, flights, hotels, decideIn)
+      progress(decideIn === 'fleet' ? 'creating seats, rooms, tickets and policies' : 'creating seats and rooms')
       await databases.#createTables()
+      if (decideIn === 'fleet') await databases.#createServiceDatabases()
       await databases.extendTo(0)
       return databases
     } catch (error) {
       await servers.close()
       throw error
     }
+  }
+
+  /** The demo's own connections. */
+  get clients(): Databases {
+    return { flights: this.#flights, hotels: this.#hotels }
   }
 
   /** Creates seats and rooms well beyond number `horizon`. @throws when a database is down; the next call continues */
@@ -81,7 +96,10 @@ export class DemoDatabases {
   async #createTables(): Promise<void> {
     await this.#flights.query('create table seats (id int primary key, taken_by text)')
     await createRooms(this.#hotels)
-    // The databases of the services are on the same server, but separate from flights.
+  }
+
+  /** They are on the same server as flights, but separate from it. */
+  async #createServiceDatabases(): Promise<void> {
     await this.#flights.query('create database cards')
     await this.#flights.query('create database tickets')
     await this.#flights.query('create database insurance')
@@ -96,6 +114,10 @@ export class DemoDatabases {
       'create table policies (booking text not null, premium int not null)',
     ])
   }
+}
+
+function describe(company: string, { kind, port }: LocalServer): string {
+  return `${company.padEnd(9)} ${kind === 'mariadb' ? 'MariaDB' : 'PostgreSQL'} on port ${port}`
 }
 
 async function startHotels(

@@ -1,27 +1,20 @@
-import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Prng } from '../base/index.ts'
-import type { NodeStatus } from '../coordinator/admin-api/index.ts'
 import { ApplicationProcesses } from './application-processes.ts'
 import { type Audit, audit } from './audit.ts'
 import { CleanupWatchdog } from './cleanup-watchdog.ts'
-import { type Companies, chooseEndpoints, openCompanies } from './companies.ts'
+import type { Companies, Databases, DecideIn } from './companies.ts'
 import { DemoDatabases } from './demo-databases.ts'
-import { makeFleet } from './fleet.ts'
-import { describeConsoles } from './format.ts'
+import { FleetProcesses } from './fleet-processes.ts'
 import { InDoubtMonitor } from './in-doubt-monitor.ts'
 import type { KillSchedule } from './kill-scheduler.ts'
-import { KillScheduler, victimsOf } from './kill-scheduler.ts'
-import { LocalEtcd } from './local-databases/index.ts'
-import type { Coordinators } from './local-fleet/index.ts'
-import { ParticipantProcesses } from './participant-processes.ts'
+import { KillScheduler } from './kill-scheduler.ts'
 import { type DemoReport, makeReport } from './report.ts'
 import { Statistics } from './statistics.ts'
 import type { StopRequest } from './stop-request.ts'
 import type { View } from './view.ts'
-import { waitFor } from './wait-for.ts'
 
 /** One booking for four seats of the window, so that about a fifth of the bookings finds its seat or room taken. */
 const SEATS_PER_BOOKING = 4
@@ -42,6 +35,7 @@ export interface DemoOptions {
   readonly kills: KillSchedule
   readonly killsMax: number | undefined
   readonly seed: number
+  readonly decideIn: DecideIn
   /** Where the coordinators keep the decisions. */
   readonly log: 'raft' | 'etcd'
 }
@@ -55,15 +49,11 @@ export class DemoProcesses {
   readonly #watchdog: CleanupWatchdog
   readonly #statistics = new Statistics()
   #databases: DemoDatabases | undefined
-  #etcd: LocalEtcd | undefined
-  #participants: ParticipantProcesses | undefined
-  #companies: Companies | undefined
-  #fleet: Coordinators | undefined
+  #fleet: FleetProcesses | undefined
+  #companies: Companies | Databases | undefined
   #applications: ApplicationProcesses | undefined
   #kills: KillScheduler | undefined
   #monitor: InDoubtMonitor | undefined
-  #console = ''
-  #statuses: (NodeStatus | undefined)[] = []
   #timers: NodeJS.Timeout[] = []
   #startedMs = 0
   #runMs = 0
@@ -78,61 +68,52 @@ export class DemoProcesses {
   }
 
   async setUp(stop: StopRequest): Promise<void> {
+    const { decideIn, concurrency, seed, kills } = this.#options
     const say = (line: string): void => this.#view.say(line)
-    this.#databases = await DemoDatabases.start(say)
+    const fail = (line: string): void => this.#fail(line)
+    const databases = await DemoDatabases.start(decideIn, say)
+    this.#databases = databases
     stop.throwIfRequested()
-    if (this.#options.log === 'etcd') {
-      say('starting three members of etcd')
-      this.#etcd = await LocalEtcd.start({ members: 3 })
-    }
-    const endpoints = await chooseEndpoints(this.#databases.endpoints)
-    const secret = randomBytes(16).toString('hex')
-    const onUnexpectedEnd = (line: string): void => this.#fail(line)
-    say('starting three coordinators')
-    const log = this.#etcd && { kind: 'etcd', endpoints: this.#etcd.endpoints }
-    this.#fleet = makeFleet(this.#directory, endpoints, secret, onUnexpectedEnd, log)
-    this.#fleet.start()
-    this.#console = describeConsoles(endpoints.consoles)
-    say(`open their console in a browser: ${this.#console}`)
-    this.#statuses = this.#fleet.addresses.map(() => undefined)
-    this.#poll(100, () => this.#askStatuses())
-    const context = {
-      say,
+    const withFleet = decideIn === 'fleet' ? await this.#startFleet(databases, stop) : undefined
+    this.#companies = withFleet ?? databases.clients
+    stop.throwIfRequested()
+    const monitor = new InDoubtMonitor(this.#companies)
+    this.#monitor = monitor
+    const endpoints = withFleet?.endpoints ?? databases.endpoints
+    this.#applications = new ApplicationProcesses(
+      { endpoints, concurrency, outcomesFile: this.#outcomesFile },
+      {
+        onReport: (report) => this.#statistics.add(report),
+        onReplicaKill: (issuer) => monitor.killedReplicas.add(issuer, performance.now()),
+        onUnexpectedEnd: fail,
+      },
+    )
+    this.#kills = new KillScheduler(
+      {
+        victims: this.#fleet?.victims ?? [],
+        applications: this.#applications,
+        statistics: this.#statistics,
+        prng: new Prng(seed),
+        leader: () => this.#fleet?.leader,
+        say,
+        onFailure: fail,
+      },
+      kills,
+    )
+  }
+
+  async #startFleet(databases: DemoDatabases, stop: StopRequest): Promise<Companies> {
+    const fleet = new FleetProcesses(this.#directory, databases, (line) => this.#fail(line))
+    this.#fleet = fleet
+    const companies = await fleet.start(this.#options.log, {
+      say: (line) => this.#view.say(line),
       throwIfCancelled: () => {
         stop.throwIfRequested()
         if (this.#failure !== undefined) throw this.#failure
       },
-    }
-    await waitFor({ ...context, what: 'the coordinators to elect a leader', missing: async () => this.#leaderless })
-    say('starting payments, tickets and insurance')
-    this.#participants = new ParticipantProcesses(this.#directory, endpoints, secret, onUnexpectedEnd)
-    this.#companies = openCompanies(endpoints, 2)
-    await this.#participants.fill(this.#companies, context)
-    stop.throwIfRequested()
-    const { concurrency } = this.#options
-    this.#applications = new ApplicationProcesses(
-      { endpoints, concurrency, outcomesFile: this.#outcomesFile },
-      (report) => this.#statistics.add(report),
-    )
-    this.#monitor = new InDoubtMonitor(this.#companies)
-    this.#kills = this.#makeKills(this.#fleet, this.#applications, say)
-  }
-
-  #makeKills(fleet: Coordinators, applications: ApplicationProcesses, say: (line: string) => void): KillScheduler {
-    const victims = victimsOf(fleet, this.#participants!, this.#databases!, this.#etcd)
-    return new KillScheduler(
-      {
-        fleet,
-        victims,
-        applications,
-        statistics: this.#statistics,
-        prng: new Prng(this.#options.seed),
-        statuses: () => this.#statuses.filter((status) => status !== undefined),
-        say,
-        onFailure: (line) => this.#fail(line),
-      },
-      this.#options.kills,
-    )
+    })
+    this.#poll(100, () => fleet.askStatuses())
+    return companies
   }
 
   /** Why bookings were rolled back that no company refused. */
@@ -169,8 +150,8 @@ export class DemoProcesses {
     this.#view.say('auditing the companies')
     const found = await audit(this.#companies!, this.#outcomesFile)
     const resources = this.#described.map((line) => line.replace(/\s+/g, ' '))
-    const report = makeReport(this.#statistics, found, this.#monitor!.durationsMs, this.#runMs / 1_000, resources)
-    return { report, found }
+    const run = { decideIn: this.#options.decideIn, seconds: this.#runMs / 1_000, resources }
+    return { report: makeReport(run, this.#statistics, found, this.#monitor!), found }
   }
 
   /** Waits until nothing is in doubt, as long as branches keep ending. */
@@ -192,22 +173,15 @@ export class DemoProcesses {
     this.#monitor?.stop()
     await this.#kills?.stop().catch(() => {})
     this.#applications?.killAll()
-    await Promise.all([this.#fleet?.stop(), this.#participants?.stop()])
-    await this.#closeCompanies()
-    await Promise.all([this.#databases?.stop(), this.#etcd?.stop()])
+    await this.#fleet?.stop()
+    await this.#databases?.stop()
     rmSync(this.#directory, { recursive: true, force: true })
     this.#watchdog.dismiss()
   }
 
-  async #closeCompanies(): Promise<void> {
-    const { flights, hotels, payments } = this.#companies ?? {}
-    this.#companies = undefined
-    await Promise.allSettled([flights?.end(), hotels?.pool.end(), payments?.close()])
-  }
-
   /** One line for each company: how it takes part. */
   get #described(): readonly string[] {
-    return [...this.#databases!.described, ...this.#participants!.described]
+    return [...this.#databases!.described, ...(this.#fleet?.described ?? [])]
   }
 
   #fail(line: string): void {
@@ -226,18 +200,6 @@ export class DemoProcesses {
       if (this.#timers.length > slot) this.#timers[slot] = setTimeout(turn, periodMs)
     }
     this.#timers.push(setTimeout(turn, 0))
-  }
-
-  /** Undefined once a coordinator leads. */
-  get #leaderless(): string | undefined {
-    if (this.#statuses.some((status) => status?.serving)) return undefined
-    const answering = this.#statuses.filter((status) => status !== undefined).length
-    return `${answering} of ${this.#statuses.length} answer`
-  }
-
-  async #askStatuses(): Promise<void> {
-    const fleet = this.#fleet!
-    this.#statuses = await Promise.all(fleet.members.map(({ id }) => fleet.status(id)))
   }
 
   async #everySecond(): Promise<void> {
@@ -260,12 +222,11 @@ export class DemoProcesses {
   #draw(): void {
     this.#view.draw({
       described: this.#described,
-      addresses: this.#fleet!.addresses,
-      console: this.#console,
-      statuses: this.#statuses,
+      fleet: this.#fleet?.state,
       applications: this.#applications!.names,
       statistics: this.#statistics,
       inDoubt: this.#monitor!.count,
+      locksFreeMs: this.#monitor!.killedReplicas.freeAfterMs.at(-1),
       elapsedMs: this.#ending ? this.#runMs : performance.now() - this.#startedMs,
       totalMs: this.#totalMs,
       ending: this.#ending,

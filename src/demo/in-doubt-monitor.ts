@@ -1,5 +1,6 @@
 import { parseGid } from '../base/index.ts'
-import type { Companies, HotelsPool } from './companies.ts'
+import type { Companies, Databases, HotelsPool } from './companies.ts'
+import { KilledReplicas } from './killed-replicas.ts'
 import { storeStatus } from './local-fleet/index.ts'
 import { RoundRobinClient } from './round-robin-client.ts'
 
@@ -17,15 +18,16 @@ interface ObservedBranch {
  * a healthy run, and all that a kill leaves in doubt. It measures only branches that it found at least twice.
  */
 export class InDoubtMonitor {
-  readonly #companies: Companies
+  readonly #companies: Companies | Databases
   readonly #seen = new Map<string, ObservedBranch>()
   /** How long each branch was in doubt, in ms, from the first time it was seen to the last. */
   readonly durationsMs: number[] = []
+  readonly killedReplicas = new KilledReplicas()
   #count = 0
   #timer: NodeJS.Timeout | undefined
   #stopped = false
 
-  constructor(companies: Companies) {
+  constructor(companies: Companies | Databases) {
     this.#companies = companies
   }
 
@@ -49,9 +51,12 @@ export class InDoubtMonitor {
 
   /** Reads all lists once. @throws when a participant is down, because then the result would be incomplete */
   async poll(): Promise<number> {
+    const askedMs = performance.now()
     const gids = await listPrepared(this.#companies)
     const nowMs = performance.now()
     this.#count = gids.length
+    const txids = gids.flatMap((line) => parseGid(line.slice(line.indexOf(' ') + 1))?.txid ?? [])
+    this.killedReplicas.observe(txids, askedMs, nowMs)
     for (const gid of gids) {
       const seen = this.#seen.get(gid)
       if (seen === undefined) this.#seen.set(gid, { sinceMs: nowMs, lastMs: nowMs })
@@ -67,15 +72,22 @@ export class InDoubtMonitor {
 }
 
 /** Every prepared branch of the demo, as its participant lists it. @throws when a participant does not answer */
-export async function listPrepared({ flights, hotels, endpoints }: Companies): Promise<readonly string[]> {
+export async function listPrepared(companies: Companies | Databases): Promise<readonly string[]> {
+  const { flights, hotels } = companies
   const lists = await Promise.all([
     fromPostgres('flights', flights),
     hotels.kind === 'postgres' ? fromPostgres('hotels', hotels.pool) : fromMariadb(hotels.pool),
+    ...('endpoints' in companies ? fromOthers(companies) : []),
+  ])
+  return lists.flat()
+}
+
+function fromOthers({ endpoints }: Companies): readonly Promise<readonly string[]>[] {
+  return [
     fromKeyValue(endpoints.payments),
     fromService('tickets', [endpoints.tickets.url]),
     fromService('insurance', endpoints.insurance.urls),
-  ])
-  return lists.flat()
+  ]
 }
 
 async function fromPostgres(database: string, pool: Companies['flights']): Promise<readonly string[]> {
@@ -85,7 +97,10 @@ async function fromPostgres(database: string, pool: Companies['flights']): Promi
 
 async function fromMariadb(pool: Extract<HotelsPool, { kind: 'mysql' }>['pool']): Promise<readonly string[]> {
   const [rows] = await pool.query('xa recover')
-  return (rows as { data: Buffer | string }[]).map(({ data }) => `hotels ${String(data)}`)
+  // XA joins the two parts of a gid without the separator.
+  return (rows as { data: Buffer | string; gtrid_length: number }[]).map(
+    ({ data, gtrid_length: length }) => `hotels ${String(data).slice(0, length)}_${String(data).slice(length)}`,
+  )
 }
 
 async function fromKeyValue(address: string): Promise<readonly string[]> {

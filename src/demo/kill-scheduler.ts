@@ -1,5 +1,4 @@
 import type { Prng } from '../base/index.ts'
-import type { NodeStatus } from '../coordinator/admin-api/index.ts'
 import type { ApplicationProcesses } from './application-processes.ts'
 import type { DemoDatabases } from './demo-databases.ts'
 import type { LocalEtcd, LocalEtcdMember, LocalServer } from './local-databases/index.ts'
@@ -28,14 +27,20 @@ export type KillSchedule =
   /** One interval for all processes together. */
   | { readonly anyEveryMs: number }
 
+export interface Leader {
+  /** That of its process. */
+  readonly name: string
+  readonly term: number
+}
+
 interface KillSchedulerParts {
-  readonly fleet: Coordinators
   /** All processes except applications. */
   readonly victims: readonly DemoVictim[]
   readonly applications: ApplicationProcesses
   readonly statistics: Statistics
   readonly prng: Prng
-  readonly statuses: () => readonly NodeStatus[]
+  /** The last known leader, if it runs. */
+  readonly leader: () => Leader | undefined
   readonly say: (line: string) => void
   /** Called when a process could not be started again. */
   readonly onFailure: (line: string) => void
@@ -93,15 +98,14 @@ export class KillScheduler {
 
   /** Kills nothing else at the same time. A trip needs all companies, so the outage would have more than one cause. */
   async #killLeader(): Promise<void> {
-    const { fleet, victims, statistics } = this.#parts
+    const { victims, statistics } = this.#parts
     await this.#untilAllWork()
-    const leader = this.#leader()
+    const leader = this.#parts.leader()
     // Without a leader there is nothing to kill until the next turn.
     if (leader === undefined || this.#killer.isStopped) return
-    const { name } = fleet.processOf(leader.node)
     const killedMs = Date.now()
     statistics.watchOutage(killedMs)
-    await this.#kill(victims.find((victim) => victim.name === name)!)
+    await this.#kill(victims.find((victim) => victim.name === leader.name)!)
     await this.#killer.until(() => Date.now() > killedMs + OUTAGE_BEGINS_MS + WARM_UP_MS)
   }
 
@@ -115,17 +119,10 @@ export class KillScheduler {
     })
   }
 
-  /** The last known leader, if it runs. */
-  #leader(): NodeStatus | undefined {
-    const { statuses, fleet } = this.#parts
-    const leader = statuses().find((status) => status.serving)
-    return leader !== undefined && fleet.processOf(leader.node).isRunning ? leader : undefined
-  }
-
   async #kill(victim: DemoVictim): Promise<void> {
-    const { fleet, statistics, say } = this.#parts
-    const leader = this.#leader()
-    if (leader !== undefined && fleet.processOf(leader.node).name === victim.name) {
+    const { statistics, say } = this.#parts
+    const leader = this.#parts.leader()
+    if (leader?.name === victim.name) {
       say(`kill -9 ${victim.name}, the leader of term ${leader.term}`)
       statistics.countKill('leader', victim.name)
     } else {

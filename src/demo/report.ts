@@ -1,5 +1,7 @@
 import type { Audit } from './audit.ts'
+import type { DecideIn } from './companies.ts'
 import { describeKills, formatCount, plural } from './format.ts'
+import type { InDoubtMonitor } from './in-doubt-monitor.ts'
 import { percentile, type Statistics } from './statistics.ts'
 
 /** Why bookings were rolled back that no company refused, and how often. */
@@ -7,6 +9,7 @@ type Faults = ReadonlyMap<string, number>
 
 /** The last line of `concordat demo --once --json`. Durations are in ms, and null without a sample. */
 export interface DemoReport {
+  readonly decideIn: DecideIn
   readonly committed: number
   readonly aborted: number
   readonly unknown: number
@@ -25,7 +28,7 @@ export interface DemoReport {
   /** The number of bookings in each company at the end. */
   readonly booked: Audit['booked']
   readonly atomic: boolean
-  readonly moneyConserved: boolean
+  readonly moneyConserved: Audit['moneyConserved']
   readonly inDoubtAfter: number
   readonly openSagas: number
   readonly contradictions: number
@@ -35,17 +38,19 @@ export interface DemoReport {
   readonly tps: number
   /** The time from each kill of a leader to the next commit. */
   readonly unavailableMs: { readonly p50: number | null; readonly max: number | null }
+  /** With a deciding database: the kills that left prepared branches, and the time from each until they had ended. */
+  readonly locksFreeMs: { readonly kills: number; readonly p50: number | null; readonly max: number | null }
   readonly resources: readonly string[]
 }
 
 export function makeReport(
+  { decideIn, resources, seconds }: Pick<DemoReport, 'decideIn' | 'resources'> & { readonly seconds: number },
   statistics: Statistics,
   audit: Audit,
-  inDoubtMs: readonly number[],
-  seconds: number,
-  resources: readonly string[],
+  { durationsMs: inDoubtMs, killedReplicas: { freeAfterMs } }: InDoubtMonitor,
 ): DemoReport {
   return {
+    decideIn,
     committed: statistics.committed,
     aborted: statistics.aborted,
     unknown: statistics.unknown,
@@ -68,6 +73,7 @@ export function makeReport(
     latencyMs: { p50: share(statistics.latenciesMs, 0.5), p99: share(statistics.latenciesMs, 0.99) },
     tps: Math.round((statistics.committed / seconds) * 10) / 10,
     unavailableMs: { p50: share(statistics.unavailableMs, 0.5), max: share(statistics.unavailableMs, 1) },
+    locksFreeMs: { kills: freeAfterMs.length, p50: share(freeAfterMs, 0.5), max: share(freeAfterMs, 1) },
     resources,
   }
 }
@@ -77,7 +83,7 @@ export function isGood(report: DemoReport): boolean {
   return (
     report.committed > 0 &&
     report.atomic &&
-    report.moneyConserved &&
+    report.moneyConserved !== false &&
     report.inDoubtAfter === 0 &&
     report.openSagas === 0 &&
     report.contradictions === 0
@@ -126,8 +132,10 @@ function verdict(report: DemoReport, audit: Audit, colors: Colors): string {
   })
   return [
     colors.bold(colors.green('Every promise was kept.')),
-    `${plural(audit.booked.payments, 'trip')} booked; killed with kill -9 meanwhile: ${killed}.`,
-    'Each trip is with all five companies, or with none.',
+    `${plural(audit.booked.seats, 'trip')} booked; killed with kill -9 meanwhile: ${killed}.`,
+    report.decideIn === 'fleet'
+      ? 'Each trip is with all five companies, or with none.'
+      : 'Each trip is with both companies, or with none. No coordinator ran.',
   ].join('\n')
 }
 
@@ -138,7 +146,7 @@ function companyLines(report: DemoReport, audit: Audit, colors: Colors): readonl
   return [
     `  ${booked.join(', ')}`,
     line('every booking is all or nothing', report.atomic),
-    line('money conserved', report.moneyConserved),
+    ...(report.moneyConserved === null ? [] : [line('money conserved', report.moneyConserved)]),
     line('no branch left in doubt', report.inDoubtAfter === 0),
     line('every saga whole, or undone', report.openSagas === 0),
     line('every reported outcome is true', report.contradictions === 0),
@@ -147,7 +155,7 @@ function companyLines(report: DemoReport, audit: Audit, colors: Colors): readonl
 }
 
 function applicationLines(report: DemoReport, audit: Audit, faults: Faults): readonly string[] {
-  const unreported = audit.booked.payments - report.committed - report.inSteps - audit.unknownCommitted
+  const unreported = audit.booked.seats - report.committed - report.inSteps - audit.unknownCommitted
   const lines = [
     `  ${formatCount(report.committed)} committed, ${formatCount(report.aborted)} rolled back, ${formatCount(report.unknown)} unknown; ${report.tps} committed per second`,
     `  ${formatCount(report.inSteps)} more booked in steps, as sagas; ${formatCount(report.undone)} sagas undid what they had done`,
@@ -155,18 +163,18 @@ function applicationLines(report: DemoReport, audit: Audit, faults: Faults): rea
   ]
   if (unreported > 0)
     lines.push(`  ${formatCount(unreported)} more committed, but the application was killed before it could report it`)
-  return [...lines, ...rollbackLines(report.aborted, faults)]
+  return [...lines, ...rollbackLines(report.aborted, faults, report.decideIn)]
 }
 
 /** How many reasons for a rollback get a line of their own. */
 const FAULTS_NAMED = 3
 
 /** Why bookings were rolled back. The numbers add up to `aborted`. Exported for its test. */
-export function rollbackLines(aborted: number, faults: Faults): readonly string[] {
+export function rollbackLines(aborted: number, faults: Faults, decideIn: DecideIn): readonly string[] {
   const sumOf = (reasons: readonly [string, number][]): number => reasons.reduce((sum, [, times]) => sum + times, 0)
   const sorted = [...faults].sort((a, b) => b[1] - a[1])
   const reasons: readonly [string, number][] = [
-    ['a seat or room was taken, or the money was not enough', aborted - sumOf(sorted)],
+    [`a seat or room was taken${decideIn === 'fleet' ? ', or the money was not enough' : ''}`, aborted - sumOf(sorted)],
     ...sorted.slice(0, FAULTS_NAMED),
     ['other reasons', sumOf(sorted.slice(FAULTS_NAMED))],
   ]
@@ -175,7 +183,13 @@ export function rollbackLines(aborted: number, faults: Faults): readonly string[
     .map(([reason, times]) => `  rolled back ${times === 1 ? 'once' : `${formatCount(times)} times`}: ${reason}`)
 }
 
-function killLines({ unavailableMs, inDoubtMs }: DemoReport): readonly string[] {
+function killLines({ decideIn, clientKills, locksFreeMs, unavailableMs, inDoubtMs }: DemoReport): readonly string[] {
+  if (decideIn === 'database') {
+    return [
+      `  ${formatCount(locksFreeMs.kills)} of ${plural(clientKills, 'kill')} left prepared branches for other applications to end`,
+      ...timeLine('from such a kill until its locks were free', locksFreeMs.p50, locksFreeMs.max, 'longest'),
+    ]
+  }
   return [
     ...timeLine("from a leader's death to the next commit", unavailableMs.p50, unavailableMs.max, 'longest'),
     ...timeLine('time until a branch in doubt was settled', inDoubtMs.p50, inDoubtMs.max, 'longest'),

@@ -1,8 +1,9 @@
-import { type Concordat, service, type Transaction } from '../client/index.ts'
+import { Concordat, service, type Transaction } from '../client/index.ts'
 import { mysql } from '../databases/mysql/index.ts'
 import { postgres } from '../databases/postgres/index.ts'
+import type { Resource } from '../databases/sql/index.ts'
 import { Refused, type Sagas, sagas } from '../workflows/saga/index.ts'
-import type { Companies, HotelsPool } from './companies.ts'
+import type { Companies, Databases, HotelsPool } from './companies.ts'
 import { hasMoney } from './participant-processes.ts'
 import { RoundRobinClient } from './round-robin-client.ts'
 
@@ -19,11 +20,11 @@ export interface Trip {
 
 type Book = (trip: Trip) => Promise<unknown>
 
-/** Two ways to book a trip with all five companies. */
+/** Two ways to book a trip with all companies. */
 export interface Bookings {
   /** In one transaction. */
   readonly atOnce: Book
-  /** In steps. The payment is a call to a card company, which takes part in no transaction. */
+  /** In steps. A payment is then a call to a card company, which takes part in no transaction. */
   readonly inSteps: Book
   readonly sagas: Sagas
 }
@@ -33,29 +34,12 @@ export interface Bookings {
  * function; everything else in this folder runs and checks the demo.
  */
 export function bookings(concordat: Concordat, companies: Companies): Bookings {
-  const flights = postgres(companies.flights, { name: 'flights' })
-  const rooms = roomsOf(companies.hotels)
+  const { flights, takeSeat, freeSeat, takeRoom, freeRoom } = seatsAndRooms(companies)
   const { payments, endpoints } = companies
   const cards = new CardCompany(endpoints.cards)
   const issueTicket = caller('tickets', [endpoints.tickets.url])
   const insure = caller('insurance', endpoints.insurance.urls)
 
-  const takeSeat = async (tx: Transaction, { booking, seat }: Trip): Promise<void> => {
-    const db = await tx.enlist(flights)
-    const taken = await db.query('update seats set taken_by = $1 where id = $2 and taken_by is null', [booking, seat])
-    if (taken.rowCount !== 1) throw new Refused(`seat ${seat} is taken`)
-  }
-  const freeSeat = async (tx: Transaction, { booking, seat }: Trip): Promise<void> => {
-    const db = await tx.enlist(flights)
-    await db.query('update seats set taken_by = null where id = $1 and taken_by = $2', [seat, booking])
-  }
-  const takeRoom = async (tx: Transaction, { booking, room }: Trip): Promise<void> => {
-    if (!(await rooms(tx, 'taken_by = ? where id = ? and taken_by is null', booking, room))) {
-      throw new Refused(`room ${room} is taken`)
-    }
-  }
-  const freeRoom = (tx: Transaction, { booking, room }: Trip): Promise<boolean> =>
-    rooms(tx, 'taken_by = null where taken_by = ? and id = ?', booking, room)
   const pay = async (tx: Transaction, { booking, account, price, premium }: Trip): Promise<void> => {
     const purse = await tx.enlist(payments)
     const left = await purse.add(`balance/${account}`, -(price + premium))
@@ -90,6 +74,58 @@ export function bookings(concordat: Concordat, companies: Companies): Bookings {
   }
 }
 
+/** Books a seat and a room without any coordinator: the database of flights keeps the decisions. */
+export function databaseBookings(databases: Databases): Bookings & { readonly concordat: Concordat } {
+  const { flights, hotels, takeSeat, freeSeat, takeRoom } = seatsAndRooms(databases)
+  const concordat = new Concordat({ decideIn: flights, resources: [flights, hotels], create: true })
+
+  const trips = sagas(concordat, { journal: flights, create: true, logger: SILENT })
+  const bookTrip = trips.define('book-trip', async (saga, trip: Trip) => {
+    await saga.step('seat', (tx) => takeSeat(tx, trip), { compensate: (_, tx) => freeSeat(tx, trip) })
+    await saga.step('room', (tx) => takeRoom(tx, trip))
+  })
+
+  return {
+    atOnce: (trip) =>
+      concordat.transaction({ timeoutMs: 15_000 }, async (tx) => {
+        await takeSeat(tx, trip)
+        await takeRoom(tx, trip)
+      }),
+    inSteps: (trip) => bookTrip.run(trip.booking, trip),
+    sagas: trips,
+    concordat,
+  }
+}
+
+type Change = (tx: Transaction, trip: Trip) => Promise<unknown>
+
+interface SeatsAndRooms extends Readonly<Record<'takeSeat' | 'freeSeat' | 'takeRoom' | 'freeRoom', Change>> {
+  readonly flights: ReturnType<typeof postgres<Databases['flights']>>
+  readonly hotels: Resource<unknown>
+}
+
+function seatsAndRooms(databases: Databases): SeatsAndRooms {
+  const flights = postgres(databases.flights, { name: 'flights' })
+  const [hotels, rooms] = roomsOf(databases.hotels)
+  const takeSeat = async (tx: Transaction, { booking, seat }: Trip): Promise<void> => {
+    const db = await tx.enlist(flights)
+    const taken = await db.query('update seats set taken_by = $1 where id = $2 and taken_by is null', [booking, seat])
+    if (taken.rowCount !== 1) throw new Refused(`seat ${seat} is taken`)
+  }
+  const freeSeat = async (tx: Transaction, { booking, seat }: Trip): Promise<void> => {
+    const db = await tx.enlist(flights)
+    await db.query('update seats set taken_by = null where id = $1 and taken_by = $2', [seat, booking])
+  }
+  const takeRoom = async (tx: Transaction, { booking, room }: Trip): Promise<void> => {
+    if (!(await rooms(tx, 'taken_by = ? where id = ? and taken_by is null', booking, room))) {
+      throw new Refused(`room ${room} is taken`)
+    }
+  }
+  const freeRoom = (tx: Transaction, { booking, room }: Trip): Promise<boolean> =>
+    rooms(tx, 'taken_by = null where taken_by = ? and id = ?', booking, room)
+  return { flights, hotels, takeSeat, freeSeat, takeRoom, freeRoom }
+}
+
 /** Steps fail and are retried constantly here, because everything is killed. */
 const SILENT = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
 
@@ -106,22 +142,24 @@ function caller(name: string, urls: readonly string[]): (tx: Transaction, path: 
 
 type ChangeRoom = (tx: Transaction, change: string, ...values: readonly (string | number)[]) => Promise<boolean>
 
-/** Returns a function that changes one room. It resolves to false if no room matches. */
-function roomsOf(hotels: HotelsPool): ChangeRoom {
+/** Returns the database, and a function that changes one room. That resolves to false if no room matches. */
+function roomsOf(hotels: HotelsPool): readonly [Resource<unknown>, ChangeRoom] {
   if (hotels.kind === 'postgres') {
     const resource = postgres(hotels.pool, { name: 'hotels' })
-    return async (tx, change, ...values) => {
+    const changeRoom: ChangeRoom = async (tx, change, ...values) => {
       let number = 0
       const numbered = change.replaceAll('?', () => `$${++number}`)
       return (await (await tx.enlist(resource)).query(`update rooms set ${numbered}`, [...values])).rowCount === 1
     }
+    return [resource, changeRoom]
   }
   // In MySQL, only a witness row can prove how a dead application's branch ended.
   const resource = mysql(hotels.pool, { name: 'hotels', witness: true })
-  return async (tx, change, ...values) => {
+  const changeRoom: ChangeRoom = async (tx, change, ...values) => {
     const [changed] = await (await tx.enlist(resource)).query(`update rooms set ${change}`, [...values])
     return 'affectedRows' in changed && changed.affectedRows === 1
   }
+  return [resource, changeRoom]
 }
 
 /** Who pays for which booking. */

@@ -3,16 +3,23 @@ import type { NodeStatus } from '../coordinator/admin-api/index.ts'
 import { describeKills, formatCount } from './format.ts'
 import type { Statistics } from './statistics.ts'
 
-/** What the view shows; updated several times a second. */
-export interface DemoState {
-  readonly described: readonly string[]
+export interface FleetState {
   readonly addresses: readonly string[]
   /** Where to open it in a browser. */
   readonly console: string
   readonly statuses: readonly (NodeStatus | undefined)[]
+}
+
+/** What the view shows; updated several times a second. */
+export interface DemoState {
+  readonly described: readonly string[]
+  /** Undefined with a deciding database. */
+  readonly fleet: FleetState | undefined
   readonly applications: readonly string[]
   readonly statistics: Statistics
   readonly inDoubt: number
+  /** How long the prepared branches of the last killed replica remained. */
+  readonly locksFreeMs: number | undefined
   readonly elapsedMs: number
   readonly totalMs: number | undefined
   /** True when bookings have stopped and the audit runs. */
@@ -83,13 +90,13 @@ export class LineView implements View {
     this.#output.write(`${line}\n`)
   }
 
-  draw({ statistics, inDoubt, elapsedMs, statuses }: DemoState): void {
+  draw({ statistics, inDoubt, elapsedMs, fleet }: DemoState): void {
     if (elapsedMs - this.#lastMs < 5_000) return
     this.#lastMs = elapsedMs
-    const leader = statuses.find((status) => status?.serving)
+    const leader = fleet?.statuses.find((status) => status?.serving)
     this.say(
       `${Math.round(elapsedMs / 1_000)} s: ${statistics.committed} committed, ${statistics.aborted} aborted, ${statistics.unknown} unknown, ` +
-        `${inDoubt} prepared now, leader ${leader === undefined ? 'none' : leader.node}`,
+        `${inDoubt} prepared now${fleet === undefined ? '' : `, leader ${leader?.node ?? 'none'}`}`,
     )
   }
 
@@ -106,14 +113,13 @@ export function renderScreen(
   const page = [
     title(state, width),
     '',
-    ...coordinatorLines(state),
-    ...labelled('Console', [state.console]),
+    ...coordinatorLines(state.fleet),
     '',
     ...labelled('Companies', state.described),
     '',
     ...labelled('Bookings', bookingLines(state, width)),
-    ...labelled('Sagas', [sagaLine(state.statistics)]),
-    ...labelled('Killed', [killLine(state.statistics)]),
+    ...labelled('Sagas', [sagaLine(state)]),
+    ...labelled('Killed', [killLine(state)]),
     ...labelled('Applications', [state.applications.join(' ')]),
     '',
   ]
@@ -126,8 +132,8 @@ export function renderScreen(
   return [...page, ...shown, ...blank, stdoutColors.dim(footer)]
 }
 
-function title({ elapsedMs, totalMs }: DemoState, width: number): string {
-  const text = 'every trip with all five companies, or with none'
+function title({ elapsedMs, totalMs, fleet }: DemoState, width: number): string {
+  const text = `every trip with ${fleet === undefined ? 'both' : 'all five'} companies, or with none`
   const time = `${Math.round(elapsedMs / 1_000)} s${totalMs === undefined ? '' : ` of ${Math.round(totalMs / 1_000)} s`}`
   const gap = Math.max(2, Math.min(width, 100) - MARGIN - 2 - text.length - time.length)
   return `${stdoutColors.bold('concordat demo')}  ${text}${' '.repeat(gap)}${stdoutColors.dim(time)}`
@@ -140,11 +146,13 @@ function labelled(label: string, lines: readonly string[]): readonly string[] {
   )
 }
 
-function coordinatorLines({ addresses, statuses }: DemoState): readonly string[] {
+function coordinatorLines(fleet: FleetState | undefined): readonly string[] {
+  if (fleet === undefined) return labelled('Coordinators', ['none: each decision is a row in the database of flights'])
   const head = `${'address'.padEnd(20)}role      term    applied      log   memory`
   return [
     ...labelled('Coordinators', [stdoutColors.dim(head)]),
-    ...addresses.map((address, index) => row(index + 1, address, statuses[index])),
+    ...fleet.addresses.map((address, index) => row(index + 1, address, fleet.statuses[index])),
+    ...labelled('Console', [fleet.console]),
   ]
 }
 
@@ -165,25 +173,27 @@ function describeRole({ serving, role }: NodeStatus): string {
   return role === 'follower' ? 'follower' : stdoutColors.yellow('electing')
 }
 
-function bookingLines({ statistics, inDoubt }: DemoState, width: number): readonly string[] {
+function bookingLines({ statistics, inDoubt, fleet }: DemoState, width: number): readonly string[] {
   const faults = statistics.aborted - statistics.refused
   // The current second is incomplete and would look like a collapse.
   const bars = statistics.perSecond.slice(0, -1).slice(-Math.max(10, width - MARGIN - 20))
   return [
-    `${stdoutColors.green(`${formatCount(statistics.committed)} committed`)}   ${formatCount(statistics.refused)} refused ${stdoutColors.dim('(taken, or no money)')}`,
+    `${stdoutColors.green(`${formatCount(statistics.committed)} committed`)}   ${formatCount(statistics.refused)} refused ${stdoutColors.dim(fleet === undefined ? '(taken)' : '(taken, or no money)')}`,
     `${faults === 0 ? '0 aborted' : stdoutColors.yellow(`${formatCount(faults)} aborted`)}   ${statistics.unknown} unknown   ${stdoutColors.magenta(`${inDoubt} branches prepared now`)}`,
     bars.length === 0 ? '' : `${stdoutColors.cyan(sparkline(bars))}  ${formatCount(bars.at(-1)!)} a second`,
   ]
 }
 
-function sagaLine({ inSteps, undone }: Statistics): string {
+function sagaLine({ statistics: { inSteps, undone }, fleet }: DemoState): string {
   const booked = stdoutColors.green(`${formatCount(inSteps)} booked in steps`)
-  return `${booked}   ${formatCount(undone)} undone ${stdoutColors.dim('(paid by card, which is in no transaction)')}`
+  const note = fleet === undefined ? '(seat or room taken)' : '(paid by card, which is in no transaction)'
+  return `${booked}   ${formatCount(undone)} undone ${stdoutColors.dim(note)}`
 }
 
-function killLine({ kills, unavailableMs }: Statistics): string {
+function killLine({ statistics: { kills, unavailableMs }, locksFreeMs }: DemoState): string {
   const last = unavailableMs.at(-1)
   const text = describeKills(kills)
+  if (locksFreeMs !== undefined) return `${text}; the last locks were free after ${Math.round(locksFreeMs)} ms`
   return last === undefined ? text : `${text}; no commit for ${Math.round(last)} ms after the last leader`
 }
 

@@ -34,7 +34,7 @@ class Show {
     chmodSync(this.folder, 0o755)
     if (as !== undefined) chownSync(this.folder, as, as)
     // One booking at a time in each application: other tests need the processors too.
-    this.child = spawn(process.execPath, [main, 'demo', '--concurrency', '1', ...KILLS, ...args], {
+    this.child = spawn(process.execPath, [main, 'demo', '--concurrency', '1', ...args], {
       env: { ...plainEnvironment(), TMPDIR: this.folder, ...(as === undefined ? {} : { HOME: this.folder }) },
       cwd: this.folder,
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -109,7 +109,7 @@ const nobody =
   process.getuid?.() === 0 ? Number(spawnSync('id', ['-u', 'nobody'], { encoding: 'utf8' }).stdout) : undefined
 
 test('the demo, which an ordinary user runs, keeps every promise while leaders, applications, participants and databases die, until Ctrl-C ends it, and leaves nothing behind', async () => {
-  const show = new Show(['--json'], nobody === undefined ? {} : { as: nobody, main: readableProgram() })
+  const show = new Show(['--json', ...KILLS], nobody === undefined ? {} : { as: nobody, main: readableProgram() })
   // However slow the machine is: each kind of process is killed before the run ends.
   await show.said(/kill -9 coordinator \d, the leader/)
   expect(show.processes().length, 'this is how processes are found').toBeGreaterThan(5)
@@ -132,7 +132,7 @@ test('the demo, which an ordinary user runs, keeps every promise while leaders, 
 })
 
 test.runIf(isLongRun)('Ctrl-C while the stage is being set up ends with 130, and leaves nothing behind', async () => {
-  const show = new Show(['--json'])
+  const show = new Show(['--json', ...KILLS])
   await show.said(/starting PostgreSQL/)
   await pause(300)
   show.child.kill('SIGINT')
@@ -143,7 +143,7 @@ test.runIf(isLongRun)('Ctrl-C while the stage is being set up ends with 130, and
 test.runIf(isLongRun)(
   'kill -9 of the demo itself takes its databases, coordinators and applications along',
   async () => {
-    const show = new Show(['--json'])
+    const show = new Show(['--json', ...KILLS])
     await show.said(/starting three coordinators/)
     await until('bookings run', () => show.processes().length > 8)
     show.child.kill('SIGKILL')
@@ -152,6 +152,44 @@ test.runIf(isLongRun)(
     expect(show.processes()).toEqual([])
   },
 )
+
+test.runIf(isLongRun)(
+  'on the databases alone, the demo keeps every promise while its replicas are killed, and measures their locks',
+  async () => {
+    const mode = ['--decide-in', 'database', '--concurrency', '8']
+    const show = new Show([...mode, '--once', '--kills', '25', '--kill-every', '0.7', '--json'])
+    await show.said(/kill -9 application/)
+    const processes = show.processes().join('\n')
+    expect(processes).toContain('max_prepared_transactions=0')
+    expect(processes).not.toMatch(/main\.js (serve|participant)|demo\/(cards|tickets|insurance)/)
+    expect(await show.end()).toBe(0)
+    const report = show.report()
+    expect(report).toMatchObject({
+      decideIn: 'database',
+      atomic: true,
+      inDoubtAfter: 0,
+      openSagas: 0,
+      contradictions: 0,
+    })
+    expect(report.booked).toEqual({ seats: report.booked.seats, rooms: report.booked.seats })
+    expect(report.inSteps).toBeGreaterThan(0)
+    expect(report.clientKills).toBeGreaterThanOrEqual(25)
+    expect(report.killed).toEqual({ applications: report.clientKills })
+    expect(report.locksFreeMs.kills).toBeGreaterThan(0)
+    expect(report.locksFreeMs.p50).toBeGreaterThan(0)
+    await show.expectNothingLeft()
+  },
+)
+
+test.runIf(isLongRun).each([
+  ['--log', 'raft'],
+  ['--leader-kill-every', '3'],
+  ['--database-kill-every', '3'],
+])('on the databases alone, the demo refuses %s', async (flag, value) => {
+  const show = new Show(['--decide-in', 'database', flag, value])
+  expect(await show.end()).toBe(2)
+  await show.said(new RegExp(`${flag} can't be used with --decide-in database`))
+})
 
 /** The program where `nobody` can read it: a checkout below a private home is copied. */
 function readableProgram(): string {

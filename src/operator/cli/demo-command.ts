@@ -7,10 +7,11 @@ interface DemoFlags {
   readonly json?: boolean
   readonly yes?: boolean
   readonly seconds?: number
-  readonly applications: number
+  readonly decideIn: 'fleet' | 'database'
+  readonly applications?: number
   readonly concurrency: number
   readonly leaderKillEvery: number
-  readonly applicationKillEvery: number
+  readonly applicationKillEvery?: number
   readonly participantKillEvery: number
   readonly databaseKillEvery: number
   readonly etcdKillEvery: number
@@ -19,6 +20,15 @@ interface DemoFlags {
   readonly kills?: number
   readonly seed: number
 }
+
+/** With a deciding database there is no coordinator, etcd, store or service, and the databases are not killed. */
+const FLEET_FLAGS = [
+  '--log',
+  '--leader-kill-every',
+  '--participant-kill-every',
+  '--database-kill-every',
+  '--etcd-kill-every',
+]
 
 /** `concordat demo`: books trips while it kills processes. The only file of the product that imports `src/demo`. */
 export function addDemoCommand(program: Command): void {
@@ -29,10 +39,19 @@ export function addDemoCommand(program: Command): void {
     .option('--json', 'print the result as one line of JSON (the last line of stdout)')
     .option('--yes', 'install drivers and a database server for the demo, if they are missing, without a question')
     .option('--seconds <n>', 'how long a --once run books (default: 30; with --kills no limit)', positive)
-    .option('--applications <n>', 'application processes', positive, 2)
+    .addOption(
+      new Option('--decide-in <where>', 'database: run on two databases alone, and kill only the applications')
+        .choices(['fleet', 'database'])
+        .default('fleet'),
+    )
+    .option('--applications <n>', 'application processes (default: 2; with --decide-in database 3)', positive)
     .option('--concurrency <n>', 'concurrent bookings in each application', positive, 8)
     .option('--leader-kill-every <seconds>', 'kill -9 the leader this often', positive, 10)
-    .option('--application-kill-every <seconds>', 'kill -9 an application this often', positive, 7)
+    .option(
+      '--application-kill-every <seconds>',
+      'kill -9 an application this often (default: 7; with --decide-in database 3)',
+      positive,
+    )
     .option('--participant-kill-every <seconds>', 'kill -9 the key-value store or a service this often', positive, 8)
     .option('--database-kill-every <seconds>', 'kill -9 a database server this often', positive, 20)
     .option('--etcd-kill-every <seconds>', 'with --log etcd: kill -9 one of its members this often', positive, 9)
@@ -44,7 +63,8 @@ export function addDemoCommand(program: Command): void {
     .option('--kill-every <seconds>', 'kill -9 any one process this often, instead of those above', positive)
     .option('--kills <n>', 'end a --once run after n kills', positive)
     .option('--seed <n>', 'seed for the choice of processes to kill', positive, 1)
-    .action(async (flags: DemoFlags) => {
+    .action(async (flags: DemoFlags, command: Command) => {
+      if (flags.decideIn === 'database') refuseFleetFlags(command)
       const missing = missingParts()
       if (missing.length > 0) return await runInstalledDemo(missing, flags.yes === true)
       // Imported late, because the module depends on the packages checked above.
@@ -53,21 +73,33 @@ export function addDemoCommand(program: Command): void {
         once: flags.once === true,
         json: flags.json === true,
         seconds: flags.seconds ?? (flags.kills === undefined ? 30 : undefined),
-        applications: flags.applications,
+        applications: flags.applications ?? (flags.decideIn === 'fleet' ? 2 : 3),
         concurrency: flags.concurrency,
         kills: schedule(flags),
         killsMax: flags.kills,
         seed: flags.seed,
+        decideIn: flags.decideIn,
         log: flags.log,
       })
     })
 }
 
+function refuseFleetFlags(command: Command): void {
+  for (const option of command.options) {
+    const { long = '' } = option
+    if (!FLEET_FLAGS.includes(long) || command.getOptionValueSource(option.attributeName()) !== 'cli') continue
+    command.error(
+      `error: ${long} can't be used with --decide-in database, which runs no coordinator and kills only applications. Leave one of them out.`,
+    )
+  }
+}
+
 function schedule(flags: DemoFlags): KillSchedule {
   if (flags.killEvery !== undefined) return { anyEveryMs: flags.killEvery * 1_000 }
+  if (flags.decideIn === 'database') return { anyEveryMs: (flags.applicationKillEvery ?? 3) * 1_000 }
   return {
     leaderEveryMs: flags.leaderKillEvery * 1_000,
-    applicationEveryMs: flags.applicationKillEvery * 1_000,
+    applicationEveryMs: (flags.applicationKillEvery ?? 7) * 1_000,
     participantEveryMs: flags.participantKillEvery * 1_000,
     databaseEveryMs: flags.databaseKillEvery * 1_000,
     etcdEveryMs: flags.etcdKillEvery * 1_000,
