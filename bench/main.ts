@@ -6,6 +6,7 @@ import { benchCatchUp } from './catch-up.ts'
 import { benchDeadlocks } from './deadlocks.ts'
 import { benchDecisions } from './decisions.ts'
 import { benchFailover } from './failover.ts'
+import { benchFirstTransaction } from './first-transaction.ts'
 import { benchIdle } from './idle.ts'
 import { benchInDoubt } from './in-doubt.ts'
 import { benchKeyValue } from './key-value.ts'
@@ -31,6 +32,7 @@ const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   decisions: benchDecisions,
   transfer: benchTransfer,
   'round-trips': benchRoundTrips,
+  'first-transaction': benchFirstTransaction,
   services: benchServices,
   'key-value': benchKeyValue,
   deadlocks: benchDeadlocks,

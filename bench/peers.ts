@@ -33,7 +33,7 @@ interface Helpers {
 /** Concordat beside other transaction managers: how fast it is, and how long locks stay after a crash. */
 export async function benchPeers(run: Run): Promise<Report> {
   const classPath = buildJava()
-  progress('peers: starting two PostgreSQL servers, three coordinators and five applications')
+  progress('peers: starting two PostgreSQL servers, three coordinators and six applications')
   const servers = await startTwoPostgres(run, 2 * CALLERS_MAX, { max_connections: '400' })
   // Each database is named after its contender: so its branches are told from those of others.
   for (const name of NAMES) await Promise.all(servers.map((server) => openAccountsIn(server, name, CALLERS_MAX)))
@@ -86,6 +86,7 @@ async function measureLocks(
   const find = (name: Name): Contender => contenders.find((contender) => contender.name === name)!
   const kill = (name: Name) => killApplication(find(name), databases, LOCK_WAIT_MAX_MS)
   const slow = [await kill('narayana'), await kill('atomikos')]
+  const deciding = await repeat(async () => (await kill('deciding')).held)
   const embedded = await repeat(async () => (await kill('embedded')).held)
   const fleet = await repeat(async () => (await kill('fleet')).held)
   const leader = await repeat(() => killLeader(find('fleet'), coordinators, databases, LOCK_WAIT_MAX_MS))
@@ -93,6 +94,7 @@ async function measureLocks(
   return [
     { name: 'fleet', killed: 'leading coordinator', held: leader },
     { name: 'fleet', killed: 'application', held: fleet },
+    { name: 'deciding', killed: 'application', held: deciding },
     { name: 'embedded', killed: 'application', held: embedded },
     { name: 'narayana', killed: 'application', held: [narayana!] },
     { name: 'atomikos', killed: 'application', held: [atomikos!] },

@@ -2,12 +2,14 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import type * as client from '../src/client/index.ts'
 import type * as postgresModule from '../src/databases/postgres/index.ts'
+import type { Resource } from '../src/databases/sql/index.ts'
 import { CREDIT, credit, DEBIT, debit, driveAccounts, nextGid } from './lib/accounts.ts'
 import { built } from './lib/built.ts'
 import { DurableFile } from './lib/disk.ts'
 import type { Stretch } from './lib/samples.ts'
 
 export interface TransferOptions {
+  /** Without any, the first database decides. */
   readonly coordinators: readonly string[]
   /** The two databases. */
   readonly urls: readonly string[]
@@ -28,28 +30,43 @@ type Transfer = (id: number) => Promise<void>
 /** What a driver brings: both ways of a transfer over the same pools. */
 type Ways = Readonly<Record<Way, Transfer>>
 
+interface Application {
+  readonly concordat: client.Concordat
+  readonly ways: Ways
+}
+
 /** The load process of `transfer`: one application that moves money between two databases. */
 export async function open(options: TransferOptions) {
-  const concordat = new Concordat({ coordinators: options.coordinators })
   const log = await DurableFile.create(options.directory)
-  const ways = (options.driver === 'pg' ? overPg : overPostgresJs)(options, concordat, log)
+  const { concordat, ways } = (options.driver === 'pg' ? overPg : overPostgresJs)(options, log)
   return {
     run: (way: Way, callers: number, seconds: number): Promise<Stretch> => driveAccounts(callers, seconds, ways[way]),
     close: (): Promise<void> => concordat.close(),
   }
 }
 
-function overPostgresJs({ urls, sessions }: TransferOptions, concordat: client.Concordat, log: DurableFile): Ways {
+function concordatFor(
+  coordinators: readonly string[],
+  from: Resource<unknown>,
+  to: Resource<unknown>,
+): client.Concordat {
+  return new Concordat(
+    coordinators.length > 0 ? { coordinators } : { decideIn: from, resources: [from, to], create: true },
+  )
+}
+
+function overPostgresJs({ coordinators, urls, sessions }: TransferOptions, log: DurableFile): Application {
   const options = { max: sessions, onnotice: () => {} }
   const [left, right] = [postgresJs(urls[0]!, options), postgresJs(urls[1]!, options)]
   const [from, to] = [postgres(left, { name: 'left' }), postgres(right, { name: 'right' })]
+  const concordat = concordatFor(coordinators, from, to)
 
   const handWrittenHalf = async (sql: postgresJs.ReservedSql, update: string, id: number, gid: string) => {
     await sql.unsafe('BEGIN')
     await sql.unsafe(update, [id], { prepare: true })
     await sql.unsafe(`PREPARE TRANSACTION '${gid}'`)
   }
-  return {
+  const ways: Ways = {
     concordat: (id) =>
       concordat.transaction(async (tx) => {
         const [a, b] = await Promise.all([tx.enlist(from), tx.enlist(to)])
@@ -68,21 +85,23 @@ function overPostgresJs({ urls, sessions }: TransferOptions, concordat: client.C
       b.release()
     },
   }
+  return { concordat, ways }
 }
 
-function overPg({ urls, sessions }: TransferOptions, concordat: client.Concordat, log: DurableFile): Ways {
+function overPg({ coordinators, urls, sessions }: TransferOptions, log: DurableFile): Application {
   const [left, right] = urls.map((connectionString) => new pg.Pool({ connectionString, max: sessions })) as [
     pg.Pool,
     pg.Pool,
   ]
   const [from, to] = [postgres(left, { name: 'left' }), postgres(right, { name: 'right' })]
+  const concordat = concordatFor(coordinators, from, to)
 
   const handWrittenHalf = async (session: pg.PoolClient, update: pg.QueryConfig, gid: string) => {
     await session.query('BEGIN')
     await session.query(update)
     await session.query(`PREPARE TRANSACTION '${gid}'`)
   }
-  return {
+  const ways: Ways = {
     concordat: (id) =>
       concordat.transaction(async (tx) => {
         const [a, b] = await Promise.all([tx.enlist(from), tx.enlist(to)])
@@ -98,4 +117,5 @@ function overPg({ urls, sessions }: TransferOptions, concordat: client.Concordat
       b.release()
     },
   }
+  return { concordat, ways }
 }

@@ -8,7 +8,11 @@ import { connect, startFleet, startTwoPostgres } from './lib/servers.ts'
 import type * as transferLoad from './transfer-load.ts'
 import type { Driver } from './transfer-load.ts'
 
-const DRIVERS: readonly Driver[] = ['postgres', 'pg']
+const SETUPS: readonly Setup[] = [
+  { driver: 'postgres', decideIn: 'fleet' },
+  { driver: 'pg', decideIn: 'fleet' },
+  { driver: 'pg', decideIn: 'database' },
+]
 const WAYS = ['concordat', 'handWritten'] as const
 const CALLERS = [1, 8, 32]
 const CALLERS_MAX = Math.max(...CALLERS)
@@ -16,8 +20,12 @@ const WARM_UP_SECONDS = 1
 /** Each figure is gathered in so many slices. */
 const SLICES = 5
 
-interface Line {
+interface Setup {
   readonly driver: Driver
+  readonly decideIn: 'fleet' | 'database'
+}
+
+interface Line extends Setup {
   readonly ours: Rate
   readonly floor: Rate
 }
@@ -27,17 +35,19 @@ export async function benchTransfer(run: Run): Promise<Report> {
   progress('transfer: starting two PostgreSQL servers and three coordinators')
   const urls = (await startTwoPostgres(run, CALLERS_MAX)).map((server) => server.url())
   await Promise.all(urls.map((url) => openAccounts(url, CALLERS_MAX)))
-  const { addresses: coordinators } = await startFleet(run)
+  const { addresses } = await startFleet(run)
   const lines: Line[] = []
-  for (const driver of DRIVERS) {
-    const options = { coordinators, urls, driver, sessions: CALLERS_MAX, directory: run.directory }
+  for (const { driver, decideIn } of SETUPS) {
+    // With a deciding database, recovery keeps one more session free.
+    const [coordinators, sessions] = decideIn === 'fleet' ? [addresses, CALLERS_MAX] : [[], CALLERS_MAX + 1]
+    const options = { coordinators, urls, driver, sessions, directory: run.directory }
     const load = await startLoad<typeof transferLoad>(run, 'transfer-load.ts', options)
     for (const way of WAYS) await load.run(way, CALLERS_MAX, 4 * COMPILE_SECONDS)
     for (const callers of CALLERS) {
-      progress(`transfer: ${callers} callers with ${driver}`)
+      progress(`transfer: ${callers} callers with ${driver}, decided in the ${decideIn}`)
       for (const way of WAYS) await load.run(way, callers, WARM_UP_SECONDS)
       const [ours, floor] = await inTurns(WAYS, SLICES, (way) => load.run(way, callers, run.seconds / SLICES))
-      lines.push({ driver, ours: rateOf(callers, ...ours), floor: rateOf(callers, ...floor) })
+      lines.push({ driver, decideIn, ours: rateOf(callers, ...ours), floor: rateOf(callers, ...floor) })
     }
     await load.close()
     await load.stop()
@@ -54,16 +64,25 @@ async function checkNothingPrepared(sql: postgresJs.Sql): Promise<void> {
 
 function reportOf(lines: readonly Line[]): Report {
   const rate = ['per second', 'p50', 'p99']
-  const head = ['driver', 'callers', ...rate, ...rate.map((title) => `floor ${title}`), 'throughput', 'p50 ratio']
-  const rows = lines.map(({ driver, ours, floor }) => [
+  const head = [
+    'driver',
+    'decided in',
+    'callers',
+    ...rate,
+    ...rate.map((title) => `floor ${title}`),
+    'throughput',
+    'p50 ratio',
+  ]
+  const rows = lines.map(({ driver, decideIn, ours, floor }) => [
     driver,
+    decideIn,
     String(ours.callers),
     ...cells(ours),
     ...cells(floor),
     times(ours.perSecond / floor.perSecond),
     times(ours.p50Ms / floor.p50Ms),
   ])
-  return report({ lines }, table(head, rows), lines.flatMap(goalsOf))
+  return report({ lines }, table(head, rows), lines.filter(({ decideIn }) => decideIn === 'fleet').flatMap(goalsOf))
 }
 
 function goalsOf({ driver, ours, floor }: Line): readonly string[] {

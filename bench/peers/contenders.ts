@@ -7,6 +7,7 @@ import type { NodeWay } from './node-application.ts'
 
 export const TITLES = {
   byHand: 'by hand, no recovery',
+  deciding: 'Concordat, deciding database',
   embedded: 'Concordat, embedded',
   fleet: 'Concordat, three coordinators',
   narayana: 'Narayana, Artemis journal',

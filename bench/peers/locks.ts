@@ -80,11 +80,13 @@ export async function killLeader(
 
 async function untilPrepared(databases: readonly Sql[], name: Name): Promise<void> {
   await pause(LOAD_MS)
+  // A deciding database does not prepare.
+  const preparing = name === 'deciding' ? databases.slice(1) : databases
   const untilMs = Date.now() + PREPARED_WAIT_MS
   for (;;) {
-    const counts = await Promise.all(databases.map((sql) => countPrepared(sql, name, Number.POSITIVE_INFINITY)))
+    const counts = await Promise.all(preparing.map((sql) => countPrepared(sql, name, Number.POSITIVE_INFINITY)))
     if (counts.every((count) => count >= PREPARED_MIN)) return
-    if (Date.now() > untilMs) throw new Error(`${name} never had ${PREPARED_MIN} branches prepared in both databases`)
+    if (Date.now() > untilMs) throw new Error(`${name} never had ${PREPARED_MIN} branches prepared in each database`)
   }
 }
 

@@ -7,7 +7,7 @@ import { built } from '../lib/built.ts'
 import { DurableFile } from '../lib/disk.ts'
 
 /** `node-application.ts WAY DIRECTORY LEFT-URL RIGHT-URL [COORDINATOR…]`: what Load.java, Narayana.java and Atomikos.java do. */
-export type NodeWay = 'byHand' | 'embedded' | 'fleet'
+export type NodeWay = 'byHand' | 'deciding' | 'embedded' | 'fleet'
 
 /** Connections to each database: one for each caller. */
 const POOL_SIZE = 32
@@ -15,9 +15,11 @@ const POOL_SIZE = 32
 type Transfer = (account: number) => Promise<void>
 
 const [way, directory = '', leftUrl, rightUrl, ...coordinators] = process.argv.slice(2)
+// With a deciding database, recovery keeps one more session free.
+const max = way === 'deciding' ? POOL_SIZE + 1 : POOL_SIZE
 // Sessions stay, as in the Java pools.
 const [left, right] = [leftUrl, rightUrl].map(
-  (connectionString) => new pg.Pool({ connectionString, max: POOL_SIZE, idleTimeoutMillis: 0 }),
+  (connectionString) => new pg.Pool({ connectionString, max, idleTimeoutMillis: 0 }),
 ) as [pg.Pool, pg.Pool]
 
 async function withConcordat(): Promise<Transfer> {
@@ -27,7 +29,7 @@ async function withConcordat(): Promise<Transfer> {
   const concordat =
     way === 'embedded'
       ? await Concordat.embedded({ dataDir: directory, resources: [from, to] })
-      : new Concordat({ coordinators })
+      : new Concordat(way === 'deciding' ? { decideIn: from, resources: [from, to], create: true } : { coordinators })
   return (account) =>
     concordat.transaction(async () => {
       await from.query(debit(account))
