@@ -1,0 +1,55 @@
+import { afterAll, expect, test } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import { TransactionAbortedError } from '../../src/client/index.ts'
+import { pause, until } from '../support/waiting.support.ts'
+import { DRIVERS, type Replica, Servers } from './deployment.support.ts'
+
+const REPLICAS = 20
+/** The load runs until it has committed this many times the most rows that the table ever had. */
+const TURNOVER = 5
+
+const servers = new Servers()
+afterAll(() => servers.close())
+
+test.runIf(isLongRun).each(DRIVERS.filter((driver) => driver === 'pg' || driver === 'MariaDB'))(
+  'the decision tables in %s stay bounded while 20 replicas commit as fast as they can',
+  async (driver) => {
+    const app = await servers.deployment(driver)
+    const replicas = Array.from({ length: REPLICAS }, () => app.replica({ keepMs: 1_000, max: 3 }))
+    const count = async (table: string): Promise<number> =>
+      Number((await app.flights.query(`SELECT count(*) AS n FROM ${table}`))[0]!.n)
+    const load = { started: 0, committed: 0, isOver: false }
+    const bookUntilOver = async ({ book }: Replica): Promise<void> => {
+      while (!load.isOver) {
+        try {
+          await book(++load.started)
+          load.committed++
+        } catch (error) {
+          // On a busy machine, an inquiry can overtake the insert of the commit row.
+          if (!(error instanceof TransactionAbortedError)) throw error
+        }
+      }
+    }
+    let rowsMax = 0
+    const hasTurnedOver = async (): Promise<boolean> => {
+      await pause(100)
+      if (load.committed < REPLICAS) return false
+      rowsMax = Math.max(rowsMax, await count('concordat_decision'))
+      return load.committed >= TURNOVER * rowsMax
+    }
+    const end = (): void => {
+      load.isOver = true
+    }
+    await Promise.all([
+      until('the clean-up keeps up with the load', hasTurnedOver).finally(end),
+      ...replicas.map(bookUntilOver),
+    ]).finally(end)
+
+    expect(await count('concordat_decision_claim'), 'a busy replica extends its claim').toBeLessThanOrEqual(REPLICAS)
+    await expect.poll(() => app.prepared()).toBe(0)
+    const [flights, hotels] = await app.bookings()
+    expect(flights).toHaveLength(load.committed)
+    expect(hotels).toEqual(flights)
+    expect(replicas.flatMap(({ warnings }) => warnings)).toEqual([])
+  },
+)
