@@ -9,6 +9,9 @@ import { DECIDING_CLUSTER, type DecidingSettings } from './options.ts'
 /** After the first transaction of a short-lived process. */
 const FIRST_SCAN_MS = 200
 const SCAN_MS = 5_000
+/** A process that has begun this many transactions since its last round scans sooner: a listing is little beside them. */
+const BUSY_TRANSACTIONS = 10
+const BUSY_SCAN_MS = 1_000
 /** Longer than `pg` keeps an idle connection, so that a script which forgot to close its pools still exits. */
 const IDLE_SCAN_MS = 15_000
 /** The shortest pause between scans while statements wait for locks. */
@@ -61,7 +64,7 @@ export class Recovery {
   #scannedMs = Number.NEGATIVE_INFINITY
   #inDoubt: readonly UnresolvedBranch[] = []
   #hasRunTransactions = false
-  #isIdle = true
+  #transactionsSinceRound = 0
   #isClosed = false
 
   constructor(parts: RecoveryParts) {
@@ -82,15 +85,15 @@ export class Recovery {
   }
 
   transactionBegan(): void {
-    if (!this.#isIdle) return
-    this.#isIdle = false
+    const count = ++this.#transactionsSinceRound
     this.#hasRunTransactions = true
-    this.#schedule(SCAN_MS)
+    if (count === 1) this.#schedule(SCAN_MS)
+    if (count === BUSY_TRANSACTIONS) this.#scheduleAfterLastRound(BUSY_SCAN_MS)
   }
 
   /** A statement waits for a lock, which may be that of an abandoned branch. */
   statementWaits(): void {
-    this.#schedule(Math.max(0, this.#scannedMs + URGENT_SCAN_MS - this.#parts.clock.monotonicMs()))
+    this.#scheduleAfterLastRound(URGENT_SCAN_MS)
   }
 
   async resolve(): Promise<ResolveReport> {
@@ -108,6 +111,10 @@ export class Recovery {
 
   get #hasOtherDatabases(): boolean {
     return this.#parts.settings.resources.length > 1
+  }
+
+  #scheduleAfterLastRound(pauseMs: number): void {
+    this.#schedule(Math.max(0, this.#scannedMs + pauseMs - this.#parts.clock.monotonicMs()))
   }
 
   /** Starts a round after `delayMs`, unless one is due earlier. A running round schedules the next one itself. */
@@ -154,8 +161,9 @@ export class Recovery {
         oldestInDoubtMs: this.oldestInDoubtMs,
       } satisfies RecoveryStatus)
       const isQuiet =
-        this.#isIdle && this.#inDoubt.every(({ reason }) => reason === 'foreign' || reason === 'otherHistory')
-      this.#isIdle = true
+        this.#transactionsSinceRound === 0 &&
+        this.#inDoubt.every(({ reason }) => reason === 'foreign' || reason === 'otherHistory')
+      this.#transactionsSinceRound = 0
       this.#schedule((isQuiet ? IDLE_SCAN_MS : SCAN_MS) * (1 - random() / 5))
       return scan
     })
