@@ -57,10 +57,11 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignSta
   return state
 }
 
-/** Without a named profile, half of the runs have another profile than `databases`. */
+/** Without a named profile, more than half of the runs have another profile than `databases`. */
 function profileOf(seed: number): Profile {
   if (seed % 16 === 2) return 'clocks'
   if (seed % 16 === 6) return 'legacy'
+  if (seed % 16 === 10) return 'deciding'
   if (seed % 8 === 3) return 'logs'
   if (seed % 4 !== 0) return 'databases'
   if (seed % 12 === 0) return 'consensus'

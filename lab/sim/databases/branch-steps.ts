@@ -3,6 +3,8 @@ import {
   BranchAbortedError,
   type BranchIdentity,
   type BranchSteps,
+  type CommitRow,
+  type InsertResult,
   type PhaseTwoVerb,
   type PrepareResult,
   phaseTwoStep,
@@ -12,6 +14,7 @@ import {
   withCrashPoints,
 } from '../../../src/databases/sql/index.ts'
 import type { DatabaseConnection } from './connections.ts'
+import { insertCommitRow } from './decision-store.ts'
 import type { EngineRules } from './engine.ts'
 import { DatabaseRefusedError } from './refusal.ts'
 import { WITNESS_TABLE } from './server.ts'
@@ -55,6 +58,10 @@ export class SimSteps implements BranchSteps<DatabaseConnection> {
   explainPrepare(refusal: unknown): Error {
     const isFull = refusal instanceof DatabaseRefusedError && refusal.code === 'preparedFull'
     return isFull ? new ResourceExhaustedError(refusal.message, { cause: refusal }) : toError(refusal)
+  }
+
+  insertCommitRow(held: DatabaseConnection, _table: string, row: CommitRow): Promise<InsertResult> {
+    return insertCommitRow(held, row)
   }
 
   async commitOnePhase(held: DatabaseConnection): Promise<Error | undefined> {

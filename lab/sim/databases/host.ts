@@ -1,5 +1,7 @@
 import type { Clock, Prng } from '../../../src/base/index.ts'
-import type { Channels } from '../kernel/types.ts'
+import type { Channel, Channels } from '../kernel/types.ts'
+import type { DatabaseRequest } from './requests.ts'
+import type { DatabaseAnswer } from './wire.ts'
 
 /** The part of a `Process` that a simulated server or driver uses. */
 export interface HostProcess {
@@ -43,6 +45,12 @@ export interface ServerFaults {
   refuseChance: number
   /** How long COMMIT or ROLLBACK of a prepared branch takes. Other sessions find the branch busy meanwhile. */
   settleMs: DelayRange
+  /** Lets a scene delay, replace or observe each request. Without an answer, the connection breaks. */
+  intercept?: (
+    request: DatabaseRequest,
+    session: Channel,
+    carryOut: () => Promise<DatabaseAnswer>,
+  ) => Promise<DatabaseAnswer | undefined>
 }
 
 /** A server without faults of its own. */

@@ -10,9 +10,12 @@
  *   more.
  * - MySQL 8, which detaches prepared branches from their sessions at once, is not simulated: PostgreSQL does the same.
  */
+export { CLAIM_TABLE, DECISION_TABLE, META_TABLE } from './decision-store.ts'
 export type { Engine } from './engine.ts'
 export { type DatabaseObserver, noFaults, type ServerFaults } from './host.ts'
+export type { DatabaseRequest } from './requests.ts'
 export { type SimResourceOptions, simResource } from './resource.ts'
-export { SimDatabase } from './server.ts'
+export { ONLY_ROW, SERVER_TABLE, SimDatabase } from './server.ts'
 export type { SimSession } from './sim-session.ts'
 export type { Row } from './store/index.ts'
+export type { DatabaseAnswer } from './wire.ts'

@@ -22,6 +22,8 @@ export type Statement =
 /** Requests of the adapter: the steps of a branch, and the resolver's questions. */
 export type BranchRequest =
   | { readonly kind: 'begin' }
+  /** Until the transaction ends: how long its session may be idle, and a statement may wait for a lock. */
+  | { readonly kind: 'limit'; readonly idleMs: number; readonly lockMs?: number }
   | { readonly kind: 'prepare'; readonly gid: Gid }
   /** One-phase commit. */
   | { readonly kind: 'commit' }
@@ -45,6 +47,7 @@ export interface RequestResults {
   readonly scan: readonly Row[]
   readonly nonsense: undefined
   readonly begin: undefined
+  readonly limit: undefined
   /** Undefined when the transaction was rolled back instead, because a statement had failed. */
   readonly prepare: { readonly token: string | undefined } | undefined
   /** False when the transaction was rolled back instead. */

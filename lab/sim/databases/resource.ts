@@ -1,4 +1,4 @@
-import { makeGid, parseGid } from '../../../src/base/index.ts'
+import { type ClusterId, makeGid, parseGid } from '../../../src/base/index.ts'
 import {
   type Access,
   type BranchIdentity,
@@ -17,9 +17,11 @@ import {
 } from '../../../src/databases/sql/index.ts'
 import { SimSteps, settleIn } from './branch-steps.ts'
 import { ConnectionPool, type DatabaseConnection } from './connections.ts'
+import { simDecisionStore } from './decision-store.ts'
 import { ENGINES, type Engine } from './engine.ts'
 import type { HostProcess } from './host.ts'
 import { DatabaseRefusedError } from './refusal.ts'
+import { ONLY_ROW, SERVER_TABLE } from './server.ts'
 import { BINDING, SimSession } from './sim-session.ts'
 
 export interface SimResourceOptions {
@@ -58,6 +60,7 @@ export function simResource(host: HostProcess, options: SimResourceOptions): Res
     name,
     kind: engine === 'postgres' ? 'postgres' : 'mysql',
     inDoubt: inDoubt(access),
+    decisionStore: () => simDecisionStore(access),
     check: async () => [],
     begin: (identity, { signal } = {}) =>
       beginInSession(access, identity.txid, signal, async (held) => {
@@ -79,16 +82,20 @@ function inDoubt(access: Access<DatabaseConnection>): PreparedBranches {
     withSession(access, CALL_MS_MAX, work)
   const settle = (identity: BranchIdentity, verb: PhaseTwoVerb): Promise<SettleResult> =>
     call((session) => settleIn(session, resource, gidOf(identity), verb))
+  const listIn = async (session: DatabaseConnection, cluster: ClusterId | undefined) =>
+    (await session.run({ kind: 'list' })).flatMap(({ gid, ageMs }) => {
+      const identity = parseGid(gid)
+      return identity !== undefined && identity.cluster === (cluster ?? identity.cluster)
+        ? [{ gid, ...identity, ageMs }]
+        : []
+    })
   return {
-    list: async (cluster) => {
-      const listed = await call((session) => session.run({ kind: 'list' }))
-      return listed.flatMap(({ gid, ageMs }) => {
-        const identity = parseGid(gid)
-        return identity !== undefined && identity.cluster === (cluster ?? identity.cluster)
-          ? [{ gid, ...identity, ageMs }]
-          : []
-      })
-    },
+    list: async (cluster) => await call((session) => listIn(session, cluster)),
+    listOnPrimary: (cluster) =>
+      call(async (session) => {
+        const server = await session.run({ kind: 'read', table: SERVER_TABLE, key: ONLY_ROW, isLocked: false })
+        return server?.isStandby === 1 ? undefined : listIn(session, cluster)
+      }),
     commit: (identity) => settle(identity, 'COMMIT'),
     abort: (identity) => settle(identity, 'ROLLBACK'),
     evidence: (identity, token) => {

@@ -24,6 +24,8 @@ export abstract class ServerSession {
   protected readonly host: HostProcess
   protected readonly faults: ServerFaults
   protected readonly mark: MarkCallback
+  /** The session ends if no request arrives for this long. */
+  protected idleMsMax: number | undefined
   readonly #channel: Channel
   readonly #onEnd: () => void
   readonly #requests: DatabaseRequest[] = []
@@ -31,6 +33,7 @@ export abstract class ServerSession {
   #isOver = false
   #clientIsGone = false
   #heardMs: number
+  #idle: Timer | undefined
   readonly #keepalive: Timer
 
   constructor({ id, host, channel, faults, mark, onEnd }: SessionParts) {
@@ -73,6 +76,7 @@ export abstract class ServerSession {
     if (this.#isOver) return
     this.#heardMs = this.clock.monotonicMs()
     if (isPong(message)) return
+    if (this.#idle !== undefined) this.clock.cancel(this.#idle)
     this.#requests.push(message)
     if (!this.#isBusy) void this.#work()
   }
@@ -101,6 +105,7 @@ export abstract class ServerSession {
     }
     this.#isBusy = false
     if (this.#clientIsGone) this.#end()
+    else if (this.idleMsMax !== undefined) this.#idle = this.clock.after(this.idleMsMax, () => this.#end())
   }
 
   async #serve(request: DatabaseRequest): Promise<void> {
@@ -116,7 +121,9 @@ export abstract class ServerSession {
       this.#channel.send({ kind: 'fatal', reason: 'killed' } satisfies DatabaseAnswer)
       return this.#end()
     }
-    const answer = await this.carryOut(request)
+    const carryOut = (): Promise<DatabaseAnswer> => this.carryOut(request)
+    const answer = await (faults.intercept?.(request, this.#channel, carryOut) ?? carryOut())
+    if (answer === undefined) return this.#end()
     if (happens(random, faults.loseAnswerChance)) {
       this.mark('database: answer lost after the effect')
       return this.#end()

@@ -33,6 +33,10 @@ export interface SimDatabaseOptions {
 
 /** The table of witness rows, by gid. */
 export const WITNESS_TABLE = 'witness'
+/** What a server reports about itself: `id`, `timeline` and `isStandby`. It is empty unless a world fills it. */
+export const SERVER_TABLE = 'server'
+/** The key in a table with one row. */
+export const ONLY_ROW = 1
 
 /**
  * A simulated database. This object is its disk and lives as long as the world. `serve` starts its process; `crash` is
@@ -69,6 +73,7 @@ export class SimDatabase implements SessionDatabase {
       end: (tx, verb) => this.end(tx, verb),
     })
     this.store.createTable(WITNESS_TABLE, 'gid')
+    this.store.createTable(SERVER_TABLE, 'key')
   }
 
   /** Accepts connections in a new process. The previous process must be gone, and `crash` called. */

@@ -124,6 +124,10 @@ export class DatabaseSession extends ServerSession {
       case 'begin':
         this.#tx = database.store.begin()
         return undefined
+      case 'limit':
+        this.idleMsMax = step.idleMs
+        if (this.#tx !== undefined) this.#tx.lockTimeoutMs = step.lockMs
+        return undefined
       case 'prepare':
         return this.#prepare(step.gid)
       case 'commit':
@@ -182,6 +186,7 @@ export class DatabaseSession extends ServerSession {
     const tx = this.#tx
     this.#tx = undefined
     this.#hasFailed = false
+    this.idleMsMax = undefined
     if (tx !== undefined && !tx.isOver) this.#database.end(tx, verb)
   }
 }

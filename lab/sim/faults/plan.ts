@@ -21,6 +21,8 @@ export interface Plan {
   readonly faultsMs: number
   /** How soon after the last fault everything must have settled. */
   readonly livenessMs: number
+  /** A database decides. Such a run has no fleet, and draws its faults while it runs. */
+  readonly isDeciding?: boolean
 }
 
 /**
@@ -32,12 +34,22 @@ export interface Plan {
  * - `consensus`: five coordinators and few transactions, in scenes that each belong to a known mistake in consensus;
  * - `clocks`: as `databases`, and the leader's wall clock jumps again and again;
  * - `logs`: fleets are wiped, copied and restored, twins share their databases, and clients move between them;
- * - `legacy`: as `databases`, with protocols 1.0 and 1.1 only, and so without claims.
+ * - `legacy`: as `databases`, with protocols 1.0 and 1.1 only, and so without claims;
+ * - `deciding`: no fleet, but a deciding database that fails over, and is copied and restored.
  *
  * The same seed gives another run in each profile, so a new profile changes no existing run.
  */
 export type Profile = (typeof PROFILES)[number]
-export const PROFILES = ['databases', 'participants', 'joining', 'consensus', 'clocks', 'logs', 'legacy'] as const
+export const PROFILES = [
+  'databases',
+  'participants',
+  'joining',
+  'consensus',
+  'clocks',
+  'logs',
+  'legacy',
+  'deciding',
+] as const
 
 /** A branch without an inquiry waits until its transaction's time is over, and after a restart for 40 s. */
 const PARTICIPANTS_LIVENESS_MS = 120_000
@@ -65,6 +77,8 @@ export function planOf(seed: number, profile: Profile = 'databases'): Plan {
       return withSeveralLogs(plan)
     case 'legacy':
       return withoutClaims(plan)
+    case 'deciding':
+      return { ...plan, isDeciding: true, faults: [], faultsMs: Math.min(plan.faultsMs, 15_000) }
   }
 }
 

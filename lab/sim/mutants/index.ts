@@ -1,5 +1,6 @@
 import { CLAIM_MUTANTS } from './claims.ts'
 import { CONSENSUS_MUTANTS } from './consensus.ts'
+import { DECIDING_MUTANTS } from './deciding-database.ts'
 import { FINALITY_MUTANTS } from './finality.ts'
 import { JUDGEMENT_MUTANTS } from './judgements.ts'
 import type { Mutant } from './mutant.ts'
@@ -18,4 +19,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLAIM_MUTANTS,
   ...JUDGEMENT_MUTANTS,
   ...PARTICIPANT_MUTANTS,
+  ...DECIDING_MUTANTS,
 ]

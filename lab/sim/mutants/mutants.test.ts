@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
+import { CHECKS } from '../../models/checks.mjs'
 import { applyEdit, MUTANTS } from './index.ts'
 
 const root = new URL('../../../', import.meta.url)
@@ -20,10 +21,9 @@ test.each(MUTANTS)('the mutant $name changes a place that is there exactly once'
   }
 })
 
-test('each variant of the model has one mutant, and no mutant names another variant', () => {
-  const readme = readFileSync(fileURLToPath(new URL('lab/models/README.md', root)), 'utf8')
-  const section = readme.split('\n## ').find((each) => each.startsWith('Rules and their variants')) ?? ''
-  const cells = section.split('\n').map((line) => line.split('|')[2] ?? '')
-  const variants = [...cells.join().matchAll(/`([a-z-]+)`/g)].map(([, name]) => name)
-  expect(MUTANTS.flatMap(({ variant }) => variant ?? []).sort()).toEqual(variants.sort())
+test('each variant of the models has one mutant, and no mutant names another variant', () => {
+  // These rules are in SQL statements, which the simulator does not run.
+  const inSql = ['insert-outside-branch', 'delete-abort-rows']
+  const variants = new Set(CHECKS.flatMap(({ variant }) => variant ?? []))
+  expect([...MUTANTS.flatMap(({ variant }) => variant ?? []), ...inSql].sort()).toEqual([...variants].sort())
 })

@@ -1,3 +1,4 @@
+import { simulateDeciding } from '../deciding/simulation.ts'
 import { Injector } from '../faults/injector.ts'
 import type { Plan } from '../faults/plan.ts'
 import type { Failure, Note } from '../kernel/world.ts'
@@ -28,6 +29,7 @@ const LOOK_MS = 250
  * everything must settle: all transactions decided, all locks free, and all ledgers equal.
  */
 export async function simulate(plan: Plan, options: RunOptions = {}): Promise<RunReport> {
+  if (plan.isDeciding === true) return { ...(await simulateDeciding(plan, options.onNote)), fatals: [] }
   const run = new SimRun(plan, options.onNote)
   const { world, fleet, workload } = run
   const injector = new Injector(run.context, plan.faults)

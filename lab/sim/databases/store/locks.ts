@@ -77,7 +77,8 @@ export class Locks {
   #wait(tx: StoreTransaction, cell: Cell): Promise<void> {
     cell.waiters.push(tx)
     tx.waitsFor = cell
-    const { victim, deadlockMs, timeoutMs } = this.#policy
+    const { victim, deadlockMs } = this.#policy
+    const timeoutMs = tx.lockTimeoutMs ?? this.#policy.timeoutMs
     return new Promise<void>((resolve, reject) => {
       const timers: Timer[] = []
       this.#waits.set(tx, { cell, resolve, reject, timers })

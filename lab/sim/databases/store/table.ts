@@ -72,6 +72,8 @@ export class StoreTransaction {
   readonly undos: Undo[] = []
   readonly locked: Cell[] = []
   waitsFor: Cell | undefined
+  /** Replaces the server's limit. */
+  lockTimeoutMs: number | undefined
   isPrepared = false
   isOver = false
 
