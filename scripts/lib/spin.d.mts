@@ -8,6 +8,8 @@ export interface Report {
 }
 
 export function hasSpin(): boolean
-export function modelOptions(model: 'fleet' | 'deciding'): Record<'variant' | 'scenario' | 'checked', Map<string, number>>
+export function modelOptions(
+  model: 'fleet' | 'deciding',
+): Record<'variant' | 'scenario' | 'checked', Map<string, number>>
 export function readReport(output: string, exitCode: number | string): Report
 export function isExpected(check: { expected: string; properties: readonly string[] }, report: Report): boolean
