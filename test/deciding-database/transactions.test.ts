@@ -2,6 +2,7 @@ import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
 import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Concordat, service } from '../../src/client/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { claimedTxid, connect, type Deployment, DRIVERS, Servers } from './deployment.support.ts'
 
@@ -87,6 +88,18 @@ describe.each(DRIVERS)('%s decides', (driver) => {
       expect(await other.concordat.outcome(txid)).toBe('aborted')
     })
     expect(await failure(late)).toMatchObject({ code: 'TXN_ABORTED', reason: 'presumed', retryable: true })
+    expect([await app.bookings(), await app.prepared()]).toEqual([[[], []], 0])
+  })
+
+  test.runIf(isPostgres)('D16, P5: a transaction does not commit in a table that has lost its abort row', async () => {
+    const app = await servers.deployment(driver)
+    const [{ concordat, flights, hotels }, other] = [app.replica(), app.replica()]
+    const late = concordat.transaction(async ({ txid }) => {
+      for (const each of [flights, hotels]) await each.query('INSERT INTO bookings (id) VALUES (1)')
+      expect(await other.concordat.outcome(txid)).toBe('aborted')
+      await outside(() => app.flights.query('TRUNCATE concordat_decision'))
+    })
+    expect(await failure(late)).toMatchObject({ code: 'TXN_ABORTED', retryable: true })
     expect([await app.bookings(), await app.prepared()]).toEqual([[[], []], 0])
   })
 

@@ -85,7 +85,7 @@ export class DecidingBranch {
     }
     issuer?.retire()
     const participant = this.branch.resource.name
-    const what = `"${participant}" has restarted, or leads to another server, since the transaction began`
+    const what = `"${participant}" has restarted, leads to another server, or has new decision tables since the transaction began`
     throw new TransactionAbortedError(what, { txid, reason: 'unavailable', participant, retryable: true })
   }
 

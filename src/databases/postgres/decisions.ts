@@ -56,8 +56,8 @@ export class PostgresDecisions implements DecisionDialect {
 
   /** TRUNCATE and a logical restore give the decision table another file. */
   identity({ decision }: TableNames): string {
-    const tables = `concat(id, '-', pg_relation_filenode(${literal(decision)}))`
-    return `${SERVER} AS server, ${tables} AS tables, ${this.#timeline} AS timeline`
+    const file = fileOf(decision)
+    return `concat(${SERVER}, '/', ${file}) AS server, concat(id, '-', ${file}) AS tables, ${this.#timeline} AS timeline`
   }
 
   aliased(table: string): { readonly into: string; readonly existing: string } {
@@ -88,6 +88,10 @@ export class PostgresDecisions implements DecisionDialect {
   }
 }
 
+function fileOf(table: string): string {
+  return `pg_relation_filenode(${literal(table)})`
+}
+
 const PROBLEMS: Readonly<Record<string, 'missing' | 'denied' | 'lockTimeout'>> = {
   '42P01': 'missing',
   '42501': 'denied',
@@ -108,12 +112,15 @@ export async function insertCommitRow(
   { txid, others, server, idleMsMax }: CommitRow,
 ): Promise<InsertResult> {
   const isOurs = `current_setting('concordat.branch', true) = '${gid}'`
-  const isClaimedHere = `${SERVER} = '${server}'`
+  const [claimedOn, file] = server.split('/')
+  const isClaimedHere = `${SERVER} = '${claimedOn}'`
+  // A table that was emptied since the claim has lost its abort rows. Only the INSERT locks it, so there a null key reports that.
+  const key = `CASE WHEN ${fileOf(table)}::text = '${file}' THEN '${txid}'::uuid END`
   const text = `SELECT ${isOurs} AS ours, ${isClaimedHere} AS here, ${DURABLE},
       set_config('idle_in_transaction_session_timeout', '${idleMsMax}', true);
     ${resetRole};
     INSERT INTO ${table} (txid, committed, others, asked)
-    SELECT '${txid}', true, '${formatNames(others)}', 0 WHERE ${isOurs} AND ${isClaimedHere}`
+    SELECT ${key}, true, '${formatNames(others)}', 0 WHERE ${isOurs} AND ${isClaimedHere}`
   try {
     const { ours, here } = (await run(text)).rows[0] ?? {}
     if (ours !== true) throw new BranchEscapedError(gid)
@@ -121,7 +128,9 @@ export async function insertCommitRow(
   } catch (error) {
     // A deferred constraint of the application raises the same state.
     const { table: violated, table_name = violated } = error as { table?: unknown; table_name?: unknown }
-    if (sqlStateOf(error) === '23505' && table.endsWith(`"${String(table_name)}"`)) return 'duplicate'
+    const state = table.endsWith(`"${String(table_name)}"`) ? sqlStateOf(error) : undefined
+    if (state === '23505') return 'duplicate'
+    if (state === '23502') return 'otherServer'
     throw error
   }
 }
