@@ -1,6 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { fetchedEtcd } from './scripts/lib/etcd.mjs'
+import { fetchedMongodb } from './scripts/lib/mongodb.mjs'
 import { fetchedMysql } from './scripts/lib/mysql.mjs'
 import { LongestFirst } from './test/support/sequence.support.ts'
 
@@ -34,6 +35,7 @@ export default defineConfig({
       { find: /^concordat$/, replacement: source('concordat') },
       { find: 'concordat/postgres', replacement: source('postgres') },
       { find: 'concordat/mysql', replacement: source('mysql') },
+      { find: 'concordat/mongodb', replacement: source('mongodb') },
       ...(usesPostgresJs4 ? [{ find: /^postgres$/, replacement: 'postgres-4' }] : []),
     ],
   },
@@ -42,6 +44,7 @@ export default defineConfig({
       // Where `node scripts/mysql.mjs` has put it; another one that the environment names goes first.
       CONCORDAT_MYSQLD: process.env.CONCORDAT_MYSQLD ?? fetchedMysql() ?? '',
       CONCORDAT_ETCD: process.env.CONCORDAT_ETCD ?? fetchedEtcd() ?? '',
+      CONCORDAT_MONGOD: process.env.CONCORDAT_MONGOD ?? fetchedMongodb() ?? '',
       // Node reads these certificates at each start, which doubles the time that it takes. Only tests that run npm need them.
       NODE_EXTRA_CA_CERTS: '',
       CONCORDAT_NPM_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '',

@@ -1,7 +1,8 @@
 // Fetches the servers that `npm test` takes from Debian unstable, unless they are there. One process fetches both, so
-// that they share the package list.
+// that they share the package list. The long run also takes MongoDB from conda-forge.
 import { existsSync } from 'node:fs'
 import { ensureEtcd } from './lib/etcd.mjs'
+import { ensureMongodb } from './lib/mongodb.mjs'
 import { fetchedMysql } from './lib/mysql.mjs'
 
 if (!process.env.CONCORDAT_MYSQLD && !fetchedMysql()) {
@@ -12,3 +13,4 @@ if (!process.env.CONCORDAT_MYSQLD && !fetchedMysql()) {
     )
 }
 ensureEtcd()
+if (process.env.CONCORDAT_TESTS === 'long') ensureMongodb()

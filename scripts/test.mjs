@@ -13,14 +13,14 @@ ensureInstalled()
 ensureBuilt()
 ensureMariadb()
 ensureSpin()
+const filters = process.argv.slice(2).filter((argument) => argument !== '--long')
+if (filters.length < process.argv.length - 2) process.env.CONCORDAT_TESTS = 'long'
 // They arrive while verify runs.
 const servers = once(
   spawn(process.execPath, [join(root, 'scripts/servers.mjs')], { stdio: ['ignore', 'ignore', 'inherit'] }),
   'exit',
 )
 
-const filters = process.argv.slice(2).filter((argument) => argument !== '--long')
-if (filters.length < process.argv.length - 2) process.env.CONCORDAT_TESTS = 'long'
 if (filters.length === 0) {
   // The suite has the house rules.
   const verify = spawn(process.execPath, [join(root, 'scripts/verify.mjs'), '--no-house-rules'], { stdio: 'inherit' })

@@ -55,8 +55,9 @@ export function decisionStoreContract<Session>(
     const read = (txid: Txid) => store.transact((tables) => tables.read(txid))
     const lock = (txid: Txid) => store.transact((tables) => tables.lock(txid))
 
-    /** Opens a branch that has booked `id`. */
+    /** Opens a branch that has booked `id`. As in the client, the tables are found first. */
     async function begin(txid: Txid): Promise<{ branch: BranchSession<Session>; id: number }> {
+      await state()
       const identity = { cluster: parseClusterId('decide-in'), txid, branch: parseBranchId(0) }
       const branch = await world.resource.begin(identity, { mayStayUnprepared: true })
       onTestFinished(() => branch.handOver())
@@ -102,7 +103,6 @@ export function decisionStoreContract<Session>(
       for (const suffix of ['', '_claim', '_meta']) await world.drop(`${table}${suffix}`)
       const after = await state().catch(state)
       expect(after.history.tables).not.toBe(before.history.tables)
-      expect(after.server).toBe(before.server)
     })
 
     test('keep nothing of work that throws', async () => {

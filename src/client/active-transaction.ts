@@ -11,12 +11,12 @@ import {
 } from '../base/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import {
+  type AnyResource,
   Cancellation,
   detached,
   type IsolationLevel,
   LazyBeginOptions,
   type RawUse,
-  type Resource,
 } from '../databases/sql/index.ts'
 import type { DeadlockVictim, ReportedBranch } from '../protocol/index.ts'
 import { type Branch, databasesIn, hasSession, joinedBranch } from './branches/branch.ts'
@@ -121,7 +121,7 @@ export class ActiveTransaction implements Transaction {
 
   enlist(service: Service): Promise<ServiceBranch>
   enlist(store: KeyValueStore): Promise<KeyValueBranch>
-  enlist<Session>(resource: Resource<Session>): Promise<Session>
+  enlist<Session>(resource: AnyResource<Session>): Promise<Session>
   enlist<Session>(participant: Participant<Session>): Promise<Session | ServiceBranch | KeyValueBranch> {
     const branch = this.isOpen ? this.#branchOf(participant) : new TransactionEndedError(this.txid)
     if (branch instanceof Error) return refusedQuietly(branch)
@@ -201,7 +201,7 @@ export class ActiveTransaction implements Transaction {
   }
 
   /** Opens one more branch in the deciding database, after the callback has ended. @throws the abort cause */
-  async openAfterEnd(resource: Resource<unknown>): Promise<DatabaseBranch> {
+  async openAfterEnd(resource: AnyResource<unknown>): Promise<DatabaseBranch> {
     const branch = this.#numbers.take()
     if (branch === undefined) throw tooMany()
     const identity = { cluster: await this.cluster(), txid: this.txid, branch }
@@ -368,7 +368,7 @@ export class ActiveTransaction implements Transaction {
   }
 
   /** Commits `resource` after all other databases, and then calls `listener`. Its branch must be open. */
-  commitLast(resource: Resource<unknown>, listener: () => void): void {
+  commitLast(resource: AnyResource<unknown>, listener: () => void): void {
     const branch = databasesIn(this.branches).find((each) => isBranchOf(each, resource))
     if (branch !== undefined) branch.hasMessages = true
     this.#committed.push(listener)

@@ -1,12 +1,12 @@
 import { ConcordatError, type Txid, toError, withCauses } from '../base/index.ts'
 import {
   type AmbientTransaction,
+  type AnyResource,
   ambientTransaction,
   atPlace,
   type Enlistable,
   neededSite,
   type RawUse,
-  type Resource,
   usualSite,
 } from '../databases/sql/index.ts'
 import type { ActiveTransaction } from './active-transaction.ts'
@@ -64,7 +64,7 @@ export class Ambient implements AmbientTransaction {
     const { transaction } = this
     if (transaction === undefined) return Promise.reject(new TransactionEndedError(this.txid))
     // `enlist` has an overload for each kind, and returns that kind's session.
-    return transaction.enlist(participant as Resource<Session>)
+    return transaction.enlist(participant as AnyResource<Session>)
   }
 
   started(resource: string): () => void {

@@ -10,7 +10,7 @@ import {
   type Txid,
   toError,
 } from '../base/index.ts'
-import type { Resource } from '../databases/sql/index.ts'
+import type { AnyResource } from '../databases/sql/index.ts'
 import { detached } from '../databases/sql/index.ts'
 import type { CoordinatorClient } from '../protocol/index.ts'
 import { tcpNetwork } from '../protocol/wire/index.ts'
@@ -84,7 +84,7 @@ export class Concordat {
   readonly #settings: Settings
   readonly #clock: Clock
   /** An embedded coordinator also names its databases. */
-  readonly #coordinators: CoordinatorClient & { readonly databases?: readonly Resource<unknown>[] }
+  readonly #coordinators: CoordinatorClient & { readonly databases?: readonly AnyResource<unknown>[] }
   readonly #deciding: DecisionClient | undefined
   readonly #background: Background
   readonly #unknownOutcomes: UnknownOutcomes
@@ -287,7 +287,7 @@ export class Concordat {
   }
 
   /** @internal See `uncommitted` in commit-order.ts. */
-  async uncommitted(txid: Txid, databases: readonly Resource<unknown>[]): Promise<readonly string[]> {
+  async uncommitted(txid: Txid, databases: readonly AnyResource<unknown>[]): Promise<readonly string[]> {
     if (this.#closing !== undefined) throw new ConcordatClosedError()
     const timeoutMs = DEFAULTS.outcomeTimeoutMs
     const clusterId = this.#clusterId ?? (await this.#askClusterId(timeoutMs, new AbortController().signal))

@@ -1,6 +1,6 @@
 import type { Txid } from '../base/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
-import type { IsolationLevel, Resource } from '../databases/sql/index.ts'
+import type { AnyResource, IsolationLevel } from '../databases/sql/index.ts'
 import type { ServiceBranch } from './branches/service-branch.ts'
 import type { AnswerHeaders } from './calls/answer-headers.ts'
 import type { CallOptions } from './calls/outgoing-calls.ts'
@@ -29,7 +29,7 @@ export interface Transaction {
    * @throws TooManyBranchesError for the 65th branch
    * @throws ResourceUnavailableError when the database accepts no session
    */
-  enlist<Session>(resource: Resource<Session>): Promise<Session>
+  enlist<Session>(resource: AnyResource<Session>): Promise<Session>
 
   /**
    * Opens a branch for one call to a service in another process. Send the branch's `headers()` with the call. When the callback has

@@ -5,9 +5,20 @@ import { program } from '../support/program.support.ts'
 
 const PLACES = [
   'concordat',
-  ...['postgres', 'mysql', 'participant', 'http', 'joining', 'kv', 'saga', 'messages', 'nestjs', 'testing', 'otel'].map(
-    (name) => `concordat/${name}`,
-  ),
+  ...[
+    'postgres',
+    'mysql',
+    'mongodb',
+    'participant',
+    'http',
+    'joining',
+    'kv',
+    'saga',
+    'messages',
+    'nestjs',
+    'testing',
+    'otel',
+  ].map((name) => `concordat/${name}`),
 ]
 
 /** What `code` prints in a CommonJS program. */

@@ -132,7 +132,12 @@ test.runIf(isLongRun)('both ways bring the same files', () => {
 test('the types are there for ES modules and for CommonJS', () => {
   const program = `import { Concordat, type Transaction } from 'concordat'
     import { kv } from 'concordat/kv'
+    import { mongodb } from 'concordat/mongodb'
+    import type { PostgresDatabase } from 'concordat/postgres'
     import { ReplicatedLog } from 'concordat/raft'
+    // Neither needs the types of MongoDB's driver, and a SQL database has no third kind.
+    export const wrap = mongodb
+    export const kindOf = (database: PostgresDatabase<unknown>): 'postgres' | 'mysql' => database.kind
     export const use = async (concordat: Concordat): Promise<string> =>
       await concordat.transaction(async (tx: Transaction) => tx.txid)
     // @ts-expect-error a name must be a text: so the types are real

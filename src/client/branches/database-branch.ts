@@ -1,5 +1,5 @@
 import { type BranchId, type Clock, parseGid, toError, withinTime } from '../../base/index.ts'
-import type { BranchSession, Evidence, PrepareResult, Resource } from '../../databases/sql/index.ts'
+import type { AnyResource, BranchSession, Evidence, PrepareResult } from '../../databases/sql/index.ts'
 import type { BranchRecord, Decision } from '../../protocol/index.ts'
 import type { OnePhaseResult, SessionBranch, WorkingBranch } from './session-branch.ts'
 
@@ -34,7 +34,7 @@ export type Finished =
 /** A branch in a database. The client prepares it, and commits or rolls it back as decided. */
 export class DatabaseBranch implements SessionBranch {
   readonly branchId: BranchId
-  readonly resource: Resource<unknown>
+  readonly resource: AnyResource<unknown>
   readonly opening: Promise<BranchSession<unknown>>
   /** Defined as soon as the branch is open. */
   session: BranchSession<unknown> | undefined
@@ -47,7 +47,7 @@ export class DatabaseBranch implements SessionBranch {
   /** The evidence that PREPARE returned, to find out the outcome later. */
   #evidence: string | undefined
 
-  constructor(branchId: BranchId, resource: Resource<unknown>, opening: Promise<BranchSession<unknown>>) {
+  constructor(branchId: BranchId, resource: AnyResource<unknown>, opening: Promise<BranchSession<unknown>>) {
     this.branchId = branchId
     this.resource = resource
     this.opening = opening

@@ -1,12 +1,12 @@
 import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
 import type { KeyValueStore } from '../../databases/kv/index.ts'
 import {
+  type AnyResource,
   type BranchIdentity,
   type Cancellation,
   detached,
   type IsolationLevel,
   LazyBeginOptions,
-  type Resource,
 } from '../../databases/sql/index.ts'
 import type { Service } from '../calls/service.ts'
 import { TransactionEndedError } from '../errors.ts'
@@ -16,7 +16,7 @@ import { ServiceBranch } from './service-branch.ts'
 import { StoreBranch } from './store-branch.ts'
 
 /** What an application can enlist. */
-export type Participant<Session> = Resource<Session> | Service | KeyValueStore
+export type Participant<Session> = AnyResource<Session> | Service | KeyValueStore
 
 /** A branch that the application opened with `enlist()`. */
 export type EnlistedBranch = DatabaseBranch | StoreBranch | ServiceBranch

@@ -17,7 +17,7 @@ import { StoreBranch } from '../branches/store-branch.ts'
 import { DecidingBranch } from '../deciding-database/deciding-branch.ts'
 import type { DecisionClient } from '../deciding-database/decision-client.ts'
 import { DEFAULTS } from '../defaults.ts'
-import { OutcomeUnknownError, RequestRefusedError } from '../errors.ts'
+import { OutcomeUnknownError, RequestRefusedError, UnsupportedTransactionError } from '../errors.ts'
 import { notAwaited } from '../not-awaited.ts'
 import { contextOf, type Tracing } from '../tracing.ts'
 import type { TxidSource } from '../txid-source.ts'
@@ -83,6 +83,7 @@ export class Committer {
     if (second === undefined && hasSession(only))
       return tracing.step('commit', txid, only.record.participant, () => this.#commitOnePhase(tx, only))
 
+    refuseUnpreparable(tx)
     this.#parts.isolationWarning.check(tx)
     if (deciding !== undefined) return this.#commitInDatabase(tx, deciding)
     if (!tx.isClaimed && !(await tx.unlessAborted(isReadOnly(tx)))) await tx.awaitClaim(this.#parts.decisionTimeoutMs)
@@ -300,6 +301,16 @@ export class Committer {
 
   #decisionWaitMs(tx: ActiveTransaction): number {
     return Math.ceil(Math.max(tx.remainingMs, this.#parts.decisionTimeoutMs))
+  }
+}
+
+/** @throws UnsupportedTransactionError if MongoDB is one of several participants, and does not decide */
+function refuseUnpreparable({ branches, decideIn }: ActiveTransaction): void {
+  for (const { resource } of databasesIn(branches)) {
+    if (resource.kind !== 'mongodb' || resource.name === decideIn) continue
+    throw new UnsupportedTransactionError(
+      `"${resource.name}" is a MongoDB, which can't prepare, so it shares a transaction only as the deciding database. Create the Concordat with the option decideIn set to it, or use a saga`,
+    )
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Txid } from '../../base/index.ts'
-import type { Resource } from '../../databases/sql/index.ts'
+import type { AnyResource } from '../../databases/sql/index.ts'
 import type { Reply } from '../../protocol/index.ts'
 import { CoordinatorUnavailableError, RequestRefusedError } from '../errors.ts'
 
@@ -10,7 +10,7 @@ import { CoordinatorUnavailableError, RequestRefusedError } from '../errors.ts'
 export async function uncommittedBy(
   reply: Reply,
   txid: Txid,
-  databases: readonly Resource<unknown>[],
+  databases: readonly AnyResource<unknown>[],
 ): Promise<readonly string[]> {
   if (reply.kind === 'outcome' && reply.uncommitted !== undefined) return reply.uncommitted
   if (reply.kind === 'outcome' && reply.outcome.kind === 'forgotten') return []

@@ -1,5 +1,5 @@
 import { type BranchId, type Clock, type Logger, type Txid, toError, warn } from '../../base/index.ts'
-import type { PreparedBranch, Resource } from '../../databases/sql/index.ts'
+import type { AnyResource, PreparedBranch } from '../../databases/sql/index.ts'
 import { untilOrphanMs } from '../../protocol/index.ts'
 import type { Decisions, Verdict } from './decisions.ts'
 import { DECIDING_CLUSTER } from './options.ts'
@@ -12,7 +12,7 @@ export const GRACE_MS = 500
 
 export interface BranchResolverParts {
   readonly decisions: Decisions
-  readonly resources: readonly Resource<unknown>[]
+  readonly resources: readonly AnyResource<unknown>[]
   readonly clock: Clock
   readonly logger: Logger
   readonly isClosed: () => boolean
@@ -46,7 +46,7 @@ export interface Scan {
 }
 
 interface Found extends PreparedBranch {
-  readonly resource: Resource<unknown>
+  readonly resource: AnyResource<unknown>
   readonly ageMs: number
 }
 
@@ -102,7 +102,7 @@ export class BranchResolver {
     }
   }
 
-  async #list(resource: Resource<unknown>): Promise<readonly Found[] | undefined> {
+  async #list(resource: AnyResource<unknown>): Promise<readonly Found[] | undefined> {
     const { clock, logger } = this.#parts
     try {
       const branches = await resource.inDoubt.list(DECIDING_CLUSTER)

@@ -1,5 +1,5 @@
 import { type Clock, type IssuerId, issuerOf, type Txid, txidTimeMs } from '../../base/index.ts'
-import type { DecisionStore, PreparedBranch, Resource } from '../../databases/sql/index.ts'
+import type { AnyResource, DecisionStore, PreparedBranch } from '../../databases/sql/index.ts'
 import { DECIDING_CLUSTER } from './options.ts'
 
 const BATCH_ROWS = 1_000
@@ -8,7 +8,7 @@ const CLAIMS_KEPT_TIMES = 24
 
 export interface CleanerParts {
   readonly store: DecisionStore
-  readonly resources: readonly Resource<unknown>[]
+  readonly resources: readonly AnyResource<unknown>[]
   readonly keepMs: number
   readonly clock: Clock
   readonly isClosed: () => boolean
@@ -84,7 +84,7 @@ export class Cleaner {
 
   async #list(): Promise<Listings> {
     const listings = new Map<string, readonly PreparedBranch[]>()
-    const list = async ({ name, inDoubt }: Resource<unknown>): Promise<void> => {
+    const list = async ({ name, inDoubt }: AnyResource<unknown>): Promise<void> => {
       const branches = await inDoubt.listOnPrimary?.(DECIDING_CLUSTER)
       if (branches !== undefined) listings.set(name, branches)
     }

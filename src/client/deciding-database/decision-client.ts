@@ -10,11 +10,11 @@ import {
   warn,
 } from '../../base/index.ts'
 import {
+  type AnyResource,
   type DecisionStore,
   DecisionTablesError,
   detached,
   HIDDEN_TIMELINE,
-  type Resource,
   type StoreState,
 } from '../../databases/sql/index.ts'
 import type {
@@ -82,7 +82,7 @@ export class DecisionClient implements CoordinatorClient {
     this.#unreserve = this.needsClaims ? resources.map((resource) => resource.reserveSession?.()) : []
   }
 
-  get databases(): readonly Resource<unknown>[] {
+  get databases(): readonly AnyResource<unknown>[] {
     return this.settings.resources
   }
 
@@ -172,7 +172,7 @@ export class DecisionClient implements CoordinatorClient {
   async #progress(txid: Txid): Promise<Reply> {
     const { resources } = this.settings
     const row = await this.#decisions.read(txid).catch((error) => this.#unlessOptional(error))
-    const isPreparedIn = async (resource: Resource<unknown> | undefined): Promise<boolean> =>
+    const isPreparedIn = async (resource: AnyResource<unknown> | undefined): Promise<boolean> =>
       resource === undefined || (await resource.inDoubt.list()).some((branch) => branch.txid === txid)
     // Without a row the caller searches its databases, because a fleet may have decided the transaction.
     if (row?.isCommitted !== true) return { kind: 'outcome', outcome: { kind: 'unknown' } }

@@ -1,5 +1,5 @@
 import { type ClusterId, InvalidOptionsError, option } from '../../base/index.ts'
-import { type Resource, tableOptions } from '../../databases/sql/index.ts'
+import { type AnyResource, tableOptions } from '../../databases/sql/index.ts'
 import { COMMON_OPTIONS, type CommonOptions, type Settings } from '../options.ts'
 
 /** The cluster id in the gids of this mode. All applications share it: claims tell their transactions apart. */
@@ -10,12 +10,12 @@ export const DEFAULT_DECISION_TABLE = 'concordat_decision'
 /** Options of a `Concordat` that keeps its decisions in one of the application's databases. */
 export interface DecidingDatabaseOptions extends CommonOptions {
   /** The deciding database. It commits its share of a transaction together with the decision, so it needs no PREPARE. */
-  readonly decideIn: Resource<unknown>
+  readonly decideIn: AnyResource<unknown>
   /**
    * All databases that transactions use, with or without `decideIn`. A name must mean the same database in every replica. With no
    * database besides `decideIn`, no decision tables are needed.
    */
-  readonly resources?: readonly Resource<unknown>[]
+  readonly resources?: readonly AnyResource<unknown>[]
   /** Whether to create missing decision tables. Otherwise run `concordat.schema` in a migration. Default false. */
   readonly create?: boolean
   /** The name of the decision table, with or without a schema. Two more begin with it. Default `concordat_decision`. */
@@ -30,9 +30,9 @@ export interface DecidingDatabaseOptions extends CommonOptions {
 }
 
 export interface DecidingSettings {
-  readonly decideIn: Resource<unknown>
+  readonly decideIn: AnyResource<unknown>
   /** Begins with `decideIn`. */
-  readonly resources: readonly Resource<unknown>[]
+  readonly resources: readonly AnyResource<unknown>[]
   readonly create: boolean
   readonly table: string
   readonly keepMs: number
@@ -40,12 +40,12 @@ export interface DecidingSettings {
 }
 
 const DATABASE = 'a database, as postgres(), mysql() or mongodb() returns it'
-const database = option.methods<Resource<unknown>>(DATABASE, ['begin'])
+const database = option.methods<AnyResource<unknown>>(DATABASE, ['begin'])
 
 const check = option.object({
   ...COMMON_OPTIONS,
   ...tableOptions(DEFAULT_DECISION_TABLE),
-  decideIn: option.methods<Resource<unknown>>(DATABASE, ['begin', 'decisionStore']),
+  decideIn: option.methods<AnyResource<unknown>>(DATABASE, ['begin', 'decisionStore']),
   resources: option.withDefault(option.rule<readonly unknown[]>('an array of databases', Array.isArray), []),
   keepMs: option.withDefault(option.milliseconds(1_000, 365 * 86_400_000), 3_600_000),
   synchronousFailover: option.withDefault(option.flag, false),

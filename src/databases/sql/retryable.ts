@@ -48,6 +48,9 @@ const DISCONNECTED = new Set(
  */
 const PRISMA = new Set(['P1001', 'P1002', 'P1008', 'P1017', 'P2024', 'P2034', 'P2037'])
 
+/** MongoDB's labels for a conflict, an election or a lost connection in a transaction, and for an overloaded server. */
+const MONGODB = new Set(['TransientTransactionError', 'RetryableError'])
+
 /** Messages for a failed or lost connection, from drivers that set no code. */
 const DISCONNECTED_MESSAGE =
   /connection (?:terminated|lost|ended)|(?:connection|client) (?:has encountered|was closed)|in closed state|timeout exceeded when trying to connect|query read timeout|timeout expired/i
@@ -62,6 +65,8 @@ interface Described {
   readonly errno?: unknown
   readonly message?: unknown
   readonly retryable?: unknown
+  /** MongoDB's. */
+  readonly errorLabels?: unknown
 }
 
 /**
@@ -102,10 +107,11 @@ export function databaseCodesOf(error: object): { readonly code: unknown; readon
 
 function isTransient(error: Described): boolean {
   const { code, errno } = databaseCodesOf(error)
-  const { name, sqlState, message } = error
+  const { name, sqlState, message, errorLabels } = error
   if (typeof errno === 'number' && NUMBERS.has(errno)) return true
   if (isTransientState(code) || isTransientState(sqlState)) return true
-  if (name === 'KnexTimeoutError') return true
+  if (name === 'KnexTimeoutError' || name === 'MongoServerSelectionError') return true
+  if (Array.isArray(errorLabels) && errorLabels.some((label) => MONGODB.has(label))) return true
   if (typeof code === 'string') return DISCONNECTED.has(code) || PRISMA.has(code)
   return typeof message === 'string' && DISCONNECTED_MESSAGE.test(message)
 }

@@ -69,6 +69,12 @@ function checkResources(resources: unknown): void {
       const rule = `a database with a unique name of 1 to ${JOINED_RESOURCE_CHARACTERS_MAX} characters of A-Z a-z 0-9 . _ -`
       throw new InvalidOptionsError(`resources[${index}]`, rule, name ?? resource)
     }
+    if (resource.kind === 'mongodb')
+      throw new InvalidOptionsError(
+        `resources[${index}]`,
+        'a SQL database, because a joined call must prepare',
+        'mongodb',
+      )
     names.add(name)
   }
 }

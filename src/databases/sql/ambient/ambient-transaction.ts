@@ -1,9 +1,9 @@
 import type { Txid } from '../../../base/index.ts'
-import type { Resource } from '../resource.ts'
+import type { AnyResource } from '../resource.ts'
 
 /** A participant with branches: a database, or a key-value store, whose `begin` returns the branch. */
 export type Enlistable<Session> =
-  | Resource<Session>
+  | AnyResource<Session>
   | { readonly kind: 'kv'; readonly name: string; readonly begin: (...args: never[]) => Promise<Session> }
 
 /** The running transaction, for plain calls of a resource anywhere in its callback. */

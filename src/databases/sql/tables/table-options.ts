@@ -1,12 +1,17 @@
-import { option } from '../../../base/index.ts'
-import type { Resource } from '../resource.ts'
+import { InvalidOptionsError, option } from '../../../base/index.ts'
+import type { AnyResource, Resource } from '../resource.ts'
 
 const TABLE = /^(?:[a-z_]\w{0,62}\.)?[a-z_]\w{0,47}$/i
 
-export const databaseOption: option.Check<Resource<unknown>> = option.methods(
-  'a database, as postgres() or mysql() returns it',
-  ['begin'],
-)
+const database = option.methods<AnyResource<unknown>>('a database, as postgres() or mysql() returns it', ['begin'])
+
+export const databaseOption: option.Check<Resource<unknown>> = (value, key) => {
+  const { kind } = database(value, key)
+  if (kind !== 'mongodb') return value as Resource<unknown>
+  const expected =
+    'a SQL database, as postgres() or mysql() returns it (it can share transactions with a deciding MongoDB)'
+  throw new InvalidOptionsError(key, expected, kind)
+}
 
 /** The options of sagas, outbox and inbox that say which tables they use. */
 export function tableOptions(usual: string): {

@@ -1,0 +1,2 @@
+export function fetchedMongodb(): string | undefined
+export function ensureMongodb(): void

@@ -1,0 +1,170 @@
+import { setImmediate } from 'node:timers/promises'
+import { deferred, type Gid, sleep, systemClock, waitAtMost } from '../../base/index.ts'
+import {
+  BranchAbortedError,
+  BranchEndedError,
+  BranchNotPreparableError,
+  BranchOutcomeUnknownError,
+  type BranchSession,
+  CALL_MS_MAX,
+  type CommitRow,
+  type InsertResult,
+  type PrepareResult,
+  type SettleResult,
+} from '../sql/index.ts'
+import type { CommandMonitor } from './command-monitor.ts'
+import { insertCommitRow } from './decision-collections.ts'
+import {
+  CODES,
+  codeOf,
+  commandsOf,
+  hasLabel,
+  type MongoClientShape,
+  type MongoSessionShape,
+  TRANSACTION,
+} from './driver.ts'
+import { guardedSession } from './guarded-session.ts'
+
+/** How long an abort waits for a running operation. Then it goes on in the background. */
+const ABORT_WAIT_MS = 500
+const COMMIT_RETRY_MS = 50
+/** Answers to commitTransaction that a committed transaction never gets, even if the command was repeated. */
+const ABORTED: ReadonlySet<number> = new Set([CODES.noSuchTransaction, CODES.writeConflict])
+
+/**
+ * A transaction in MongoDB. It can't be prepared, so it commits in one phase: alone, or with the commit row.
+ *
+ * The server aborts a transaction after most failed operations, but not after one that it never received. So any failed command poisons
+ * the branch.
+ */
+export class MongodbBranch<Session extends MongoSessionShape> implements BranchSession<Session> {
+  readonly gid: Gid
+  readonly session: Session
+  poisonedBy: Error | undefined
+  readonly #client: MongoClientShape<Session>
+  /** The driver's session itself, which only this class uses. */
+  readonly #own: Session
+  readonly #unwatch: () => void
+  /** The commands that have been sent and not answered. */
+  readonly #running = new Set<Promise<unknown>>()
+  #sealed: Promise<void> | undefined
+  #hasCommitRow = false
+  #hasEnded = false
+
+  constructor(gid: Gid, client: MongoClientShape<Session>, monitor: CommandMonitor) {
+    this.gid = gid
+    this.#client = client
+    this.#own = client.startSession()
+    this.#own.startTransaction(TRANSACTION)
+    this.session = guardedSession(this.#own, { admit: () => this.#admit(), poison: (error) => this.#poison(error) })
+    this.#unwatch = monitor.watch(this.#own, () => {
+      const answered = deferred<void>()
+      this.#running.add(answered.promise)
+      return (failure) => {
+        if (failure !== undefined) this.#poison(failure)
+        this.#running.delete(answered.promise)
+        answered.resolve()
+      }
+    })
+  }
+
+  get isBusy(): boolean {
+    return this.#running.size > 0
+  }
+
+  /** The driver sends an operation a few ticks after its call. One that was not awaited reaches `#admit` within this turn of the loop. */
+  seal(): void {
+    this.#sealed ??= setImmediate()
+  }
+
+  async prepare(): Promise<PrepareResult> {
+    await this.abort()
+    const what = 'MongoDB has no PREPARE. Make it the deciding database (option decideIn), or use a saga'
+    return { kind: 'abort', cause: new BranchNotPreparableError(this.gid, what) }
+  }
+
+  async insertCommitRow(table: string, row: CommitRow): Promise<InsertResult> {
+    await this.#settled()
+    const obstacle = this.#hasEnded ? new BranchEndedError(this.gid) : this.#obstacle()
+    if (obstacle !== undefined) throw obstacle
+    this.#hasCommitRow = true
+    return insertCommitRow(commandsOf(this.#client, this.#own), table, row)
+  }
+
+  async commitOnePhase(waitMs = CALL_MS_MAX): Promise<void> {
+    if (this.#hasEnded) throw new BranchEndedError(this.gid)
+    this.#hasEnded = true
+    try {
+      await this.#settled()
+      const cause = this.#obstacle()
+      if (cause !== undefined) throw new BranchAbortedError(this.gid, { cause })
+      // A failed commitTransaction is no failure of the work: it may be repeated.
+      this.#unwatch()
+      await this.#commit(systemClock.monotonicMs() + waitMs)
+    } finally {
+      await this.#release()
+    }
+  }
+
+  commit(): Promise<SettleResult> {
+    return Promise.reject(new BranchEndedError(this.gid))
+  }
+
+  async abort(): Promise<SettleResult> {
+    if (!this.#hasEnded) {
+      this.#hasEnded = true
+      // Until the first command is answered, the driver would send no abortTransaction, and the server would keep the locks.
+      const released = this.#settled().then(() => this.#release())
+      await waitAtMost(systemClock, this.isBusy ? ABORT_WAIT_MS : CALL_MS_MAX, released)
+    }
+    return { kind: 'done' }
+  }
+
+  async handOver(): Promise<void> {
+    await this.abort()
+  }
+
+  /** The server answers a repeated commitTransaction with the result of the first, also after an election. */
+  async #commit(dueMs: number): Promise<void> {
+    for (;;) {
+      try {
+        await this.#own.commitTransaction()
+        return
+      } catch (cause) {
+        // The label is set only if a majority confirms the abort. Other databases wait for an inquiry, which also checks the history (P9).
+        const isAborted = ABORTED.has(codeOf(cause)) && hasLabel(cause, 'TransientTransactionError')
+        if (isAborted && !this.#hasCommitRow) throw new BranchAbortedError(this.gid, { cause })
+        const mayRepeat = hasLabel(cause, 'UnknownTransactionCommitResult') && systemClock.monotonicMs() < dueMs
+        if (!mayRepeat) throw new BranchOutcomeUnknownError(this.gid, { cause })
+      }
+      await sleep(systemClock, COMMIT_RETRY_MS)
+    }
+  }
+
+  /** Resolves when no command of the application runs, or can be sent. */
+  async #settled(): Promise<void> {
+    this.seal()
+    await this.#sealed
+    await Promise.all(this.#running)
+  }
+
+  /** Why the branch can't commit. `client.close()` aborts the transactions of all sessions. */
+  #obstacle(): Error | undefined {
+    return this.poisonedBy ?? (this.#own.inTransaction() ? undefined : new Error('the MongoClient was closed'))
+  }
+
+  #release(): Promise<void> {
+    this.#unwatch()
+    return this.#own.endSession().catch(() => {})
+  }
+
+  #admit(): void {
+    if (this.#sealed === undefined) return
+    this.#poison(new Error('an operation was about to be sent when the callback returned; await every operation'))
+    throw new BranchEndedError(this.gid)
+  }
+
+  #poison(error: Error): void {
+    this.poisonedBy ??= error
+  }
+}

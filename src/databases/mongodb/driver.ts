@@ -1,0 +1,79 @@
+/** The part of the driver's `ClientSession` that this adapter uses. */
+export interface MongoSessionShape {
+  readonly id: object | undefined
+  inTransaction(): boolean
+  startTransaction(options?: object): void
+  commitTransaction(): Promise<unknown>
+  /** Aborts an open transaction. */
+  endSession(): Promise<void>
+}
+
+/** The part of the driver's `MongoClient` that this adapter uses. */
+export interface MongoClientShape<Session extends MongoSessionShape = MongoSessionShape> {
+  readonly options: { readonly monitorCommands: boolean }
+  startSession(): Session
+  db(name?: string): { readonly databaseName: string; command(command: object, options?: object): Promise<object> }
+  on(event: 'commandStarted' | 'commandSucceeded' | 'commandFailed', listener: (event: never) => void): unknown
+}
+
+export type Document = Readonly<Record<string, unknown>>
+
+/** Sends a command to the primary. @throws the driver's error, or the first write error */
+export type Command = (database: string, command: Document) => Promise<Document>
+
+/** Whatever the client's defaults are, a commit must survive a crash and an election (P3). */
+export const TRANSACTION = {
+  readPreference: 'primary',
+  readConcern: { level: 'majority' },
+  writeConcern: { w: 'majority', journal: true },
+} as const
+
+/** The same, for replies. */
+const COMMAND = { readPreference: 'primary', promoteLongs: true, promoteValues: true, useBigInt64: false, raw: false }
+
+export const CODES = {
+  unauthorized: 13,
+  authenticationFailed: 18,
+  namespaceExists: 48,
+  writeConflict: 112,
+  noSuchTransaction: 251,
+  duplicateKey: 11_000,
+} as const
+
+export function commandIn(client: MongoClientShape, session?: MongoSessionShape): Command {
+  return async (database, command) => {
+    const reply = (await client.db(database).command(command, { ...COMMAND, session })) as Document
+    const failure = writeErrorOf(reply)
+    if (failure !== undefined) throw failure
+    return reply
+  }
+}
+
+export interface Commands {
+  /** In the session's transaction. */
+  readonly command: Command
+  /** For `hello`, which a transaction refuses. */
+  readonly outside: Command
+}
+
+export function commandsOf(client: MongoClientShape, session: MongoSessionShape): Commands {
+  return { command: commandIn(client, session), outside: commandIn(client) }
+}
+
+/** A write command succeeds even if its writes fail. */
+export function writeErrorOf(reply: Document): Error | undefined {
+  const [first] = (reply.writeErrors ?? []) as readonly Document[]
+  if (first !== undefined) return Object.assign(new Error(String(first.errmsg)), { code: Number(first.code) })
+  return Number(reply.nErrors) > 0 ? new Error('a write of bulkWrite failed') : undefined
+}
+
+export function codeOf(error: unknown): number {
+  return Number((error as { code?: unknown } | undefined)?.code)
+}
+
+export function hasLabel(
+  error: unknown,
+  label: 'TransientTransactionError' | 'UnknownTransactionCommitResult',
+): boolean {
+  return (error as { errorLabels?: readonly string[] } | undefined)?.errorLabels?.includes(label) === true
+}

@@ -1,0 +1,44 @@
+import { BranchStatementRefusedError } from '../sql/index.ts'
+import type { MongoSessionShape } from './driver.ts'
+
+export interface SessionGuard {
+  /** Called before each operation, and again just before its command is sent. @throws if the branch accepts no more */
+  admit(): void
+  poison(error: Error): void
+}
+
+/** They would begin or end the transaction. `await using` calls `endSession`. */
+const REFUSED: ReadonlySet<PropertyKey> = new Set([
+  'commitTransaction',
+  'abortTransaction',
+  'withTransaction',
+  'endSession',
+])
+
+/**
+ * The session as the application and the driver see it.
+ *
+ * The driver asks `inTransaction()` for each command, and sends it outside of the transaction if the answer is no. So that method throws
+ * instead, and work that was not awaited can't commit by itself.
+ */
+export function guardedSession<Session extends MongoSessionShape>(session: Session, guard: SessionGuard): Session {
+  const refusal = (method: PropertyKey): Error => {
+    const error = new BranchStatementRefusedError(`session.${String(method)}()`)
+    guard.poison(error)
+    return error
+  }
+  const inTransaction = (): boolean => {
+    guard.admit()
+    return session.inTransaction()
+  }
+  const startTransaction = (): never => {
+    throw refusal('startTransaction')
+  }
+  return new Proxy(session, {
+    get(target, key, receiver) {
+      if (key === 'inTransaction') return inTransaction
+      if (key === 'startTransaction') return startTransaction
+      return REFUSED.has(key) ? () => Promise.reject(refusal(key)) : Reflect.get(target, key, receiver)
+    },
+  })
+}

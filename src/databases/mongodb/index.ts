@@ -1,0 +1,4 @@
+/** MongoDB as the deciding database. */
+
+export type { MongoClientShape, MongoSessionShape } from './driver.ts'
+export { type MongodbDatabase, type MongodbOptions, mongodb } from './mongodb.ts'
