@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url'
-import { defineConfig } from 'vitest/config'
+import { configDefaults, defineConfig } from 'vitest/config'
 import { fetchedEtcd } from './scripts/lib/etcd.mjs'
 import { fetchedMongodb } from './scripts/lib/mongodb.mjs'
 import { fetchedMysql } from './scripts/lib/mysql.mjs'
@@ -28,6 +28,21 @@ const NODE_20_FLAGS = [
   '--no-flush-bytecode',
 ]
 
+/** Whole files that `npm test` has no time for. Unit tests or the simulator cover their subjects too. */
+const LONG_RUN_ONLY = [
+  'lab/sim/saga/application-code.test.ts',
+  'src/consensus/replicated-log/divergence.test.ts',
+  'test/bad-input/directories.test.ts',
+  'test/cli/saga-check.test.ts',
+  'test/etcd/decisions.test.ts',
+  'test/faults/one-way-partition.test.ts',
+  'test/gateway/console.test.ts',
+  'test/joining/key-value.test.ts',
+  'test/operating/metrics.test.ts',
+  'test/participants/key-value.test.ts',
+  'test/sagas/killed-processes.test.ts',
+]
+
 export default defineConfig({
   resolve: {
     // Examples import the package by its name, as its users do; tests that load them want what is here now.
@@ -53,6 +68,7 @@ export default defineConfig({
     server: { deps: { external: usesPostgresJs4 ? [] : [LOADED_BY_NODE] } },
     setupFiles: ['test/support/strip-types.support.ts', 'test/support/each-file.support.ts'],
     include: ['{src,lab,test}/**/*.test.ts'],
+    exclude: [...configDefaults.exclude, ...(process.env.CONCORDAT_TESTS === 'long' ? [] : LONG_RUN_ONLY)],
     // Limits for what hangs, not for what is slow: the machine may have other work. So no test sets a shorter one.
     // In the long run, one test may simulate hundreds of seeds.
     testTimeout: process.env.CONCORDAT_TESTS === 'long' ? 3_600_000 : 900_000,
