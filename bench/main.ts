@@ -66,7 +66,7 @@ Without a name all run but \`sagas\` and \`peers\`, which install others: they n
   --transactions <n>   of the memory and restart benchmarks (1000000)
   --kills <n>          of the failover, logs and in-doubt benchmarks (${KILLS})
   --json               figures as one line of JSON instead of tables
-  --write              put the tables into docs/performance.md
+  --write              put the tables into docs/reference/benchmarks.md
   --profile <dir>      CPU profiles of the measured processes go there
 
 Data lies in the system's temporary directory; set TMPDIR to measure another disk.`

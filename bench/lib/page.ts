@@ -2,9 +2,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from './built.ts'
 
-const PAGE = join(root, 'docs/performance.md')
+const PAGE = join(root, 'docs/reference/benchmarks.md')
 
-/** Replaces the generated section `name` of docs/performance.md. @throws Error when the page lacks its marks */
+/** Replaces the generated section `name` of docs/reference/benchmarks.md. @throws Error when the page lacks its marks */
 export function writeSection(name: string, text: string): void {
   const page = readFileSync(PAGE, 'utf8')
   const [open, close] = [`<!-- bench:${name} -->`, `<!-- /bench:${name} -->`]

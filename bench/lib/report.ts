@@ -3,7 +3,7 @@ import type { Median } from './statistics.ts'
 
 /** What one benchmark found. */
 export interface Report {
-  /** Markdown: it is printed, and goes into docs/performance.md. */
+  /** Markdown: it is printed, and goes into docs/reference/benchmarks.md. */
   readonly text: string
   /** The same for machines. */
   readonly figures: object

@@ -17,7 +17,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No coordinator decides, so transactions over several databases wait
-          description: Start the coordinators that are down. With a majority lost for good, follow docs/incidents.md.
+          description: Start the coordinators that are down. With a majority lost for good, follow docs/operating/incidents.md.
       - alert: ConcordatBranchInDoubt
         expr: |
           max by (job, participant) (concordat_oldest_in_doubt_seconds) > 60
@@ -39,7 +39,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A prepared branch in {{ $labels.participant }} belongs to no reachable log, and only an operator can end it
-          description: '`concordat in-doubt` shows it. Follow "Orphaned branches" in docs/incidents.md.'
+          description: '`concordat in-doubt` shows it. Follow "Orphaned branches" in docs/operating/incidents.md.'
       - alert: ConcordatHalfDone
         expr: |
           max by (job) (concordat_findings_unacknowledged) > 0
@@ -83,7 +83,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The loss of one more coordinator stops all decisions
-          description: Start the one that is down, or replace it (docs/operating.md).
+          description: Start the one that is down, or replace it (docs/operating/deploy.md).
       - alert: ConcordatDiskLow
         expr: |
           max by (job, instance) (concordat_disk_low) == 1

@@ -1,4 +1,4 @@
-# Alerts for the gauges of examples/sagas/metrics.mjs; docs/sagas.md says what the states mean.
+# Alerts for the gauges of examples/sagas/metrics.mjs; docs/guides/sagas.md says what the states mean.
 #
 # The gauges vanish when the application is down or can't read its journal. Then a firing alert keeps its last value.
 groups:

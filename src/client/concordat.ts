@@ -182,7 +182,7 @@ export class Concordat {
    * the transaction, such as e-mails, then happen again.
    *
    * In the callback, and in all functions that it calls and awaits, plain calls of a resource (`flights.query()`, or an ORM over
-   * `flights.pool`) are part of the transaction; see docs/transactions.md.
+   * `flights.pool`) are part of the transaction; see docs/guides/transactions.md.
    *
    * @throws TransactionAbortedError when the transaction could not commit: everything was rolled back
    * @throws OutcomeUnknownError when no coordinator knows the outcome yet; ask `outcome(txid)`

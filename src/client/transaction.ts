@@ -50,7 +50,7 @@ export interface Transaction {
   enlist(store: KeyValueStore): Promise<KeyValueBranch>
 
   /**
-   * Calls a service that joins the transaction (docs/services.md). It works as `fetch` does, adds the header `concordat-tx`, and does not
+   * Calls a service that joins the transaction (docs/guides/services.md). It works as `fetch` does, adds the header `concordat-tx`, and does not
    * follow redirects. The service's work commits or aborts with this transaction. If the call fails, or its answer has no report of the
    * service's branches, the transaction aborts, even if the callback goes on, unless the call is `optional`.
    *
@@ -97,7 +97,7 @@ export interface TransactionOptions {
   /**
    * The isolation level for all databases, or one for each database's name. Default: the database's own. Key-value stores are always
    * serializable; services use the level of their own databases. A level holds inside each database, not across them: see
-   * docs/isolation.md.
+   * docs/concepts/isolation.md.
    *
    * @example
    * await concordat.transaction({ isolation: 'repeatable read', attempts: 5 }, async () => { … })

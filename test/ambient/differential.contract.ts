@@ -128,7 +128,7 @@ type Step = { readonly style: string; readonly text: string; readonly values: re
 
 /**
  * Statements on one connection, of which only some are awaited before the next one is made. They stay within what
- * docs/transactions.md promises: a statement fails only in a nested transaction, which then rolls back.
+ * docs/guides/transactions.md promises: a statement fails only in a nested transaction, which then rolls back.
  */
 function generate(prng: Prng, { isMysql, styles, controlStyles }: Driver<never>): readonly Step[] {
   const steps: Step[] = []

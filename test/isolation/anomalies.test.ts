@@ -15,7 +15,7 @@ import { ALL_PAIRS, type Claim, CREATE_GUARDS, claims, guardStatement, type Pair
 import { SCENARIOS, type Scenario } from './scenarios.support.ts'
 import { Schedule, type Setting } from './schedule.support.ts'
 
-// The table of docs/isolation.md, in both directions: a scenario shows each `yes`, and none shows a `no`.
+// The table of docs/concepts/isolation.md, in both directions: a scenario shows each `yes`, and none shows a `no`.
 
 const QUICK = [
   /^PostgreSQL,PostgreSQL serializable: (G-single|G2-item|P4)$/,

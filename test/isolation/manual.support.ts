@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs'
 import { ISOLATION_LEVELS, type IsolationLevel } from '../../src/databases/sql/index.ts'
 import type { Product } from './database.support.ts'
 
-// What docs/isolation.md claims.
+// What docs/concepts/isolation.md claims.
 
-const PAGE = readFileSync(new URL('../../docs/isolation.md', import.meta.url), 'utf8')
+const PAGE = readFileSync(new URL('../../docs/concepts/isolation.md', import.meta.url), 'utf8')
 
 export type Pair = readonly [Product, Product]
 

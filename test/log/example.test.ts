@@ -10,7 +10,7 @@ import { LockService } from './lock-service.support.ts'
 const NODES = [1, 2, 3]
 
 test('the manual shows the example as it is', () => {
-  const [page, example] = ['docs/raft.md', 'examples/raft/locks.mjs'].map((path) =>
+  const [page, example] = ['docs/guides/replicated-log.md', 'examples/raft/locks.mjs'].map((path) =>
     readFileSync(join(root, path), 'utf8'),
   )
   expect(page).toContain(example)

@@ -32,7 +32,7 @@ tests:
           - exp_labels: { job: trips, severity: critical }
             exp_annotations:
               summary: No coordinator decides, so transactions over several databases wait
-              description: Start the coordinators that are down. With a majority lost for good, follow docs/incidents.md.
+              description: Start the coordinators that are down. With a majority lost for good, follow docs/operating/incidents.md.
       - eval_time: 10m
         alertname: ConcordatBranchInDoubt
         exp_alerts:
@@ -46,7 +46,7 @@ tests:
           - exp_labels: { job: trips, participant: hotels, severity: critical }
             exp_annotations:
               summary: A prepared branch in hotels belongs to no reachable log, and only an operator can end it
-              description: '`concordat in-doubt` shows it. Follow "Orphaned branches" in docs/incidents.md.'
+              description: '`concordat in-doubt` shows it. Follow "Orphaned branches" in docs/operating/incidents.md.'
       - eval_time: 10m
         alertname: ConcordatHalfDone
         exp_alerts:
@@ -74,7 +74,7 @@ tests:
           - exp_labels: { job: trips, severity: warning }
             exp_annotations:
               summary: The loss of one more coordinator stops all decisions
-              description: Start the one that is down, or replace it (docs/operating.md).
+              description: Start the one that is down, or replace it (docs/operating/deploy.md).
       - eval_time: 10m
         alertname: ConcordatDiskLow
         exp_alerts:

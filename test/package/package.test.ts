@@ -102,7 +102,7 @@ test('the installed coordinator serves metrics without any optional package', as
 })
 
 test('the package has the manual that messages name', () => {
-  expect(filesOf(fromFile)).toContain('docs/incidents.md')
+  expect(filesOf(fromFile)).toContain('docs/operating/incidents.md')
 })
 
 test('a bundler is told to leave the optional peers alone, because an application may not have them', () => {

@@ -10,8 +10,8 @@ import { until } from '../support/waiting.support.ts'
 
 const EXAMPLES = join(root, 'examples/services')
 
-test.each(['payments-postgres.mjs', 'booking.mjs'])('docs/services.md shows %s as it is', (file) => {
-  const page = readFileSync(join(root, 'docs/services.md'), 'utf8')
+test.each(['payments-postgres.mjs', 'booking.mjs'])('docs/guides/services.md shows %s as it is', (file) => {
+  const page = readFileSync(join(root, 'docs/guides/services.md'), 'utf8')
   expect(page).toContain(readFileSync(join(EXAMPLES, file), 'utf8'))
 })
 

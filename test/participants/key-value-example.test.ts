@@ -11,8 +11,8 @@ import { until } from '../support/waiting.support.ts'
 
 const EXAMPLES = join(root, 'examples/key-value')
 
-test.each(['accounts.yaml', 'payment.mjs'])('docs/key-value.md shows %s as it is', (file) => {
-  const page = readFileSync(join(root, 'docs/key-value.md'), 'utf8')
+test.each(['accounts.yaml', 'payment.mjs'])('docs/guides/key-value.md shows %s as it is', (file) => {
+  const page = readFileSync(join(root, 'docs/guides/key-value.md'), 'utf8')
   expect(page).toContain(readFileSync(join(EXAMPLES, file), 'utf8'))
 })
 

@@ -35,7 +35,7 @@ const LOOK_MS = 15
 
 /**
  * The service's own database, which all its instances share: balances, and the pending changes of each gid. Every
- * change is durable at once, as docs/services.md requires. Rows are locked until the end of the branch.
+ * change is durable at once, as docs/guides/services.md requires. Rows are locked until the end of the branch.
  */
 export class ServiceDatabase {
   readonly #name: string

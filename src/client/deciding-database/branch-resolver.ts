@@ -156,7 +156,7 @@ export class BranchResolver {
       const needsOperator = reason === 'otherHistory' || (reason === 'foreign' && untilOrphanMs(sighting) === 0)
       if (!needsOperator || this.#reported.has(txid)) continue
       this.#reported.add(txid)
-      const message = `transaction ${txid} is prepared in "${resource}" and keeps its locks until an operator ends it: ${WHY[reason]}. See docs/deciding-database.md`
+      const message = `transaction ${txid} is prepared in "${resource}" and keeps its locks until an operator ends it: ${WHY[reason]}. See docs/guides/deciding-database.md`
       warn(logger, { txid, resource, reason }, message)
     }
   }

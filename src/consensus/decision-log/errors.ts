@@ -62,7 +62,7 @@ export class FleetSplitError extends ConcordatError {
   constructor(self: number, other: number) {
     super(
       `node ${self} has a log of its own, and node ${other} began another one without it. Both would decide, so node ${self} stops. ` +
-        'Keep all data directories, and follow "Two logs" in docs/incidents.md',
+        'Keep all data directories, and follow "Two logs" in docs/operating/incidents.md',
     )
   }
 }

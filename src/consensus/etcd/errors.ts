@@ -26,7 +26,7 @@ export class EtcdLogRolledBackError extends ConcordatError {
     super(
       `the decision log under ${prefix} in etcd was rolled back: ${reason}. etcd was probably restored, and decisions ` +
         'may be missing. The rollback is recorded in etcd, so that the leader sets the guard. Restart this coordinator, ' +
-        'then see docs/incidents.md#the-guard.',
+        'then see docs/operating/incidents.md#the-guard.',
     )
   }
 }

@@ -48,6 +48,6 @@ export async function guardRollback(
   if (leadership.isOver) return
   logger.error(
     { term: leadership.term },
-    `the log in etcd was rolled back (${reason}), so decisions may be missing. The guard is now set: earlier transactions that the log does not know are left to an operator. Run concordat in-doubt, and see docs/incidents.md#the-guard`,
+    `the log in etcd was rolled back (${reason}), so decisions may be missing. The guard is now set: earlier transactions that the log does not know are left to an operator. Run concordat in-doubt, and see docs/operating/incidents.md#the-guard`,
   )
 }

@@ -70,7 +70,7 @@ export class LockWaitClient {
       this.#retryAtMs.set(name, this.#parts.clock.monotonicMs() + RETRY_MS)
       this.#parts.logger.warn(
         { resource: name, err: toError(thrown) },
-        'could not read the lock waits of this database, so deadlocks that involve it are not detected for now; see docs/transactions.md',
+        'could not read the lock waits of this database, so deadlocks that involve it are not detected for now; see docs/guides/transactions.md',
       )
       return undefined
     }
@@ -84,7 +84,7 @@ export class LockWaitClient {
     lockWaits.cancel(wait).catch((thrown) => {
       this.#parts.logger.warn(
         { resource: name, txid, err: toError(thrown) },
-        'could not cancel the statement of a deadlock victim; it keeps its locks until the statement ends; see docs/transactions.md',
+        'could not cancel the statement of a deadlock victim; it keeps its locks until the statement ends; see docs/guides/transactions.md',
       )
     })
   }

@@ -59,7 +59,7 @@ const SILENCE_MS = 15_000
 const ASKED_MAX = 1_000
 
 const ADVICE =
-  'No coordinator here ends such a branch, because its decision may be in another log: one that was lost, or one that does not run. It keeps its locks until that log returns or an operator ends it: see "Orphaned branches" in docs/incidents.md'
+  'No coordinator here ends such a branch, because its decision may be in another log: one that was lost, or one that does not run. It keeps its locks until that log returns or an operator ends it: see "Orphaned branches" in docs/operating/incidents.md'
 
 /** Counts the orphans that a leader finds, and warns about them (P9). */
 export class Orphans {

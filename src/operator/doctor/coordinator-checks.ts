@@ -52,7 +52,7 @@ export function checkReached(answer: CoordinatorAnswer, cluster: string): Findin
 }
 
 const NO_ANSWER_ADVICE =
-  'Check that it runs, that no firewall blocks its port, and that its certificates are accepted. If it is lost for good, replace it: docs/operating.md.'
+  'Check that it runs, that no firewall blocks its port, and that its certificates are accepted. If it is lost for good, replace it: docs/operating/deploy.md.'
 
 /** The coordinator read its clock between `askedMs` and `answeredMs`; only what is outside of that span is skew. */
 function checkClock({ askedMs, answeredMs }: CoordinatorAnswer, { wallMs }: NodeStatus, findings: Findings): void {
@@ -100,7 +100,7 @@ function checkLog({ log }: NodeStatus, findings: Findings): void {
     findings.error(
       'diskFull',
       'Its disk is full except for the space reserved for decisions, so it refuses new transactions.',
-      'Free disk space: docs/incidents.md.',
+      'Free disk space: docs/operating/incidents.md.',
     )
 }
 
@@ -111,7 +111,7 @@ function checkDatabases({ resources, serving }: NodeStatus, findings: Findings):
       findings.error(
         'databaseError',
         `It can’t use ${name}: ${error}`,
-        'Follow the advice for that database or service, if this report has one. Otherwise check the network between the coordinator and it. If a decision is not acknowledged: docs/incidents.md.',
+        'Follow the advice for that database or service, if this report has one. Otherwise check the network between the coordinator and it. If a decision is not acknowledged: docs/operating/incidents.md.',
       )
     else if (serving && oldestMs !== undefined && oldestMs > DOUBT_WARNING_MS)
       findings.warning(

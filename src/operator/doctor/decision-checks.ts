@@ -10,7 +10,7 @@ const OLDEST_ROWS = 10_000
 const NAMED_MAX = 5
 const LONG_MS = 60_000
 
-const OPERATING = 'Follow "Operating" in docs/deciding-database.md.'
+const OPERATING = 'Follow "Operating" in docs/guides/deciding-database.md.'
 
 /** Checks the decision tables, the prepared branches and the witness rows. */
 export async function checkDecisions(deployment: Deployment): Promise<readonly Finding[]> {

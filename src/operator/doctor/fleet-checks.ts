@@ -18,7 +18,7 @@ export function checkFleetAnswers(answers: readonly CoordinatorAnswer[], config:
     findings.error(
       'noQuorum',
       'No coordinator answers, so nothing can be decided.',
-      'Start the coordinators. If they are lost: docs/incidents.md.',
+      'Start the coordinators. If they are lost: docs/operating/incidents.md.',
     )
     return findings.found
   }
@@ -57,16 +57,16 @@ function checkQuorum(present: readonly NodeStatus[], findings: Findings): void {
     findings.error(
       'noQuorum',
       `${what}: nothing can be decided.`,
-      'Start the other voters. If a majority is lost for good: docs/incidents.md.',
+      'Start the other voters. If a majority is lost for good: docs/operating/incidents.md.',
     )
   else if (answering < voters.length)
     findings.warning(
       'votersMissing',
       `${what}: ${answering === majority ? 'if one more fails, nothing can be decided' : 'the fleet tolerates fewer failures than it should'}.`,
-      'Start the missing voters, or replace them: docs/operating.md.',
+      'Start the missing voters, or replace them: docs/operating/deploy.md.',
     )
   else if (voters.length < 3)
-    findings.warning('noSpareVoter', `${what}: if one fails, nothing can be decided.`, 'Run three: docs/operating.md.')
+    findings.warning('noSpareVoter', `${what}: if one fails, nothing can be decided.`, 'Run three: docs/operating/deploy.md.')
   else findings.ok('quorum', `${what}.`)
   if (voters.length >= 4 && voters.length % 2 === 0)
     findings.warning(
@@ -178,7 +178,7 @@ function checkOneLog(present: readonly NodeStatus[], latest: NodeStatus, finding
     findings.error(
       'twoLogs',
       `The coordinators keep different logs: ${identified.map(({ node, logId }) => `node ${node} has ${logId}`).join(', ')}.`,
-      'See "Two logs" in docs/incidents.md.',
+      'See "Two logs" in docs/operating/incidents.md.',
     )
   else if (latest.serving && latest.logId === null)
     findings.warning(
@@ -201,7 +201,7 @@ function checkOperatorAttention({ transactions, guard }: NodeStatus, findings: F
     findings.warning(
       'settlements',
       `${settlements === 1 ? 'A manual override' : `${settlements} manual overrides`} went against the decision, or the result is unknown, and no operator has acknowledged that.`,
-      'To list them: concordat in-doubt. How to handle them: docs/incidents.md.',
+      'To list them: concordat in-doubt. How to handle them: docs/operating/incidents.md.',
     )
   if (guard !== undefined)
     findings.warning(

@@ -11,7 +11,7 @@ const LISTED_MAX = 1_000
 const NAMED_MAX = 5
 
 const ADVICE =
-  'If the log that it was begun against still exists, start its coordinator. Otherwise follow "Orphaned branches" in docs/incidents.md.'
+  'If the log that it was begun against still exists, start its coordinator. Otherwise follow "Orphaned branches" in docs/operating/incidents.md.'
 
 /**
  * Looks for prepared branches that no reachable log owns. It reads the databases itself, so it works without a fleet.
@@ -46,7 +46,7 @@ export async function checkOrphans(
     findings.warning(
       'orphans',
       `Prepared branches that only an operator can end: ${total}.`,
-      'To list them: concordat in-doubt. Then follow "Orphaned branches" in docs/incidents.md.',
+      'To list them: concordat in-doubt. Then follow "Orphaned branches" in docs/operating/incidents.md.',
     )
   return findings.found
 }

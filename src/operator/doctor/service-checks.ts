@@ -41,7 +41,7 @@ function checkAnswer({ label, url, due, error }: ServiceAnswer): readonly Findin
     findings.error(
       'serviceNoAnswer',
       `${url}: ${error}. Transactions that need its vote abort at their deadline.`,
-      'Check that it runs, that the URL is right, that it has the same cluster, name and secret or token, and that the clocks agree. See docs/services.md.',
+      'Check that it runs, that the URL is right, that it has the same cluster, name and secret or token, and that the clocks agree. See docs/guides/services.md.',
     )
   else if (due === 0) findings.ok('serviceAnswers', `It answers at ${url}, and no branch waits to be settled.`)
   else

@@ -36,7 +36,7 @@ async function answers(probe: ServiceProbe, must: CheckRule): Promise<void> {
 }
 
 const CREDENTIALS_ADVICE =
-  'Check the credentials before anything else, and answer 401 if they are wrong. How requests are signed: docs/services.md.'
+  'Check the credentials before anything else, and answer 401 if they are wrong. How requests are signed: docs/guides/services.md.'
 /** Twice the allowed age of a signature. */
 const CLOCK_OFFSET_MS = 600_000
 

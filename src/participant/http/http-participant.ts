@@ -113,7 +113,7 @@ export class HttpParticipant<Sql = undefined> extends ServiceInstance<Sql> {
 
 /**
  * Makes a service take part in transactions. The coordinators call it at the URL in their configuration; it opens no
- * connections to them. docs/services.md lists the rules for the handlers.
+ * connections to them. docs/guides/services.md lists the rules for the handlers.
  *
  * @param seams only for the simulator
  * @throws InvalidOptionsError; WalLockedError while another process uses the journal; WalIdentityError if it belongs to

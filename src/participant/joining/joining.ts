@@ -153,7 +153,7 @@ const CLOSE_POLL_MS = 20
 /**
  * Lets a service join the transactions of its callers: the handler of a call with the header `concordat-tx` runs inside
  * the caller's transaction, and its work in these databases commits or aborts with it. The process needs no port for
- * the coordinators and stores nothing on disk. See docs/services.md.
+ * the coordinators and stores nothing on disk. See docs/guides/services.md.
  *
  * @param seams only for the simulator
  * @throws InvalidOptionsError, MalformedIdError

@@ -34,7 +34,7 @@ export class Participant<Sql = undefined> extends ServiceInstance<Sql> {
 
 /**
  * Makes a service take part in transactions. It connects to the coordinators and needs no open port. Any number of
- * instances can share a name, each with its own journal or all with one in the service's database. docs/services.md
+ * instances can share a name, each with its own journal or all with one in the service's database. docs/guides/services.md
  * lists the rules for the handlers.
  *
  * @param seams only for the simulator

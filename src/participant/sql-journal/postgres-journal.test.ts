@@ -130,8 +130,8 @@ describe('a journal in PostgreSQL', () => {
     })
   })
 
-  test('docs/services.md shows the statements as they are', () => {
-    const page = readFileSync(new URL('../../../docs/services.md', import.meta.url), 'utf8')
+  test('docs/guides/services.md shows the statements as they are', () => {
+    const page = readFileSync(new URL('../../../docs/guides/services.md', import.meta.url), 'utf8')
     expect(page).toContain(postgresJournal(poolOf()).schema)
   })
 

@@ -37,7 +37,7 @@ export function serviceOpenApi(): object {
       title: 'Concordat: a service that takes part in transactions',
       version: '1.0.0',
       description:
-        'What a service offers behind the URL that the coordinators’ configuration names. Coordinators follow no redirects, and accept only the responses described here as a vote or an acknowledgement. See docs/services.md.',
+        'What a service offers behind the URL that the coordinators’ configuration names. Coordinators follow no redirects, and accept only the responses described here as a vote or an acknowledgement. See docs/guides/services.md.',
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
     },
     servers: [

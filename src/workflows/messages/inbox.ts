@@ -39,7 +39,7 @@ const checkOptions = option.object({
 const ATTEMPTS = 5
 
 /**
- * Processes each message once, however often it is delivered. See docs/messages.md.
+ * Processes each message once, however often it is delivered. See docs/guides/messages.md.
  *
  * @throws InvalidOptionsError, MessageValueError
  * @example

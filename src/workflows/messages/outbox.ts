@@ -21,7 +21,7 @@ export interface ListMessagesOptions {
 }
 
 /**
- * A transactional outbox: a message is published if and only if its transaction commits. See docs/messages.md.
+ * A transactional outbox: a message is published if and only if its transaction commits. See docs/guides/messages.md.
  *
  * @throws InvalidOptionsError
  * @example

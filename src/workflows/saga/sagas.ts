@@ -66,7 +66,7 @@ const checkOptions = option.object({
 const CLOSE_MS = 10_000
 
 /**
- * Long-running work that survives crashes, and compensates after a permanent failure. See docs/sagas.md.
+ * Long-running work that survives crashes, and compensates after a permanent failure. See docs/guides/sagas.md.
  *
  * @throws InvalidOptionsError
  * @example

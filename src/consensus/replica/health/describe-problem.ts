@@ -26,7 +26,7 @@ export function describeProblem(problem: HealthProblem, address: string | undefi
         kind,
         state: 'disk full',
         message: 'has only the reserve for decisions left on its disk: while it leads, new transactions are refused',
-        advice: 'Make room: docs/incidents.md.',
+        advice: 'Make room: docs/operating/incidents.md.',
       }
     case 'clockOff': {
       const minutes = Math.round(Math.abs(problem.aheadMs) / 60_000)

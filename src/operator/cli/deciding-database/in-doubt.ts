@@ -6,7 +6,7 @@ import { type Legend, printBranchesAndResources } from '../settle/in-doubt-outpu
 import { type DecidingFlags, withDeployment } from './options.ts'
 
 const BY_ANY_PROCESS = 'Any running application process does this within seconds; so does: concordat settle TXID'
-const BY_HAND = 'See "Operating" in docs/deciding-database.md'
+const BY_HAND = 'See "Operating" in docs/guides/deciding-database.md'
 
 /** What the tables say about a prepared branch, and what follows. */
 const MEANING: Readonly<Record<DeploymentBranch['verdict'], string>> = {

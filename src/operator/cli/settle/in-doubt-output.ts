@@ -28,7 +28,7 @@ const GUARDED =
   'A part of the log was lost, perhaps with this decision, so the branch waits for an operator. See: concordat guard'
 
 export const ORPHAN =
-  'Only the log that it was begun against knows its decision. If that log is lost, see "Orphaned branches" in docs/incidents.md'
+  'Only the log that it was begun against knows its decision. If that log is lost, see "Orphaned branches" in docs/operating/incidents.md'
 
 const NOTHING_KNOWN =
   'No databases are configured (`resources`) and no participants are known, so the coordinators neither find nor settle branches that an application leaves behind. See: docs/reference/configuration.md'

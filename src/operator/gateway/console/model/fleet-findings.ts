@@ -64,13 +64,13 @@ function deciding({ coordinators }: FleetObservation, leader: NodeStatus | undef
         ? `This ${election}`
         : isMajorityLeft(coordinators)
           ? `The others are a majority, and elect a leader. This ${election}`
-          : `Start ${them}. If a majority is lost for good, follow "The majority is lost" in docs/incidents.md.`
+          : `Start ${them}. If a majority is lost for good, follow "The majority is lost" in docs/operating/incidents.md.`
     const text = `No coordinator decides, so transactions over several databases wait. ${why}`
     return [{ level: 'bad', text, advice, page: 'fleet' }]
   }
   if (silent.length === 0) return []
   const text = leader.log.kind === 'etcd' ? `${away}.` : textFor(away, silent, leader)
-  return [{ level: 'warn', text, advice: `Start ${them}, or replace ${them} (docs/operating.md).`, page: 'fleet' }]
+  return [{ level: 'warn', text, advice: `Start ${them}, or replace ${them} (docs/operating/deploy.md).`, page: 'fleet' }]
 }
 
 function isMajorityLeft(coordinators: FleetObservation['coordinators']): boolean {
@@ -98,7 +98,7 @@ function doubts({ inDoubt, atMs }: FleetObservation, leader: NodeStatus | undefi
           {
             level: 'bad',
             text: 'A part of the log was lost, so some transactions are not decided.',
-            advice: 'Run concordat guard, and follow "The guard" in docs/incidents.md.',
+            advice: 'Run concordat guard, and follow "The guard" in docs/operating/incidents.md.',
           },
         ]
   const old = inDoubt.branches.filter(({ ageMs }) => ageMs >= OLD_MS)
@@ -121,7 +121,7 @@ function orphans(old: readonly InDoubtBranch[]): readonly FleetFinding[] {
   const { length } = old.filter(({ orphan }) => orphan)
   if (length === 0) return []
   const text = `${pluralize(length, 'orphaned branch')}: no coordinator here can decide ${length === 1 ? 'it' : 'them'}.`
-  return [{ level: 'bad', text, advice: 'Follow "Orphaned branches" in docs/incidents.md.', page: 'in-doubt' }]
+  return [{ level: 'bad', text, advice: 'Follow "Orphaned branches" in docs/operating/incidents.md.', page: 'in-doubt' }]
 }
 
 function doubtIn(

@@ -6,7 +6,7 @@ export interface Obstacle {
   readonly remedy: string | undefined
 }
 
-/** The table "Why a decided branch stays" of docs/incidents.md. The first match applies. */
+/** The table "Why a decided branch stays" of docs/operating/incidents.md. The first match applies. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/the user may not do this/, 'GRANT the application’s user TO the coordinators’ user.'],
   [
