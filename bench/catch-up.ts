@@ -1,5 +1,5 @@
 import { startLoadedFleet } from './decisions.ts'
-import { count, goal, ms, progress, type Report, report, table, times } from './lib/report.ts'
+import { count, ms, progress, type Report, report, table, times } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import type { Rate } from './lib/samples.ts'
 import { median } from './lib/statistics.ts'
@@ -7,7 +7,6 @@ import { median } from './lib/statistics.ts'
 const CALLERS = 64
 /** So much must be missed that the follower needs a snapshot and not only entries. */
 const MISSED_SECONDS = 15
-const SHARE_MIN = 0.8
 
 /**
  * Whether a follower that catches up slows the others down: the throughput of three coordinators in step, and while the
@@ -43,7 +42,7 @@ interface Line {
 }
 
 function reportOf(lines: readonly Line[]): Report {
-  const head = ['round', 'in step', 'p99', 'two alone', 'while it catches up', 'p99', 'share', 'caught up after']
+  const head = ['round', 'all in sync, per second', 'p99', 'follower down, per second', 'catching up, per second', 'p99', 'catching up / in sync', 'time to catch up']
   const rows = lines.map(({ inStep, alone, meanwhile, tookMs }, index) => [
     String(index + 1),
     count(inStep.perSecond),
@@ -56,6 +55,6 @@ function reportOf(lines: readonly Line[]): Report {
   ])
   const share = median(lines.map(({ inStep, meanwhile }) => meanwhile.perSecond / inStep.perSecond)).value
   return report({ callers: CALLERS, lines, share }, table(head, rows), [
-    goal(`throughput falls by no more than a fifth (median ${times(share)})`, share >= SHARE_MIN),
+    `Median throughput while the follower catches up: ${times(share)} the throughput with all nodes in sync.`,
   ])
 }

@@ -3,7 +3,7 @@ import type * as deadlocksLoad from './deadlocks-load.ts'
 import { HELD_ROW, ROWS_PER_CALLER } from './deadlocks-load.ts'
 import { withCpu } from './lib/cpu.ts'
 import { type Load, startLoad } from './lib/load.ts'
-import { cells, costGoal, goal, interval, ms, progress, type Report, report, table } from './lib/report.ts'
+import { cells, interval, ms, progress, type Report, report, table } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { inTurns, perSecondOf, type Rate, rateOf } from './lib/samples.ts'
 import { connect, pidsOf, resolving, startFleet, startTwoPostgres } from './lib/servers.ts'
@@ -72,7 +72,7 @@ async function openRows(sql: postgresJs.Sql): Promise<void> {
 }
 
 function reportOf(lines: readonly Line[], broken: Rate): Report {
-  const head = ['load', 'with, per second', 'p50', 'p99', 'without', 'p50', 'p99', 'throughput', 'CPU time']
+  const head = ['workload', 'detection on, per second', 'p50', 'p99', 'detection off, per second', 'p50', 'p99', 'throughput, on / off', 'CPU time, on / off']
   const rows = lines.map(({ waiting, on, off, throughput, cpu }) => [
     nameOf(waiting),
     ...[on, off].flatMap(cells),
@@ -80,12 +80,10 @@ function reportOf(lines: readonly Line[], broken: Rate): Report {
     Number.isNaN(cpu.value) ? '–' : interval(cpu),
   ])
   return report({ lines, broken }, table(head, rows), [
-    `From the statement that closes a cycle to its victim's error, over ${DEADLOCKS} deadlocks: p50 ${ms(broken.p50Ms)}, p99 ${ms(broken.p99Ms)}.`,
-    ...lines.map(({ waiting, throughput }) => costGoal(throughput, `, ${nameOf(waiting)}`)),
-    goal('p99 within a second', broken.p99Ms < 1_000),
+    `Time from the statement that closes a cycle until the victim receives its error (${DEADLOCKS} deadlocks): p50 ${ms(broken.p50Ms)}, p99 ${ms(broken.p99Ms)}.`,
   ])
 }
 
 function nameOf(waiting: number): string {
-  return waiting === 0 ? 'no transaction waits' : `${waiting} more wait in each database`
+  return waiting === 0 ? 'no lock waits' : `${waiting} blocked transactions per database`
 }

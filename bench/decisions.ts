@@ -1,10 +1,10 @@
 import type { Coordinators } from '../src/demo/local-fleet/index.ts'
 import type * as decisionsLoad from './decisions-load.ts'
 import { RECORD_BYTES } from './decisions-load.ts'
-import { floorNote, measureDisk } from './lib/disk.ts'
+import { diskNote, measureDisk } from './lib/disk.ts'
 import { etcdCells, startEtcd } from './lib/etcd.ts'
 import { COMPILE_SECONDS, type Load, startLoad } from './lib/load.ts'
-import { callersText, cells, goal, progress, type Report, report, table } from './lib/report.ts'
+import { cells, progress, type Report, report, table } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { inTurns, type Rate } from './lib/samples.ts'
 import { CLUSTER, type FleetOptions, startFleet } from './lib/servers.ts'
@@ -13,8 +13,6 @@ const CALLERS = [1, 16, 64, 256]
 const WARM_UP_SECONDS = 1
 /** Each figure is that of the median slice. */
 const SLICES = 5
-/** How many times as many decisions as etcd's writes three coordinators should make, by the number of callers. */
-const GOALS: Readonly<Record<number, number>> = { 1: 1.3, 64: 6, 256: 8 }
 
 /** Coordinators, and the process that asks them for decisions. */
 export interface LoadedFleet {
@@ -51,22 +49,14 @@ export async function benchDecisions(run: Run, members = 3): Promise<Report> {
   }
   disk.push(await measureDisk(run.directory, run.seconds / 2))
 
-  const head = ['callers', 'per second', 'p50', 'p99', 'etcd per second', 'etcd p50', 'etcd p99']
+  const head = ['callers', 'decisions per second', 'p50', 'p99', 'etcd writes per second', 'etcd p50', 'etcd p99']
   const rows = lines.map(({ ours, etcd }) => [String(ours.callers), ...cells(ours), ...etcdCells(ours, etcd)])
-  const notes = etcd.skipped !== undefined ? [`etcd: ${etcd.skipped}.`] : members === 3 ? lines.flatMap(goalsOf) : []
+  const notes = etcd.skipped !== undefined ? [`etcd: ${etcd.skipped}.`] : []
   const figures = { recordBytes: RECORD_BYTES, disk, lines, etcdSkipped: etcd.skipped }
-  return report(figures, table([...head, 'per second against etcd'], rows), [floorNote(...disk), ...notes])
+  return report(figures, table([...head, 'throughput vs. etcd'], rows), [diskNote(...disk), ...notes])
 }
 
 function medianOf(slices: readonly (Rate | undefined)[]): Rate | undefined {
   const rates = slices.filter((rate) => rate !== undefined)
   return rates.sort((a, b) => a.perSecond - b.perSecond)[Math.floor(rates.length / 2)]
-}
-
-function goalsOf({ ours, etcd }: Line): readonly string[] {
-  const factor = GOALS[ours.callers]
-  if (etcd === undefined || factor === undefined) return []
-  return [
-    goal(`at least ${factor} × etcd with ${callersText(ours.callers)}`, ours.perSecond >= factor * etcd.perSecond),
-  ]
 }

@@ -1,14 +1,12 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { type LoadedFleet, startLoadedFleet } from './decisions.ts'
-import { goal, ms, progress, type Report, report, table } from './lib/report.ts'
+import { ms, progress, type Report, report, table } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { spread } from './lib/statistics.ts'
 
 const CALLERS = 4
 /** The default: a follower campaigns after a silence of once to twice this time. */
 const ELECTION_TIMEOUT_MS = 300
-const MEDIAN_TIMEOUTS_MAX = 1.5
-const MAX_TIMEOUTS_MAX = 3
 /** Load before each kill, so that the leader dies in the midst of work. */
 const BEFORE_MS = 200
 /** Requests are made for so long, and once more by each caller: so some are made after the kill, however long it takes. */
@@ -30,12 +28,7 @@ export async function benchFailover(run: Run): Promise<Report> {
     { electionTimeoutMs: ELECTION_TIMEOUT_MS, ...figures, outages },
     table(['kills', 'p50', 'p90', 'p99', 'max'], [[String(kills), ...[p50Ms, p90Ms, p99Ms, maxMs].map(cell)]]),
     [
-      `In brackets: election timeouts of ${ELECTION_TIMEOUT_MS} ms.`,
-      goal(
-        `median at most ${MEDIAN_TIMEOUTS_MAX} election timeouts`,
-        p50Ms <= MEDIAN_TIMEOUTS_MAX * ELECTION_TIMEOUT_MS,
-      ),
-      goal(`maximum below ${MAX_TIMEOUTS_MAX} election timeouts`, maxMs < MAX_TIMEOUTS_MAX * ELECTION_TIMEOUT_MS),
+      `The figures in parentheses are multiples of the election timeout (${ELECTION_TIMEOUT_MS} ms).`,
     ],
   )
 }

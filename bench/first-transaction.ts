@@ -2,14 +2,13 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { openAccounts } from './lib/accounts.ts'
-import { goal, ms, progress, type Report, report, table } from './lib/report.ts'
+import { ms, progress, type Report, report, table } from './lib/report.ts'
 import { profileFlags, type Run } from './lib/run.ts'
 import { startPostgres } from './lib/servers.ts'
 import { median } from './lib/statistics.ts'
 
 const PROGRAM = fileURLToPath(new URL('first-transaction-process.mjs', import.meta.url))
 const PROCESSES = 21
-const GOAL_MS = 150
 
 /** What one process measured. */
 interface Start {
@@ -40,10 +39,9 @@ export async function benchFirstTransaction(run: Run): Promise<Report> {
   const rows = [
     row('import `concordat` and `concordat/postgres`', 'importMs'),
     row('connect, claim and commit', 'transactionMs'),
-    row('together', 'totalMs'),
+    row('total', 'totalMs'),
   ]
-  return report({ creating, starts }, table([`${PROCESSES} new processes`, 'median', 'longest'], rows), [
-    `The process that also created the decision tables took ${ms(creating.totalMs)}.`,
-    goal(`a median of at most ${GOAL_MS} ms`, middle('totalMs') <= GOAL_MS),
+  return report({ creating, starts }, table([`${PROCESSES} new processes`, 'median', 'max'], rows), [
+    `The first process, which also created the decision tables, took ${ms(creating.totalMs)}.`,
   ])
 }

@@ -1,12 +1,11 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { cpuMsOf } from './lib/cpu.ts'
-import { goal, progress, type Report, report } from './lib/report.ts'
+import { progress, type Report, report } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { pidsOf, startFleet } from './lib/servers.ts'
 
 /** After its start a process still compiles, and V8 shrinks its heap for about 40 seconds. */
 const SETTLE_MS = 60_000
-const GOAL_MS = 10
 
 /** The CPU time that three coordinators take while nothing asks them for anything. */
 export async function benchIdle(run: Run): Promise<Report> {
@@ -20,7 +19,6 @@ export async function benchIdle(run: Run): Promise<Report> {
   const cpuMsPerSecond = (cpuMsOf(pids) - beforeMs) / ((performance.now() - from) / 1_000)
   if (Number.isNaN(cpuMsPerSecond)) throw new Error('this system does not tell the CPU time of processes')
   return report({ cpuMsPerSecond }, [
-    `Three idle coordinators take ${cpuMsPerSecond.toFixed(0)} ms of CPU time a second, all together.`,
-    goal(`at most ${GOAL_MS} ms`, cpuMsPerSecond <= GOAL_MS),
+    `Three idle coordinators use ${cpuMsPerSecond.toFixed(0)} ms of CPU time per second in total.`,
   ])
 }

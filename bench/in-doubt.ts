@@ -3,7 +3,7 @@ import type postgresJs from 'postgres'
 import type { Coordinators } from '../src/demo/local-fleet/index.ts'
 import { openAccounts } from './lib/accounts.ts'
 import { type Load, startLoad } from './lib/load.ts'
-import { goal, ms, progress, type Report, report, table } from './lib/report.ts'
+import { ms, progress, type Report, report, table } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { connect, resolving, startFleet, startTwoPostgres } from './lib/servers.ts'
 import { type Spread, spread } from './lib/statistics.ts'
@@ -12,8 +12,6 @@ import type * as transferLoad from './transfer-load.ts'
 const CALLERS = 64
 /** The leader dies when at least so many branches are prepared in each database. */
 const PREPARED_MIN = 8
-const MEDIAN_MAX_MS = 1_000
-const P99_MAX_MS = 2_000
 /** Load before each kill, so that the leader dies in the midst of work. */
 const BEFORE_MS = 500
 /** Load goes on for so long after it: branches compete with new work for the new leader. */
@@ -92,13 +90,10 @@ function reportOf(rounds: readonly (readonly number[])[]): Report {
     String(count),
     ...[p50Ms, p90Ms, p99Ms, maxMs].map(ms),
   ]
-  const head = ['from the kill until settled', 'count', 'p50', 'p90', 'p99', 'max']
+  const head = ['time from the kill to resolution', 'count', 'p50', 'p90', 'p99', 'max']
   const rows = [
-    ['branches that were prepared', ...cells(branches)],
-    ['the last branch of each kill', ...cells(slowest)],
+    ['all prepared branches', ...cells(branches)],
+    ['slowest branch of each kill', ...cells(slowest)],
   ]
-  return report({ branches, slowest, rounds }, table(head, rows), [
-    goal(`median under ${MEDIAN_MAX_MS} ms`, branches.p50Ms < MEDIAN_MAX_MS),
-    goal(`p99 under ${P99_MAX_MS} ms`, branches.p99Ms < P99_MAX_MS),
-  ])
+  return report({ branches, slowest, rounds }, table(head, rows))
 }

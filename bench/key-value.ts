@@ -1,7 +1,7 @@
 import { freeAddresses, startAll } from '../lab/support/fleet/processes.ts'
 import { storeProcess } from '../src/demo/local-fleet/index.ts'
 import type * as keyValueLoad from './key-value-load.ts'
-import { floorNote, measureDisk } from './lib/disk.ts'
+import { diskNote, measureDisk } from './lib/disk.ts'
 import { COMPILE_SECONDS, startLoad } from './lib/load.ts'
 import { cells, progress, type Report, report, table, times } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
@@ -37,7 +37,7 @@ export async function benchKeyValue(run: Run): Promise<Report> {
   await load.close()
 
   const floorMs = Math.min(...disk.map(({ p50Ms }) => p50Ms))
-  const head = ['callers', 'per second', 'p50', 'p99', 'p50 in durable writes']
+  const head = ['callers', 'transfers per second', 'p50', 'p99', 'p50 vs. one durable write']
   const rows = lines.map((rate) => [String(rate.callers), ...cells(rate), times(rate.p50Ms / floorMs)])
-  return report({ disk, lines }, table(head, rows), [floorNote(...disk)])
+  return report({ disk, lines }, table(head, rows), [diskNote(...disk)])
 }

@@ -50,7 +50,7 @@ function reportOf(
 ): Report {
   const rate = (rates: readonly Rate[]): number => median(rates.map(({ perSecond }) => perSecond)).value
   const half = (rates: readonly Rate[]): number => median(rates.map(({ p50Ms }) => p50Ms)).value
-  const head = ['callers', 'own log per second', 'p50', 'etcd per second', 'p50', 'etcd against own']
+  const head = ['callers', 'built-in log, per second', 'p50', 'etcd log, per second', 'p50', 'etcd / built-in']
   const rows = lines.map(({ callers, own, etcd }) => [
     String(callers),
     count(rate(own)),
@@ -60,7 +60,7 @@ function reportOf(
     times(rate(etcd) / rate(own)),
   ])
   const longest = (values: readonly number[]): string =>
-    `${ms(median(values).value)}, longest ${ms(Math.max(...values))}`
-  const failover = `After kill -9 of the leader nothing is decided for (median of ${outages.own.length} kills): own log ${longest(outages.own)}; etcd ${longest(outages.etcd)}.`
+    `median ${ms(median(values).value)}, max ${ms(Math.max(...values))}`
+  const failover = `Failover time after \`kill -9\` of the leader (${outages.own.length} kills each). Built-in log: ${longest(outages.own)}. etcd log: ${longest(outages.etcd)}.`
   return report({ recordBytes: RECORD_BYTES, lines, outages }, table(head, rows), [failover])
 }

@@ -60,16 +60,16 @@ const USAGE = `npm run bench -- ${Object.keys(BENCHES)
   .map((name) => `[${name}]`)
   .join(' ')} [options]
 
-Without a name all run but \`sagas\` and \`peers\`, which install others: they need Python, or Java and Maven.
+Without a name, all benchmarks run except \`sagas\` (needs Python) and \`peers\` (needs Java and Maven), which install other systems.
 
-  --seconds <n>        how long each figure is measured (5)
-  --transactions <n>   of the memory and restart benchmarks (1000000)
-  --kills <n>          of the failover, logs and in-doubt benchmarks (${KILLS})
-  --json               figures as one line of JSON instead of tables
-  --write              put the tables into docs/reference/benchmarks.md
-  --profile <dir>      CPU profiles of the measured processes go there
+  --seconds <n>        measuring time for each figure (default: 5)
+  --transactions <n>   transactions in the memory and restart benchmarks (default: 1000000)
+  --kills <n>          kills in the failover, logs and in-doubt benchmarks (default: ${KILLS})
+  --json               print the figures as one line of JSON instead of tables
+  --write              write the tables into docs/reference/benchmarks.md
+  --profile <dir>      write CPU profiles of the measured processes to this directory
 
-Data lies in the system's temporary directory; set TMPDIR to measure another disk.`
+Data is stored in the system's temporary directory; set TMPDIR to measure another disk.`
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,

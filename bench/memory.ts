@@ -1,12 +1,11 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { startLoadedFleet } from './decisions.ts'
 import { RECORD_BYTES } from './decisions-load.ts'
-import { count, goal, progress, type Report, report, table } from './lib/report.ts'
+import { count, progress, type Report, report, table } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 
 const CALLERS = 256
 const MIB = 2 ** 20
-const RESIDENT_MIB_MAX = 300
 
 /** What a coordinator holds in memory and on disk after a million transactions. */
 export async function benchMemory(run: Run): Promise<Report> {
@@ -25,7 +24,7 @@ export async function benchMemory(run: Run): Promise<Report> {
     residentMib: status.residentBytes / MIB,
     logMib: status.log.bytesOnDisk / MIB,
   }))
-  const head = ['coordinator', 'committed', 'remembered', 'resident', 'log on disk']
+  const head = ['coordinator', 'committed', 'outcomes retained', 'resident memory', 'log on disk']
   const rows = nodes.map(({ node, role, committed, finished, residentMib, logMib }) => [
     `${node} (${role})`,
     count(committed),
@@ -33,9 +32,7 @@ export async function benchMemory(run: Run): Promise<Report> {
     `${count(residentMib)} MiB`,
     `${count(logMib)} MiB`,
   ])
-  const isSmall = nodes.every(({ residentMib }) => residentMib < RESIDENT_MIB_MAX)
   return report({ transactions, rate, nodes }, table(head, rows), [
-    `${count(transactions)} transactions of ${RECORD_BYTES} bytes by ${CALLERS} callers: ${count(rate.perSecond)} per second on the whole way.`,
-    goal(`each below ${RESIDENT_MIB_MAX} MB`, isSmall),
+    `${count(transactions)} transactions of ${RECORD_BYTES} bytes from ${CALLERS} callers, at an average of ${count(rate.perSecond)} per second.`,
   ])
 }

@@ -1,6 +1,6 @@
 import { openAccounts } from './lib/accounts.ts'
 import { type Load, startLoad } from './lib/load.ts'
-import { count, goal, ms, progress, type Report, reached, report, table } from './lib/report.ts'
+import { count, ms, progress, type Report, report, table } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { inTurns } from './lib/samples.ts'
 import { startPostgres } from './lib/servers.ts'
@@ -93,23 +93,20 @@ function killNow(load: Application): number {
 function reportOf(speed: Speed, { sagasMs, outboxMs }: Takeovers): Report {
   const { drained, drainedWithKeys, streamed, streamedInTens, singleMs } = speed
   const rows = [
-    ['messages that wait already', ...countCells(drained)],
-    [`the same with ${KEYS} keys`, ...countCells(drainedWithKeys)],
-    [`each in a transaction of its own, ${CALLERS} callers`, ...countCells(streamed)],
-    [`ten in each transaction (\`sendAll\`), ${CALLERS} callers`, ...countCells(streamedInTens)],
+    ['draining a backlog', ...countCells(drained)],
+    [`draining a backlog with ${KEYS} keys`, ...countCells(drainedWithKeys)],
+    [`one message per transaction, ${CALLERS} callers`, ...countCells(streamed)],
+    [`ten messages per transaction (\`sendAll\`), ${CALLERS} callers`, ...countCells(streamedInTens)],
   ]
   const takeover = (what: string, { count, p50Ms, p99Ms }: Spread) => [what, String(count), ms(p50Ms), ms(p99Ms)]
-  const takeovers = [takeover('a saga goes on', spread(sagasMs)), takeover('the next message leaves', spread(outboxMs))]
+  const takeovers = [takeover('a saga resumes', spread(sagasMs)), takeover('the next message is published', spread(outboxMs))]
   return report(
     { ...speed, sagasMs, outboxMs },
-    table(['through the outbox', 'a second', '95 % interval'], rows),
+    table(['outbox workload', 'messages per second', '95% confidence interval'], rows),
     [
-      `From a commit to the broker, one at a time: p50 ${ms(singleMs.value)}.`,
-      goal('at most 5 ms', singleMs.value <= 5),
-      `Goal: at least 5,000 messages a second: ${reached(drained.value >= 5_000)} for waiting ones, ${reached(streamedInTens.value >= 5_000)} with ten in a transaction, ${reached(streamed.value >= 5_000)} with one.`,
+      `Latency from commit to broker, one message at a time: p50 ${ms(singleMs.value)}.`,
     ],
-    table(['after `kill -9`, in another process', 'count', 'p50', 'p99'], takeovers),
-    [goal('99 % of the sagas within 1.5 s', spread(sagasMs).p99Ms <= 1_500)],
+    table(['takeover by another process after `kill -9`', 'count', 'p50', 'p99'], takeovers),
   )
 }
 

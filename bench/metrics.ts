@@ -4,7 +4,7 @@ import { freeAddresses } from '../lab/support/fleet/processes.ts'
 import { type LoadedFleet, startLoadedFleet } from './decisions.ts'
 import { withCpu } from './lib/cpu.ts'
 import { COMPILE_SECONDS } from './lib/load.ts'
-import { costGoal, count, interval, progress, type Report, report, table } from './lib/report.ts'
+import { count, interval, progress, type Report, report, table } from './lib/report.ts'
 import { inRun, type Run } from './lib/run.ts'
 import { inTurns } from './lib/samples.ts'
 import { pidsOf } from './lib/servers.ts'
@@ -34,13 +34,13 @@ export async function benchMetrics(run: Run): Promise<Report> {
   }
   const of = (figure: keyof Round): Median => median(rounds.map((round) => round[figure]))
   const [throughput, cpu] = [of('throughput'), of('cpu')]
-  const head = ['callers', 'rounds', 'with, per second', 'without', 'throughput', 'CPU time']
+  const head = ['callers', 'rounds', 'metrics on, per second', 'metrics off, per second', 'throughput, on / off', 'CPU time, on / off']
   const row = [
     ...[CALLERS, roundCount, of('on').value, of('off').value].map(count),
     interval(throughput),
     interval(cpu),
   ]
-  return report({ throughput, cpu, rounds }, table(head, [row]), [costGoal(throughput)])
+  return report({ throughput, cpu, rounds }, table(head, [row]))
 }
 
 async function measureRound(run: Run, round: number, seconds: number): Promise<Round> {

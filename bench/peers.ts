@@ -92,7 +92,7 @@ async function measureLocks(
   const leader = await repeat(() => killLeader(find('fleet'), coordinators, databases, LOCK_WAIT_MAX_MS))
   const [narayana, atomikos] = await Promise.all(slow.map(({ held }) => held))
   return [
-    { name: 'fleet', killed: 'leading coordinator', held: leader },
+    { name: 'fleet', killed: 'leader', held: leader },
     { name: 'fleet', killed: 'application', held: fleet },
     { name: 'deciding', killed: 'application', held: deciding },
     { name: 'embedded', killed: 'application', held: embedded },

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { freeAddresses } from '../lab/support/fleet/processes.ts'
-import { floorNote, measureDisk } from './lib/disk.ts'
+import { diskNote, measureDisk } from './lib/disk.ts'
 import { etcdCells, startEtcd, VALUE_BYTES } from './lib/etcd.ts'
 import { COMPILE_SECONDS, startLoad } from './lib/load.ts'
 import { cells, progress, type Report, report, table } from './lib/report.ts'
@@ -40,7 +40,7 @@ export async function benchRaft(run: Run): Promise<Report> {
     })
   }
 
-  const rates = ['at the leader,', 'at a follower,', 'etcd'].flatMap((where) => [`${where} per second`, 'p50', 'p99'])
+  const rates = ['on the leader,', 'on a follower,', 'etcd,'].flatMap((where) => [`${where} per second`, 'p50', 'p99'])
   const rows = lines.map(({ leader, follower, etcd }) => [
     String(leader.callers),
     ...cells(leader),
@@ -50,7 +50,7 @@ export async function benchRaft(run: Run): Promise<Report> {
   const { skipped } = etcd
   return report(
     { valueBytes: VALUE_BYTES, disk, lines, etcdSkipped: skipped },
-    table(['callers', ...rates, 'leader against etcd'], rows),
-    [floorNote(disk), ...(skipped === undefined ? [] : [`etcd: ${skipped}.`])],
+    table(['callers', ...rates, 'leader vs. etcd'], rows),
+    [diskNote(disk), ...(skipped === undefined ? [] : [`etcd: ${skipped}.`])],
   )
 }

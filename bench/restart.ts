@@ -23,10 +23,10 @@ const NEVER = Number.MAX_SAFE_INTEGER
 export async function benchRestart(run: Run): Promise<Report> {
   const lines: Line[] = []
   for (const [name, snapshots] of [
-    ['the whole log', false],
-    ['newest snapshot and the log behind it', true],
+    ['the full log', false],
+    ['the latest snapshot and later entries', true],
   ] as const) {
-    progress(`restart: ${count(run.transactions)} entries, read back from ${name}`)
+    progress(`restart: ${count(run.transactions)} entries, recovered from ${name}`)
     const directory = join(run.directory, snapshots ? 'with-snapshots' : 'without')
     await fill(join(directory, 'coordinator-1/data'), run.transactions, snapshots)
     const begun = performance.now()
@@ -94,7 +94,7 @@ async function fill(directory: string, transactions: number, snapshots: boolean)
 }
 
 function reportOf(transactions: number, lines: readonly Line[]): Report {
-  const head = ['read back', 'ready after', 'transactions', 'resident', 'on disk']
+  const head = ['recovery from', 'time until ready', 'transactions', 'resident memory', 'log on disk']
   const rows = lines.map(({ name, readyMs, committed, residentMib, logMib }) => [
     name,
     ms(readyMs),

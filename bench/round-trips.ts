@@ -2,7 +2,7 @@ import { parseAddress } from '../src/base/index.ts'
 import { openAccounts } from './lib/accounts.ts'
 import { DelayedServer } from './lib/delay.ts'
 import { startLoad } from './lib/load.ts'
-import { goal, progress, type Report, report, table } from './lib/report.ts'
+import { progress, type Report, report, table } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { startFleet, startTwoPostgres } from './lib/servers.ts'
 import { median } from './lib/statistics.ts'
@@ -11,9 +11,8 @@ import type { Driver, Way } from './transfer-load.ts'
 
 /** Much longer than what the machines do meanwhile, even busy ones. */
 const ROUND_TRIP_MS = 100
-const GOAL = 5.1
 const DRIVERS: readonly Driver[] = ['pg', 'postgres']
-const TITLES: Readonly<Record<Way, string>> = { concordat: 'Concordat', handWritten: 'by hand' }
+const TITLES: Readonly<Record<Way, string>> = { concordat: 'Concordat', handWritten: 'hand-written' }
 
 /**
  * How many network round trips a transfer waits for, one after the other. The way from the application to the databases and coordinators
@@ -57,6 +56,5 @@ export async function benchRoundTrips(run: Run): Promise<Report> {
     of(driver, 'concordat').toFixed(1),
     of(driver, 'handWritten').toFixed(1),
   ])
-  const goals = DRIVERS.map((driver) => goal(`at most ${GOAL} with ${driver}`, of(driver, 'concordat') <= GOAL + 0.05))
-  return report({ figures }, table(['driver', 'round trips', 'by hand'], rows), goals)
+  return report({ figures }, table(['driver', 'round trips, Concordat', 'round trips, hand-written'], rows))
 }

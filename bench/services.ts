@@ -5,7 +5,7 @@ import { until } from '../src/demo/local-fleet/index.ts'
 import { BALANCE, openAccounts } from './lib/accounts.ts'
 import { withCpu } from './lib/cpu.ts'
 import { COMPILE_SECONDS, type Load, startLoad } from './lib/load.ts'
-import { callersText, cells, goal, ms, progress, type Report, report, table, times } from './lib/report.ts'
+import { cells, ms, progress, type Report, report, table, times } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { inTurns, type Rate, rateOf } from './lib/samples.ts'
 import { CLUSTER, connect, pidsOf, startFleet, startPostgres } from './lib/servers.ts'
@@ -19,13 +19,12 @@ const CALLERS_MAX = Math.max(...CALLERS)
 const WARM_UP_SECONDS = 1
 /** Each figure is gathered in so many slices. */
 const SLICES = 10
-const P50_RATIO_MAX = 1.5
 const SETTLED_MS = 10_000
 
 const WAYS: Readonly<Record<ServicesWay, string>> = {
-  voted: 'ours, voting with the answer',
-  asked: 'ours, asked for the vote',
-  handWritten: 'by hand',
+  voted: 'Concordat, vote in the response',
+  asked: 'Concordat, separate prepare call',
+  handWritten: 'hand-written',
 }
 
 /** One way with so many callers. */
@@ -91,16 +90,11 @@ function reportOf(lines: readonly Line[]): Report {
   const names = Object.keys(lines[0]!.cpuMs)
   const ratioOf = ({ callers, p50Ms }: Line): number =>
     p50Ms / lines.find((line) => line.way === 'handWritten' && line.callers === callers)!.p50Ms
-  const cpuTitles = [...names.map((name) => `CPU: ${name}`), 'together']
-  const head = ['way', 'callers', 'per second', 'p50', 'p99', 'p50 against by hand', ...cpuTitles]
+  const cpuTitles = [...names.map((name) => `CPU: ${name}`), 'CPU: total']
+  const head = ['variant', 'callers', 'per second', 'p50', 'p99', 'p50 vs. hand-written', ...cpuTitles]
   const rows = lines.map((line) => {
     const each = Object.values(line.cpuMs)
     return [WAYS[line.way], String(line.callers), ...cells(line), times(ratioOf(line)), ...[...each, sum(each)].map(ms)]
   })
-  const goalOf = (line: Line): string =>
-    goal(
-      `p50 with ${callersText(line.callers)} at most ${P50_RATIO_MAX} × the hand-written one's`,
-      ratioOf(line) <= P50_RATIO_MAX,
-    )
-  return report({ lines }, table(head, rows), lines.filter(({ way }) => way === 'voted').map(goalOf))
+  return report({ lines }, table(head, rows))
 }

@@ -1,9 +1,8 @@
 import { planOf } from '../lab/sim/faults/plan.ts'
 import { simulate } from '../lab/sim/run/simulation.ts'
-import { count, goal, progress, type Report, report, table, times } from './lib/report.ts'
+import { count, progress, type Report, report, table, times } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 
-const SPEED_MIN = 100
 const WARM_UP_RUNS = 10
 /** More seconds are measured than the other benchmarks take: one run alone says little. */
 const SECONDS_FACTOR = 6
@@ -27,7 +26,7 @@ export async function benchSim(run: Run): Promise<Report> {
   const realMs = performance.now() - begun
   const speed = total.simulatedMs / realMs
   const perSecond = (value: number): string => count((value / realMs) * 1000)
-  const head = ['runs', 'simulated', 'real', 'times as fast', 'transactions a real second', 'steps a real second']
+  const head = ['runs', 'simulated time', 'real time', 'speedup', 'transactions per real second', 'steps per real second']
   const row = [
     count(total.runs),
     `${count(total.simulatedMs / 1000)} s`,
@@ -36,9 +35,7 @@ export async function benchSim(run: Run): Promise<Report> {
     perSecond(total.transactions),
     perSecond(total.steps),
   ]
-  return report({ ...total, realMs, speed }, table(head, [row]), [
-    goal(`at least ${SPEED_MIN} cluster-seconds a second`, speed >= SPEED_MIN),
-  ])
+  return report({ ...total, realMs, speed }, table(head, [row]))
 }
 
 function* seedsOfThree(): Generator<number, never> {

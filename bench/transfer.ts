@@ -1,7 +1,7 @@
 import type postgresJs from 'postgres'
 import { openAccounts } from './lib/accounts.ts'
 import { COMPILE_SECONDS, startLoad } from './lib/load.ts'
-import { cells, goal, progress, type Report, report, table, times } from './lib/report.ts'
+import { cells, progress, type Report, report, table, times } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { inTurns, type Rate, rateOf } from './lib/samples.ts'
 import { connect, startFleet, startTwoPostgres } from './lib/servers.ts'
@@ -69,8 +69,8 @@ function reportOf(lines: readonly Line[]): Report {
     'decided in',
     'callers',
     ...rate,
-    ...rate.map((title) => `floor ${title}`),
-    'throughput',
+    ...rate.map((title) => `hand-written ${title}`),
+    'throughput ratio',
     'p50 ratio',
   ]
   const rows = lines.map(({ driver, decideIn, ours, floor }) => [
@@ -82,14 +82,5 @@ function reportOf(lines: readonly Line[]): Report {
     times(ours.perSecond / floor.perSecond),
     times(ours.p50Ms / floor.p50Ms),
   ])
-  return report({ lines }, table(head, rows), lines.filter(({ decideIn }) => decideIn === 'fleet').flatMap(goalsOf))
-}
-
-function goalsOf({ driver, ours, floor }: Line): readonly string[] {
-  if (ours.callers === 1) {
-    return [goal(`alone at most 1.5 × the floor's p50 with ${driver}`, ours.p50Ms <= 1.5 * floor.p50Ms)]
-  }
-  if (ours.callers !== CALLERS_MAX) return []
-  const isReached = ours.perSecond >= 0.8 * floor.perSecond
-  return [goal(`with ${CALLERS_MAX} callers at least 0.8 of the floor's throughput with ${driver}`, isReached)]
+  return report({ lines }, table(head, rows))
 }

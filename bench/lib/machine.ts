@@ -10,6 +10,6 @@ export function describeMachine(directory: string): string {
   const memory = `${Math.round(totalmem() / 2 ** 30)} GiB`
   const load = loadavg()[0]?.toFixed(1)
   const disk =
-    statfsSync(directory).type === TMPFS ? 'data in tmpfs, so NOT durable; set TMPDIR to a real disk' : 'real disk'
-  return `${all.length} × ${all[0]?.model.trim() ?? 'unknown CPU'}, ${memory}, ${process.platform} ${process.arch}, Node ${process.versions.node}, ${disk}, load before the run ${load}`
+    statfsSync(directory).type === TMPFS ? 'data in tmpfs, so NOT durable; set TMPDIR to a real disk' : 'data on disk'
+  return `${all.length} × ${all[0]?.model.trim() ?? 'unknown CPU'}, ${memory}, ${process.platform} ${process.arch}, Node ${process.versions.node}, ${disk}, load average before the run ${load}`
 }

@@ -57,18 +57,3 @@ export function interval({ value, low, high }: Median): string {
 export function callersText(callers: number): string {
   return callers === 1 ? 'one caller' : `${callers} callers`
 }
-
-export function reached(isReached: boolean): string {
-  return isReached ? 'reached' : '**missed**'
-}
-
-export function goal(what: string, isReached: boolean): string {
-  return `Goal: ${what}: ${reached(isReached)}.`
-}
-
-/** The goal of a feature that may cost 2 % of the throughput. @param throughput with the feature by without */
-export function costGoal({ low, high }: Median, when = ''): string {
-  const what = `less than 2 % of the throughput${when}`
-  const isKnown = low > 0.98 || high < 0.98
-  return isKnown ? goal(what, low > 0.98) : `Goal: ${what}: open, the interval holds both.`
-}

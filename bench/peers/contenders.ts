@@ -6,7 +6,7 @@ import { Application, type Command } from './application.ts'
 import type { NodeWay } from './node-application.ts'
 
 export const TITLES = {
-  byHand: 'by hand, no recovery',
+  byHand: 'hand-written, no recovery',
   deciding: 'Concordat, deciding database',
   embedded: 'Concordat, embedded',
   fleet: 'Concordat, three coordinators',

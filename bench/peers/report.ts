@@ -1,4 +1,4 @@
-import { count, goal, ms, type Report, report, table, times } from '../lib/report.ts'
+import { count, ms, type Report, report, table, times } from '../lib/report.ts'
 import { median } from '../lib/statistics.ts'
 import { NAMES, type Name, PEERS, TITLES } from './contenders.ts'
 import type { Held } from './locks.ts'
@@ -19,15 +19,14 @@ export interface Locks {
   readonly held: readonly Held[]
 }
 
-/** The two tables of the benchmark. */
+/** The tables of the benchmark. */
 export function reportPeers(measured: readonly Speed[], locks: readonly Locks[]): Report {
   const speeds = new Speeds(measured)
   return report(
     { speeds: measured, locks },
     speedTable(speeds),
-    ['Transfers a second. In brackets: against the faster one of Narayana and Atomikos.'],
+    ['The figures in parentheses are relative to the faster of Narayana and Atomikos.'],
     cpuTable(speeds),
-    ['CPU time of one transfer.', ...goals(speeds)],
     lockTable(locks),
   )
 }
@@ -63,14 +62,14 @@ function speedTable(speeds: Speeds): string {
       return `${count(speeds.of(name, callers).perSecond)} (${times(speeds.againstPeers(name, callers))})`
     }),
   ])
-  return table(['transfers', ...speeds.titles], rows)
+  return table(['transfers per second', ...speeds.titles], rows)
 }
 
 function cpuTable(speeds: Speeds): string {
   const parts = [
-    ['application', 'the application'],
-    ['databases', 'the two databases'],
-    ['coordinators', 'the three coordinators'],
+    ['application', 'application'],
+    ['databases', 'both databases'],
+    ['coordinators', 'all coordinators'],
   ] as const
   const rows = NAMES.flatMap((name) =>
     parts
@@ -80,29 +79,7 @@ function cpuTable(speeds: Speeds): string {
         ...speeds.callers.map((callers) => ms(speeds.of(name, callers).cpuMs[part])),
       ]),
   )
-  return table(['CPU', ...speeds.titles], rows)
-}
-
-/** What the project wants to reach, with 1, 8 and 32 callers. */
-function goals(speeds: Speeds): readonly string[] {
-  const { callers } = speeds
-  const against = (name: Name, wanted: readonly number[]): boolean =>
-    callers.every((number, at) => speeds.againstPeers(name, number) >= (wanted[at] ?? 1))
-  const [few = 1, many = 32] = [callers[0], callers.at(-1)]
-  const own = (number: number): number => speeds.of('fleet', number).cpuMs.coordinators
-  const application = (name: Name): number => speeds.of(name, many).cpuMs.application
-  return [
-    goal('embedded at least 1.1 × the fastest peer', against('embedded', [1.1, 1.1, 1.1])),
-    goal('three coordinators at least 0.85, 0.9 and 1 × the fastest peer', against('fleet', [0.85, 0.9, 1])),
-    goal(
-      `the coordinators take at most 1 ms of CPU with one caller, 0.35 ms with ${many}`,
-      own(few) <= 1 && own(many) <= 0.35,
-    ),
-    goal(
-      `the application takes at most 1.2 × the CPU of the one by hand with ${many} callers (${times(application('fleet') / application('byHand'))})`,
-      application('fleet') <= 1.2 * application('byHand'),
-    ),
-  ]
+  return table(['CPU time per transfer', ...speeds.titles], rows)
 }
 
 function lockTable(locks: readonly Locks[]): string {
@@ -111,8 +88,8 @@ function lockTable(locks: readonly Locks[]): string {
     const longest = Math.max(...held.map(({ heldMs }) => heldMs))
     // A wait that was given up is the longest there is.
     const bounded = (value: number): string =>
-      held.some(({ heldMs, isFree }) => !isFree && heldMs <= value) ? `longer than ${ms(value)}` : ms(value)
+      held.some(({ heldMs, isFree }) => !isFree && heldMs <= value) ? `more than ${ms(value)}` : ms(value)
     return [TITLES[name], killed, String(held.length), bounded(middle), bounded(longest)]
   })
-  return table(['locks after `kill -9`', 'of the', 'kills', 'held (median)', 'held (longest)'], rows)
+  return table(['locks held after `kill -9`', 'process killed', 'kills', 'median', 'max'], rows)
 }

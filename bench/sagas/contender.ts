@@ -3,10 +3,10 @@ import { ACCOUNTS_PER_CALLER } from '../lib/accounts.ts'
 
 /** What a saga does. Each step changes one account. */
 export const WORKLOADS = {
-  steps: 'three steps in one PostgreSQL',
-  transfer: 'one step in each of two PostgreSQL',
-  calls: 'three calls of something outside',
-  refused: 'a no at the third step, two steps undone',
+  steps: 'three steps in one database',
+  transfer: 'one step in each of two databases',
+  calls: 'three external calls',
+  refused: 'third step fails, two are compensated',
 } as const
 
 export type Workload = keyof typeof WORKLOADS

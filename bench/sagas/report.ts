@@ -1,4 +1,4 @@
-import { callersText, count, goal, ms, type Report, report, table, times } from '../lib/report.ts'
+import { callersText, count, ms, type Report, report, table, times } from '../lib/report.ts'
 import type { Rate } from '../lib/samples.ts'
 import type { Median } from '../lib/statistics.ts'
 import { type Name, TITLES, WORKLOADS, type Workload } from './contender.ts'
@@ -26,12 +26,12 @@ export function reportSagas(lines: readonly Line[]): Report {
   const head = [
     'saga',
     'callers',
-    'with',
-    'a second',
+    'system',
+    'per second',
     'p50',
     'CPU time',
-    'Concordat: throughput',
-    'Concordat: CPU time',
+    'throughput, Concordat / this row',
+    'CPU time, Concordat / this row',
   ]
   const rows = lines.flatMap(({ workload, callers, contenders }) =>
     contenders.map(({ name, rate, cpuMs, throughput, cpu }, index) => [
@@ -43,16 +43,10 @@ export function reportSagas(lines: readonly Line[]): Report {
     ]),
   )
   return report({ lines }, table(head, rows), [
-    'CPU time: of the application, its databases and its server, for one saga. It depends less on what else the machine does.',
-    'The last columns compare Concordat with that line. In brackets: where the true ratio lies with 95 % certainty.',
+    'CPU time is per saga, and includes the application, its databases and the server of the system, if it has one.',
+    'The figures in parentheses are 95% confidence intervals.',
     ...refusals(lines),
-    ...lines.filter(({ workload }) => workload === 'steps').map(goalOf),
   ])
-}
-
-function goalOf({ callers, contenders }: Line): string {
-  const { value } = contenders.find(({ name }) => name === 'dbos')!.throughput
-  return goal(`three steps at least 2 × DBOS, with ${callersText(callers)}`, value >= 2)
 }
 
 /** Without its interval, if the system did not tell the CPU time of one slice. */
@@ -69,6 +63,6 @@ function refusals(lines: readonly Line[]): readonly string[] {
     .filter(({ workload }) => workload === 'refused')
     .map(({ callers }) => {
       const share = p50Of('refused', callers) / p50Of('steps', callers)
-      return `With ${callersText(callers)} a saga that turns back takes ${times(share)} the time of one that succeeds.`
+      return `With ${callersText(callers)}, a saga that compensates takes ${times(share)} as long as one that succeeds.`
     })
 }
