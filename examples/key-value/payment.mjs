@@ -1,4 +1,4 @@
-// An application: a seat in a database and money in the key-value store, both or neither.
+// Books a seat in a database and debits an account in the key-value store, in one transaction.
 // COORDINATORS=… DATABASE=postgres://… ACCOUNTS=127.0.0.1:7500 node payment.mjs ada 40
 import { Concordat } from 'concordat'
 import { kv } from 'concordat/kv'
@@ -14,10 +14,10 @@ const concordat = new Concordat({ coordinators: COORDINATORS })
 const flights = postgres(pool, { name: 'flights' })
 const accounts = kv({ name: 'accounts', address: ACCOUNTS })
 
-// Outside of transactions each call commits by itself. A new account begins with 100.
+// Outside a transaction, each call commits on its own. A new account starts with 100.
 await accounts.compareAndSet(`balance/${who}`, undefined, 100)
 
-/** Runs the payment, and again after a retryable error, for example a deadlock. */
+/** Runs the payment, and retries it after a retryable error such as a deadlock. */
 async function pay(attemptsLeft) {
   try {
     await concordat.transaction(async (tx) => {

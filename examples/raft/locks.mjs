@@ -1,6 +1,6 @@
 // A lock service on three processes. Start them in three terminals, and kill and restart them as you like:
 //   node locks.mjs 1        node locks.mjs 2        node locks.mjs 3
-// Ask any of them (ports 8001 to 8003). A lock ends after ten seconds unless its owner takes it again:
+// Send requests to any of them (ports 8001 to 8003). A lock expires after ten seconds unless its owner renews it:
 //   curl -X PUT 'localhost:8001/printer?owner=ann'      curl -X DELETE 'localhost:8002/printer?owner=ann'
 import { createServer } from 'node:http'
 import { ReplicatedLog } from 'concordat/raft'
@@ -9,11 +9,11 @@ const node = Number(process.argv[2])
 const { DATA = '.' } = process.env
 const members = { 1: '127.0.0.1:7601', 2: '127.0.0.1:7602', 3: '127.0.0.1:7603' }
 
-/** Each lock has a token that only grows: what it protects refuses a smaller one, from an owner that slept too long. */
+/** Each lock has an increasing fencing token, so that a protected resource can reject an owner whose lock has expired. */
 let state = { lastToken: 0, locks: {} }
 
 const machine = {
-  // Every node runs this, in the same order. So the time comes with the command: their clocks differ.
+  // Every node applies the same commands in the same order. The time is part of the command, because the nodes' clocks differ.
   apply({ method, name, owner, nowMs }) {
     const held = state.locks[name]
     const isTheirs = held !== undefined && held.owner !== owner && held.untilMs > nowMs

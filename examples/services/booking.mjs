@@ -1,4 +1,4 @@
-// An application: a seat in its own database and a payment in a service, both or neither.
+// Books a seat in a database and makes a payment in a service, in one transaction.
 // COORDINATORS=… DATABASE=postgres://… PAYMENTS=http://127.0.0.1:8081 node booking.mjs ada 40
 import { Concordat, service } from 'concordat'
 import { postgres } from 'concordat/postgres'

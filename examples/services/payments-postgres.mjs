@@ -1,4 +1,4 @@
-// The same service with its promises in its own database. Start as many as you like; none needs a directory:
+// A payment service that keeps its journal in its own database. Any number of instances can run:
 // COORDINATORS=… CLUSTER=trips DATABASE=postgres://… PORT=8081 node payments-postgres.mjs
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
