@@ -102,7 +102,7 @@ test('the console calls ending a branch by hand safe only as the decision says, 
 
 test('each reason why a decided branch stays has its remedy, as in docs/operating/incidents.md', () => {
   const page = readFileSync(new URL('../../../../../docs/operating/incidents.md', import.meta.url), 'utf8')
-  const table = page.split('**Why a decided branch stays**')[1]!.split('\n\n')[1]!
+  const table = page.split('### Why a decided branch stays')[1]!.split('\n\n')[1]!
   const signs = [...table.matchAll(/^\| (?:KIND )?`([^`]+)`/gm)].map(([, sign = '']) => sign.replace(' …', ''))
   expect(signs).toHaveLength(6)
   const remedies = signs.map((sign) => {
