@@ -1,4 +1,4 @@
-// `npm run models`: checks the models of the commit protocol with Spin. See lab/models/README.md.
+// `npm run models`: checks the models of the commit protocol with Spin. See docs/internals/models.md.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -40,15 +40,16 @@ test.each(['--no-such-option', 'no-such-check'])('the runner exits with code 2 f
 })
 
 test.each([
-  ['fleet', 'lab/models/README.md'],
-  ['deciding', 'lab/models/deciding/README.md'],
-] as const)('every variant of the model %s has a quick search, and %s names every variant and limit', (model, page) => {
+  ['fleet', 'The fleet model'],
+  ['deciding', 'The deciding database model'],
+] as const)('every variant of the model %s has a quick search, and "%s" names every check', (model, heading) => {
   const checks = CHECKS.filter((check) => check.model === model)
   const quick = checks.filter(({ kind, isQuick }) => kind === 'variant' && isQuick).map(({ name }) => name)
   expect(quick.toSorted()).toEqual([...modelOptions(model).variant.keys()].toSorted())
-  const readme = readFileSync(join(root, page), 'utf8')
+  const page = readFileSync(join(root, 'docs/internals/models.md'), 'utf8')
+  const section = page.split('\n## ').find((part) => part.startsWith(heading)) ?? ''
   const names = checks.filter(({ kind }) => kind !== 'reachable').map(({ name }) => name)
-  expect(names.filter((name) => !readme.includes(`\`${name}\``))).toEqual([])
+  expect(names.filter((name) => !section.includes(`\`${name}\``))).toEqual([])
 })
 
 test('the design is checked in the scenario of every variant, so only the variant can cause its violation', () => {

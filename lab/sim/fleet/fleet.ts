@@ -89,7 +89,7 @@ export class SimFleet implements FleetView {
 
   /**
    * Installs the newer release for the node's next run. The step to claims waits for the first decision: a log without
-   * one counts as new, and disowns earlier txids (`legacy-before-first-log` in lab/models/README.md).
+   * one counts as new, and disowns earlier txids (`legacy-before-first-log` in docs/internals/models.md).
    */
   upgrade(node: SimNode): void {
     if (this.#upgradeMinor < CLAIMS_MINOR || this.#ledgerChecks.hasSeenDecision) node.protocolMinor = this.#upgradeMinor

@@ -21,7 +21,7 @@ export interface LogSetParts {
 /**
  * The logs of a run. All have the same cluster name and use the same databases.
  *
- * It keeps the run within these assumptions of the model (lab/models/README.md):
+ * It keeps the run within these assumptions of the model (docs/internals/models.md):
  * 1. No raw copy is taken between a transaction's claim and its decision.
  * 2. Only one log runs when a legacy transaction begins. A raw copy counts from the moment when it is taken.
  * 3. A legacy txid has the true time, and is made after its log was created.

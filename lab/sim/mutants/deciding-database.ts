@@ -19,7 +19,7 @@ function other(name: string, mistake: string, ...edits: readonly Edit[]): Mutant
   return { name, profile: 'deciding', mistake, edits }
 }
 
-/** Mistakes of a client with a deciding database (lab/models/deciding/README.md). */
+/** Mistakes of a client with a deciding database (docs/internals/models.md). */
 export const DECIDING_MUTANTS: readonly Mutant[] = [
   variant(
     'decide-before-votes',

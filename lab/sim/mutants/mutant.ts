@@ -18,7 +18,7 @@ export interface Mutant {
   readonly edits: readonly Edit[]
   /** The profile whose runs can find it. Default: `databases`. */
   readonly profile?: Profile
-  /** The variant of the model that makes the same mistake (lab/models/README.md). */
+  /** The variant of the model that makes the same mistake (docs/internals/models.md). */
   readonly variant?: string
 }
 
