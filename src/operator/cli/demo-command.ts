@@ -6,6 +6,7 @@ interface DemoFlags {
   readonly once?: boolean
   readonly json?: boolean
   readonly yes?: boolean
+  readonly databasesOnly?: boolean
   readonly seconds?: number
   readonly decideIn: 'fleet' | 'database'
   readonly applications?: number
@@ -38,6 +39,7 @@ export function addDemoCommand(program: Command): void {
     .option('--once', 'run for --seconds, then end, audit and exit')
     .option('--json', 'print the result as one line of JSON (the last line of stdout)')
     .option('--yes', 'install drivers and a database server for the demo, if they are missing, without a question')
+    .option('--databases-only', 'only start two temporary PostgreSQL servers and print their URLs; Ctrl-C deletes them')
     .option('--seconds <n>', 'how long a --once run books (default: 30; with --kills no limit)', positive)
     .addOption(
       new Option('--decide-in <where>', 'database: run on two databases alone, and kill only the applications')
@@ -64,11 +66,13 @@ export function addDemoCommand(program: Command): void {
     .option('--kills <n>', 'end a --once run after n kills', positive)
     .option('--seed <n>', 'seed for the choice of processes to kill', positive, 1)
     .action(async (flags: DemoFlags, command: Command) => {
+      if (flags.databasesOnly) refuseDemoFlags(command)
       if (flags.decideIn === 'database') refuseFleetFlags(command)
       const missing = missingParts()
       if (missing.length > 0) return await runInstalledDemo(missing, flags.yes === true)
       // Imported late, because the module depends on the packages checked above.
-      const { runDemo } = await import('../../demo/index.ts')
+      const { runDatabasesOnly, runDemo } = await import('../../demo/index.ts')
+      if (flags.databasesOnly) return await runDatabasesOnly()
       process.exitCode = await runDemo({
         once: flags.once === true,
         json: flags.json === true,
@@ -84,14 +88,24 @@ export function addDemoCommand(program: Command): void {
     })
 }
 
+function refuseDemoFlags(command: Command): void {
+  const flag = givenFlags(command).find((given) => given !== '--databases-only' && given !== '--yes')
+  if (flag === undefined) return
+  command.error(`error: ${flag} can't be used with --databases-only, which books no trips. Leave one of them out.`)
+}
+
 function refuseFleetFlags(command: Command): void {
-  for (const option of command.options) {
-    const { long = '' } = option
-    if (!FLEET_FLAGS.includes(long) || command.getOptionValueSource(option.attributeName()) !== 'cli') continue
-    command.error(
-      `error: ${long} can't be used with --decide-in database, which runs no coordinator and kills only applications. Leave one of them out.`,
-    )
-  }
+  const flag = givenFlags(command).find((given) => FLEET_FLAGS.includes(given))
+  if (flag === undefined) return
+  command.error(
+    `error: ${flag} can't be used with --decide-in database, which runs no coordinator and kills only applications. Leave one of them out.`,
+  )
+}
+
+function givenFlags(command: Command): readonly string[] {
+  return command.options
+    .filter((option) => command.getOptionValueSource(option.attributeName()) === 'cli')
+    .map(({ long = '' }) => long)
 }
 
 function schedule(flags: DemoFlags): KillSchedule {
