@@ -1,3 +1,4 @@
+import { LongTimer } from './long-timers.ts'
 import { shareInterval } from './shared-intervals.ts'
 
 /** A pending timer; pass it to `Clock.cancel`. */
@@ -48,7 +49,17 @@ export const systemClock: Clock = {
     timer:
       periodMs < RARE_MS ? shareInterval(periodMs, task) : setInterval(task, Math.min(periodMs, DELAY_MS_MAX)).unref(),
   }),
-  cancel: ({ timer }) => (typeof timer === 'function' ? timer() : clearTimeout(timer as NodeJS.Timeout)),
+  cancel: ({ timer }) => {
+    if (timer instanceof LongTimer) timer.cancel()
+    else if (typeof timer === 'function') timer()
+    else clearTimeout(timer as NodeJS.Timeout)
+  },
+}
+
+/** As `clock.after`, but cheaper for a timeout that is nearly always cancelled. `task` may run outside of the caller's async context. */
+export function startTimeout(clock: Clock, delayMs: number, task: () => void): Timer {
+  if (clock !== systemClock || !LongTimer.suits(delayMs)) return clock.after(delayMs, task)
+  return { timer: new LongTimer(Math.min(delayMs, DELAY_MS_MAX), task) }
 }
 
 /** Resolves after `delayMs` of `clock`'s time. */
@@ -61,7 +72,7 @@ export function waitAtMost<T>(clock: Clock, ms: number, work: Promise<T>): Promi
   return new Promise((resolve, reject) => {
     settleBefore(
       clock,
-      clock.after(ms, () => resolve(undefined)),
+      startTimeout(clock, ms, () => resolve(undefined)),
       work,
       resolve,
       reject,
@@ -74,12 +85,34 @@ export function withinTime<T>(clock: Clock, ms: number, work: Promise<T>, late: 
   return new Promise((resolve, reject) => {
     settleBefore(
       clock,
-      clock.after(ms, () => reject(late())),
+      startTimeout(clock, ms, () => reject(late())),
       work,
       resolve,
       reject,
     )
   })
+}
+
+/** Calls `resolved` or `rejected` once: with the result of `work`, or with an error after `ms`. The work itself continues. */
+export function settleWithin<T>(
+  clock: Clock,
+  ms: number,
+  work: Promise<T>,
+  resolved: (value: T) => void,
+  rejected: (error: unknown) => void,
+): void {
+  let isLate = false
+  const timer = startTimeout(clock, ms, () => {
+    isLate = true
+    rejected(new Error(`no answer within ${ms} ms`))
+  })
+  settleBefore(
+    clock,
+    timer,
+    work,
+    (value) => isLate || resolved(value),
+    (error) => isLate || rejected(error),
+  )
 }
 
 /** Forwards the result of `work`, and cancels the timeout. */

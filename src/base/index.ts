@@ -4,8 +4,18 @@ export { assert, InvariantError, unreachable } from './assert.ts'
 export { packed, readAtMost } from './buffers.ts'
 export { ByteReader, ByteWriter, CodecError } from './bytes.ts'
 export { ChurnMap } from './churn-map.ts'
-export { awake, type Clock, sleep, systemClock, type Timer, waitAtMost, withinTime } from './clock.ts'
-export { type Deferred, deferred } from './deferred.ts'
+export {
+  awake,
+  type Clock,
+  settleWithin,
+  sleep,
+  startTimeout,
+  systemClock,
+  type Timer,
+  waitAtMost,
+  withinTime,
+} from './clock.ts'
+export { type Deferred, deferred, whenAll } from './deferred.ts'
 export { ConcordatError, ConfigError, InvalidOptionsError, toError, withCauses } from './errors.ts'
 export {
   type Failpoint,
