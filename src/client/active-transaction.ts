@@ -5,9 +5,11 @@ import {
   type Clock,
   type ClusterId,
   ConcordatError,
+  startTimeout,
   type Timer,
   type Txid,
   toError,
+  whenAll,
 } from '../base/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import {
@@ -95,7 +97,7 @@ export class ActiveTransaction implements Transaction {
     this.txid = parts.txid
     this.#numbers = new BranchNumbers(parts.numbers)
     this.dueMs = parts.clock.monotonicMs() + parts.timeoutMs
-    this.#deadline = parts.clock.after(parts.timeoutMs, () => this.expire())
+    this.#deadline = startTimeout(parts.clock, parts.timeoutMs, () => this.expire())
     parts.signal?.addEventListener('abort', this.#cancelled, { once: true })
     if (parts.signal?.aborted === true) this.#cancelled()
   }
@@ -127,11 +129,7 @@ export class ActiveTransaction implements Transaction {
     if (branch instanceof Error) return refusedQuietly(branch)
     if (!(branch instanceof DatabaseBranch)) return branch.opening
     // The branch belongs to this resource, so it has the resource's session type.
-    if (branch.session !== undefined) return Promise.resolve(branch.session.session as Session)
-    const session = branch.opening.then((opened) => opened.session as Session)
-    // A failure aborts the transaction, and `transaction()` throws it, even if the callback does not await this promise.
-    session.catch(() => {})
-    return session
+    return branch.client as Promise<Session>
   }
 
   /** Whether the caller asked for `serializable` for the whole transaction, and not for named databases. */
@@ -207,7 +205,10 @@ export class ActiveTransaction implements Transaction {
     const identity = { cluster: await this.cluster(), txid: this.txid, branch }
     // With a session of this pool the transaction may use the reserved one anyway.
     const mayUseReserved = !this.branches.some((each) => isBranchOf(each, resource))
-    const options = Object.assign(new LazyBeginOptions(this.cancellation, undefined, true), { mayUseReserved })
+    const options = Object.assign(new LazyBeginOptions(this.cancellation, undefined, true), {
+      mayUseReserved,
+      mayDeferBegin: false,
+    })
     if (this.#abortCause !== undefined) throw this.#abortCause
     const opened = new DatabaseBranch(
       branch,
@@ -337,10 +338,19 @@ export class ActiveTransaction implements Transaction {
    * background. Call it again only when the last call has settled.
    */
   unlessAborted<T>(work: Promise<T>): Promise<T> {
+    return this.#unlessAborted((resolve, reject) => work.then(resolve, reject))
+  }
+
+  /** As `unlessAborted(Promise.all(works))`, with fewer promises. */
+  allUnlessAborted(works: readonly Promise<unknown>[]): Promise<void> {
+    return this.#unlessAborted((resolve, reject) => whenAll(works, resolve, reject))
+  }
+
+  #unlessAborted<T>(follow: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#stopWaiting = reject
-      work.then(resolve, reject)
-      // After the result of `work`, if there is one already.
+      follow(resolve, reject)
+      // After the result of the work, if there is one already.
       if (this.#dying) queueMicrotask(() => reject(this.#abortCause))
     })
   }
@@ -410,10 +420,10 @@ export class ActiveTransaction implements Transaction {
       this.abortWith(error)
       return error
     }
-    const branch = openBranch(this, participant, number)
+    const onFailure = (error: unknown): void => this.abortWith(this.#enlistFailed(participant.name, toError(error)))
+    const branch = openBranch(this, participant, number, onFailure)
     this.branches.push(branch)
     this.enlisted.push(branch)
-    branch.opening.catch((error: unknown) => this.abortWith(this.#enlistFailed(participant.name, toError(error))))
     return branch
   }
 

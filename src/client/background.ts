@@ -1,4 +1,4 @@
-import { type Clock, type Logger, toError, waitAtMost } from '../base/index.ts'
+import { type Clock, type Logger, toError, waitAtMost, whenAll } from '../base/index.ts'
 import { backoffMs } from './defaults.ts'
 
 export interface BackgroundParts {
@@ -16,6 +16,8 @@ export interface RepeatLimits {
   readonly onGivenUp?: () => void
 }
 
+const ignore = (): void => {}
+
 /**
  * Runs work that outlives its call: it ends branches and asks for outcomes. Each piece of work repeats its attempt with back-off until it
  * succeeds or `stop()` ends it. The coordinators' resolver then does what is left.
@@ -24,7 +26,8 @@ export class Background {
   readonly #clock: Clock
   readonly #random: () => number
   readonly #logger: Logger
-  readonly #running = new Set<Promise<void>>()
+  #running = 0
+  readonly #whenIdle: (() => void)[] = []
   readonly #sleepers = new Set<() => void>()
   #stopped = false
 
@@ -36,7 +39,7 @@ export class Background {
 
   /** The number of running pieces of work. */
   get size(): number {
-    return this.#running.size
+    return this.#running
   }
 
   /** Repeats `attempt` until it returns true. @returns resolves after the last attempt */
@@ -52,22 +55,34 @@ export class Background {
 
   /** Counts `work` as running until it resolves or rejects. */
   track(work: Promise<unknown>): void {
-    const tracked = work.then(
+    this.trackAll([work], ignore, ignore)
+  }
+
+  /** Counts `works` as running until all have resolved or one rejects, and then calls the matching function. */
+  trackAll(works: readonly Promise<unknown>[], resolved: () => void, rejected: (error: unknown) => void): void {
+    this.#running += 1
+    const ended = (): void => {
+      this.#running -= 1
+      if (this.#running === 0) for (const wake of this.#whenIdle.splice(0)) wake()
+    }
+    whenAll(
+      works,
       () => {
-        this.#running.delete(tracked)
+        ended()
+        resolved()
       },
-      () => {
-        this.#running.delete(tracked)
+      (error) => {
+        ended()
+        rejected(error)
       },
     )
-    this.#running.add(tracked)
   }
 
   /** Resolves when no work is running, or after `limitMs`. */
   idle(limitMs: number): Promise<void> {
     const allDone = async (): Promise<void> => {
       // One piece of work may begin another.
-      while (this.#running.size > 0) await Promise.all(this.#running)
+      while (this.#running > 0) await new Promise<void>((resolve) => this.#whenIdle.push(resolve))
     }
     return waitAtMost(this.#clock, limitMs, allDone())
   }

@@ -193,10 +193,15 @@ export class Concordat {
    */
   transaction<T>(callback: TransactionCallback<T>): Promise<T>
   transaction<T>(options: TransactionOptions, callback: TransactionCallback<T>): Promise<T>
-  async transaction<T>(
-    first: TransactionOptions | TransactionCallback<T>,
-    second?: TransactionCallback<T>,
-  ): Promise<T> {
+  transaction<T>(first: TransactionOptions | TransactionCallback<T>, second?: TransactionCallback<T>): Promise<T> {
+    try {
+      return this.#transaction(first, second)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  #transaction<T>(first: TransactionOptions | TransactionCallback<T>, second?: TransactionCallback<T>): Promise<T> {
     const [options, callback] = typeof first === 'function' ? [{}, first] : [first, second]
     if (typeof callback !== 'function') throw new InvalidOptionsError('callback', 'a function', callback)
     // Prisma and others take options last. Ignoring them here would silently drop the caller's timeout.
@@ -205,7 +210,7 @@ export class Concordat {
     refuseNested()
     const settings = checkTransaction(options, this.#settings)
     this.#deciding?.recovery.transactionBegan()
-    return awake(this.#clock, () => this.#transactions.run(settings, callback))
+    return this.#transactions.run(settings, callback)
   }
 
   /**

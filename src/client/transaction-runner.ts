@@ -54,22 +54,32 @@ export class TransactionRunner {
     return this.#running.has(txid)
   }
 
-  /** Runs the transaction, and repeats it while its error is retryable and attempts and time are left. */
+  /** Runs the transaction, and repeats it while its error is retryable and attempts and time are left. Keeps the process alive. */
   async run<T>(options: CheckedTransactionOptions, callback: TransactionCallback<T>): Promise<T> {
     const { attempts, timeoutMs, signal } = options
-    const { clock, random } = this.#parts
+    const { clock, random, tracing } = this.#parts
     const dueMs = clock.monotonicMs() + timeoutMs
-    for (let attempt = 1; ; attempt++) {
-      try {
-        const leftMs = Math.max(1, Math.ceil(dueMs - clock.monotonicMs()))
-        return await this.#attempt({ ...options, timeoutMs: attempt === 1 ? timeoutMs : leftMs }, callback)
-      } catch (error) {
+    const release = clock.hold?.()
+    try {
+      for (let attempt = 1, leftMs = timeoutMs; ; attempt++) {
+        const tx = this.#begin(options, leftMs)
+        const ambient = new Ambient(tx)
+        let failure: unknown
+        try {
+          return await tracing.transaction(tx.txid, () => this.#runAndCommit(tx, ambient, callback))
+        } catch (error) {
+          failure = error
+        } finally {
+          this.#end(tx, ambient)
+        }
         const pauseMs = backoffMs(attempt, random())
-        const isInTime = clock.monotonicMs() + pauseMs < dueMs
-        if (attempt >= attempts || !isInTime || !mayRunAgain(error)) throw error
+        if (attempt >= attempts || clock.monotonicMs() + pauseMs >= dueMs || !mayRunAgain(failure)) throw failure
         await pause(clock, pauseMs, signal)
-        if (signal?.aborted === true || this.#isClosing) throw error
+        if (signal?.aborted === true || this.#isClosing) throw failure
+        leftMs = Math.max(1, Math.ceil(dueMs - clock.monotonicMs()))
       }
+    } finally {
+      release?.()
     }
   }
 
@@ -82,20 +92,7 @@ export class TransactionRunner {
     await waitAtMost(clock, timeoutMs, this.#idle())
   }
 
-  async #attempt<T>(options: CheckedTransactionOptions, callback: TransactionCallback<T>): Promise<T> {
-    const tx = this.#begin(options)
-    const ambient = new Ambient(tx)
-    try {
-      return await this.#parts.tracing.transaction(tx.txid, () => this.#runAndCommit(tx, ambient, callback))
-    } finally {
-      ambient.release()
-      tx.dispose()
-      this.#running.delete(tx.txid)
-      if (this.#running.size === 0) for (const resolve of this.#whenIdle.splice(0)) resolve()
-    }
-  }
-
-  #begin({ timeoutMs, signal, isolation }: CheckedTransactionOptions): ActiveTransaction {
+  #begin({ signal, isolation }: CheckedTransactionOptions, timeoutMs: number): ActiveTransaction {
     if (this.#isClosing) throw new ConcordatClosedError()
     const { txids, clock, clusterId, decideIn } = this.#parts
     const { txid, issuer } = txids.next()
@@ -104,6 +101,13 @@ export class TransactionRunner {
     this.#lockWaits?.start()
     this.#reporter.start()
     return tx
+  }
+
+  #end(tx: ActiveTransaction, ambient: Ambient): void {
+    ambient.release()
+    tx.dispose()
+    this.#running.delete(tx.txid)
+    if (this.#running.size === 0) for (const resolve of this.#whenIdle.splice(0)) resolve()
   }
 
   async #runAndCommit<T>(tx: ActiveTransaction, ambient: Ambient, callback: TransactionCallback<T>): Promise<T> {

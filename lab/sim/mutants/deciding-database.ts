@@ -24,7 +24,11 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
   variant(
     'decide-before-votes',
     'the client sends COMMIT when the commit row is inserted, without waiting for the votes',
-    edit(COMMITTER, 'await Promise.all(votes)', 'void Promise.allSettled(votes)\n      await commitRow'),
+    edit(
+      COMMITTER,
+      'if (commitRow !== undefined) votes.push(commitRow)',
+      'if (commitRow !== undefined) return void Promise.allSettled(votes), [commitRow]',
+    ),
   ),
   variant(
     'decide-without-row',

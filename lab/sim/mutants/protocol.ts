@@ -80,8 +80,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
       'vote-before-prepare',
       'an application asks for the decision while its databases are still preparing',
       'src/client/branches/database-branch.ts',
-      "    const vote = await session.prepare().catch((thrown): PrepareResult => ({ kind: 'unknown', cause: toError(thrown) }))\n",
-      "    void session.prepare().catch(() => undefined)\n    const vote: PrepareResult = { kind: 'commit', evidence: undefined }\n",
+      '(session) => session.prepare()).then(',
+      "async (session) => (void session.prepare(), { kind: 'commit', evidence: undefined })).then(",
     ),
   ),
   mutant(
@@ -113,13 +113,13 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/client/commit/committer.ts',
-        find: '      if (objection !== undefined) throw votedAbort(txid, participant, objection)\n',
-        replace: '      void objection\n',
+        find: '    throw votedAbort(txid, participant, objection)\n',
+        replace: '',
       },
       {
         file: 'src/databases/sql/branch-lifecycle.ts',
-        find: 'const failure = this.poisonedBy ?? held?.lost',
-        replace: 'const failure = held?.lost',
+        find: 'const failure = this.poisonedBy ?? held.lost\n    if (failure !== undefined) return Promise.resolve',
+        replace: 'const failure = held.lost\n    if (failure !== undefined) return Promise.resolve',
       },
     ],
   },

@@ -1,5 +1,5 @@
-import { type BranchId, type Clock, parseGid, toError, withinTime } from '../../base/index.ts'
-import type { AnyResource, BranchSession, Evidence, PrepareResult } from '../../databases/sql/index.ts'
+import { type BranchId, type Clock, parseGid, settleWithin, toError } from '../../base/index.ts'
+import type { AnyResource, BranchSession, Evidence, PrepareResult, SettleResult } from '../../databases/sql/index.ts'
 import type { BranchRecord, Decision } from '../../protocol/index.ts'
 import type { OnePhaseResult, SessionBranch, WorkingBranch } from './session-branch.ts'
 
@@ -24,11 +24,13 @@ export type CommitStage = 'rows' | 'rowsAndLocks' | 'messages' | 'locks'
  * The result of phase two.
  *
  * - `busy`: the branch's own session still holds it (MariaDB). Try again later.
+ * - `failed`: the database reported an error, or did not answer. Try again later.
  * - `unproven`: the database does not list the branch, and can't prove that it ended as decided.
  */
 export type Finished =
   | { readonly kind: 'done' }
   | { readonly kind: 'busy' }
+  | { readonly kind: 'failed'; readonly cause: Error }
   | { readonly kind: 'unproven'; readonly found: Evidence }
 
 /** A branch in a database. The client prepares it, and commits or rolls it back as decided. */
@@ -36,6 +38,8 @@ export class DatabaseBranch implements SessionBranch {
   readonly branchId: BranchId
   readonly resource: AnyResource<unknown>
   readonly opening: Promise<BranchSession<unknown>>
+  /** The driver's client in the branch, as `enlist()` returns it. Its rejection needs no handler, because it aborts the transaction. */
+  readonly client: Promise<unknown>
   /** Defined as soon as the branch is open. */
   session: BranchSession<unknown> | undefined
   /** Whether it has written messages to an outbox. */
@@ -47,15 +51,25 @@ export class DatabaseBranch implements SessionBranch {
   /** The evidence that PREPARE returned, to find out the outcome later. */
   #evidence: string | undefined
 
-  constructor(branchId: BranchId, resource: AnyResource<unknown>, opening: Promise<BranchSession<unknown>>) {
+  constructor(
+    branchId: BranchId,
+    resource: AnyResource<unknown>,
+    opening: Promise<BranchSession<unknown>>,
+    onFailure?: (error: unknown) => void,
+  ) {
     this.branchId = branchId
     this.resource = resource
     this.opening = opening
-    opening.then(
+    this.client = opening.then(
       (session) => {
         this.session = session
+        return session.session
       },
-      () => {},
+      (error: unknown) => {
+        onFailure?.(error)
+        this.client.catch(() => {})
+        throw error
+      },
     )
   }
 
@@ -123,6 +137,11 @@ export class DatabaseBranch implements SessionBranch {
     this.session?.seal?.()
   }
 
+  /** True if `isReadOnly` would say no without asking the database. */
+  get mayHaveWritten(): boolean {
+    return this.session?.mayHaveWritten === true
+  }
+
   /** Whether `prepare` would vote read-only. Call it after `seal`. Never rejects. */
   async isReadOnly(): Promise<boolean> {
     return (await this.session?.isReadOnly?.()) ?? false
@@ -137,31 +156,23 @@ export class DatabaseBranch implements SessionBranch {
     return wroteNothing
   }
 
-  /** Phase one. */
-  async prepare(): Promise<PrepareResult> {
+  /** Phase one. Resolves with what `voted` returns for the vote. */
+  prepare<T>(voted: (vote: PrepareResult) => T): Promise<T> {
     this.#phase = 'preparing'
-    const session = this.session ?? (await this.opening)
-    const vote = await session.prepare().catch((thrown): PrepareResult => ({ kind: 'unknown', cause: toError(thrown) }))
-    // Another branch refused, so the client has rolled this one back meanwhile.
-    if (this.phase === 'ended') return vote
-    this.#phase = vote.kind === 'commit' ? 'prepared' : vote.kind === 'unknown' ? 'unknown' : 'ended'
-    if (vote.kind === 'commit') this.#evidence = vote.evidence
-    return vote
+    return this.#inSession((session) => session.prepare()).then(
+      (vote) => voted(this.#noteVote(vote)),
+      (thrown) => voted(this.#noteVote({ kind: 'unknown', cause: toError(thrown) })),
+    )
   }
 
-  async commitOnePhase(waitMs: number, clock: Clock): Promise<OnePhaseResult> {
+  commitOnePhase(waitMs: number, clock: Clock): Promise<OnePhaseResult> {
     // From here on the database decides alone, and the client must not roll back.
     this.#phase = 'ended'
-    const committed = this.opening.then((session) => session.commitOnePhase(waitMs))
-    try {
-      await withinTime(clock, waitMs, committed, () => new Error(`no answer within ${waitMs} ms`))
-      return { kind: 'committed' }
-    } catch (cause) {
-      const { code } = toError(cause) as { code?: unknown }
-      if (code === 'BRANCH_ABORTED') return { kind: 'aborted', cause: toError(cause).cause ?? cause }
-      if (code === 'BRANCH_ENDED') return { kind: 'aborted', cause }
-      return { kind: 'unknown', cause, evidence: () => this.#proof() }
-    }
+    const committing = this.#inSession((session) => session.commitOnePhase(waitMs))
+    return new Promise((resolve) => {
+      const failed = (cause: unknown): void => resolve(this.#afterFailedCommit(cause))
+      settleWithin(clock, waitMs, committing, () => resolve({ kind: 'committed' }), failed)
+    })
   }
 
   async rollBackUnprepared(): Promise<void> {
@@ -174,24 +185,56 @@ export class DatabaseBranch implements SessionBranch {
     this.#isRollingBack = false
   }
 
-  /** Phase two. Repeats are harmless. @throws the database's error; then the caller must try again */
-  async finish(decision: Decision): Promise<Finished> {
+  /** Phase two. Repeats are harmless. Never rejects. Resolves with what `finished` returns for the result. */
+  finish<T>(decision: Decision, finished: (result: Finished) => T): Promise<T> {
     this.#mayBecomePrepared ||= this.#phase === 'preparing' || this.#phase === 'unknown'
-    const session = this.session ?? (await this.opening)
-    const result = await (decision === 'commit' ? session.commit() : session.abort())
-    if (result.kind === 'busy') return result
-    if (result.kind === 'unknownGid') {
-      // Usually the resolver has ended the branch already. But a missing branch alone does not prove how it ended.
-      const found = await this.#proof()
-      if (found !== (decision === 'commit' ? 'committed' : 'aborted')) return { kind: 'unproven', found }
+    const failed = (thrown: unknown): T => finished({ kind: 'failed', cause: toError(thrown) })
+    const done = (): T => {
+      this.#phase = 'ended'
+      return finished({ kind: 'done' })
     }
-    this.#phase = 'ended'
-    return { kind: 'done' }
+    const answered = (result: SettleResult): T | Promise<T> => {
+      if (result.kind !== 'unknownGid') return result.kind === 'busy' ? finished(result) : done()
+      // Usually the resolver has ended the branch already. But a missing branch alone does not prove how it ended.
+      const expected = decision === 'commit' ? 'committed' : 'aborted'
+      return this.#proof().then(
+        (found) => (found === expected ? done() : finished({ kind: 'unproven', found })),
+        failed,
+      )
+    }
+    return this.#inSession((session) => (decision === 'commit' ? session.commit() : session.abort())).then(
+      answered,
+      failed,
+    )
   }
 
   /** Leaves phase two to the resolver. In MariaDB the resolver can't end a branch while its session lives. */
   async handOver(): Promise<void> {
     await (await this.opening).handOver()
+  }
+
+  /** Calls `work` at once if the branch is open. */
+  #inSession<T>(work: (session: BranchSession<unknown>) => Promise<T>): Promise<T> {
+    try {
+      return this.session === undefined ? this.opening.then(work) : work(this.session)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  #noteVote(vote: PrepareResult): PrepareResult {
+    // Another branch refused, so the client has rolled this one back meanwhile.
+    if (this.#phase === 'ended') return vote
+    this.#phase = vote.kind === 'commit' ? 'prepared' : vote.kind === 'unknown' ? 'unknown' : 'ended'
+    if (vote.kind === 'commit') this.#evidence = vote.evidence
+    return vote
+  }
+
+  #afterFailedCommit(cause: unknown): OnePhaseResult {
+    const { code } = toError(cause) as { code?: unknown }
+    if (code === 'BRANCH_ABORTED') return { kind: 'aborted', cause: toError(cause).cause ?? cause }
+    if (code === 'BRANCH_ENDED') return { kind: 'aborted', cause }
+    return { kind: 'unknown', cause, evidence: () => this.#proof() }
   }
 
   /** What the database can prove about a branch that it no longer lists. */

@@ -34,22 +34,27 @@ interface EnlistingTransaction {
   isolationOf(resource: string): IsolationLevel | undefined
 }
 
-/** Begins to open a branch. Its `opening` settles when the participant is ready for work, or refuses. */
+/** Begins to open a branch. Its `opening` settles when the participant is ready for work, or refuses: then `onFailure` is called first. */
 export function openBranch(
   tx: EnlistingTransaction,
   participant: Participant<unknown>,
   branch: BranchId,
+  onFailure: (error: unknown) => void,
 ): EnlistedBranch {
   const { cancellation } = tx
   if (participant.kind === 'service') {
     const cluster = begin(tx, branch, async (identity) => identity.cluster, tx.ticketCluster())
-    return new ServiceBranch(branch, participant.name, tx, cluster)
+    const service = new ServiceBranch(branch, participant.name, tx, cluster)
+    service.opening.catch(onFailure)
+    return service
   }
   if (participant.kind === 'kv') {
     const opening = begin(tx, branch, (identity) =>
       participant.begin({ ...identity, timeoutMs: tx.remainingMs }, cancellation.signal),
     )
-    return new StoreBranch(branch, participant, opening)
+    const store = new StoreBranch(branch, participant, opening)
+    store.opening.catch(onFailure)
+    return store
   }
   const options = new LazyBeginOptions(cancellation, tx.isolationOf(participant.name), tx.decideIn !== undefined)
   const opening = begin(
@@ -58,7 +63,7 @@ export function openBranch(
     (identity) => participant.begin(identity, options),
     tx.databaseCluster(participant.name),
   )
-  return new DatabaseBranch(branch, participant, opening)
+  return new DatabaseBranch(branch, participant, opening, onFailure)
 }
 
 function begin<T>(

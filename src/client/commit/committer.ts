@@ -75,20 +75,32 @@ export class Committer {
    */
   async commit(tx: ActiveTransaction): Promise<void> {
     if (tx.branches.length > 1 && tx.prepareHooks.length > 0) await this.#runPrepareHooks(tx)
-    await this.#checkWork(tx)
+    // If a branch fails to open, the transaction aborts. Wait for the others anyway, so that none opens after the transaction's end.
+    if (tx.enlisted.some(({ isOpening }) => isOpening))
+      await tx.unlessAborted(Promise.allSettled(tx.enlisted.map(({ opening }) => opening)))
+    checkWork(tx)
     const [only, second] = tx.branches
     if (only === undefined) return tx.startDecision()
     const { tracing, finisher, groupCommit, deciding } = this.#parts
     const { txid } = tx
     if (second === undefined && hasSession(only))
-      return tracing.step('commit', txid, only.record.participant, () => this.#commitOnePhase(tx, only))
+      return await tracing.step('commit', txid, only.record.participant, () => this.#commitOnePhase(tx, only))
 
     refuseUnpreparable(tx)
     this.#parts.isolationWarning.check(tx)
-    if (deciding !== undefined) return this.#commitInDatabase(tx, deciding)
+    if (deciding !== undefined) return await this.#commitInDatabase(tx, deciding)
     if (!tx.isClaimed && !(await tx.unlessAborted(isReadOnly(tx)))) await tx.awaitClaim(this.#parts.decisionTimeoutMs)
     hit('client.prepare.before', txid)
-    await groupCommit.join(tx.unlessAborted(this.#prepareDatabases(txid, databasesIn(tx.branches))))
+    const fromMs = groupCommit.preparing()
+    const votes = this.#prepareDatabases(txid, databasesIn(tx.branches))
+    try {
+      await tx.allUnlessAborted(votes)
+    } catch (refusal) {
+      groupCommit.failed()
+      throw await this.#afterOtherVotes(tx, votes, refusal)
+    }
+    const group = groupCommit.prepared(fromMs)
+    if (group !== undefined) await group
     hit('client.prepare.voted', txid)
 
     const waitMs = this.#decisionWaitMs(tx)
@@ -113,7 +125,12 @@ export class Committer {
     // The row goes first, because it protects the prepared branches from other processes' recovery.
     const row = deciding?.vote(this.#decisionWaitMs(tx))
     const others = databasesIn(tx.branches).filter((branch) => branch !== last)
-    await tx.unlessAborted(this.#prepareDatabases(txid, others, row))
+    const votes = this.#prepareDatabases(txid, others, row)
+    try {
+      await tx.allUnlessAborted(votes)
+    } catch (refusal) {
+      throw await this.#afterOtherVotes(tx, votes, refusal)
+    }
     hit('client.prepare.voted', txid)
     if (deciding === undefined) {
       assert(others.every(hasEnded), 'branches that only read have ended')
@@ -129,12 +146,13 @@ export class Committer {
   }
 
   /** @returns why the transaction aborted; undefined if it is committed. @throws OutcomeUnknownError */
-  async #decideInDatabase(tx: ActiveTransaction, deciding: DecidingBranch, waitMs: number): Promise<Error | undefined> {
-    const end = await deciding.commit(waitMs, this.#parts.decisionTimeoutMs, this.#parts.clock)
-    if (end.kind !== 'unknown') return end.kind === 'aborted' ? end.error : undefined
-    const all = this.#branchesOf(tx)
-    assert(all !== undefined, 'a branch is open, so the cluster is known')
-    throw this.#unknown(all, end.what, end.cause)
+  #decideInDatabase(tx: ActiveTransaction, deciding: DecidingBranch, waitMs: number): Promise<Error | undefined> {
+    return deciding.commit(waitMs, this.#parts.decisionTimeoutMs, this.#parts.clock).then((end) => {
+      if (end.kind !== 'unknown') return end.kind === 'aborted' ? end.error : undefined
+      const all = this.#branchesOf(tx)
+      assert(all !== undefined, 'a branch is open, so the cluster is known')
+      throw this.#unknown(all, end.what, end.cause)
+    })
   }
 
   #finish(tx: ActiveTransaction, decision: Decision): Promise<void> {
@@ -159,33 +177,8 @@ export class Committer {
     return clusterId && { clusterId, txid, issuer, branches, mayBeJoined: calls?.mayBeJoined === true }
   }
 
-  /**
-   * Checks that the callback's work is complete, and refuses further statements.
-   *
-   * @throws the abort cause; TransactionAbortedError when a statement failed without a return to a savepoint, or still runs
-   */
-  async #checkWork(tx: ActiveTransaction): Promise<void> {
-    const { txid } = tx
-    // If a branch fails to open, the transaction aborts. Wait for the others anyway, so that none opens after the transaction's end.
-    const { enlisted } = tx
-    if (enlisted.some(({ isOpening }) => isOpening)) {
-      await tx.unlessAborted(Promise.allSettled(enlisted.map(({ opening }) => opening)))
-    }
-    const abortCause = tx.abortCause ?? tx.calls?.unreported()
-    if (abortCause !== undefined) throw abortCause
-    const branches = tx.branches.filter(hasSession)
-    for (const branch of branches) {
-      const objection = branch.objection()
-      const { participant } = branch.record
-      // The code that waits for this statement may send more. A commit now would contain only half of its work.
-      if (objection === 'running') throw notAwaited(txid, { kind: 'running', participant })
-      if (objection !== undefined) throw votedAbort(txid, participant, objection)
-    }
-    for (const branch of branches) branch.seal()
-  }
-
   async #runPrepareHooks(tx: ActiveTransaction): Promise<void> {
-    // `#checkWork` reports these, and its error names the cause.
+    // `checkWork` reports these, and its error names the cause.
     if (
       tx.abortCause !== undefined ||
       tx.branches.some((branch) => hasSession(branch) && branch.objection() !== undefined)
@@ -215,37 +208,41 @@ export class Committer {
    * branch that only locked, and would lose locks at PREPARE, stays unprepared.
    *
    * @param commitRow the vote of the deciding branch
-   * @throws TransactionAbortedError when a database refuses or does not answer
+   * @returns the votes. Each rejects with a TransactionAbortedError when its database refuses or does not answer
    */
-  async #prepareDatabases(txid: Txid, branches: readonly DatabaseBranch[], commitRow?: Promise<void>): Promise<void> {
+  #prepareDatabases(txid: Txid, branches: readonly DatabaseBranch[], commitRow?: Promise<void>): Promise<unknown>[] {
     const guards = branches.filter(({ losesLocksAtPrepare }) => losesLocksAtPrepare)
-    if (guards.length === 0) return this.#prepare(txid, branches, commitRow)
-    await this.#prepare(
-      txid,
-      branches.filter((branch) => !guards.includes(branch)),
-      commitRow,
-    )
+    const votes = branches.filter((branch) => !guards.includes(branch)).map((branch) => this.#prepare(txid, branch))
+    if (commitRow !== undefined) votes.push(commitRow)
+    if (guards.length === 0) return votes
     // Last, so that the transaction aborts if it has lost these locks while the others prepared.
-    await Promise.all(guards.map(async (guard) => (await guard.hold()) || this.#prepare(txid, [guard])))
+    const others = Promise.all(votes)
+    const hold = async (guard: DatabaseBranch): Promise<unknown> => (await guard.hold()) || this.#prepare(txid, guard)
+    return [...votes, ...guards.map((guard) => others.then(() => hold(guard)))]
   }
 
-  async #prepare(txid: Txid, branches: readonly DatabaseBranch[], commitRow?: Promise<void>): Promise<void> {
-    const votes = branches.map((branch) => {
-      const { participant } = branch.record
-      return this.#parts.tracing.step('prepare', txid, participant, async () => {
-        const vote = await branch.prepare()
+  #prepare(txid: Txid, branch: DatabaseBranch): Promise<void> {
+    const participant = branch.resource.name
+    return this.#parts.tracing.step('prepare', txid, participant, () =>
+      branch.prepare((vote) => {
         if (vote.kind === 'abort' || vote.kind === 'unknown') throw votedAbort(txid, participant, vote.cause)
-      })
-    })
-    if (commitRow !== undefined) votes.push(commitRow)
-    try {
-      await Promise.all(votes)
-    } catch (refusal) {
-      // Give the other databases a moment to finish PREPARE: a prepared branch rolls back with one statement, but a branch that is
-      // still preparing may need several attempts.
-      await waitAtMost(this.#parts.clock, DEFAULTS.otherVotesMs, Promise.allSettled(votes))
-      throw refusal
-    }
+      }),
+    )
+  }
+
+  /**
+   * Gives the other databases a moment to finish PREPARE: a prepared branch rolls back with one statement, but a branch that is still
+   * preparing may need several attempts.
+   *
+   * @returns `refusal`
+   */
+  async #afterOtherVotes(
+    tx: ActiveTransaction,
+    votes: readonly Promise<unknown>[],
+    refusal: unknown,
+  ): Promise<unknown> {
+    await tx.unlessAborted(waitAtMost(this.#parts.clock, DEFAULTS.otherVotesMs, Promise.allSettled(votes)))
+    return refusal
   }
 
   /** @throws when the coordinators refuse to decide, or no answer says how they decided */
@@ -302,6 +299,27 @@ export class Committer {
   #decisionWaitMs(tx: ActiveTransaction): number {
     return Math.ceil(Math.max(tx.remainingMs, this.#parts.decisionTimeoutMs))
   }
+}
+
+/**
+ * Checks that the callback's work is complete, and refuses further statements.
+ *
+ * @throws the abort cause; TransactionAbortedError when a statement failed without a return to a savepoint, or still runs
+ */
+function checkWork(tx: ActiveTransaction): void {
+  const { txid } = tx
+  const abortCause = tx.abortCause ?? tx.calls?.unreported()
+  if (abortCause !== undefined) throw abortCause
+  const branches = tx.branches.filter(hasSession)
+  for (const branch of branches) {
+    const objection = branch.objection()
+    if (objection === undefined) continue
+    const { participant } = branch.record
+    // The code that waits for this statement may send more. A commit now would contain only half of its work.
+    if (objection === 'running') throw notAwaited(txid, { kind: 'running', participant })
+    throw votedAbort(txid, participant, objection)
+  }
+  for (const branch of branches) branch.seal()
 }
 
 /** @throws UnsupportedTransactionError if MongoDB is one of several participants, and does not decide */

@@ -1,8 +1,17 @@
-import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../../base/index.ts'
+import {
+  type Clock,
+  type ClusterId,
+  hit,
+  type Logger,
+  startTimeout,
+  type Txid,
+  waitAtMost,
+  warn,
+} from '../../base/index.ts'
 import type { CoordinatorClient, Decision } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
-import { type CommitStage, DatabaseBranch } from '../branches/database-branch.ts'
+import { type CommitStage, DatabaseBranch, type Finished } from '../branches/database-branch.ts'
 import { DEFAULTS } from '../defaults.ts'
 import type { Issuer } from '../issuer.ts'
 
@@ -53,28 +62,38 @@ export class Finisher {
    * Phase two: sends COMMIT PREPARED or ROLLBACK PREPARED to every database. Resolves when each was tried once, or after 5 s. Never
    * rejects. The coordinators send the decision to services and key-value stores.
    */
-  async finish({ txid, branches }: Pick<TransactionBranches, 'txid' | 'branches'>, decision: Decision): Promise<void> {
+  finish({ txid, branches }: Pick<TransactionBranches, 'txid' | 'branches'>, decision: Decision): Promise<void> {
     const open = databasesIn(branches).filter(({ isInDoubt, isHolding }) => isInDoubt || isHolding)
-    if (open.length === 0) return
+    if (open.length === 0) return Promise.resolve()
     const retries: Promise<unknown>[] = []
     // Branches that end while the caller waits share one ACK. A later one sends its own.
     const ended: DatabaseBranch[] = []
     let isCallerWaiting = true
-    const end = async (branch: DatabaseBranch): Promise<void> => {
+    const end = (branch: DatabaseBranch): Promise<void> => {
       if (!branch.isInDoubt) return this.#release(txid, branch, decision)
       hit('client.branch.before-settle', txid)
-      const result = await this.#attempt(txid, branch, decision)
-      if (result === 'retry') retries.push(this.#retry(txid, branch, decision))
-      if (result !== 'done') return
-      hit('client.branch.settled', txid)
-      if (isCallerWaiting) ended.push(branch)
-      else this.#acknowledge(txid, [branch])
+      return branch.finish(decision, (finished) => {
+        const result = this.#judge(txid, branch, decision, finished)
+        if (result === 'retry') retries.push(this.#retry(txid, branch, decision))
+        if (result !== 'done') return
+        hit('client.branch.settled', txid)
+        if (isCallerWaiting) ended.push(branch)
+        else this.#acknowledge(txid, [branch])
+      })
     }
-    const all = decision === 'commit' ? this.#inStages(txid, open, end, retries) : Promise.all(open.map(end))
-    this.#background.track(all)
-    await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, all)
-    isCallerWaiting = false
-    this.#acknowledge(txid, ended)
+    return new Promise((resolve, reject) => {
+      const stopWaiting = (): void => {
+        if (!isCallerWaiting) return
+        isCallerWaiting = false
+        this.#clock.cancel(timer)
+        this.#acknowledge(txid, ended)
+        resolve()
+      }
+      const timer = startTimeout(this.#clock, DEFAULTS.finishWaitMs, stopWaiting)
+      const isStaged = decision === 'commit' && needsStages(open)
+      const attempts = isStaged ? [this.#inStages(txid, open, end, retries)] : open.map(end)
+      this.#background.trackAll(attempts, stopWaiting, reject)
+    })
   }
 
   /**
@@ -206,21 +225,29 @@ export class Finisher {
     })
   }
 
-  async #attempt(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<Attempt> {
+  #attempt(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<Attempt> {
+    return branch.finish(decision, (finished) => this.#judge(txid, branch, decision, finished))
+  }
+
+  #judge(txid: Txid, branch: DatabaseBranch, decision: Decision, finished: Finished): Attempt {
+    if (finished.kind === 'done') return 'done'
+    if (finished.kind === 'busy') return 'retry'
     const what = { txid, resource: branch.record.participant, decision }
-    try {
-      const result = await branch.finish(decision)
-      if (result.kind !== 'unproven') return result.kind === 'done' ? 'done' : 'retry'
-      this.#logger.warn(
-        { ...what, found: result.found },
-        'the database no longer lists a prepared branch and has no evidence of its outcome; the coordinators’ resolver takes over',
-      )
-      return 'giveUp'
-    } catch (thrown) {
-      this.#logger.warn({ ...what, err: toError(thrown) }, 'a branch could not be finished yet')
+    if (finished.kind === 'failed') {
+      this.#logger.warn({ ...what, err: finished.cause }, 'a branch could not be finished yet')
       return 'retry'
     }
+    this.#logger.warn(
+      { ...what, found: finished.found },
+      'the database no longer lists a prepared branch and has no evidence of its outcome; the coordinators’ resolver takes over',
+    )
+    return 'giveUp'
   }
+}
+
+function needsStages(branches: readonly DatabaseBranch[]): boolean {
+  const first = branches[0]?.commitStage
+  return first === 'locks' || branches.some(({ commitStage }) => commitStage !== first)
 }
 
 function inDoubt(branches: readonly Branch[]): readonly DatabaseBranch[] {

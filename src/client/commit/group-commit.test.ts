@@ -8,12 +8,11 @@ afterEach(() => void vi.useRealTimers())
 /** When transactions go on that begin together, and whose PREPARE takes so long. A negative time ends with a refusal. */
 async function timesOf(prepareMs: readonly number[]): Promise<number[]> {
   const group = new GroupCommit({ ...systemClock, monotonicMs: () => Date.now() })
-  const times = prepareMs.map((ms) => {
-    const prepared = sleep(systemClock, Math.abs(ms)).then(() => ms > 0 || Promise.reject(new Error('no')))
-    return group.join(prepared).then(
-      () => Date.now(),
-      () => -Date.now(),
-    )
+  const times = prepareMs.map(async (ms) => {
+    const fromMs = group.preparing()
+    await sleep(systemClock, Math.abs(ms))
+    await (ms > 0 ? group.prepared(fromMs) : group.failed())
+    return Math.sign(ms) * Date.now()
   })
   await vi.advanceTimersByTimeAsync(60_000)
   return Promise.all(times)

@@ -1,11 +1,12 @@
-import type { Clock, Timer } from '../../base/index.ts'
+import { type Clock, deferred, type Timer } from '../../base/index.ts'
 
 /** With fewer other transactions in PREPARE, waiting for them saves too little. */
 const SIBLINGS_MIN = 2
 const WAIT_MS_MAX = 5
 
 interface Group {
-  readonly members: (() => void)[]
+  readonly promise: Promise<void>
+  readonly resolve: () => void
   readonly timer: Timer
 }
 
@@ -25,24 +26,21 @@ export class GroupCommit {
     this.#clock = clock
   }
 
-  /** Settles as `prepared` does, but resolves together with the others of its group. */
-  join(prepared: Promise<unknown>): Promise<void> {
-    const fromMs = this.#clock.monotonicMs()
+  /** Notes that a transaction begins PREPARE. Call `prepared` or `failed` afterwards. @returns the argument for `prepared` */
+  preparing(): number {
     this.#preparing += 1
-    return new Promise((resolve, reject) => {
-      prepared.then(
-        () => {
-          this.#leavePrepare()
-          this.#group ??= this.#open(this.#clock.monotonicMs() - fromMs)
-          if (this.#group === undefined) resolve()
-          else this.#group.members.push(resolve)
-        },
-        (error) => {
-          this.#leavePrepare()
-          reject(error)
-        },
-      )
-    })
+    return this.#clock.monotonicMs()
+  }
+
+  /** @returns resolves when the transaction's group asks for its decisions; undefined if it need not wait */
+  prepared(fromMs: number): Promise<void> | undefined {
+    this.#leavePrepare()
+    this.#group ??= this.#open(this.#clock.monotonicMs() - fromMs)
+    return this.#group?.promise
+  }
+
+  failed(): void {
+    this.#leavePrepare()
   }
 
   #leavePrepare(): void {
@@ -53,7 +51,8 @@ export class GroupCommit {
   #open(prepareMs: number): Group | undefined {
     const waitMs = Math.min(WAIT_MS_MAX, Math.floor(prepareMs / 2))
     if (waitMs === 0 || this.#preparing < SIBLINGS_MIN) return undefined
-    return { members: [], timer: this.#clock.after(waitMs, () => this.#release()) }
+    const { promise, resolve } = deferred()
+    return { promise, resolve, timer: this.#clock.after(waitMs, () => this.#release()) }
   }
 
   #release(): void {
@@ -61,6 +60,6 @@ export class GroupCommit {
     if (group === undefined) return
     this.#group = undefined
     this.#clock.cancel(group.timer)
-    for (const resolve of group.members) resolve()
+    group.resolve()
   }
 }

@@ -3,6 +3,7 @@ import type { InsertResult } from '../../databases/sql/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
+import type { OnePhaseResult } from '../branches/session-branch.ts'
 import { votedAbort } from '../commit/abort-errors.ts'
 import { DEFAULTS } from '../defaults.ts'
 import { needsCoordinators, TransactionAbortedError, UnsupportedTransactionError } from '../errors.ts'
@@ -59,7 +60,7 @@ export class DecidingBranch {
     const own = DecidingBranch.find(tx)
     const prepared: DatabaseBranch[] = []
     for (const other of databases) {
-      if (other !== own && !(await tx.unlessAborted(other.isReadOnly()))) prepared.push(other)
+      if (other !== own && (other.mayHaveWritten || !(await tx.unlessAborted(other.isReadOnly())))) prepared.push(other)
     }
     // Even if nothing is prepared, a write needs the row: without it, `outcome()` would answer `aborted`.
     const needsRow =
@@ -67,7 +68,11 @@ export class DecidingBranch {
     if (!needsRow) return undefined
     const isGuard = prepared.length > 0 && own?.commitStage === 'locks'
     if (isGuard) prepared.push(own)
-    for (const branch of prepared) await tx.unlessAborted(assertRecoverable(branch, client))
+    for (const branch of prepared) {
+      assertRecoverable(branch, client)
+      const obstacle = branch.session?.prepareObstacle?.()
+      if (obstacle !== undefined) assertPreparable(branch, client, await tx.unlessAborted(obstacle))
+    }
     if (!tx.isClaimed) await tx.awaitClaim(claimMs)
     const branch = own === undefined || isGuard ? await tx.openAfterEnd(client.settings.decideIn) : own
     const others = prepared.map(({ resource }) => resource.name)
@@ -75,18 +80,19 @@ export class DecidingBranch {
   }
 
   /** Inserts the commit row. @throws TransactionAbortedError */
-  async vote(idleMsMax: number): Promise<void> {
-    const { txid, issuer } = this.#tx
-    const result = await this.#insert(idleMsMax)
-    if (result === 'inserted') return
-    if (result === 'duplicate') {
-      const what = 'another process found it prepared without a decision, and aborted it'
-      throw new TransactionAbortedError(what, { txid, reason: 'presumed', retryable: true })
-    }
-    issuer?.retire()
-    const participant = this.branch.resource.name
-    const what = `"${participant}" has restarted, leads to another server, or has new decision tables since the transaction began`
-    throw new TransactionAbortedError(what, { txid, reason: 'unavailable', participant, retryable: true })
+  vote(idleMsMax: number): Promise<void> {
+    const { txid, issuer, isClaimed } = this.#tx
+    const { session, resource } = this.branch
+    assert(session !== undefined && issuer?.logId !== undefined, 'the branch is open, and its txid was claimed')
+    const row = { txid, others: this.#others, server: serverOf(issuer.logId), idleMsMax }
+    // The issuer may have met another server since the claim.
+    const inserting = isClaimed
+      ? this.#client.store.insertCommitRow(session, row)
+      : Promise.resolve<InsertResult>('otherServer')
+    return inserting.then(
+      (result) => this.#assertInserted(result),
+      (cause: unknown) => Promise.reject(votedAbort(txid, resource.name, cause)),
+    )
   }
 
   /**
@@ -94,9 +100,16 @@ export class DecidingBranch {
    *
    * @param inquiryMs how long to ask
    */
-  async commit(waitMs: number, inquiryMs: number, clock: Clock): Promise<DecidingResult> {
-    const end = await this.branch.commitOnePhase(waitMs, clock)
-    if (end.kind === 'committed') return end
+  commit(waitMs: number, inquiryMs: number, clock: Clock): Promise<DecidingResult> {
+    const committing = this.branch.commitOnePhase(waitMs, clock)
+    return committing.then((end) => (end.kind === 'committed' ? end : this.#afterFailure(end, inquiryMs, clock)))
+  }
+
+  async #afterFailure(
+    end: Exclude<OnePhaseResult, { kind: 'committed' }>,
+    inquiryMs: number,
+    clock: Clock,
+  ): Promise<DecidingResult> {
     const { txid } = this.#tx
     const { cause } = end
     const participant = this.branch.resource.name
@@ -124,28 +137,36 @@ export class DecidingBranch {
     return { kind: 'unknown', what, cause }
   }
 
-  async #insert(idleMsMax: number): Promise<InsertResult> {
-    const { txid, issuer, isClaimed } = this.#tx
-    const { session, resource } = this.branch
-    assert(session !== undefined && issuer?.logId !== undefined, 'the branch is open, and its txid was claimed')
-    // The issuer may have met another server since the claim.
-    if (!isClaimed) return 'otherServer'
-    const row = { txid, others: this.#others, server: serverOf(issuer.logId), idleMsMax }
-    return this.#client.store.insertCommitRow(session, row).catch((cause: unknown) => {
-      throw votedAbort(txid, resource.name, cause)
-    })
+  #assertInserted(result: InsertResult): void {
+    if (result === 'inserted') return
+    const { txid, issuer } = this.#tx
+    if (result === 'duplicate') {
+      const what = 'another process found it prepared without a decision, and aborted it'
+      throw new TransactionAbortedError(what, { txid, reason: 'presumed', retryable: true })
+    }
+    issuer?.retire()
+    const participant = this.branch.resource.name
+    const what = `"${participant}" has restarted, leads to another server, or has new decision tables since the transaction began`
+    throw new TransactionAbortedError(what, { txid, reason: 'unavailable', participant, retryable: true })
   }
 }
 
-async function assertRecoverable({ resource, session }: DatabaseBranch, { settings }: DecisionClient): Promise<void> {
+function assertRecoverable({ resource }: DatabaseBranch, { settings }: DecisionClient): void {
   const { name } = resource
   if (!settings.resources.some((known) => known.name === name)) {
     throw new UnsupportedTransactionError(
       `"${name}" is not among the resources of this Concordat, so no process could end its branch after a crash. Add it to the option resources`,
     )
   }
-  const obstacle = await session?.prepareObstacle?.()
+}
+
+function assertPreparable(
+  { resource }: DatabaseBranch,
+  { settings }: DecisionClient,
+  obstacle: string | undefined,
+): void {
   if (obstacle === undefined) return
+  const { name } = resource
   const deciding = settings.decideIn.name
   throw new UnsupportedTransactionError(
     name === deciding

@@ -1,4 +1,4 @@
-import { assert, ConcordatError, type Gid, toError, waitAtMost, withinTime } from '../../base/index.ts'
+import { assert, ConcordatError, type Gid, settleWithin, toError, waitAtMost, withinTime } from '../../base/index.ts'
 import type { CommitRow, InsertResult } from './decisions/decision-store.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError } from './errors.ts'
 import { type Access, type PooledSession, withSession } from './pooled-session.ts'
@@ -54,7 +54,7 @@ export interface BranchSteps<Session extends PooledSession> {
   /** Converts a refused PREPARE into an error that explains it. */
   explainPrepare(refusal: unknown): Error
   /** See `BranchSession`. */
-  prepareObstacle?(held: Session): Promise<string | undefined>
+  prepareObstacle?(held: Session): Promise<string | undefined> | undefined
   /** See `DecisionStore`. @throws what the driver threw */
   insertCommitRow?(held: Session, table: string, row: CommitRow): Promise<InsertResult>
   /**
@@ -170,6 +170,10 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
     return affectsOthers && !mayHaveWritten
   }
 
+  get mayHaveWritten(): boolean {
+    return this.#queue.work.mayHaveWritten
+  }
+
   get hasLocks(): boolean {
     return this.#queue.work.affectsOthers
   }
@@ -194,29 +198,32 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
     return this.#prepared
   }
 
-  async prepareObstacle(): Promise<string | undefined> {
+  prepareObstacle(): Promise<string | undefined> | undefined {
     return this.#held && this.#steps.prepareObstacle?.(this.#held)
   }
 
-  async insertCommitRow(table: string, row: CommitRow): Promise<InsertResult> {
+  insertCommitRow(table: string, row: CommitRow): Promise<InsertResult> {
     const running = this.#queue.end()
-    if (running !== undefined) await running
+    if (running !== undefined) return running.then(() => this.insertCommitRow(table, row))
     const held = this.#held
     if (held === undefined || this.#prepared !== undefined || this.#finished !== undefined)
-      throw new BranchEndedError(this.gid)
+      return Promise.reject(new BranchEndedError(this.gid))
     const failure = this.poisonedBy ?? held.lost
-    if (failure !== undefined) throw failure
+    if (failure !== undefined) return Promise.reject(failure)
     assert(this.#steps.insertCommitRow !== undefined, 'only a deciding database gets a commit row')
     const inserting = this.#steps.insertCommitRow(held, table, row)
-    this.#inserting = inserting.catch(() => {})
-    try {
-      return await inserting
-    } catch (error) {
-      const isLost = !(error instanceof ConcordatError) && !this.#access.errors.isRefusal(error)
-      throw isLost ? this.#access.errors.explainAccess(this.#access.resource, error) : error
-    } finally {
-      this.#inserting = undefined
-    }
+    this.#inserting = inserting
+    return inserting.then(
+      (result) => {
+        this.#inserting = undefined
+        return result
+      },
+      (error: unknown) => {
+        this.#inserting = undefined
+        const isLost = !(error instanceof ConcordatError) && !this.#access.errors.isRefusal(error)
+        throw isLost ? this.#access.errors.explainAccess(this.#access.resource, error) : error
+      },
+    )
   }
 
   async commitOnePhase(waitMs?: number): Promise<void> {
@@ -225,13 +232,20 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
       throw new BranchEndedError(this.gid)
     }
     this.#finished = 'COMMIT'
-    await this.#queue.end()
+    const running = this.#queue.end()
+    if (running !== undefined) await running
     const cause = this.poisonedBy ?? held.lost
     if (cause !== undefined) {
       await this.#rollBack()
       throw new BranchAbortedError(this.gid, { cause })
     }
-    const failure = await this.#commitOnePhaseIn(held, waitMs)
+    let failure: Error | undefined
+    try {
+      const answer = this.#steps.commitOnePhase(held)
+      failure = await (waitMs === undefined ? answer : this.#withTimeout(answer, waitMs + END_MS_MAX))
+    } catch (thrown) {
+      await this.#assertCommitted(thrown)
+    }
     this.#release()
     if (failure !== undefined) throw failure
   }
@@ -272,45 +286,40 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
           end(value)
         }
       this.#giveUp = first(failed)
-      this.#prepareIn(this.#held).then(first(answered), first(failed))
+      const held = this.#held
+      const voted = (vote: PrepareResult): void => {
+        // If PREPARE was abandoned meanwhile, its session was closed and `#held` is a different one.
+        if (this.#held === held && vote.kind === 'abort') return void this.#aborted(vote.cause).then(first(answered))
+        if (this.#held === held && (vote.kind === 'readOnly' || this.#phaseTwo !== undefined)) this.#release()
+        first(answered)(vote)
+      }
+      this.#prepareIn(held).then(voted, first(failed))
     })
   }
 
-  async #prepareIn(held: Session | undefined): Promise<PrepareResult> {
+  #prepareIn(held: Session | undefined): Promise<PrepareResult> {
     const running = this.#queue.end()
-    if (running !== undefined) await running
-    const failure = this.poisonedBy ?? held?.lost
-    // Here and below: if PREPARE was abandoned meanwhile, its session was closed and `#held` is a different one.
-    if (held === undefined || this.#held !== held) return { kind: 'abort', cause: new BranchEndedError(this.gid) }
-    if (failure !== undefined) return this.#aborted(failure)
+    if (running !== undefined) return running.then(() => this.#prepareIn(held))
+    if (held === undefined || this.#held !== held)
+      return Promise.resolve({ kind: 'abort', cause: new BranchEndedError(this.gid) })
+    const failure = this.poisonedBy ?? held.lost
+    if (failure !== undefined) return Promise.resolve({ kind: 'abort', cause: failure })
     // The application sent nothing, so the branch needs no PREPARE.
-    if (this.#queue.statements === 0) {
-      await this.#rollBack()
-      return { kind: 'readOnly' }
-    }
-    const vote = await this.#steps.prepare(held)
-    if (this.#held !== held) return vote
-    if (vote.kind === 'abort') return this.#aborted(vote.cause)
-    if (vote.kind === 'readOnly' || this.#phaseTwo !== undefined) this.#release()
-    return vote
+    if (this.#queue.statements === 0) return this.#rollBack().then(() => ({ kind: 'readOnly' }))
+    return this.#steps.prepare(held)
   }
 
-  async #commitOnePhaseIn(held: Session, waitMs: number | undefined): Promise<Error | undefined> {
-    try {
-      const answer = this.#steps.commitOnePhase(held)
-      return await (waitMs === undefined ? answer : this.#withTimeout(answer, waitMs + END_MS_MAX))
-    } catch (cause) {
-      if (cause instanceof BranchAbortedError || this.#access.errors.provesNoCommit(cause)) {
-        await this.#rollBack()
-        throw cause instanceof BranchAbortedError ? cause : new BranchAbortedError(this.gid, { cause })
-      }
-      // The commit may be in progress. Closing its session forces an outcome.
-      this.#discard()
-      const committed = await this.#verifyCommit()
-      if (committed === undefined) throw new BranchOutcomeUnknownError(this.gid, { cause })
-      if (!committed) throw new BranchAbortedError(this.gid, { cause })
-      return undefined
+  /** After a one-phase commit has thrown `cause`. @throws BranchAbortedError, BranchOutcomeUnknownError */
+  async #assertCommitted(cause: unknown): Promise<void> {
+    if (cause instanceof BranchAbortedError || this.#access.errors.provesNoCommit(cause)) {
+      await this.#rollBack()
+      throw cause instanceof BranchAbortedError ? cause : new BranchAbortedError(this.gid, { cause })
     }
+    // The commit may be in progress. Closing its session forces an outcome.
+    this.#discard()
+    const committed = await this.#verifyCommit()
+    if (committed === undefined) throw new BranchOutcomeUnknownError(this.gid, { cause })
+    if (!committed) throw new BranchAbortedError(this.gid, { cause })
   }
 
   async #verifyCommit(): Promise<boolean | undefined> {
@@ -340,12 +349,18 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
     return { kind: 'unknown', cause }
   }
 
-  async #finish(verb: PhaseTwoVerb): Promise<SettleResult> {
+  #finish(verb: PhaseTwoVerb): Promise<SettleResult> {
+    return this.#vote?.kind === 'commit' && this.#finished === undefined
+      ? this.#finishOnce(verb)
+      : this.#finishInAnyState(verb)
+  }
+
+  async #finishInAnyState(verb: PhaseTwoVerb): Promise<SettleResult> {
     if (this.#finished !== undefined) return this.#repeat(verb)
     if (this.#prepared === undefined) {
       if (verb === 'COMMIT') throw new BranchEndedError(this.gid)
       this.#finished = verb
-      const running = this.#queue.end() ?? this.#inserting
+      const running = this.#queue.end() ?? this.#inserting?.catch(() => {})
       if (running !== undefined) await waitAtMost(this.#access.clock, ABORT_WAIT_MS, running)
       if (this.#queue.isBusy || this.#inserting !== undefined) this.#discard()
       else await this.#rollBack()
@@ -378,28 +393,34 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
   /** One at a time: a retry in the same session could still be in flight when the session returns to its pool. */
   #finishOnce(verb: PhaseTwoVerb): Promise<SettleResult> {
     this.#finishing ??= { verb, result: this.#finishPrepared(verb) }
-    if (this.#finishing.verb !== verb) throw new BranchEndedError(this.gid)
-    return this.#finishing.result
+    return this.#finishing.verb === verb ? this.#finishing.result : Promise.reject(new BranchEndedError(this.gid))
   }
 
-  async #finishPrepared(verb: PhaseTwoVerb): Promise<SettleResult> {
-    const { resource, driver, errors } = this.#access
-    try {
-      if (this.#held?.lost !== undefined) this.#discard()
-      this.#held ??= await (this.#phaseTwo ?? driver).acquire()
-      const result = await this.#withTimeout(this.#steps.finish(this.#held, verb))
-      if (result.kind === 'done') {
-        this.#finished = verb
-        if (this.#vote?.kind === 'commit') this.#slots?.decrement()
+  #finishPrepared(verb: PhaseTwoVerb): Promise<SettleResult> {
+    const { resource, driver, errors, clock } = this.#access
+    return new Promise((resolve, reject) => {
+      const failed = (error: unknown): void => {
+        this.#finishing = undefined
+        if (!errors.isRefusal(error)) this.#discard()
+        reject(errors.explainAccess(resource, error))
       }
-      if (result.kind !== 'busy' || !this.#steps.keepsSessionForRetry) this.#release()
-      return result
-    } catch (error) {
-      if (!errors.isRefusal(error)) this.#discard()
-      throw errors.explainAccess(resource, error)
-    } finally {
-      this.#finishing = undefined
-    }
+      const answered = (result: SettleResult): void => {
+        this.#finishing = undefined
+        if (result.kind === 'done') {
+          this.#finished = verb
+          if (this.#vote?.kind === 'commit') this.#slots?.decrement()
+        }
+        if (result.kind !== 'busy' || !this.#steps.keepsSessionForRetry) this.#release()
+        resolve(result)
+      }
+      const send = (held: Session): void => {
+        this.#held = held
+        settleWithin(clock, END_MS_MAX, this.#steps.finish(held, verb), answered, failed)
+      }
+      if (this.#held?.lost !== undefined) this.#discard()
+      if (this.#held !== undefined) send(this.#held)
+      else (this.#phaseTwo ?? driver).acquire().then(send).catch(failed)
+    })
   }
 
   async #aborted(cause: Error): Promise<PrepareResult> {

@@ -57,24 +57,37 @@ export function withSignal<T>(
   signal: Cancellable | undefined,
   giveBack: (late: T) => void,
 ): Promise<T> {
-  if (signal === undefined) return pending()
-  return new Promise((resolve, reject) => {
-    if (signal.aborted) return reject(signal.reason)
-    const started = pending()
-    const stop = (): void => reject(signal.reason)
-    signal.addEventListener('abort', stop)
-    started.then(
-      (value) => {
-        signal.removeEventListener('abort', stop)
-        if (signal.aborted) giveBack(value)
-        else resolve(value)
-      },
-      (error) => {
-        signal.removeEventListener('abort', stop)
-        reject(error)
-      },
-    )
-  })
+  return new Promise((resolve, reject) => untilSignal(pending, signal, giveBack, resolve, reject))
+}
+
+/** The same with callbacks, of which it calls exactly one. */
+export function untilSignal<T>(
+  pending: () => Promise<T>,
+  signal: Cancellable | undefined,
+  giveBack: (late: T) => void,
+  resolved: (value: T) => void,
+  rejected: (error: unknown) => void,
+): void {
+  if (signal?.aborted) return rejected(signal.reason)
+  let isStopped = false
+  const stop = (): void => {
+    isStopped = true
+    rejected(signal?.reason)
+  }
+  const failed = (error: unknown): void => {
+    signal?.removeEventListener('abort', stop)
+    if (!isStopped) rejected(error)
+  }
+  signal?.addEventListener('abort', stop)
+  try {
+    pending().then((value) => {
+      signal?.removeEventListener('abort', stop)
+      if (isStopped) giveBack(value)
+      else resolved(value)
+    }, failed)
+  } catch (error) {
+    failed(error)
+  }
 }
 
 /**
@@ -92,6 +105,7 @@ export class LazyBeginOptions implements BeginOptions {
   declare readonly signal: AbortSignal
   readonly isolation: IsolationLevel | undefined
   readonly mayStayUnprepared: boolean
+  readonly mayDeferBegin: boolean = true
   readonly #cancellation: Cancellation
 
   constructor(cancellation: Cancellation, isolation: IsolationLevel | undefined, mayStayUnprepared = false) {

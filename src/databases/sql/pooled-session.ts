@@ -1,7 +1,7 @@
 import type { Clock, Txid } from '../../base/index.ts'
 import { withinTime } from '../../base/index.ts'
 import { surroundingTxid } from './ambient/context.ts'
-import { type Cancellable, withSignal } from './cancellation.ts'
+import { type Cancellable, untilSignal } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'
 import type { Observation } from './inspection.ts'
 import type { SetupProblem } from './resource.ts'
@@ -58,22 +58,31 @@ export interface Access<Session extends PooledSession> {
  * @throws ResourceMisconfiguredError when the database can't take part in transactions
  * @throws ResourceExhaustedError when too many branches are prepared there
  */
-export async function beginInSession<Session extends PooledSession, T>(
+export function beginInSession<Session extends PooledSession, T>(
   access: Access<Session>,
   txid: Txid,
   signal: Cancellable | undefined,
-  open: (held: Session) => Promise<T>,
+  open: (held: Session) => T | Promise<T>,
 ): Promise<T> {
-  const held = await acquireShared(access, txid, signal)
-  try {
-    return await open(held)
-  } catch (error) {
-    // Concordat refused before it began anything, so the session is unchanged.
-    const isOurs = error instanceof ResourceMisconfiguredError || error instanceof ResourceExhaustedError
-    if (isOurs && held.lost === undefined) held.release()
-    else held.discard()
-    throw isOurs ? error : access.errors.explainAccess(access.resource, error)
-  }
+  return new Promise((resolve, reject) => {
+    const refuse = (held: Session, error: unknown): void => {
+      // Concordat refused before it began anything, so the session is unchanged.
+      const isOurs = error instanceof ResourceMisconfiguredError || error instanceof ResourceExhaustedError
+      if (isOurs && held.lost === undefined) held.release()
+      else held.discard()
+      reject(isOurs ? error : access.errors.explainAccess(access.resource, error))
+    }
+    const begin = (held: Session): void => {
+      try {
+        const opened = open(held)
+        if (opened instanceof Promise) opened.then(resolve, (error) => refuse(held, error))
+        else resolve(opened)
+      } catch (error) {
+        refuse(held, error)
+      }
+    }
+    acquireShared(access, txid, signal, begin, reject)
+  })
 }
 
 /** Runs `survey` in a session. Never throws: an unreachable database is reported as a fatal problem. */
@@ -83,7 +92,7 @@ export async function checkInSession<Session extends PooledSession>(
 ): Promise<readonly SetupProblem[]> {
   let session: Session | undefined
   try {
-    session = await acquire(access, undefined)
+    session = await new Promise<Session>((resolve, reject) => acquire(access, undefined, resolve, reject))
     const findings = await survey(session)
     session.release()
     return findings
@@ -172,28 +181,23 @@ async function runAndRelease<Session extends PooledSession, T>(
 }
 
 /** Waits for its turn first: see `SessionAllocator`. */
-async function acquireShared<Session extends PooledSession>(
+function acquireShared<Session extends PooledSession>(
   access: Access<Session>,
   txid: Txid,
   signal: Cancellable | undefined,
-): Promise<Session> {
+  acquired: (held: Session) => void,
+  failed: (error: unknown) => void,
+): void {
   const { pool, resource } = access
-  if (pool === undefined) return acquire(access, signal)
+  if (pool === undefined) return acquire(access, signal, acquired, failed)
   const around = surroundingTxid()
   const holder = around !== undefined && sessionAllocator.has(around) ? around : txid
-  const turn = sessionAllocator.take(holder, pool, resource, signal)?.catch((cause: unknown) => {
-    if (cause instanceof ResourceUnavailableError) throw cause
-    const what = `no session was free before the call was aborted: ${sessionAllocator.describe(pool)}`
-    throw new ResourceUnavailableError(resource, what, { cause })
-  })
-  if (turn !== undefined) await turn
   let isOver = false
   const giveBack = (): void => {
     if (!isOver) sessionAllocator.giveBack(holder, pool)
     isOver = true
   }
-  try {
-    const held = await acquire(access, signal)
+  const counted = (held: Session): void => {
     const { release, discard } = held
     held.release = () => {
       release.call(held)
@@ -203,26 +207,40 @@ async function acquireShared<Session extends PooledSession>(
       discard.call(held)
       giveBack()
     }
-    return held
-  } catch (error) {
-    giveBack()
-    throw error
+    acquired(held)
   }
+  const take = (): void =>
+    acquire(access, signal, counted, (error) => {
+      giveBack()
+      failed(error)
+    })
+  const turn = sessionAllocator.take(holder, pool, resource, signal)
+  if (turn === undefined) return take()
+  turn.then(take, (cause: unknown) => {
+    const what = `no session was free before the call was aborted: ${sessionAllocator.describe(pool)}`
+    failed(cause instanceof ResourceUnavailableError ? cause : new ResourceUnavailableError(resource, what, { cause }))
+  })
 }
 
 function acquire<Session extends PooledSession>(
   { resource, driver, errors }: Access<Session>,
   signal: Cancellable | undefined,
-): Promise<Session> {
-  return withSignal(
+  acquired: (held: Session) => void,
+  failed: (error: unknown) => void,
+): void {
+  const explain = (cause: unknown): void =>
+    failed(
+      signal?.aborted
+        ? new ResourceUnavailableError(resource, 'no session before the call was aborted', { cause })
+        : errors.explainAccess(resource, cause),
+    )
+  untilSignal(
     () => driver.acquire(),
     signal,
     (late) => late.release(),
-  ).catch((cause) => {
-    if (signal?.aborted)
-      throw new ResourceUnavailableError(resource, 'no session before the call was aborted', { cause })
-    throw errors.explainAccess(resource, cause)
-  })
+    acquired,
+    explain,
+  )
 }
 
 interface Closable {

@@ -61,6 +61,8 @@ export interface BeginOptions {
    * no statement of the application: the holders of all other sessions may be waiting for that transaction's locks.
    */
   readonly mayUseReserved?: boolean
+  /** Whether the database's transaction may begin only with the branch's first statement. A failure to begin is then that statement's. */
+  readonly mayDeferBegin?: boolean
 }
 
 /** The levels of the SQL standard, weakest first. */
@@ -109,6 +111,8 @@ export interface BranchSession<Session> extends DecidingSession {
    * after the other branches. Default: false.
    */
   readonly onlyLocks?: boolean
+  /** True if a statement was not a SELECT or the like. Default: unknown. */
+  readonly mayHaveWritten?: boolean
   /** Whether any statement requested a lock, regardless of writes. Default: false. */
   readonly hasLocks?: boolean
   /** Absent if a prepared branch keeps all its locks. */
@@ -131,8 +135,8 @@ export interface BranchSession<Session> extends DecidingSession {
    */
   isReadOnly?(): Promise<boolean>
 
-  /** Why the server would refuse PREPARE, and what to do, in full sentences. If absent, it has no such setting. */
-  prepareObstacle?(): Promise<string | undefined>
+  /** Why the server would refuse PREPARE, and what to do, in full sentences. Nothing if it is known to accept it. */
+  prepareObstacle?(): Promise<string | undefined> | undefined
 
   /** Phase one. Ends the application's use of the session. Database errors are returned, never thrown. */
   prepare(): Promise<PrepareResult>

@@ -24,6 +24,17 @@ export interface Statement<T> {
   readonly nesting?: Nesting
   /** Whether its changes to the session are meant to persist for later users. */
   readonly isSetUp?: boolean
+  /** Whether the driver sends it in PostgreSQL's extended protocol, so that other statements can share its Sync. */
+  readonly isExtended?: boolean | undefined
+}
+
+/** The statements that begin a branch, if they wait for its first statement. */
+export interface DeferredOpening {
+  readonly isSent: boolean
+  /** Why they failed. Then the session may be outside of a transaction, and must get no statement. */
+  readonly failure: Error | undefined
+  /** Sends them, and `first` so that it runs only if they succeed. */
+  send<T>(first: () => T | PromiseLike<T>, isExtended: boolean): T | PromiseLike<T>
 }
 
 /** What a statement does to its sender's nested transaction. The sender owns the branch in between. */
@@ -47,6 +58,7 @@ interface QueueParts {
   readonly resource: string
   readonly rules: StatementRules
   readonly clock?: Clock
+  readonly opening?: DeferredOpening | undefined
 }
 
 /**
@@ -64,6 +76,7 @@ export class StatementQueue {
   /** The name of the database. */
   readonly resource: string
   readonly #clock: Clock
+  readonly #opening: DeferredOpening | undefined
   readonly #waiting: Waiting[] = []
   #owner: Sender
   #isSending = false
@@ -77,11 +90,16 @@ export class StatementQueue {
   #lost: Error | undefined
   #whenIdle: (() => void)[] = []
 
-  constructor({ gid, resource, rules, clock = systemClock }: QueueParts) {
+  constructor({ gid, resource, rules, clock = systemClock, opening }: QueueParts) {
     this.gid = gid
     this.work = new BranchWork(rules)
     this.resource = resource
     this.#clock = clock
+    this.#opening = opening
+  }
+
+  get hasFailedToOpen(): boolean {
+    return this.#opening?.failure !== undefined
   }
 
   /** Whether a statement of the application is running, or waits for its turn. */
@@ -105,7 +123,7 @@ export class StatementQueue {
    * @throws what `send` throws, with the caller's stack; BranchEndedError, BranchStatementRefusedError or
    * NestedTransactionOpenError with nothing sent
    */
-  async run<T>({ text, send, commandsOf, nesting, isSetUp }: Statement<T>, sender?: Sender): Promise<T> {
+  async run<T>({ text, send, commandsOf, nesting, isSetUp, isExtended }: Statement<T>, sender?: Sender): Promise<T> {
     if (this.#ended) throw new BranchEndedError(this.gid)
     const forbidden = this.work.forbids(text, isSetUp)
     if (forbidden !== undefined) throw this.refuse(forbidden)
@@ -114,12 +132,15 @@ export class StatementQueue {
     let leaves = nesting === 'ends'
     if (this.#isSending || !this.#mayPass(sender)) await this.#wait(sender, nests)
     else this.#take(sender, nests)
+    const opening = this.#opening
     try {
-      if (this.#lost !== undefined) throw this.#lost
-      const result = await send()
+      const lost = this.#lost ?? opening?.failure
+      if (lost !== undefined) throw lost
+      const result = await (opening?.isSent === false ? opening.send(send, isExtended === true) : send())
       this.work.succeeded(commandsOf(result), text)
       return result
-    } catch (error) {
+    } catch (thrown) {
+      const error = opening?.failure ?? thrown
       this.work.poison(error)
       attachCallSite(error)
       leaves ||= nests

@@ -202,14 +202,14 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
 
   #send(call: Call<Client>): Promise<unknown> {
     const { client, queue, settings } = this.lendable
-    const { text, isStream } = call
+    const { text, isStream, isExtended } = call
     const nested = this.#savepoint?.settings
     const plain = (): unknown => nested?.before(call)?.then(() => call.send(client)) ?? call.send(client)
     const commandsOf = (result: unknown): readonly string[] => (isStream ? [] : this.#lender.commandsOf(result, text))
     this.maySetUp &&= isConnectionSetUp(text)
     if (!this.maySetUp && nested === undefined) settings?.note(call)
     const send = this.maySetUp && settings !== undefined ? () => settings.preserve(plain) : plain
-    return queue.run({ text, send, commandsOf, isSetUp: this.maySetUp }, this)
+    return queue.run({ text, send, commandsOf, isSetUp: this.maySetUp, isExtended }, this)
   }
 
   #assertHeld(): void {

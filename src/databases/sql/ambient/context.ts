@@ -98,11 +98,14 @@ export function detached<T>(work: () => T): T {
 
 /** Also sends what `work` returns, because a lazy query takes its context from the caller of its `then`. */
 function started<T>(work: () => T | PromiseLike<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
+  try {
     const value = work()
-    if (isThenable(value)) value.then(resolve, reject)
-    else resolve(value)
-  })
+    if (!isThenable(value)) return Promise.resolve(value)
+    if (value.then === Promise.prototype.then) return value as Promise<T>
+    return new Promise((resolve, reject) => void value.then(resolve, reject))
+  } catch (error) {
+    return Promise.reject(error)
+  }
 }
 
 function isThenable<T>(value: T | PromiseLike<T>): value is PromiseLike<T> {

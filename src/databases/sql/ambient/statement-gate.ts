@@ -45,6 +45,8 @@ export interface Call<Client> {
    * Whether `send` only hands it over: the driver queues later statements behind it, and its result goes to listeners.
    */
   readonly isStream?: boolean
+  /** See `Statement`. */
+  readonly isExtended?: boolean
 }
 
 /** The command tags of a result. @param text its SQL, if that is known */
@@ -64,10 +66,11 @@ export interface StatementGate<Client> {
 export function sessionGate<Client>(lendable: Lendable<Client>, commandsOf: CommandsOf): StatementGate<Client> {
   const { client, queue, settings } = lendable
   const run = (call: Call<Client>): Promise<unknown> => {
-    const { text, send, isStream } = call
+    const { text, send, isStream, isExtended } = call
     settings?.note(call)
     return queue.run({
       text,
+      isExtended,
       send: () => send(client),
       commandsOf: (result) => (isStream ? [] : commandsOf(result, text)),
     })
