@@ -93,7 +93,8 @@ describe.runIf(isLongRun).each(PRODUCTS)('%s decides', (driver) => {
     const app = await servers.deployment(driver)
     const relay = await Relay.before(app.flightsUrl)
     const slow = new ReplicaProcess(app, { urls: { flights: relay.url } })
-    const holding = relay.hold(`true, 'hotels', 0`)
+    // In PostgreSQL the name is a parameter, behind its length.
+    const holding = relay.hold(driver === 'pg' ? '\x06hotels' : `true, 'hotels', 0`)
     const result = slow.book(1)
     const insert = await holding
     await expect.poll(async () => (await app.prepared()) + (await app.decisions()).length).toBeGreaterThan(0)

@@ -11,7 +11,7 @@ export const PRODUCTS = DRIVERS.filter((driver) => driver === 'pg' || driver ===
 
 /** Text that only the commit of the deciding branch contains. */
 export function commitOf(driver: Driver): string {
-  return driver === 'pg' ? 'AS branch; COMMIT' : 'ONE PHASE'
+  return driver === 'pg' ? 'COMMIT\0' : 'ONE PHASE'
 }
 
 /** Waits until nothing is prepared in `hotels`, and expects these bookings in both databases. */

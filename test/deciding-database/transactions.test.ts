@@ -21,7 +21,7 @@ describe.each(DRIVERS)('%s decides', (driver) => {
   /** `npm test` runs these with `pg` only. */
   const again = test.runIf(isLongRun || driver === 'pg')
   const isPostgres = driver === 'pg' || driver === 'postgres.js'
-  const COMMIT = isPostgres ? 'AS branch; COMMIT' : 'ONE PHASE'
+  const COMMIT = isPostgres ? 'COMMIT\0' : 'ONE PHASE'
 
   test('a transaction commits in both databases and leaves a commit row; one that throws leaves nothing', async () => {
     const app = await servers.deployment(driver)

@@ -5,7 +5,6 @@ import type {
   BranchSession,
   CommitRow,
   InsertResult,
-  IsolationLevel,
   PreparedSlotGate,
   PreparedSlots,
   PrepareResult,
@@ -23,14 +22,20 @@ import {
   type PhaseTwoVerb,
   withCrashPoints,
 } from '../sql/index.ts'
-import { insertCommitRow } from './decisions.ts'
-import type { DriverSession, PostgresDriver, PostgresResult } from './driver.ts'
+import { type BranchStatements, IDENTIFY } from './branch-statements.ts'
+import { refusedCommitRow } from './decisions.ts'
+import {
+  asOneString,
+  type DriverSession,
+  type OwnStatement,
+  type PostgresDriver,
+  type PostgresResult,
+} from './driver.ts'
 import { explainPrepare } from './errors.ts'
 import { evidenceToken, findPrepared } from './in-doubt.ts'
-import { endPrepared, literal } from './phase-two.ts'
-import type { ServerProfile } from './setup-check.ts'
-import { CACHE_POSITION, UNKNOWN_POSITION, WITH_CACHED_POSITION, WITH_POSITION } from './wal-position.ts'
-import type { PostgresWitness } from './witness.ts'
+import type { Opening } from './opening.ts'
+import { endPrepared } from './phase-two.ts'
+import { CACHE_POSITION, UNKNOWN_POSITION } from './wal-position.ts'
 
 export const POSTGRES_STATEMENTS: StatementRules = {
   // ROLLBACK TO SAVEPOINT is fine.
@@ -42,49 +47,27 @@ export const POSTGRES_STATEMENTS: StatementRules = {
   binding: /\block\b|advisory|notify|\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b/i,
 }
 
-/**
- * The statements that begin a branch. SET LOCAL ends with the transaction, so at PREPARE the setting shows whether this
- * is still the transaction that we began. This detects any COMMIT that the statement filter missed.
- *
- * They are awaited before the application's first statement is sent. Drivers end every query with its own Sync: if this
- * one failed (because of a late cancel request), a statement pipelined behind it would autocommit, and no abort could
- * undo it (P1).
- */
-export function openingStatements(gid: Gid, isolation: IsolationLevel | undefined): string {
-  const level = isolation === undefined ? '' : ` ISOLATION LEVEL ${isolation.toUpperCase()}`
-  return `BEGIN${level}; SET LOCAL concordat.branch = '${gid}'`
-}
-
-const BRANCH = `current_setting('concordat.branch', true) AS branch`
-const IDENTIFY = `SELECT pg_current_xact_id_if_assigned()::text AS xid, ${BRANCH}`
-/** Assigns an xid to a branch that wrote nothing, so that it can be prepared and its outcome determined later. */
-const IDENTIFY_ASSIGNED = `SELECT pg_current_xact_id()::text AS xid, ${BRANCH}`
-
-/** All databases of the server share its slots for prepared transactions. */
-export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
-  (SELECT count(*) FROM pg_prepared_xacts)::int AS used`
-
 const READ_ONLY: PrepareResult = { kind: 'readOnly' }
 
 interface Parts<Client> {
-  readonly profile: ServerProfile
+  readonly statements: BranchStatements
   readonly gid: Gid
   readonly queue: StatementQueue
+  /** Undefined if the transaction has begun already. */
+  readonly opening: Opening | undefined
   readonly access: Access<DriverSession<Client>>
   readonly held: DriverSession<Client>
   readonly client: Client
   readonly slots?: PreparedSlotGate | undefined
   /** Reads what `SLOTS` selects. */
   readonly slotsOf: (row: Readonly<Record<string, unknown>>) => PreparedSlots
-  readonly prepareObstacle: (held: DriverSession<unknown>) => Promise<string | undefined>
+  readonly prepareObstacle: (held: DriverSession<unknown>) => Promise<string | undefined> | undefined
   readonly phaseTwo: PostgresDriver<Client> | undefined
-  /** Undefined if the branch writes no witness row. */
-  readonly witness: PostgresWitness | undefined
 }
 
 /** A branch in PostgreSQL: BEGIN … PREPARE TRANSACTION … COMMIT PREPARED. */
 export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Client> {
-  const { gid, client, queue, access, held, profile, slots, phaseTwo } = parts
+  const { gid, client, queue, access, held, statements, slots, phaseTwo } = parts
   const steps = new PostgresSteps(parts)
   return new BranchLifecycle({
     gid,
@@ -93,7 +76,7 @@ export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Clie
     access,
     held,
     steps,
-    hasServerSessionId: profile.hasServerSessionId,
+    hasServerSessionId: statements.profile.hasServerSessionId,
     slots,
     phaseTwo,
   })
@@ -109,31 +92,23 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly #resource: string
   readonly #gid: Gid
   readonly #queue: StatementQueue
-  readonly #resetRole: string
-  readonly #disown: string
+  readonly #opening: Opening | undefined
+  readonly #statements: BranchStatements
   readonly prepareObstacle: Parts<unknown>['prepareObstacle']
-  readonly #withPosition: string
-  /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
-  readonly #cachesPosition: boolean
-  readonly #writesWitness: boolean
   readonly #gate: PreparedSlotGate | undefined
   readonly #slotsOf: Parts<unknown>['slotsOf']
+  /** Whether the insert of the commit row has shown that the transaction is still ours. */
+  #hasCommitRow = false
 
-  constructor({ access, gid, queue, profile, witness, slots, slotsOf, prepareObstacle }: Parts<unknown>) {
-    const { role, hasServerSessionId, withPosition } = profile
+  constructor({ access, gid, queue, opening, statements, slots, slotsOf, prepareObstacle }: Parts<unknown>) {
     this.#gate = slots
     this.#slotsOf = slotsOf
     this.#resource = access.resource
     this.#gid = gid
     this.#queue = queue
-    const disown = `SET CONSTRAINTS ALL IMMEDIATE; SET LOCAL role = ${literal(role)}`
-    // The application's own role may not write the row.
-    this.#resetRole = disown
+    this.#opening = opening
+    this.#statements = statements
     this.prepareObstacle = prepareObstacle
-    this.#disown = witness === undefined ? disown : `${disown}; ${witness.insertion(gid)}`
-    this.#withPosition = withPosition
-    this.#cachesPosition = hasServerSessionId && withPosition === WITH_POSITION
-    this.#writesWitness = witness !== undefined
   }
 
   prepare(held: DriverSession<unknown>): Promise<PrepareResult> {
@@ -143,7 +118,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   async isReadOnly(held: DriverSession<unknown>): Promise<boolean> {
     const { mayHaveWritten, affectsOthers } = this.#queue.work
-    return !mayHaveWritten && !affectsOthers && this.#identify(await held.run(IDENTIFY)).xid === undefined
+    return !mayHaveWritten && !affectsOthers && this.#identify(await this.#send(held, [IDENTIFY])).xid === undefined
   }
 
   explainPrepare(refusal: unknown): Error {
@@ -151,21 +126,31 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   insertCommitRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
-    return insertCommitRow(held.run, this.#gid, this.#resetRole, table, row)
+    const statements = this.#statements.insertCommitRow(this.#gid, table, row)
+    const inserted = ({ rows: [{ ours, here } = {}] }: PostgresResult): InsertResult => {
+      if (ours !== true) throw new BranchEscapedError(this.#gid)
+      this.#hasCommitRow = here === true
+      return here === true ? 'inserted' : 'otherServer'
+    }
+    return this.#send(held, statements).then(inserted, (error) => refusedCommitRow(table, error))
   }
 
-  async commitOnePhase(held: DriverSession<unknown>): Promise<Error | undefined> {
-    const reply = await withCrashPoints('one-phase', this.#gid, this.#resource, () => held.run(`${IDENTIFY}; COMMIT`))
-    if (!this.#identify(reply).isOurs) {
-      return new BranchOutcomeUnknownError(this.#gid, { cause: new BranchEscapedError(this.#gid) })
-    }
-    return reply.command === 'COMMIT' ? undefined : new BranchAbortedError(this.#gid)
+  commitOnePhase(held: DriverSession<unknown>): Promise<Error | undefined> {
+    if (this.#opening?.isSent === false) return Promise.resolve(undefined)
+    const commit = () =>
+      this.#hasCommitRow ? held.run('COMMIT') : this.#send(held, [IDENTIFY, { text: 'COMMIT', isUnnamed: true }])
+    return withCrashPoints('one-phase', this.#gid, this.#resource, commit).then((reply) => {
+      if (!this.#hasCommitRow && !this.#identify(reply).isOurs) {
+        return new BranchOutcomeUnknownError(this.#gid, { cause: new BranchEscapedError(this.#gid) })
+      }
+      return reply.command === 'COMMIT' ? undefined : new BranchAbortedError(this.#gid)
+    })
   }
 
   async find(session: DriverSession<unknown>): Promise<PrepareResult | undefined> {
     const found = await findPrepared(session.run, this.#gid)
     if (found === undefined) return undefined
-    const place = (await session.run(`SELECT 1${this.#withPosition}`)).rows[0]?.place
+    const place = (await session.run(`SELECT 1${this.#statements.profile.withPosition}`)).rows[0]?.place
     return this.#voteCommit(found.xid, place)
   }
 
@@ -174,39 +159,47 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   async rollBack(held: DriverSession<unknown>): Promise<void> {
-    if (held.lost === undefined) await held.run('ROLLBACK')
+    if (held.lost === undefined && this.#opening?.isSent !== false) await held.run('ROLLBACK')
   }
 
-  /**
-   * Reads the xid and prepares in one round trip. The role that is current at PREPARE owns the branch, and only it may
-   * end it. So a role that the application set (SET LOCAL ROLE) is reset first. Deferred triggers fire before that,
-   * because until PostgreSQL 18 they run as the role that is current when they fire.
-   */
-  async #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
-    const identify = this.#queue.work.affectsOthers ? IDENTIFY_ASSIGNED : IDENTIFY
-    const withPosition = this.#cachesPosition ? WITH_CACHED_POSITION : this.#withPosition
+  #send(held: DriverSession<unknown>, statements: readonly OwnStatement[]): Promise<PostgresResult> {
+    const pipeline = this.#statements.profile.hasServerSessionId ? held.pipeline : undefined
+    if (this.#opening?.isSent === false)
+      return Promise.resolve(this.#opening.send(() => this.#send(held, statements), false))
+    return pipeline?.isIdle === true ? pipeline.run(statements) : held.run(asOneString(statements))
+  }
+
+  #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
     const countsSlots = this.#gate?.isDue === true
-    const text = `${identify}${countsSlots ? `, ${SLOTS}` : ''}${withPosition}; ${this.#disown}; PREPARE TRANSACTION '${this.#gid}'`
-    const reply = await withCrashPoints('prepare', this.#gid, this.#resource, () => held.run(text))
-    if (countsSlots && reply.rows[0] !== undefined) this.#gate?.update(this.#slotsOf(reply.rows[0]))
-    const { xid, isOurs, place: reported } = this.#identify(reply)
+    const statements = this.#statements.prepare(this.#gid, this.#queue.work.affectsOthers, countsSlots)
+    return withCrashPoints('prepare', this.#gid, this.#resource, () => this.#send(held, statements)).then((reply) => {
+      if (countsSlots && reply.rows[0] !== undefined) this.#gate?.update(this.#slotsOf(reply.rows[0]))
+      return this.#voteOf(held, reply)
+    })
+  }
+
+  #voteOf(held: DriverSession<unknown>, reply: PostgresResult): PrepareResult | Promise<PrepareResult> {
+    const { xid, isOurs, place } = this.#identify(reply)
     const isPrepared = reply.command.startsWith('PREPARE')
     if (!isOurs) {
-      if (isPrepared) await this.#dropPrepared(held)
-      return aborted(new BranchEscapedError(this.#gid))
+      const escaped = aborted(new BranchEscapedError(this.#gid))
+      return isPrepared ? this.#dropPrepared(held).then(() => escaped) : escaped
     }
     // In a failed transaction PREPARE raises no error: it answers ROLLBACK.
     if (!isPrepared) return aborted(new BranchAbortedError(this.#gid))
-    if (xid !== undefined) {
-      return this.#voteCommit(xid, this.#cachesPosition && reported === null ? await cachePosition(held) : reported)
-    }
     // No xid: nothing was written (an UPDATE of no rows), so the empty prepared transaction can be rolled back.
-    return (await this.#dropPrepared(held)) ? READ_ONLY : { kind: 'commit', evidence: undefined }
+    if (xid === undefined)
+      return this.#dropPrepared(held).then((isDropped) =>
+        isDropped ? READ_ONLY : { kind: 'commit', evidence: undefined },
+      )
+    if (this.#statements.cachesPosition && place === null)
+      return cachePosition(held).then((read) => this.#voteCommit(xid, read))
+    return this.#voteCommit(xid, place)
   }
 
   /** Only SELECTs so far: most of these branches end here with a plain COMMIT. */
   async #prepareUnlessRead(held: DriverSession<unknown>): Promise<PrepareResult> {
-    const { xid, isOurs } = this.#identify(await held.run(IDENTIFY))
+    const { xid, isOurs } = this.#identify(await this.#send(held, [IDENTIFY]))
     if (!isOurs) return aborted(new BranchEscapedError(this.#gid))
     if (xid !== undefined) return this.#prepareNow(held)
     const { command } = await held.run('COMMIT')
@@ -215,7 +208,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   #voteCommit(xid: string, place: unknown): PrepareResult {
     const evidence = evidenceToken(xid, place)
-    return { kind: 'commit', evidence: this.#writesWitness ? withWitnessMark(evidence) : evidence }
+    return { kind: 'commit', evidence: this.#statements.witness === undefined ? evidence : withWitnessMark(evidence) }
   }
 
   #identify(reply: PostgresResult): {

@@ -1,9 +1,7 @@
-import type { Gid } from '../../base/index.ts'
-import type { CommitRow, DecisionDialect, InsertResult, Query, TableNames } from '../sql/index.ts'
-import { BranchEscapedError, formatNames, HIDDEN_TIMELINE } from '../sql/index.ts'
-import type { Run } from './driver.ts'
+import type { DecisionDialect, InsertResult, Query, TableNames } from '../sql/index.ts'
+import { HIDDEN_TIMELINE } from '../sql/index.ts'
+import { literal } from './driver.ts'
 import { isRefusal, sqlStateOf } from './errors.ts'
-import { literal } from './phase-two.ts'
 
 /** Cheap enough for every commit row. A copy of a server has another start time. */
 const SERVER = `concat((extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint, '-',
@@ -98,39 +96,32 @@ const PROBLEMS: Readonly<Record<string, 'missing' | 'denied' | 'lockTimeout'>> =
   '55P03': 'lockTimeout',
 }
 
+const IS_OURS = `current_setting('concordat.branch', true) = $1`
+const IS_HERE = `${SERVER} = $2`
+
 /**
- * Inserts the commit row in a branch, in one round trip. If the application has ended the branch's transaction, the INSERT would commit
- * by itself; so it writes only while `concordat.branch` is set.
- *
- * @param resetRole statements that return to the pool's role, because the application's own may not write the row
+ * Precedes the insertion of a commit row. Selects whether the transaction is still the branch's (`ours`), and whether its txid was claimed
+ * on this server (`here`). Parameters: the gid, the server of the claim, and how long the session may stay idle.
  */
-export async function insertCommitRow(
-  run: Run,
-  gid: Gid,
-  resetRole: string,
-  table: string,
-  { txid, others, server, idleMsMax }: CommitRow,
-): Promise<InsertResult> {
-  const isOurs = `current_setting('concordat.branch', true) = '${gid}'`
-  const [claimedOn, file] = server.split('/')
-  const isClaimedHere = `${SERVER} = '${claimedOn}'`
+export const BEFORE_COMMIT_ROW = `SELECT ${IS_OURS} AS ours, ${IS_HERE} AS here, ${DURABLE},
+  set_config('idle_in_transaction_session_timeout', $3, true)`
+
+/**
+ * If the application has ended the branch's transaction, the INSERT would commit by itself; so it writes only while `concordat.branch` is
+ * set. Parameters: the gid, the server and the table's file at the claim, the txid, and the other databases.
+ */
+export function commitRowInsertion(table: string): string {
   // A table that was emptied since the claim has lost its abort rows. Only the INSERT locks it, so there a null key reports that.
-  const key = `CASE WHEN ${fileOf(table)}::text = '${file}' THEN '${txid}'::uuid END`
-  const text = `SELECT ${isOurs} AS ours, ${isClaimedHere} AS here, ${DURABLE},
-      set_config('idle_in_transaction_session_timeout', '${idleMsMax}', true);
-    ${resetRole};
-    INSERT INTO ${table} (txid, committed, others, asked)
-    SELECT ${key}, true, '${formatNames(others)}', 0 WHERE ${isOurs} AND ${isClaimedHere}`
-  try {
-    const { ours, here } = (await run(text)).rows[0] ?? {}
-    if (ours !== true) throw new BranchEscapedError(gid)
-    return here === true ? 'inserted' : 'otherServer'
-  } catch (error) {
-    // A deferred constraint of the application raises the same state.
-    const { table: violated, table_name = violated } = error as { table?: unknown; table_name?: unknown }
-    const state = table.endsWith(`"${String(table_name)}"`) ? sqlStateOf(error) : undefined
-    if (state === '23505') return 'duplicate'
-    if (state === '23502') return 'otherServer'
-    throw error
-  }
+  const key = `CASE WHEN ${fileOf(table)}::text = $3 THEN $4::uuid END`
+  return `INSERT INTO ${table} (txid, committed, others, asked) SELECT ${key}, true, $5, 0 WHERE ${IS_OURS} AND ${IS_HERE}`
+}
+
+/** What an error of these statements says about the row. @throws the error if it says nothing */
+export function refusedCommitRow(table: string, error: unknown): InsertResult {
+  // A deferred constraint of the application raises the same state.
+  const { table: violated, table_name = violated } = error as { table?: unknown; table_name?: unknown }
+  const state = table.endsWith(`"${String(table_name)}"`) ? sqlStateOf(error) : undefined
+  if (state === '23505') return 'duplicate'
+  if (state === '23502') return 'otherServer'
+  throw error
 }

@@ -13,15 +13,51 @@ export interface PostgresResult {
 /** Sends a string of one or more statements without parameters, in one round trip. */
 export type Run = (sql: string) => Promise<PostgresResult>
 
+/** One statement of Concordat. */
+export interface OwnStatement {
+  readonly text: string
+  /** For `$1`, `$2` … */
+  readonly values?: readonly string[]
+  /** Whether the server parses it each time, as it must if the text has an id. All others are prepared once in a session. */
+  readonly isUnnamed?: boolean
+}
+
+/** Sends several statements with one Sync, as prepared statements. Not through a proxy, which may not keep those. */
+export interface Pipeline {
+  /** Whether its methods may be called now. */
+  readonly isIdle: boolean
+  run(statements: readonly OwnStatement[]): Promise<PostgresResult>
+  /**
+   * Sends statements without rows in the same write as `query`, and before that query's Sync.
+   *
+   * @param ended called before `query` gets its answer. After an error the connection is closed
+   */
+  precede<T>(statements: readonly OwnStatement[], query: () => T, ended: (error: Error | undefined) => void): T
+}
+
 /** One session from a pool. `Client` is what the application uses in a branch. */
 export interface DriverSession<Client> extends PooledSession {
   /** The application's client in the running transaction. Its statements pass through `queue`. */
   guarded(queue: StatementQueue): Client
   readonly run: Run
+  /** Absent if the driver can't do it. */
+  readonly pipeline?: Pipeline | undefined
 }
 
 /** What Concordat needs of a PostgreSQL driver. */
 export interface PostgresDriver<Client> {
   /** Takes a session out of the pool. */
   acquire(): Promise<DriverSession<Client>>
+}
+
+/** The statements with their values as literals, for `Run`. */
+export function asOneString(statements: readonly OwnStatement[]): string {
+  const inlined = ({ text, values }: OwnStatement): string =>
+    values === undefined ? text : text.replace(/\$(\d)/g, (_, number) => literal(values[number - 1]))
+  return statements.map(inlined).join('; ')
+}
+
+/** An SQL string literal. */
+export function literal(text: unknown): string {
+  return `'${String(text).replaceAll("'", "''")}'`
 }

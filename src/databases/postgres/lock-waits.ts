@@ -1,6 +1,6 @@
 import { type LockWait, sessionNumbers } from '../sql/index.ts'
 import type { Run } from './driver.ts'
-import { literal } from './phase-two.ts'
+import { literal } from './driver.ts'
 
 /**
  * Identifies a wait: the session's transaction (a virtual id is unique within one run of the server), the requested

@@ -1,7 +1,7 @@
 import type { Gid } from '../../base/index.ts'
 import type { PhaseTwoVerb, SettleResult } from '../sql/index.ts'
 import { phaseTwoStep, withCrashPoints } from '../sql/index.ts'
-import type { Run } from './driver.ts'
+import { literal, type Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 
 /**
@@ -10,23 +10,23 @@ import { sqlStateOf } from './errors.ts'
  * @param resource the name under which the coordinators know the database
  * @throws what the driver threw when the answer is neither success, 42704 (unknown) nor 55000 (busy)
  */
-export async function endPrepared(run: Run, verb: PhaseTwoVerb, gid: Gid, resource: string): Promise<SettleResult> {
+export function endPrepared(run: Run, verb: PhaseTwoVerb, gid: Gid, resource: string): Promise<SettleResult> {
   // A gid has only [A-Za-z0-9_-]: it needs no escaping. The statement takes no parameters.
   const end = () => withCrashPoints(phaseTwoStep(verb), gid, resource, () => run(`${verb} PREPARED '${gid}'`))
-  try {
-    try {
-      await end()
-    } catch (error) {
-      if (sqlStateOf(error) !== '42501') throw error
-      await asOwner(run, gid, end, error)
-    }
-    return { kind: 'done' }
-  } catch (error) {
-    const state = sqlStateOf(error)
-    if (state === '42704') return { kind: 'unknownGid' }
-    if (state === '55000') return { kind: 'busy' }
-    throw error
-  }
+  return end().then(done, (error) =>
+    sqlStateOf(error) === '42501' ? asOwner(run, gid, end, error).then(done, refused) : refused(error),
+  )
+}
+
+function done(): SettleResult {
+  return { kind: 'done' }
+}
+
+function refused(error: unknown): SettleResult {
+  const state = sqlStateOf(error)
+  if (state === '42704') return { kind: 'unknownGid' }
+  if (state === '55000') return { kind: 'busy' }
+  throw error
 }
 
 /**
@@ -49,8 +49,3 @@ async function asOwner(run: Run, gid: Gid, end: () => Promise<unknown>, refusal:
 }
 
 const CLOSE = 'SELECT pg_terminate_backend(pg_backend_pid())'
-
-/** An SQL string literal. */
-export function literal(text: unknown): string {
-  return `'${String(text).replaceAll("'", "''")}'`
-}

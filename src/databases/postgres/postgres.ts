@@ -38,22 +38,24 @@ import {
   watchRawPool,
   withSession,
 } from '../sql/index.ts'
-import { openingStatements, POSTGRES_STATEMENTS, postgresBranch, SLOTS } from './branch.ts'
+import { POSTGRES_STATEMENTS, postgresBranch } from './branch.ts'
+import { BranchStatements, SLOTS } from './branch-statements.ts'
 import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
-import type { DriverSession, PostgresDriver } from './driver.ts'
+import { asOneString, type DriverSession, type PostgresDriver } from './driver.ts'
 import { POSTGRES_ERRORS } from './errors.ts'
 import { PostgresInDoubt } from './in-doubt.ts'
 import { inspectPostgres } from './in-doubt-report.ts'
 import { cancelPostgresWait, postgresLockWaits } from './lock-waits.ts'
 import { observePgPool, observeSql } from './observe-pool.ts'
+import { Opening, openingStatements } from './opening.ts'
 import { ambientPgPool } from './pg/ambient-pool.ts'
 import { pgDriver } from './pg/driver.ts'
 import type { PgClientShape, PgPoolShape } from './pg/shapes.ts'
 import { ambientSql } from './postgres-js/ambient-sql.ts'
 import { assertReservable, postgresJsDriver } from './postgres-js/driver.ts'
 import { watchRawSql } from './postgres-js/raw-pool.ts'
-import { readServerProfile, type ServerProfile, surveyPostgres } from './setup-check.ts'
+import { readServerProfile, surveyPostgres } from './setup-check.ts'
 import { PostgresWitness } from './witness.ts'
 
 /** Options of `postgres()`. */
@@ -198,7 +200,7 @@ export class PostgresResource<Client> implements Resource<Client> {
   readonly #gate: PreparedSlotGate | undefined
   readonly #preparedMax: number
   readonly #witness: PostgresWitness | undefined
-  #profile: ServerProfile | undefined
+  #statements: BranchStatements | undefined
   /** Whether the server was seen to allow prepared transactions. */
   #canPrepare = false
   /** The first branch surveys the server in its own session; a second one could exhaust the pool. */
@@ -208,7 +210,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     assertUsable(this.name, ofOnePhase)
     this.#canPrepare = ofOnePhase.length === problems.length
     await this.#witness?.ensure(session.run)
-    return readServerProfile(this.name, session)
+    return new BranchStatements(await readServerProfile(this.name, session), this.#witness)
   })
 
   constructor(
@@ -255,33 +257,50 @@ export class PostgresResource<Client> implements Resource<Client> {
   }
 
   begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
-    const gid = makeGid(identity.cluster, identity.txid, identity.branch)
-    const { resource, clock } = this.#access
-    const queue = new StatementQueue({ gid, resource, rules: POSTGRES_STATEMENTS, clock })
     const signal = LazyBeginOptions.signalOf(options)
     const access = options.mayUseReserved === true ? { ...this.#access, pool: undefined } : this.#access
-    return beginInSession(access, identity.txid, signal, async (held) => {
-      this.#profile ??= await this.#survey(held)
-      // The first branch may stay the only one, and then commits without PREPARE.
-      if (!this.#canPrepare && identity.branch > 0 && options.mayStayUnprepared !== true)
-        await this.#assertCanPrepare(held)
-      const admission = this.#gate?.admit(() => this.#slots(held), signal)
-      if (admission !== undefined) await admission
-      await held.run(openingStatements(gid, options.isolation))
-      return postgresBranch({
-        gid,
-        queue,
-        access: this.#access,
-        held,
-        client: held.guarded(queue),
-        profile: this.#profile,
-        slots: this.#gate,
-        slotsOf: (row) => this.#slotsOf(row),
-        prepareObstacle: this.#prepareObstacle,
-        phaseTwo: this.#phaseTwo,
-        witness: this.#witness,
-      })
+    // The first branch may stay the only one, and then commits without PREPARE.
+    const mustPrepare = identity.branch > 0 && options.mayStayUnprepared !== true
+    return beginInSession(access, identity.txid, signal, (held) => {
+      const admit = (): Promise<void> | undefined => this.#gate?.admit(() => this.#slots(held), signal)
+      const isChecked = this.#statements !== undefined && (this.#canPrepare || !mustPrepare)
+      const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare).then(admit)
+      const open = () => this.#open(held, identity, options)
+      return ready === undefined ? open() : ready.then(open)
     })
+  }
+
+  async #checkServer(held: DriverSession<Client>, mustPrepare: boolean): Promise<void> {
+    this.#statements ??= await this.#survey(held)
+    if (!this.#canPrepare && mustPrepare) await this.#assertCanPrepare(held)
+  }
+
+  #open(
+    held: DriverSession<Client>,
+    identity: BranchIdentity,
+    { isolation, mayDeferBegin }: BeginOptions,
+  ): BranchSession<Client> | Promise<BranchSession<Client>> {
+    const { resource, clock } = this.#access
+    const statements = this.#statements!
+    const gid = makeGid(identity.cluster, identity.txid, identity.branch)
+    const begin = openingStatements(gid, isolation)
+    const defers = mayDeferBegin === true && statements.profile.hasServerSessionId && held.pipeline !== undefined
+    const opening = defers ? new Opening(resource, held, begin) : undefined
+    const queue = new StatementQueue({ gid, resource, rules: POSTGRES_STATEMENTS, clock, opening })
+    const branch = postgresBranch({
+      gid,
+      queue,
+      opening,
+      access: this.#access,
+      held,
+      client: held.guarded(queue),
+      statements,
+      slots: this.#gate,
+      slotsOf: this.#slotsOf,
+      prepareObstacle: this.#prepareObstacle,
+      phaseTwo: this.#phaseTwo,
+    })
+    return defers ? branch : held.run(asOneString(begin)).then(() => branch)
   }
 
   /** Asks again each time, because the operator may have changed the setting. */
@@ -290,11 +309,13 @@ export class PostgresResource<Client> implements Resource<Client> {
     this.#canPrepare = true
   }
 
-  readonly #prepareObstacle = async ({ run }: DriverSession<unknown>): Promise<string | undefined> => {
+  readonly #prepareObstacle = ({ run }: DriverSession<unknown>): Promise<string | undefined> | undefined => {
     if (this.#canPrepare) return undefined
-    const off = (await surveyPostgres(run)).find(({ what }) => what === 'preparedTransactionsOff')
-    this.#canPrepare = off === undefined
-    return off?.message
+    return surveyPostgres(run).then((problems) => {
+      const off = problems.find(({ what }) => what === 'preparedTransactionsOff')
+      this.#canPrepare = off === undefined
+      return off?.message
+    })
   }
 
   decisionStore(options: DecisionStoreOptions): DecisionStore {
@@ -310,7 +331,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     return this.#slotsOf((await session.run(`SELECT ${SLOTS}`)).rows[0])
   }
 
-  #slotsOf({ max, used }: Readonly<Record<string, unknown>> = {}): PreparedSlots {
+  readonly #slotsOf = ({ max, used }: Readonly<Record<string, unknown>> = {}): PreparedSlots => {
     return { used: Number(used), limit: Math.min(admissionLimit(Number(max)), this.#preparedMax) }
   }
 

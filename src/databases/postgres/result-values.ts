@@ -10,7 +10,7 @@ const NUMBERS: ReadonlySet<number> = new Set([21, 23, 26, 700, 701])
  *
  * The application may have replaced the driver's parsers, so this code uses none of them.
  */
-function valueFrom(type: number, text: string): unknown {
+export function valueFrom(type: number, text: string): unknown {
   if (type === BOOLEAN) return text === 't'
   return NUMBERS.has(type) ? Number(text) : text
 }

@@ -5,6 +5,7 @@ import {
   borrow,
   callbackOf,
   facade,
+  LENDABLE,
   type Lender,
   lending,
   type Method,
@@ -28,10 +29,9 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
   }
   const lend = lending<PgClientShape, PgClientShape>((loan) => {
     const release = (error?: unknown): void => loan.release(Boolean(error))
-    return facade(
-      loan.lease.lendable.client,
-      clientMembers(() => loan.lease, release),
-    )
+    const own = clientMembers(() => loan.lease, release)
+    Object.defineProperty(own, LENDABLE, { get: () => loan.lease.lendable })
+    return facade(loan.lease.lendable.client, own)
   })
   const plain = pool as Record<'query' | 'connect', Method>
   const query = (...args: unknown[]): unknown => {

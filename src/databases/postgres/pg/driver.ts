@@ -4,6 +4,7 @@ import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
 import { OWN_TYPES } from '../result-values.ts'
 import { guardPgClient } from './guarded-client.ts'
+import { PgPipeline } from './pipeline.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './shapes.ts'
 
 /** These need no parsers, so they go as a string: `pg` copies a configuration property by property, which is slow. */
@@ -26,7 +27,7 @@ function acquire<Client>(pool: PgPoolShape): Promise<PgSession<Client>> {
 }
 
 /**
- * Uses only what `pg` documents: `query` with a string or a configuration, `release`, and the event `error`. Tracing
+ * Apart from `pipeline`, it uses only what `pg` documents: `query` with a string or a configuration, `release`, and the event `error`. Tracing
  * libraries wrap `query` and copy what they are given, so a custom query object would not reach the driver intact.
  */
 class PgSession<Client> implements DriverSession<Client> {
@@ -52,6 +53,10 @@ class PgSession<Client> implements DriverSession<Client> {
     return this.#lost
   }
 
+  get pipeline(): PgPipeline | undefined {
+    return this.#lost === undefined ? PgPipeline.of(this.#client) : undefined
+  }
+
   guarded(queue: StatementQueue): Client {
     this.#queue = queue
     return guardPgClient({ client: this.#client, queue, settings: new PostgresSettings(this.run) }) as Client
@@ -73,13 +78,14 @@ class PgSession<Client> implements DriverSession<Client> {
   }
 
   release(): void {
-    if (isReadOnly(this.#queue?.work.poisonedBy)) return this.discard()
+    if (isReadOnly(this.#queue?.work.poisonedBy) || this.#queue?.hasFailedToOpen === true) return this.discard()
     this.#client.release()
     // Only now has the pool attached its own listener again.
     this.#client.removeListener('error', this.#onError)
   }
 
   discard(): void {
+    PgPipeline.abandon(this.#client)
     // Our listener stays on: a late error of a closed connection must not end the process.
     this.#client.release(this.#lost ?? true)
   }

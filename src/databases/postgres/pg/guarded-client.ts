@@ -5,7 +5,6 @@ import {
   LENDABLE,
   type Lendable,
   type Method,
-  type Own,
   refuseCall,
   type StatementGate,
   sessionGate,
@@ -26,6 +25,7 @@ const HANDLERS = 'RowDescription DataRow PortalSuspended CommandComplete ReadyFo
 
 /** The first argument of `query`, unless that is a string. */
 interface Config {
+  readonly name?: unknown
   readonly text?: unknown
   readonly values?: unknown
   callback?: unknown
@@ -41,14 +41,13 @@ interface Config {
 export function guardPgClient(lendable: Lendable<PgClientShape>): PgClientShape {
   const gate = sessionGate(lendable, commandsOf)
   const release = (): unknown => lendable.queue.refuseCall('client', 'release')
-  return view(
-    lendable.client,
-    clientMembers(() => gate, release),
-  )
+  const own = clientMembers(() => gate, release)
+  own[LENDABLE] = lendable
+  return view(lendable.client, own)
 }
 
 /** The members of a client that are replaced in a branch. */
-export function clientMembers(gate: () => PgGate, release: Method): Own {
+export function clientMembers(gate: () => PgGate, release: Method): Record<PropertyKey, unknown> {
   return {
     query: (config: unknown, ...rest: unknown[]): unknown => {
       if (isSubmittable(config)) return submit(gate(), config, callbackOf(rest))
@@ -58,9 +57,6 @@ export function clientMembers(gate: () => PgGate, release: Method): Own {
     release,
     end: (...args: unknown[]) => refuseCall(gate(), 'client', 'end', args),
     connect: (...args: unknown[]) => refuseCall(gate(), 'client', 'connect', args),
-    get [LENDABLE]() {
-      return gate().lendable
-    },
   }
 }
 
@@ -69,9 +65,11 @@ export function pgCall(first: unknown, second: unknown): Call<PgClientShape> {
   const config = snapshot(first)
   const values = typeof second === 'function' ? undefined : snapshot(second)
   const text = textOf(config)
+  const given = values ?? (config as Config | undefined)?.values
   return {
     text,
-    withValues: () => withParameters(text ?? '', values ?? (config as Config).values),
+    isExtended: (Array.isArray(given) && given.length > 0) || Boolean((config as Config | undefined)?.name),
+    withValues: () => withParameters(text ?? '', given),
     // Tracing libraries recognize an object whose text they have changed, so the copy is used only if it is needed.
     send: (client) => pgQuery(client, config === first || isUnchanged(first, config) ? first : config, values),
   }
@@ -79,7 +77,9 @@ export function pgCall(first: unknown, second: unknown): Call<PgClientShape> {
 
 function isUnchanged(original: unknown, copy: unknown): boolean {
   const [now, before] = [original, copy] as [Record<string, unknown>, Record<string, unknown>]
-  return Object.keys({ ...now, ...before }).every((key) => now[key] === before[key])
+  for (const key in now) if (now[key] !== before[key]) return false
+  for (const key in before) if (now[key] !== before[key]) return false
+  return true
 }
 
 /** Runs a query. Uses a callback, as pg's own pool does. */
@@ -119,7 +119,7 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
     client.query(config)
     isSent = true
   }
-  gate.run({ ...pgCall(cursor, undefined), send, isStream: true }).then(
+  gate.run({ ...pgCall(cursor, undefined), send, isStream: true, isExtended: false }).then(
     // If it was not sent, it was closed, or was a BEGIN or the like.
     () => isSent || config.handleReadyForQuery?.(client.connection),
     (error) => handleError(error, client.connection),
@@ -128,7 +128,8 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
 }
 
 export function commandsOf(result: unknown): readonly string[] {
-  return ([result].flat() as PgResultShape[]).map(({ command }) => command)
+  const results = result as PgResults
+  return Array.isArray(results) ? results.map(({ command }) => command) : [results.command]
 }
 
 function isSubmittable(config: unknown): config is PgSubmittableShape {

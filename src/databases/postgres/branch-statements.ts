@@ -1,0 +1,73 @@
+import type { Gid } from '../../base/index.ts'
+import { type CommitRow, formatNames } from '../sql/index.ts'
+import { BEFORE_COMMIT_ROW, commitRowInsertion } from './decisions.ts'
+import { literal, type OwnStatement } from './driver.ts'
+import type { ServerProfile } from './setup-check.ts'
+import { WITH_CACHED_POSITION, WITH_POSITION } from './wal-position.ts'
+import type { PostgresWitness } from './witness.ts'
+
+const BRANCH = `current_setting('concordat.branch', true) AS branch`
+
+/** Selects the transaction's `xid`, and the `branch` that it belongs to. */
+export const IDENTIFY: OwnStatement = { text: `SELECT pg_current_xact_id_if_assigned()::text AS xid, ${BRANCH}` }
+/** Assigns an xid to a branch that wrote nothing, so that it can be prepared and its outcome determined later. */
+const IDENTIFY_ASSIGNED = `SELECT pg_current_xact_id()::text AS xid, ${BRANCH}`
+
+/** All databases of the server share its slots for prepared transactions. */
+export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
+  (SELECT count(*) FROM pg_prepared_xacts)::int AS used`
+
+/** The statements that end the branches of one database. Those that every branch sends are built once. */
+export class BranchStatements {
+  readonly profile: ServerProfile
+  readonly witness: PostgresWitness | undefined
+  /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
+  readonly cachesPosition: boolean
+  readonly #withPosition: string
+  readonly #identify: OwnStatement
+  /**
+   * Resets a role that the application set (SET LOCAL ROLE). Deferred triggers fire before that, because until PostgreSQL 18 they run as
+   * the role that is current when they fire.
+   */
+  readonly #resetRole: readonly OwnStatement[]
+  #insertion: { readonly table: string; readonly text: string } | undefined
+
+  constructor(profile: ServerProfile, witness: PostgresWitness | undefined) {
+    this.profile = profile
+    this.witness = witness
+    this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
+    this.#withPosition = this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition
+    this.#identify = { text: `${IDENTIFY.text}${this.#withPosition}` }
+    this.#resetRole = [{ text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = ${literal(profile.role)}` }]
+  }
+
+  /**
+   * Selects what `IDENTIFY` does and the server's WAL position, and prepares. The role that is current at PREPARE owns the branch, and
+   * only it may end it.
+   *
+   * @param countsSlots whether to select `SLOTS` too
+   */
+  prepare(gid: Gid, assignsXid: boolean, countsSlots: boolean): readonly OwnStatement[] {
+    const identify =
+      assignsXid || countsSlots
+        ? {
+            text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${countsSlots ? `, ${SLOTS}` : ''}${this.#withPosition}`,
+          }
+        : this.#identify
+    const statements = [identify, ...this.#resetRole]
+    if (this.witness !== undefined) statements.push({ text: this.witness.insertion(gid), isUnnamed: true })
+    statements.push({ text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true })
+    return statements
+  }
+
+  /** See `BEFORE_COMMIT_ROW`. The application's own role may not write the row. */
+  insertCommitRow(gid: Gid, table: string, { txid, others, server, idleMsMax }: CommitRow): readonly OwnStatement[] {
+    if (this.#insertion?.table !== table) this.#insertion = { table, text: commitRowInsertion(table) }
+    const [claimedOn = '', file = ''] = server.split('/')
+    return [
+      { text: BEFORE_COMMIT_ROW, values: [gid, claimedOn, String(idleMsMax)] },
+      ...this.#resetRole,
+      { text: this.#insertion.text, values: [gid, claimedOn, file, txid, formatNames(others)] },
+    ]
+  }
+}

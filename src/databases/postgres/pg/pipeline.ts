@@ -1,0 +1,198 @@
+import type { OwnStatement, Pipeline, PostgresResult, Row } from '../driver.ts'
+import { sqlStateOf } from '../errors.ts'
+import { valueFrom } from '../result-values.ts'
+import { encodeStatements } from './extended-messages.ts'
+import type { PgClientShape } from './shapes.ts'
+
+/** The parts of a `pg` connection: it emits each message of the server as an event. */
+interface Connection {
+  readonly stream: Record<'cork' | 'uncork' | 'destroy', () => void> & {
+    write(bytes: Buffer): unknown
+    readonly writable: boolean
+  }
+  emit(event: string, ...args: unknown[]): boolean
+}
+
+interface Column {
+  readonly name: string
+  readonly dataTypeID: number
+}
+
+/** Statements that wait for their ReadyForQuery. */
+interface Batch {
+  readonly resolve: (result: PostgresResult) => void
+  readonly reject: (error: unknown) => void
+  readonly first: OwnStatement
+  readonly rows: Row[]
+  columns: readonly Column[]
+  command: string | undefined
+}
+
+/** Statements that were written ahead of a query of the client. */
+interface Prelude {
+  readonly ended: (error: Error | undefined) => void
+  left: number
+}
+
+/** The command tags after which the session may lack our prepared statements. */
+const DEALLOCATES = /^(?:DEALLOCATE|DISCARD ALL)/
+
+/** The session has lost a prepared statement unnoticed, or has one that it should not have. */
+const NAME_ERRORS: ReadonlySet<string | undefined> = new Set(['26000', '42P05'])
+
+/** The columns of a statement are the same in all sessions, so only the first one asks for them. */
+const columnsByText = new Map<string, readonly Column[]>()
+
+const pipelines = new WeakMap<object, PgPipeline>()
+
+/**
+ * Writes Concordat's own statements directly to the socket of a `pg` client, and takes their answers before the client sees them. `pg`
+ * can't do that itself, because it ends every query with a Sync.
+ *
+ * 1. It writes only while the client is idle. The server answers in order, so the next answers are the pipeline's.
+ * 2. If a prelude fails, the socket is closed before the client learns of it. So no later statement runs outside of the transaction.
+ */
+export class PgPipeline implements Pipeline {
+  readonly #client: PgClientShape
+  readonly #stream: Connection['stream']
+  /** The texts of the session's prepared statements. Undefined once they have proved unreliable. */
+  #prepared: Set<string> | undefined = new Set()
+  #batch: Batch | undefined
+  #prelude: Prelude | undefined
+
+  private constructor(client: PgClientShape, connection: Connection) {
+    this.#client = client
+    this.#stream = connection.stream
+    const { emit } = connection
+    connection.emit = (event, ...args) => this.#takes(event, args[0]) || emit.call(connection, event, ...args)
+  }
+
+  /** Undefined for clients that work differently: pg-native, stand-ins for `pg`, and its own pipeline mode. */
+  static of(client: PgClientShape): PgPipeline | undefined {
+    const known = pipelines.get(client)
+    if (known !== undefined) return known
+    const connection = client.connection as Partial<Connection> | undefined
+    if (typeof connection?.emit !== 'function' || typeof connection.stream?.cork !== 'function') return undefined
+    if (typeof client.readyForQuery !== 'boolean' || client.pipeline === true) return undefined
+    const made = new PgPipeline(client, connection as Connection)
+    pipelines.set(client, made)
+    return made
+  }
+
+  /** Closes the socket if a batch waits for its answer. The client would say goodbye and wait, perhaps for a dead host. */
+  static abandon(client: PgClientShape): void {
+    const pipeline = pipelines.get(client)
+    if (pipeline !== undefined && pipeline.#batch !== undefined) pipeline.#stream.destroy()
+  }
+
+  get isIdle(): boolean {
+    const isFree = this.#batch === undefined && this.#prelude === undefined
+    return isFree && this.#client.readyForQuery === true && this.#stream.writable
+  }
+
+  run(statements: readonly OwnStatement[]): Promise<PostgresResult> {
+    return new Promise((resolve, reject) => {
+      const first = statements[0]!
+      const columns = columnsByText.get(first.text)
+      const bytes = encodeStatements(statements, this.#prepared, { describes: columns === undefined, syncs: true })
+      this.#batch = { resolve, reject, first, rows: [], columns: columns ?? [], command: undefined }
+      this.#stream.write(bytes)
+    })
+  }
+
+  precede<T>(statements: readonly OwnStatement[], query: () => T, ended: Prelude['ended']): T {
+    const bytes = encodeStatements(statements, this.#prepared, { describes: false, syncs: false })
+    this.#prelude = { ended, left: statements.length }
+    this.#stream.cork()
+    try {
+      this.#stream.write(bytes)
+      return query()
+    } finally {
+      this.#stream.uncork()
+    }
+  }
+
+  /** @returns whether the event is not for the client */
+  #takes(event: string, message: unknown): boolean {
+    if (this.#prelude !== undefined) return this.#takesForPrelude(this.#prelude, event, message)
+    if (this.#batch !== undefined) return this.#takesForBatch(this.#batch, event, message)
+    if (event === 'commandComplete' && DEALLOCATES.test((message as { text: string }).text)) this.#prepared?.clear()
+    return false
+  }
+
+  #takesForPrelude(prelude: Prelude, event: string, message: unknown): boolean {
+    switch (event) {
+      case 'closeComplete':
+      case 'parseComplete':
+      case 'bindComplete':
+        return true
+      case 'commandComplete':
+        prelude.left -= 1
+        if (prelude.left > 0) return true
+        this.#prelude = undefined
+        prelude.ended(undefined)
+        return true
+      case 'errorMessage':
+      case 'error':
+      case 'end':
+        this.#prelude = undefined
+        this.#stream.destroy()
+        prelude.ended(errorOf(message))
+        return false
+      default:
+        return false
+    }
+  }
+
+  #takesForBatch(batch: Batch, event: string, message: unknown): boolean {
+    switch (event) {
+      case 'closeComplete':
+      case 'parseComplete':
+      case 'bindComplete':
+      case 'noData':
+        return true
+      case 'rowDescription':
+        batch.columns = (message as { fields: readonly Column[] }).fields
+        if (batch.first.isUnnamed !== true) columnsByText.set(batch.first.text, batch.columns)
+        return true
+      case 'dataRow':
+        if (batch.command === undefined) batch.rows.push(rowOf(batch.columns, message))
+        return true
+      case 'commandComplete':
+        batch.command = (message as { text: string }).text
+        return true
+      case 'errorMessage':
+        // The server has skipped the later statements, so it has not prepared them.
+        this.#prepared = this.#prepared && !NAME_ERRORS.has(sqlStateOf(message)) ? new Set() : undefined
+        batch.reject(message)
+        return true
+      case 'readyForQuery':
+        this.#batch = undefined
+        batch.resolve({ command: batch.command?.split(' ', 1)[0] ?? '', rows: batch.rows })
+        // An idle client only notes the status of the transaction. A busy one would take this for the end of its query.
+        return this.#client.readyForQuery !== true
+      case 'error':
+      case 'end':
+        this.#batch = undefined
+        batch.reject(errorOf(message))
+        return false
+      default:
+        return false
+    }
+  }
+}
+
+function rowOf(columns: readonly Column[], message: unknown): Row {
+  const { fields } = message as { fields: readonly (string | null)[] }
+  const row: Record<string, unknown> = {}
+  columns.forEach(({ name, dataTypeID }, index) => {
+    const text = fields[index] ?? null
+    row[name] = text === null ? null : valueFrom(dataTypeID, text)
+  })
+  return row
+}
+
+/** The event `end` has no argument. These are the words of `pg` for it. */
+function errorOf(message: unknown): Error {
+  return (message as Error | undefined) ?? new Error('Connection terminated unexpectedly')
+}

@@ -1,0 +1,60 @@
+// `counting-application.mjs URL URL COORDINATORS DIRECTORY` prints what one transfer creates and sends in each mode, as JSON.
+import { createHook } from 'node:async_hooks'
+import { Concordat } from 'concordat'
+import { postgres } from 'concordat/postgres'
+import pg from 'pg'
+
+const [leftUrl, rightUrl, coordinators, dataDir] = process.argv.slice(2)
+const TRANSFERS = 30
+
+let counts = { promises: 0, timers: 0, writes: 0, statements: 0 }
+createHook({
+  init(_id, type) {
+    if (type === 'PROMISE') counts.promises += 1
+    if (type === 'Timeout') counts.timers += 1
+  },
+}).enable()
+
+function countingPool(connectionString) {
+  // The pool's idle timeout would add a timer for each session.
+  return new pg.Pool({ connectionString, idleTimeoutMillis: 0 }).on('connect', ({ connection }) => {
+    connection.on('message', ({ name }) => {
+      if (name === 'commandComplete') counts.statements += 1
+    })
+    const { stream } = connection
+    for (const method of ['_write', '_writev']) {
+      const write = stream[method]
+      stream[method] = (...args) => {
+        counts.writes += 1
+        return write.apply(stream, args)
+      }
+    }
+  })
+}
+
+/** The lowest counts of many transfers: others include work that depends on time, such as claims and scans. */
+async function lowestCounts(concordat, ...databases) {
+  const all = []
+  while (all.length < TRANSFERS) {
+    counts = { promises: 0, timers: 0, writes: 0, statements: 0 }
+    await concordat.transaction(async () => {
+      for (const database of databases) await database.query('update accounts set balance = balance + $1', [1])
+    })
+    all.push({ ...counts })
+  }
+  await concordat.close()
+  return Object.fromEntries(Object.keys(counts).map((key) => [key, Math.min(...all.map((each) => each[key]))]))
+}
+
+const pools = [leftUrl, rightUrl].map(countingPool)
+for (const pool of pools) await pool.query('create table accounts as select 0 as balance')
+const resources = pools.map((pool, index) => postgres(pool, { name: ['left', 'right'][index] }))
+const [left] = resources
+const result = {
+  fleet: await lowestCounts(new Concordat({ coordinators }), ...resources),
+  embedded: await lowestCounts(await Concordat.embedded({ dataDir, resources }), ...resources),
+  deciding: await lowestCounts(new Concordat({ decideIn: left, resources, create: true }), ...resources),
+  oneDatabase: await lowestCounts(new Concordat({ decideIn: left, resources: [left] }), left),
+}
+console.log(JSON.stringify(result))
+await Promise.all(pools.map((pool) => pool.end()))

@@ -1,0 +1,35 @@
+import { join } from 'node:path'
+import pg from 'pg'
+import { expect, onTestFinished, test } from 'vitest'
+import { LocalServers } from '../../src/demo/local-databases/index.ts'
+import { Fleet } from '../support/fleet.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
+
+/** Counts don't depend on the machine, so they protect the speed of the commit path. Lower them when a change allows it. */
+const COUNTS_MAX = {
+  fleet: { promises: 66, timers: 0, writes: 6, statements: 16 },
+  embedded: { promises: 70, timers: 0, writes: 6, statements: 16 },
+  deciding: { promises: 70, timers: 0, writes: 6, statements: 16 },
+  oneDatabase: { promises: 34, timers: 0, writes: 2, statements: 5 },
+}
+
+test('a transfer needs few promises, timers, writes to the databases and statements', async () => {
+  const servers = new LocalServers()
+  onTestFinished(() => servers.close())
+  const [server, fleet] = await Promise.all([servers.startPostgres(), Fleet.start({ size: 1 })])
+  const admin = new pg.Pool({ connectionString: server.url() })
+  await admin.query('CREATE DATABASE other')
+  await admin.end()
+
+  const args = [server.url(), server.url('other'), fleet.addresses.join(','), join(fleet.directory, 'embedded')]
+  const application = TestProcess.node(['test/clients/counting-application.mjs', ...args])
+  expect(await application.ended, application.stderr).toBe(0)
+
+  const counts = JSON.parse(application.stdout)
+  for (const [mode, limits] of Object.entries(COUNTS_MAX)) {
+    for (const [what, max] of Object.entries(limits)) {
+      expect.soft(counts[mode][what], `${what} in the mode ${mode}`).toBeLessThanOrEqual(max)
+    }
+    expect(counts[mode].writes).toBeGreaterThan(0)
+  }
+})
