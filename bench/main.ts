@@ -13,12 +13,13 @@ import { benchKeyValue } from './key-value.ts'
 import { describeMachine } from './lib/machine.ts'
 import { writeSection } from './lib/page.ts'
 import type { Report } from './lib/report.ts'
-import { inRun, type Run } from './lib/run.ts'
+import { CannotRunError, inRun, type Run } from './lib/run.ts'
 import { benchLogs } from './logs.ts'
 import { benchMemory } from './memory.ts'
 import { benchMessages } from './messages.ts'
 import { benchMetrics } from './metrics.ts'
-import { JavaMissingError } from './peers/java.ts'
+import { benchPeerLocks } from './peer-locks.ts'
+import { NAMES } from './peers/contenders.ts'
 import { benchPeers } from './peers.ts'
 import { benchRaft } from './raft.ts'
 import { benchRestart } from './restart.ts'
@@ -49,22 +50,35 @@ const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   sim: benchSim,
   sagas: benchSagas,
   messages: benchMessages,
-  peers: benchPeers,
+  peers: (run) => benchPeers(run, 'postgres'),
+  'peers-mariadb': (run) => benchPeers(run, 'mariadb'),
+  'peer-locks': benchPeerLocks,
 }
-/** Run only when they are named: they install what they are compared with, and take many minutes. */
-const ONLY_NAMED = ['sagas', 'peers']
+/** Run only when they are named: they install what they are compared with. */
+const ONLY_NAMED = ['sagas', 'peers', 'peers-mariadb', 'peer-locks']
+/** The options that only some benchmarks take. */
+const TAKEN_BY = {
+  only: ['peers', 'peers-mariadb', 'peer-locks'],
+  node: ['peers', 'peers-mariadb'],
+  'warm-up': ['peers', 'peers-mariadb'],
+}
 
 const KILLS = 100
+const WARM_UP = 10_000
 
 const USAGE = `npm run bench -- ${Object.keys(BENCHES)
   .map((name) => `[${name}]`)
   .join(' ')} [options]
 
-Without a name, all benchmarks run except \`sagas\` (needs Python) and \`peers\` (needs Java and Maven), which install other systems.
+Without a name, all benchmarks run except those that install other systems: ${ONLY_NAMED.join(', ')}.
+\`sagas\` needs Python. Narayana and Atomikos, in the peer benchmarks, need Java and Maven.
 
   --seconds <n>        measuring time for each figure (default: 5)
   --transactions <n>   transactions in the memory and restart benchmarks (default: 1000000)
   --kills <n>          kills in the failover, logs and in-doubt benchmarks (default: ${KILLS})
+  --warm-up <n>        transactions before measuring, in ${TAKEN_BY['warm-up'].join(', ')} (default: ${WARM_UP})
+  --only <a,b>         contenders in ${TAKEN_BY.only.join(', ')}: ${NAMES.join(', ')}
+  --node <path>        a second Node.js program for Concordat's applications, in ${TAKEN_BY.node.join(', ')}
   --json               print the figures as one line of JSON instead of tables
   --write              write the tables into docs/reference/benchmarks.md
   --profile <dir>      write CPU profiles of the measured processes to this directory
@@ -77,6 +91,9 @@ const { values, positionals } = parseArgs({
     seconds: { type: 'string', default: '5' },
     transactions: { type: 'string', default: '1000000' },
     kills: { type: 'string', default: String(KILLS) },
+    'warm-up': { type: 'string' },
+    only: { type: 'string' },
+    node: { type: 'string' },
     json: { type: 'boolean', default: false },
     write: { type: 'boolean', default: false },
     profile: { type: 'string' },
@@ -90,16 +107,24 @@ const [seconds, transactions, kills] = [values.seconds, values.transactions, val
   number,
   number,
 ]
+const warmUp = Number(values['warm-up'] ?? WARM_UP)
 const unknown = names.find((name) => BENCHES[name] === undefined)
-const isUsable = unknown === undefined && seconds > 0 && isCount(transactions) && isCount(kills)
+const isUsable = unknown === undefined && seconds > 0 && isCount(transactions) && isCount(kills) && isCount(warmUp)
 
 if (values.help || !isUsable) {
   console.error(unknown === undefined ? USAGE : `there is no benchmark "${unknown}"\n\n${USAGE}`)
   process.exit(values.help ? 0 : 2)
 }
 
+for (const [option, takers] of Object.entries(TAKEN_BY)) {
+  if (!(option in values) || names.some((name) => takers.includes(name))) continue
+  console.error(`--${option} applies only to these benchmarks: ${takers.join(', ')}`)
+  process.exit(2)
+}
+
 const date = new Date().toISOString().slice(0, 10)
 const profile = values.profile === undefined ? undefined : resolve(values.profile)
+const options = { seconds, transactions, kills, warmUp, profile, only: values.only?.split(','), node: values.node }
 const all: Record<string, object> = {}
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(130))
@@ -111,14 +136,14 @@ for (const name of names) {
   process.once('exit', clean)
   const machine = describeMachine(directory)
   try {
-    const { text, figures } = await inRun({ seconds, transactions, kills, directory, profile }, BENCHES[name]!)
-    const command = `npm run bench -- ${name} --seconds ${seconds}${kills === KILLS ? '' : ` --kills ${kills}`}`
+    const { text, figures } = await inRun({ ...options, directory }, BENCHES[name]!)
+    const command = commandOf(name)
     const section = `Machine: ${machine}. Date: ${date}. Command: \`${command}\`.\n\n${text}`
     all[name] = { machine, command, date, ...figures }
     if (!values.json) console.log(`\n## ${name}\n\n${section}`)
     if (values.write) writeSection(name, section)
   } catch (error) {
-    if (!(error instanceof JavaMissingError)) throw error
+    if (!(error instanceof CannotRunError)) throw error
     console.error(`bench: ${error.message}`)
     process.exitCode = 1
   } finally {
@@ -127,6 +152,17 @@ for (const name of names) {
   }
 }
 if (values.json) console.log(JSON.stringify(all))
+
+/** The command that repeats one benchmark. The path of the second Node.js would mean nothing on another machine. */
+function commandOf(name: string): string {
+  const words = [`npm run bench -- ${name} --seconds ${seconds}`]
+  if (kills !== KILLS) words.push(`--kills ${kills}`)
+  for (const option of ['warm-up', 'only', 'node'] as const) {
+    if (option in values && TAKEN_BY[option].includes(name))
+      words.push(`--${option}`, option === 'node' ? 'PATH' : values[option]!)
+  }
+  return words.join(' ')
+}
 
 function isCount(value: number): boolean {
   return Number.isInteger(value) && value > 0

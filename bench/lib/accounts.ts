@@ -1,4 +1,4 @@
-import type pg from 'pg'
+import pg from 'pg'
 import postgresJs from 'postgres'
 import type { LocalServer } from '../../src/demo/local-databases/index.ts'
 import { drive, type Stretch } from './samples.ts'
@@ -20,18 +20,34 @@ export async function openAccounts(url: string, callers: number): Promise<void> 
 
 /** Makes the accounts in a new database of the server. */
 export async function openAccountsIn(server: LocalServer, name: string, callers: number): Promise<void> {
+  if (server.kind === 'mariadb') return openMariadbAccounts(server, name, callers)
   const sql = postgresJs(server.url(), { max: 1 })
   await sql.unsafe(`create database "${name}"`)
   await sql.end()
   await openAccounts(server.url(name), callers)
 }
 
+async function openMariadbAccounts(server: LocalServer, name: string, callers: number): Promise<void> {
+  // Most load processes import this file and never need the driver.
+  const { createConnection } = await import('mysql2/promise')
+  const session = await createConnection(server.url())
+  await session.query('create database ??', [name])
+  await session.query('use ??', [name])
+  await session.query('create table accounts (id int primary key, balance bigint not null)')
+  await session.query(`insert into accounts select seq, ${BALANCE} from seq_0_to_${callers * ACCOUNTS_PER_CALLER}`)
+  await session.end()
+}
+
+/** A `pg` pool that keeps its sessions while other contenders take their turns, as the Java pools do. */
+export function openPool(connectionString: string, max: number): pg.Pool {
+  return new pg.Pool({ connectionString, max, idleTimeoutMillis: 0 })
+}
+
+/** One transaction on the given account. */
+export type Transfer = (account: number) => Promise<void>
+
 /** Like `drive`: each caller goes through its own accounts. */
-export function driveAccounts(
-  callers: number,
-  seconds: number,
-  transfer: (account: number) => Promise<void>,
-): Promise<Stretch> {
+export function driveAccounts(callers: number, seconds: number, transfer: Transfer): Promise<Stretch> {
   let made = 0
   return drive(callers, seconds, (caller) => transfer(caller * ACCOUNTS_PER_CALLER + (++made % ACCOUNTS_PER_CALLER)))
 }

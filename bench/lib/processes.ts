@@ -1,19 +1,21 @@
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 
+const running = new Set<ChildProcess>()
+
+// The last resort, when this process ends without `stop`: SIGKILL, for nothing here is worth keeping.
+process.once('exit', () => {
+  for (const child of running) child.kill('SIGKILL')
+})
+
 /** Processes of one benchmark, which end with it. */
 export class Processes {
   readonly #children: ChildProcess[] = []
 
-  constructor() {
-    // The last resort, when this process ends without `stop`: SIGKILL, for nothing here is worth keeping.
-    process.once('exit', () => {
-      for (const child of this.#children) child.kill('SIGKILL')
-    })
-  }
-
   start(program: string, args: readonly string[], options: SpawnOptions = {}): ChildProcess {
     const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit'], ...options })
     child.on('error', (error) => console.error(`bench: ${program}: ${error.message}`))
+    child.once('exit', () => running.delete(child))
+    running.add(child)
     this.#children.push(child)
     return child
   }

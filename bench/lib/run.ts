@@ -6,6 +6,12 @@ export interface RunOptions {
   readonly transactions: number
   /** How often the failover benchmarks kill the leader. */
   readonly kills: number
+  /** How many transactions an application runs before it is measured. */
+  readonly warmUp: number
+  /** The names of the contenders to run. Undefined: all. */
+  readonly only: readonly string[] | undefined
+  /** A second Node.js program for Concordat's applications. */
+  readonly node: string | undefined
   /** Where the measured processes leave CPU profiles. */
   readonly profile: string | undefined
 }
@@ -17,6 +23,9 @@ export interface Run extends RunOptions {
   /** Calls `stop` when the run ends, however it ends. What was started last stops first. */
   defer(stop: () => unknown): void
 }
+
+/** A benchmark can't run with these options or on this machine. The message says what to do. */
+export class CannotRunError extends Error {}
 
 /** Runs `work`, and then stops everything that it started. */
 export async function inRun<T>(options: Omit<Run, 'defer'>, work: (run: Run) => Promise<T>): Promise<T> {

@@ -1,5 +1,7 @@
 import { spread, sum } from './statistics.ts'
 
+const WARM_UP_STEP_SECONDS = 0.25
+
 /** One line of a result: how many a second, and how long one took. */
 export interface Rate {
   readonly callers: number
@@ -38,6 +40,15 @@ export async function drive(
   }
   await Promise.all(Array.from({ length: callers }, (_, caller) => loop(caller)))
   return { latencies, elapsedMs: performance.now() - started }
+}
+
+/**
+ * Repeats `run` until it has made `count` calls. Compilers optimize a function after a number of calls, not after a time.
+ *
+ * @param run works for the given time, and returns how many calls it made
+ */
+export async function warmUp(count: number, run: (seconds: number) => Promise<number>): Promise<void> {
+  for (let made = 0; made < count; ) made += await run(WARM_UP_STEP_SECONDS)
 }
 
 export function perSecondOf({ latencies, elapsedMs }: Stretch): number {

@@ -45,6 +45,12 @@ export function startPostgres(run: Run, settings: Readonly<Record<string, string
   return servers.startPostgres({ settings })
 }
 
+export function startMariadb(run: Run, settings: Readonly<Record<string, string>>): Promise<LocalServer> {
+  const servers = new LocalServers()
+  run.defer(() => servers.close())
+  return servers.startMariadb({ settings })
+}
+
 /** The servers `left` and `right`, with room for the prepared branches of so many callers. */
 export function startTwoPostgres(
   run: Run,
@@ -57,8 +63,9 @@ export function startTwoPostgres(
 
 /** The configuration of coordinators whose resolver knows `left` and `right`. */
 export function resolving(urls: readonly string[]): FleetOptions {
+  const kindOf = (url: string): string => (url.startsWith('mysql:') ? 'mysql' : 'postgres')
   return {
-    config: { resources: urls.map((url, index) => ({ name: ['left', 'right'][index], kind: 'postgres', url })) },
+    config: { resources: urls.map((url, index) => ({ name: ['left', 'right'][index], kind: kindOf(url), url })) },
   }
 }
 

@@ -1,6 +1,5 @@
 import com.atomikos.icatch.jta.UserTransactionManager;
 import com.atomikos.jdbc.AtomikosDataSourceBean;
-import org.postgresql.xa.PGXADataSource;
 
 /** Transfers with Atomikos, all settings its defaults. Arguments: a directory for its log, and the JDBC URLs of both databases. */
 public final class Atomikos {
@@ -28,11 +27,9 @@ public final class Atomikos {
   }
 
   private static AtomikosDataSourceBean pool(String name, String url) throws Exception {
-    PGXADataSource source = new PGXADataSource();
-    source.setUrl(url);
     AtomikosDataSourceBean pool = new AtomikosDataSourceBean();
     pool.setUniqueResourceName(name);
-    pool.setXaDataSource(source);
+    pool.setXaDataSource(Load.source(url));
     pool.setPoolSize(Load.POOL_SIZE);
     pool.init();
     return pool;

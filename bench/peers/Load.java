@@ -3,12 +3,16 @@ import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
+import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import javax.sql.DataSource;
+import javax.sql.XADataSource;
+import org.mariadb.jdbc.MariaDbDataSource;
+import org.postgresql.xa.PGXADataSource;
 
 /** Serves the benchmark: for each line "run CALLERS SECONDS" it makes transfers, and answers how many in how many ms. */
 final class Load {
@@ -35,6 +39,14 @@ final class Load {
       error.printStackTrace();
       Runtime.getRuntime().halt(1);
     });
+  }
+
+  /** The driver's data source for a JDBC URL of PostgreSQL or MariaDB. */
+  static XADataSource source(String url) throws SQLException {
+    if (url.startsWith("jdbc:mariadb:")) return new MariaDbDataSource(url);
+    PGXADataSource source = new PGXADataSource();
+    source.setUrl(url);
+    return source;
   }
 
   static void serve(Transfer transfer) throws Exception {

@@ -16,8 +16,8 @@ import jakarta.transaction.TransactionManager;
 import java.sql.SQLException;
 import java.util.List;
 import javax.sql.XAConnection;
+import javax.sql.XADataSource;
 import javax.transaction.xa.XAResource;
-import org.postgresql.xa.PGXADataSource;
 
 /**
  * Transfers with Narayana and Agroal's pool, as in Quarkus. Its log is the Artemis journal, not a file for each transaction;
@@ -62,7 +62,7 @@ public final class Narayana {
     }
   }
 
-  private static void startRecovery(String... urls) {
+  private static void startRecovery(String... urls) throws SQLException {
     RecoveryManager.delayRecoveryManagerThread();
     RecoveryManager recovery = RecoveryManager.manager(RecoveryManager.INDIRECT_MANAGEMENT);
     recovery.initialize();
@@ -77,20 +77,21 @@ public final class Narayana {
   private static AgroalDataSource pool(String url, TransactionManager manager) throws SQLException {
     // One for each pool: a transaction finds its connection by it.
     var integration = new NarayanaTransactionIntegration(manager, new TransactionSynchronizationRegistryImple());
+    Class<?> driver = Load.source(url).getClass();
     return AgroalDataSource.from(new AgroalDataSourceConfigurationSupplier().connectionPoolConfiguration(pool -> pool
         .initialSize(Load.POOL_SIZE)
         .maxSize(Load.POOL_SIZE)
         .transactionIntegration(integration)
-        .connectionFactoryConfiguration(factory -> factory.connectionProviderClass(PGXADataSource.class).jdbcUrl(url))));
+        .connectionFactoryConfiguration(factory -> factory.connectionProviderClass(driver).jdbcUrl(url))));
   }
 
   /** Where recovery looks for branches that a crash left prepared. */
   private static final class Database implements XAResourceRecoveryHelper {
-    private final PGXADataSource source = new PGXADataSource();
+    private final XADataSource source;
     private XAConnection connection;
 
-    Database(String url) {
-      source.setUrl(url);
+    Database(String url) throws SQLException {
+      source = Load.source(url);
     }
 
     @Override

@@ -1,12 +1,20 @@
+import { spawnSync } from 'node:child_process'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { LocalServer } from '../../src/demo/local-databases/index.ts'
+import type { Coordinators } from '../../src/demo/local-fleet/index.ts'
+import { openAccountsIn } from '../lib/accounts.ts'
+import { progress } from '../lib/report.ts'
+import { CannotRunError, profileFlags, type Run } from '../lib/run.ts'
+import { resolving, startFleet, startMariadb, startPostgres } from '../lib/servers.ts'
 import { Application, type Command } from './application.ts'
-import type { NodeWay } from './node-application.ts'
+import { buildJava } from './java.ts'
 
 export const TITLES = {
-  byHand: 'hand-written, no recovery',
+  plain: 'two plain commits, not atomic',
+  byHandRow: 'by hand, decision row in one of the databases',
+  byHand: 'by hand, two-phase commit with a log file',
   deciding: 'Concordat, deciding database',
   embedded: 'Concordat, embedded',
   fleet: 'Concordat, three coordinators',
@@ -15,54 +23,109 @@ export const TITLES = {
 } as const
 
 export type Name = keyof typeof TITLES
+export type SecondDatabase = 'postgres' | 'mariadb'
 
 export const NAMES = Object.keys(TITLES) as Name[]
 /** The other transaction managers, which Concordat is compared with. */
 export const PEERS: readonly Name[] = ['narayana', 'atomikos']
+const CONCORDAT: readonly Name[] = ['deciding', 'embedded', 'fleet']
 
-/** One way to make transfers, with its application and a database of its own on both servers. */
-export interface Contender {
+/** The size of the applications' pools. */
+export const CALLERS_MAX = 32
+
+/** A contender that has not been started yet. */
+export interface Entry {
   readonly name: Name
+  readonly title: string
+  /** The name of its folder, and of its database on both servers. */
+  readonly id: string
+  /** The Node.js program, if it is not the one that runs the benchmark. */
+  readonly node?: string
+}
+
+/** One way to make transfers, with its running application. */
+export interface Contender extends Entry {
   readonly application: Application
+  readonly fleet: Coordinators | undefined
 }
 
-/** What the applications are started with. */
-export interface Setting {
-  /** Each gets a folder in it. */
-  readonly directory: string
-  readonly servers: readonly [LocalServer, LocalServer]
-  readonly coordinators: readonly string[]
-  readonly classPath: string
+type Servers = readonly [LocalServer, LocalServer]
+
+/** The contenders that `--only` and `--node` select among `names`. @throws CannotRunError */
+export function chooseEntries({ only, node }: Pick<Run, 'only' | 'node'>, names: readonly Name[]): readonly Entry[] {
+  const unknown = only?.find((name) => !names.includes(name as Name))
+  if (unknown !== undefined)
+    throw new CannotRunError(`there is no contender "${unknown}"; choose among ${names.join(', ')}`)
+  const version = node === undefined ? undefined : versionOf(node)
+  return names
+    .filter((name) => only?.includes(name) ?? true)
+    .flatMap((name) => {
+      const entry = { name, title: TITLES[name], id: name }
+      if (node === undefined || !CONCORDAT.includes(name)) return [entry]
+      return [entry, { name, title: `${entry.title}, on Node ${version}`, id: `${name}2`, node }]
+    })
 }
 
-/** Starts the application of one contender. */
-export async function startContender(name: Name, setting: Setting): Promise<Contender> {
-  const folder = join(setting.directory, name)
+function versionOf(node: string): string {
+  const { stdout } = spawnSync(node, ['--version'], { encoding: 'utf8' })
+  const version = /^v(\d+\.\d+\.\d+)/.exec(stdout ?? '')?.[1]
+  if (version === undefined)
+    throw new CannotRunError(`--node must be the path of a Node.js program, but it is "${node}"`)
+  return version
+}
+
+/** Starts both servers, and for each contender its databases, its application and its fleet, if it needs one. */
+export async function startContenders(
+  run: Run,
+  second: SecondDatabase,
+  entries: readonly Entry[],
+): Promise<{ readonly servers: Servers; readonly contenders: readonly Contender[] }> {
+  const classPath = entries.some(({ name }) => PEERS.includes(name)) ? buildJava() : ''
+  progress(`peers: starting two database servers and ${entries.length} applications`)
+  const servers = await startServers(run, second)
+  const contenders: Contender[] = []
+  for (const entry of entries) contenders.push(await startContender(run, entry, servers, classPath))
+  return { servers, contenders }
+}
+
+function startServers(run: Run, second: SecondDatabase): Promise<Servers> {
+  const connections = { max_connections: '500' }
+  const postgres = () => startPostgres(run, { ...connections, max_prepared_transactions: String(8 * CALLERS_MAX) })
+  // MariaDB's default size. With the small redo log of a test server, checkpoints would limit every contender.
+  const mariadb = () => startMariadb(run, { ...connections, innodb_log_file_size: '96M' })
+  return Promise.all([postgres(), second === 'postgres' ? postgres() : mariadb()])
+}
+
+async function startContender(run: Run, entry: Entry, servers: Servers, classPath: string): Promise<Contender> {
+  const { name, id } = entry
+  const folder = join(run.directory, id)
   await mkdir(folder)
-  const application = new Application({ ...commandOf(name, folder, setting), logFile: `${folder}.log` })
+  await Promise.all(servers.map((server) => openAccountsIn(server, id, CALLERS_MAX)))
+  const urls = servers.map((server) => server.url(id))
+  // Each fleet has its own cluster id, so its resolver ignores the branches of the other. MariaDB lists those of all databases together.
+  const fleet =
+    name === 'fleet'
+      ? await startFleet(run, { directory: folder, config: { ...resolving(urls).config, cluster: id } })
+      : undefined
+  const command = PEERS.includes(name)
+    ? java(entry, classPath, [folder, ...servers.map((server) => jdbcUrl(server, id))])
+    : node(run, entry, [folder, ...urls, ...(fleet?.addresses ?? [])])
+  const application = new Application({ ...command, logFile: `${folder}.log` })
+  run.defer(() => application.stop())
   await application.start()
-  return { name, application }
+  return { ...entry, application, fleet }
 }
 
-function commandOf(name: Name, folder: string, setting: Setting): Omit<Command, 'logFile'> {
-  switch (name) {
-    case 'narayana':
-      return java('Narayana', folder, setting, name)
-    case 'atomikos':
-      return java('Atomikos', folder, setting, name)
-    default:
-      return node(name, folder, setting)
-  }
+function java({ name }: Entry, classPath: string, args: readonly string[]): Omit<Command, 'logFile'> {
+  return { program: 'java', args: ['-cp', classPath, name === 'narayana' ? 'Narayana' : 'Atomikos', ...args] }
 }
 
-function java(main: string, folder: string, { classPath, servers }: Setting, database: Name): Omit<Command, 'logFile'> {
-  const urls = servers.map(({ host, port, user }) => `jdbc:postgresql://${host}:${port}/${database}?user=${user}`)
-  return { program: 'java', args: ['-cp', classPath, main, folder, ...urls] }
+function jdbcUrl({ kind, host, port, user }: LocalServer, database: string): string {
+  return `jdbc:${kind === 'postgres' ? 'postgresql' : 'mariadb'}://${host}:${port}/${database}?user=${user}`
 }
 
-function node(way: NodeWay, folder: string, { servers, coordinators }: Setting): Omit<Command, 'logFile'> {
+function node(run: Run, entry: Entry, args: readonly string[]): Omit<Command, 'logFile'> {
   const file = fileURLToPath(new URL('node-application.ts', import.meta.url))
-  const urls = servers.map((server) => server.url(way))
-  const args = ['--import', 'ts-blank-space/register', file, way, folder, ...urls]
-  return { program: process.execPath, args: way === 'fleet' ? [...args, ...coordinators] : args }
+  const flags = ['--import', 'ts-blank-space/register', ...profileFlags(run)]
+  return { program: entry.node ?? process.execPath, args: [...flags, file, entry.name, ...args] }
 }

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from '../lib/built.ts'
 import { progress } from '../lib/report.ts'
+import { CannotRunError } from '../lib/run.ts'
 
 const FOLDER = join(root, 'bench/peers')
 const BUILT = join(FOLDER, 'target')
@@ -10,14 +11,11 @@ const BUILT = join(FOLDER, 'target')
 const STAMP = join(BUILT, 'built-from')
 const JAVA_MIN = 17
 
-/** The Java applications can't be built or run here; the message says what to do. */
-export class JavaMissingError extends Error {}
-
 /**
  * Builds the Java applications, unless it was done before.
  *
  * @returns their class path
- * @throws JavaMissingError
+ * @throws CannotRunError
  */
 export function buildJava(): string {
   checkJava()
@@ -36,14 +34,14 @@ function checkJava(): void {
   const version = Number(/version "(\d+)/.exec(stderr ?? '')?.[1] ?? 0)
   if (version >= JAVA_MIN) return
   const found = version === 0 ? 'there is no `java` on PATH' : `\`java\` on PATH is version ${version}`
-  throw new JavaMissingError(
+  throw new CannotRunError(
     `${found}. Narayana and Atomikos need Java ${JAVA_MIN} or newer (Debian: apt install default-jdk-headless maven).`,
   )
 }
 
 function runMaven(): void {
   if (run('mvn', ['-version']).status !== 0) {
-    throw new JavaMissingError(
+    throw new CannotRunError(
       'there is no working `mvn` on PATH. Maven builds the applications with Narayana and Atomikos (Debian: apt install maven).',
     )
   }
@@ -58,7 +56,7 @@ function runMaven(): void {
     `-DoutputDirectory=${BUILT}/lib`,
   ]
   const { status, stdout } = run('mvn', ['--quiet', '--batch-mode', '--file', FOLDER, ...goals])
-  if (status !== 0) throw new JavaMissingError(`Maven could not build ${FOLDER}:\n${stdout}`)
+  if (status !== 0) throw new CannotRunError(`Maven could not build ${FOLDER}:\n${stdout}`)
 }
 
 function run(program: string, args: readonly string[]): SpawnSyncReturns<string> {

@@ -1,61 +1,91 @@
+// `node-application.ts NAME DIRECTORY LEFT-URL RIGHT-URL [COORDINATOR…]` does what Load.java, Narayana.java and Atomikos.java do.
 import { createInterface } from 'node:readline'
-import pg from 'pg'
 import type * as client from '../../src/client/index.ts'
 import type * as postgresModule from '../../src/databases/postgres/index.ts'
-import { credit, debit, driveAccounts, nextGid } from '../lib/accounts.ts'
+import { debit, driveAccounts, nextGid, openPool, type Transfer } from '../lib/accounts.ts'
 import { built } from '../lib/built.ts'
 import { DurableFile } from '../lib/disk.ts'
-
-/** `node-application.ts WAY DIRECTORY LEFT-URL RIGHT-URL [COORDINATOR…]`: what Load.java, Narayana.java and Atomikos.java do. */
-export type NodeWay = 'byHand' | 'deciding' | 'embedded' | 'fleet'
+import { openCredited } from './credited-database.ts'
 
 /** Connections to each database: one for each caller. */
 const POOL_SIZE = 32
 
-type Transfer = (account: number) => Promise<void>
-
-const [way, directory = '', leftUrl, rightUrl, ...coordinators] = process.argv.slice(2)
+const [name = '', directory = '', leftUrl = '', rightUrl = '', ...coordinators] = process.argv.slice(2)
 // With a deciding database, recovery keeps one more session free.
-const max = way === 'deciding' ? POOL_SIZE + 1 : POOL_SIZE
-// Sessions stay, as in the Java pools.
-const [left, right] = [leftUrl, rightUrl].map(
-  (connectionString) => new pg.Pool({ connectionString, max, idleTimeoutMillis: 0 }),
-) as [pg.Pool, pg.Pool]
+const sessions = name === 'deciding' ? POOL_SIZE + 1 : POOL_SIZE
+const left = openPool(leftUrl, sessions)
+const right = openCredited(rightUrl, sessions)
 
 async function withConcordat(): Promise<Transfer> {
   const { Concordat } = await built<typeof client>('client')
   const { postgres } = await built<typeof postgresModule>('databases/postgres')
-  const [from, to] = [postgres(left, { name: 'left' }), postgres(right, { name: 'right' })]
+  const [from, to] = [postgres(left, { name: 'left' }), await right.participant()]
+  const resources = [from, to.resource]
   const concordat =
-    way === 'embedded'
-      ? await Concordat.embedded({ dataDir: directory, resources: [from, to] })
-      : new Concordat(way === 'deciding' ? { decideIn: from, resources: [from, to], create: true } : { coordinators })
+    name === 'embedded'
+      ? await Concordat.embedded({ dataDir: directory, resources })
+      : new Concordat(name === 'deciding' ? { decideIn: from, resources, create: true } : { coordinators })
   return (account) =>
     concordat.transaction(async () => {
       await from.query(debit(account))
-      await to.query(credit(account))
+      await to.credit(account)
     })
 }
 
-/** Two-phase commit with one durable write as the decision's log, which is never read again. */
-async function byHand(): Promise<Transfer> {
-  const log = await DurableFile.create(directory)
+/** Two independent transactions. A crash between their commits loses or creates money. */
+async function plain(): Promise<Transfer> {
   return async (account) => {
-    const gid = nextGid()
     const [from, to] = await Promise.all([left.connect(), right.connect()])
-    const both = (sql: string) => Promise.all([from.query(sql), to.query(sql)])
-    await both('BEGIN')
+    await Promise.all([from.query('BEGIN'), to.begin()])
     await from.query(debit(account))
-    await to.query(credit(account))
-    await both(`PREPARE TRANSACTION '${gid}'`)
-    await log.write()
-    await both(`COMMIT PREPARED '${gid}'`)
+    await to.credit(account)
+    await Promise.all([from.query('COMMIT'), to.commit()])
     from.release()
     to.release()
   }
 }
 
-const transfer = await (way === 'byHand' ? byHand() : withConcordat())
+/** Only the second database prepares. The decision is a row that commits with the first one, and is never read or deleted. */
+async function byHandRow(): Promise<Transfer> {
+  await left.query('create table if not exists decisions (gid text collate "C" primary key)')
+  return async (account) => {
+    const gid = nextGid()
+    const [from, to] = await Promise.all([left.connect(), right.connect()])
+    await Promise.all([from.query('BEGIN'), to.beginBranch(gid)])
+    await from.query(debit(account))
+    await to.credit(account)
+    await Promise.all([
+      from.query({ name: 'decide', text: 'insert into decisions values ($1)', values: [gid] }),
+      to.prepare(gid),
+    ])
+    await from.query('COMMIT')
+    await to.commitPrepared(gid)
+    from.release()
+    to.release()
+  }
+}
+
+/** Two-phase commit. The decision is one durable write to a file, which is never read. */
+async function byHand(): Promise<Transfer> {
+  const log = await DurableFile.create(directory)
+  return async (account) => {
+    const gid = nextGid()
+    const [from, to] = await Promise.all([left.connect(), right.connect()])
+    await Promise.all([from.query('BEGIN'), to.beginBranch(gid)])
+    await from.query(debit(account))
+    await to.credit(account)
+    await Promise.all([from.query(`PREPARE TRANSACTION '${gid}'`), to.prepare(gid)])
+    await log.write()
+    await Promise.all([from.query(`COMMIT PREPARED '${gid}'`), to.commitPrepared(gid)])
+    from.release()
+    to.release()
+  }
+}
+
+const HAND_WRITTEN: Readonly<Record<string, () => Promise<Transfer>>> = { plain, byHandRow, byHand }
+const transfer = await (HAND_WRITTEN[name] ?? withConcordat)()
+// The benchmark stops its applications with this signal, and Node.js writes a CPU profile only at a normal exit.
+process.once('SIGTERM', () => process.exit(0))
 console.log('ready')
 for await (const line of createInterface({ input: process.stdin })) {
   const [, callers, seconds] = line.split(' ').map(Number) as [number, number, number]

@@ -1,95 +1,58 @@
 import { count, ms, type Report, report, table, times } from '../lib/report.ts'
-import { median } from '../lib/statistics.ts'
-import { NAMES, type Name, PEERS, TITLES } from './contenders.ts'
-import type { Held } from './locks.ts'
+import { type Name, PEERS } from './contenders.ts'
 
-/** How fast one contender is with so many callers. */
+/** How fast one contender is with a number of callers. */
 export interface Speed {
   readonly name: Name
+  /** Unique among the contenders. */
+  readonly title: string
   readonly callers: number
   readonly perSecond: number
-  /** CPU time of one transfer; not numbers where the system does not tell. */
+  /** CPU time of one transfer; NaN where the system does not report it. */
   readonly cpuMs: { readonly application: number; readonly databases: number; readonly coordinators: number }
 }
 
-/** How long locks stayed after each kill of one process. */
-export interface Locks {
-  readonly name: Name
-  readonly killed: string
-  readonly held: readonly Held[]
-}
+/** One contender's speeds, with the fewest callers first. */
+type Row = readonly [Speed, ...Speed[]]
+
+const PARTS = [
+  ['application', 'application'],
+  ['databases', 'both databases'],
+  ['coordinators', 'all coordinators'],
+] as const
 
 /** The tables of the benchmark. */
-export function reportPeers(measured: readonly Speed[], locks: readonly Locks[]): Report {
-  const speeds = new Speeds(measured)
+export function reportPeers(speeds: readonly Speed[]): Report {
+  const sorted = speeds.toSorted((a, b) => a.callers - b.callers)
+  const titles = [...new Set(sorted.map(({ title }) => title))]
+  const rows = titles.map((title) => sorted.filter((speed) => speed.title === title) as unknown as Row)
+  const columns = rows[0]!.map(({ callers }) => (callers === 1 ? '1 caller' : `${callers} callers`))
+  const peers = rows.filter(([{ name }]) => PEERS.includes(name))
+  const references = peers.length > 0 ? peers : rows.slice(0, 1)
+  const reference = references.length > 1 ? 'the faster of Narayana and Atomikos' : `"${references[0]![0].title}"`
   return report(
-    { speeds: measured, locks },
-    speedTable(speeds),
-    ['The figures in parentheses are relative to the faster of Narayana and Atomikos.'],
-    cpuTable(speeds),
-    lockTable(locks),
+    { speeds },
+    table(
+      ['transfers per second', ...columns],
+      rows.map((row) => speedCells(row, references)),
+    ),
+    [`The figures in parentheses are relative to ${reference}.`],
+    table(['CPU time per transfer', ...columns], rows.flatMap(cpuRows)),
   )
 }
 
-/** All speeds, with what the tables need to find in them. */
-class Speeds {
-  readonly callers: readonly number[]
-  readonly #speeds: readonly Speed[]
-
-  constructor(speeds: readonly Speed[]) {
-    this.#speeds = speeds
-    this.callers = [...new Set(speeds.map((speed) => speed.callers))].sort((a, b) => a - b)
-  }
-
-  get titles(): readonly string[] {
-    return this.callers.map((number) => (number === 1 ? '1 caller' : `${number} callers`))
-  }
-
-  of(name: Name, callers: number): Speed {
-    return this.#speeds.find((speed) => speed.name === name && speed.callers === callers)!
-  }
-
-  /** Against the faster one of the other transaction managers. */
-  againstPeers(name: Name, callers: number): number {
-    return this.of(name, callers).perSecond / Math.max(...PEERS.map((peer) => this.of(peer, callers).perSecond))
-  }
-}
-
-function speedTable(speeds: Speeds): string {
-  const rows = NAMES.map((name) => [
-    TITLES[name],
-    ...speeds.callers.map((callers) => {
-      return `${count(speeds.of(name, callers).perSecond)} (${times(speeds.againstPeers(name, callers))})`
-    }),
-  ])
-  return table(['transfers per second', ...speeds.titles], rows)
-}
-
-function cpuTable(speeds: Speeds): string {
-  const parts = [
-    ['application', 'application'],
-    ['databases', 'both databases'],
-    ['coordinators', 'all coordinators'],
-  ] as const
-  const rows = NAMES.flatMap((name) =>
-    parts
-      .filter(([part]) => part !== 'coordinators' || name === 'fleet')
-      .map(([part, title]) => [
-        `${TITLES[name]}: ${title}`,
-        ...speeds.callers.map((callers) => ms(speeds.of(name, callers).cpuMs[part])),
-      ]),
-  )
-  return table(['CPU time per transfer', ...speeds.titles], rows)
-}
-
-function lockTable(locks: readonly Locks[]): string {
-  const rows = locks.map(({ name, killed, held }) => {
-    const middle = median(held.map(({ heldMs }) => heldMs)).value
-    const longest = Math.max(...held.map(({ heldMs }) => heldMs))
-    // A wait that was given up is the longest there is.
-    const bounded = (value: number): string =>
-      held.some(({ heldMs, isFree }) => !isFree && heldMs <= value) ? `more than ${ms(value)}` : ms(value)
-    return [TITLES[name], killed, String(held.length), bounded(middle), bounded(longest)]
+function speedCells(row: Row, references: readonly Row[]): readonly string[] {
+  const cells = row.map(({ perSecond }, column) => {
+    const fastest = Math.max(...references.map((reference) => reference[column]!.perSecond))
+    return `${count(perSecond)} (${times(perSecond / fastest)})`
   })
-  return table(['locks held after `kill -9`', 'process killed', 'kills', 'median', 'max'], rows)
+  return [row[0].title, ...cells]
+}
+
+function cpuRows(row: Row): readonly (readonly string[])[] {
+  const [{ name, title }] = row
+  return PARTS.filter(([part]) => part !== 'coordinators' || name === 'fleet').map(([part, partTitle]) => [
+    `${title}: ${partTitle}`,
+    ...row.map(({ cpuMs }) => ms(cpuMs[part])),
+  ])
 }
