@@ -1,5 +1,8 @@
 /** `concordat/server`: a coordinator in a process of the application's. */
 
+import type { ServerConfig } from '../coordinator/config/index.ts'
+import type { ServiceAnswer } from '../operator/doctor/index.ts'
+
 export type { Logger as ServerLogger } from '../base/index.ts'
 export { ConfigError } from '../base/index.ts'
 export type { NodeStatus } from '../coordinator/admin-api/index.ts'
@@ -116,13 +119,17 @@ export {
   /** @deprecated internal to the `concordat` command */
   verifyBackup,
 } from '../operator/backup/index.ts'
-export {
+export type {
   /** @deprecated internal to the `concordat` command */
-  askServices,
-  /** @deprecated internal to the `concordat` command */
-  type ServiceAnswer,
+  ServiceAnswer,
 } from '../operator/doctor/index.ts'
 export {
   /** @deprecated internal to the `concordat` command */
   parseEndpoint as parseAddress,
 } from '../protocol/wire/index.ts'
+
+/** @deprecated internal to the `concordat` command */
+export async function askServices(config: ServerConfig): Promise<readonly ServiceAnswer[]> {
+  // On demand, because the doctor brings the client and the key-value store with it.
+  return (await import('../operator/doctor/index.ts')).askServices(config)
+}
