@@ -7,7 +7,7 @@ import type { Endpoint } from './network.ts'
  * @throws ConfigError for any other string
  */
 export function parseEndpoint(text: string): Endpoint {
-  const match = /^(?:\[([0-9A-Fa-f:]+)\]|([^:\s]+)):(\d{1,5})$/.exec(text)
+  const match = /^(?:\[([0-9A-Fa-f:.]+)\]|([^:\s]+)):(\d{1,5})$/.exec(text)
   const port = Number(match?.[3])
   if (match === null || port > 65_535)
     throw new ConfigError(`${JSON.stringify(text)} is not an address; write host:port, for example 10.0.0.1:7400`)
