@@ -210,7 +210,7 @@ test('an ORM itself, and a transaction in another database that has an outbox to
   expect([await events.list(), await others.list()]).toEqual([[], []])
 })
 
-/** Pins what docs/guides/transactions.md warns of: should Prisma mend it, the page is to be mended too. */
+/** Pins what docs/guides/orms.md warns of. If Prisma changes this behavior, update the page. */
 test('Prisma gathers findUnique() calls of several transactions into one query; in $transaction it does not', async () => {
   const adapter = new PrismaPg(world.pg().database.pool)
   await using client = disposing(new PrismaClient({ adapter }))

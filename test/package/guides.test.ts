@@ -1,0 +1,85 @@
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { expect, test } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
+import { testFolder, testPool, testServers } from '../support/fixtures.support.ts'
+import { root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
+
+const GUIDES = join(root, 'docs/guides')
+/** A code block whose first line is a comment with its file name. */
+const NAMED_BLOCK = /^```[jt]s\n(\/\/ ([\w/.-]+\.m?[jt]s)\n[\s\S]*?)^```/gm
+
+/** A project with the files that the guides tell their readers to save. */
+function projectOfGuides(): string {
+  const folder = testFolder()
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
+  mkdirSync(join(folder, 'node_modules'))
+  symlinkSync(root, join(folder, 'node_modules/concordat'))
+  for (const name of ['pg', 'mysql2', 'drizzle-orm', 'tsx'])
+    symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name))
+  for (const page of readdirSync(GUIDES)) {
+    for (const [, code = '', name = ''] of readFileSync(join(GUIDES, page), 'utf8').matchAll(NAMED_BLOCK)) {
+      mkdirSync(dirname(join(folder, name)), { recursive: true })
+      writeFileSync(join(folder, name), code, { flag: 'wx' })
+    }
+  }
+  return folder
+}
+
+async function startServer(args: readonly string[], cwd: string, env: NodeJS.ProcessEnv) {
+  const [port] = await freePorts(1)
+  const process = TestProcess.node(args, { cwd, env: { ...env, PORT: String(port) } })
+  await process.says(/listening/)
+  const post = async (body: object): Promise<number> =>
+    (await fetch(`http://127.0.0.1:${port}`, { method: 'POST', body: JSON.stringify(body) })).status
+  return { process, post }
+}
+
+test.runIf(isLongRun)('the transaction examples of the guides book in both databases or in neither', async () => {
+  const [cwd, servers] = [projectOfGuides(), testServers()]
+  const [flights, hotels] = await Promise.all([servers.startPostgres(), servers.startMariadb()])
+  const env = { FLIGHTS_URL: flights.url(), HOTELS_URL: hotels.url() }
+  const run = (...args: string[]): Promise<string> => TestProcess.node(args, { cwd, env }).outputAt(0)
+  expect(await run('book.mjs', 'Ann', '7', '101')).toBe('booked\n')
+  expect(await run('book.mjs', 'Bob', '8', '101')).toMatch(/^Duplicate entry/)
+  expect(await run('book-with-drizzle.mjs')).toBe('booked\n')
+  expect(await run('embedded.mjs')).toBe('booked\n')
+
+  const replica = await startServer(['server.mjs'], cwd, env)
+  expect(await replica.post({ guest: 'Bob', seat: 8, room: 101 })).toBe(409)
+  expect(await replica.post({ guest: 'Bob', seat: 8, room: 102 })).toBe(201)
+  expect(await replica.process.kill('SIGTERM')).toBe(0)
+})
+
+test.runIf(isLongRun)(
+  'the order service of the guides resumes a killed saga and compensates a refused one',
+  async () => {
+    const cwd = projectOfGuides()
+    const env = { DATABASE_URL: (await testServers().startPostgres()).url() }
+    const pool = testPool({ connectionString: env.DATABASE_URL })
+    await pool.query(await TestProcess.node(['--import', 'tsx', 'print-schema.ts'], { cwd, env }).outputAt(0))
+    await pool.query(`create table stock (item text primary key, available int not null);
+    create table orders (id text primary key, item text not null, state text not null);
+    insert into stock values ('lamp', 2)`)
+
+    const first = await startServer(['--import', 'tsx', 'server.ts'], cwd, env)
+    const request = first.post({ id: 'paid', item: 'lamp', card: 'good' }).catch(() => {})
+    await first.process.says(/charging/)
+    await Promise.all([first.process.kill(), request])
+
+    const second = await startServer(['--import', 'tsx', 'server.ts'], cwd, env)
+    expect(await second.post({ id: 'paid', item: 'lamp', card: 'good' })).toBe(200)
+    expect(await second.post({ id: 'unpaid', item: 'lamp', card: 'declined' })).toBe(409)
+    await second.process.says(/published orders {"id":"unpaid","state":"cancelled"}/)
+    expect((await pool.query('select available from stock')).rows).toEqual([{ available: 1 }])
+    expect(await second.process.kill('SIGTERM')).toBe(0)
+  },
+)
+
+test.runIf(isLongRun)('the example tests of the testing guide pass', async () => {
+  const env = { TEST_DATABASE_URL: (await testServers().startPostgres()).url() }
+  const tests = TestProcess.node(['--test', '--test-reporter=tap', 'trips.test.mjs'], { cwd: projectOfGuides(), env })
+  expect(await tests.outputAt(0)).toContain('# pass 3\n')
+})
