@@ -6,9 +6,10 @@ const DELETES_MIN = 512
  * V8 replaces the table of a `Map` when it has filled with deleted entries, and the old table keeps its values and a
  * link to the new one. Once one such table is in the old generation, all later entries survive until a full collection.
  * This map breaks the chain by copying itself periodically, at an amortized cost of less than one entry per `delete`.
+ * Until then the old tables keep only empty boxes, and not the values with all that these refer to.
  */
 export class ChurnMap<K, V extends object> {
-  #map = new Map<K, V>()
+  #map = new Map<K, { value: V | undefined }>()
   #deletes = 0
 
   get size(): number {
@@ -16,7 +17,7 @@ export class ChurnMap<K, V extends object> {
   }
 
   get(key: K): V | undefined {
-    return this.#map.get(key)
+    return this.#map.get(key)?.value
   }
 
   has(key: K): boolean {
@@ -24,10 +25,13 @@ export class ChurnMap<K, V extends object> {
   }
 
   set(key: K, value: V): void {
-    this.#map.set(key, value)
+    this.#map.set(key, { value })
   }
 
   delete(key: K): void {
+    const box = this.#map.get(key)
+    if (box === undefined) return
+    box.value = undefined
     this.#map.delete(key)
     this.#deletes += 1
     if (this.#deletes < DELETES_MIN + 2 * this.#map.size) return
@@ -39,12 +43,17 @@ export class ChurnMap<K, V extends object> {
     this.#map.clear()
   }
 
+  /** In insertion order. The loop must not change the map. */
+  keys(): Iterable<K> {
+    return this.#map.keys()
+  }
+
   /**
    * Iterates in insertion order. The loop may change the map: it never sees a deleted entry, but may miss an added one.
    */
   *values(): Iterable<V> {
     for (const key of this.#map.keys()) {
-      const value = this.#map.get(key)
+      const value = this.get(key)
       if (value !== undefined) yield value
     }
   }

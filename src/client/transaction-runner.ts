@@ -1,4 +1,4 @@
-import { type Clock, type ClusterId, type Txid, waitAtMost } from '../base/index.ts'
+import { ChurnMap, type Clock, type ClusterId, type Txid, waitAtMost } from '../base/index.ts'
 import { type Cancellation, within } from '../databases/sql/index.ts'
 import type { CoordinatorClient } from '../protocol/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
@@ -35,7 +35,7 @@ export interface TransactionRunnerParts {
 /** Runs the callback of each `transaction()`, and then commits its work or rolls it back. */
 export class TransactionRunner {
   readonly #parts: TransactionRunnerParts
-  readonly #running = new Map<Txid, ActiveTransaction>()
+  readonly #running = new ChurnMap<Txid, ActiveTransaction>()
   readonly #lockWaits: LockWaitReporter | undefined
   readonly #reporter: RunningReporter
   #whenIdle: (() => void)[] = []
