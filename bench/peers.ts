@@ -19,16 +19,20 @@ import { reportPeers, type Speed } from './peers/report.ts'
 const CALLERS = [CALLERS_MAX, 8, 1]
 /** Java's optimizing compiler starts later than V8's, so the Java applications warm up with this multiple of the transfers. */
 const JAVA_WARM_UP_FACTOR = 2
+/** V8 collects garbage in a process that has become idle, and discards optimized code with it. Later rounds compile that code again. */
+const WARM_UP_ROUNDS = 3
 /** Each figure is the median of this many slices. The contenders take turns, so background load affects all of them. */
 const SLICES = 7
 
 /** The speed of Concordat, of other transaction managers and of hand-written transfers, from PostgreSQL to a second database. */
 export async function benchPeers(run: Run, second: SecondDatabase): Promise<Report> {
   const { servers, contenders } = await startContenders(run, second, chooseEntries(run, NAMES))
-  for (const { name, title, application } of contenders) {
-    progress(`peers: warming up: ${title}`)
-    const transfers = run.warmUp * (PEERS.includes(name) ? JAVA_WARM_UP_FACTOR : 1)
-    await warmUp(transfers, async (seconds) => (await application.run(CALLERS_MAX, seconds)).count)
+  for (let round = 1; round <= WARM_UP_ROUNDS; round++) {
+    progress(`peers: warming up, round ${round} of ${WARM_UP_ROUNDS}`)
+    for (const { name, application } of contenders) {
+      const transfers = (run.warmUp / WARM_UP_ROUNDS) * (PEERS.includes(name) ? JAVA_WARM_UP_FACTOR : 1)
+      await warmUp(transfers, async (seconds) => (await application.run(CALLERS_MAX, seconds)).count)
+    }
   }
   const speeds: Speed[] = []
   for (const callers of CALLERS) speeds.push(...(await measure(contenders, pidsOf(servers), callers, run.seconds)))
