@@ -37,6 +37,9 @@ export async function inRun<T>(options: Omit<Run, 'defer'>, work: (run: Run) => 
   }
 }
 
+/** Node's flags for a TypeScript program. The loader caches its results, so a process does not spend seconds loading the compiler. */
+export const TYPESCRIPT_FLAGS = ['--import', new URL('../../scripts/lib/typescript.mjs', import.meta.url).href]
+
 /** Node's flags for the measured processes. */
 export function profileFlags({ profile }: Run): readonly string[] {
   return profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profile}`]
