@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { benchCatchUp } from './catch-up.ts'
+import { benchCosts } from './costs.ts'
 import { benchDeadlocks } from './deadlocks.ts'
 import { benchDecisions } from './decisions.ts'
 import { benchFailover } from './failover.ts'
@@ -18,6 +19,7 @@ import { benchLogs } from './logs.ts'
 import { benchMemory } from './memory.ts'
 import { benchMessages } from './messages.ts'
 import { benchMetrics } from './metrics.ts'
+import { benchOneDatabase } from './one-database.ts'
 import { benchPeerLocks } from './peer-locks.ts'
 import { NAMES } from './peers/contenders.ts'
 import { benchPeers } from './peers.ts'
@@ -32,6 +34,8 @@ import { benchTransfer } from './transfer.ts'
 const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   decisions: benchDecisions,
   transfer: benchTransfer,
+  costs: benchCosts,
+  'one-database': benchOneDatabase,
   'round-trips': benchRoundTrips,
   'first-transaction': benchFirstTransaction,
   services: benchServices,
@@ -55,12 +59,12 @@ const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   'peer-locks': benchPeerLocks,
 }
 /** Run only when they are named: they install what they are compared with. */
-const ONLY_NAMED = ['sagas', 'peers', 'peers-mariadb', 'peer-locks']
+const ONLY_NAMED = ['one-database', 'sagas', 'peers', 'peers-mariadb', 'peer-locks']
 /** The options that only some benchmarks take. */
 const TAKEN_BY = {
   only: ['peers', 'peers-mariadb', 'peer-locks'],
   node: ['peers', 'peers-mariadb'],
-  'warm-up': ['peers', 'peers-mariadb'],
+  'warm-up': ['costs', 'one-database', 'peers', 'peers-mariadb'],
 }
 
 const KILLS = 100

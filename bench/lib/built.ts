@@ -10,6 +10,11 @@ export const root = fileURLToPath(new URL('../..', import.meta.url))
  * @example
  * const { Concordat } = await built<typeof import('../src/client/index.ts')>('client')
  */
-export async function built<Module>(folder: string): Promise<Module> {
-  return (await import(pathToFileURL(join(root, 'dist', folder, 'index.js')).href)) as Module
+export function built<Module>(folder: string): Promise<Module> {
+  return builtFile(join(folder, 'index'))
+}
+
+/** One module of the built package, for what its folder does not export. @param file without its extension */
+export async function builtFile<Module>(file: string): Promise<Module> {
+  return (await import(pathToFileURL(join(root, 'dist', `${file}.js`)).href)) as Module
 }

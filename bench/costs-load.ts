@@ -1,0 +1,36 @@
+import { CALLERS, type Group, type Row, type Shared } from './costs/rows.ts'
+import { driveAccounts, openPool, type Transfer } from './lib/accounts.ts'
+import { DurableFile } from './lib/disk.ts'
+
+interface Options extends Pick<Shared, 'directory' | 'coordinators'> {
+  readonly group: Group
+  readonly urls: readonly [string, string]
+}
+
+interface GroupModule {
+  openRows(shared: Shared): Promise<Partial<Record<Row, Transfer>>>
+  /** Called before each run of a row. The returned function is called after it. */
+  enter?(row: Row): (() => void) | undefined
+}
+
+const MODULES: Readonly<Record<Group, () => Promise<GroupModule>>> = {
+  byHand: () => import('./costs/by-hand.ts'),
+  adapter: () => import('./costs/adapter.ts'),
+  client: () => import('./costs/client.ts'),
+}
+
+/** A load process of `costs`: the rows of one group, over the same pools. */
+export async function open({ group, urls, directory, coordinators }: Options) {
+  const { openRows, enter } = await MODULES[group]()
+  // With a deciding database, recovery keeps one more session free.
+  const pools = [openPool(urls[0], CALLERS + 1), openPool(urls[1], CALLERS + 1)] as const
+  const transfers = await openRows({ pools, log: await DurableFile.create(directory), directory, coordinators })
+  return {
+    async run(row: Row, seconds: number): Promise<{ readonly count: number; readonly elapsedMs: number }> {
+      const leave = enter?.(row)
+      const { latencies, elapsedMs } = await driveAccounts(CALLERS, seconds, transfers[row]!)
+      leave?.()
+      return { count: latencies.length, elapsedMs }
+    },
+  }
+}

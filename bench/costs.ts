@@ -1,0 +1,122 @@
+import { BASES, CALLERS, type Group, ROWS, type Row } from './costs/rows.ts'
+import type * as costsLoad from './costs-load.ts'
+import { openAccounts } from './lib/accounts.ts'
+import { withCpu } from './lib/cpu.ts'
+import { type Load, startLoad } from './lib/load.ts'
+import { count, progress, type Report, report, table } from './lib/report.ts'
+import type { Run } from './lib/run.ts'
+import { inTurns, warmUp } from './lib/samples.ts'
+import { pidsOf, resolving, startFleet, startTwoPostgres } from './lib/servers.ts'
+import { type Median, median } from './lib/statistics.ts'
+
+/** The rows take turns in this many slices, and each round gives one difference between two rows. */
+const SLICES = 21
+/** Rows that share a process share most of their code, so each needs only this part of the warm-up. */
+const WARM_UP_SHARE = 0.5
+/** The rows also warm up in turns, because V8 discards optimized code when another row first passes through it. */
+const WARM_UP_ROUNDS = 2
+
+type Part = 'application' | 'databases' | 'coordinators'
+type Slice = Readonly<Record<Part | 'perSecond', number>>
+
+interface Way {
+  readonly row: Row
+  readonly title: string
+  readonly load: Load<typeof costsLoad>
+}
+
+/** CPU time per transfer, and the difference from the row that this one builds on. */
+interface Cost {
+  readonly cpuUs: number
+  readonly addedUs: Median | undefined
+}
+
+interface Line extends Readonly<Record<Part, Cost>>, Pick<Way, 'row' | 'title'> {
+  readonly perSecond: number
+}
+
+/** What each feature of Concordat adds to the CPU time of a hand-written two-phase commit. */
+export async function benchCosts(run: Run): Promise<Report> {
+  progress('costs: starting two PostgreSQL servers and three coordinators')
+  const servers = await startTwoPostgres(run, CALLERS, { max_connections: '200' })
+  const urls = [servers[0].url(), servers[1].url()] as const
+  await Promise.all(urls.map((url) => openAccounts(url, CALLERS)))
+  const fleet = await startFleet(run, resolving(urls))
+  const ways: Way[] = []
+  for (const group of Object.keys(ROWS) as Group[]) {
+    const options = { group, urls, directory: run.directory, coordinators: fleet.addresses }
+    const load = await startLoad<typeof costsLoad>(run, 'costs-load.ts', options)
+    ways.push(...Object.entries(ROWS[group]).map(([row, title]) => ({ row: row as Row, title, load })))
+  }
+  progress('costs: warming up')
+  await inTurns(ways, WARM_UP_ROUNDS, ({ row, load }) =>
+    warmUp((run.warmUp * WARM_UP_SHARE) / WARM_UP_ROUNDS, async (seconds) => (await load.run(row, seconds)).count),
+  )
+  progress(`costs: ${ways.length} rows, ${SLICES} slices each`)
+  const measured = await inTurns(ways, SLICES, async ({ row, load }): Promise<Slice> => {
+    const coordinators = row === 'fleet' ? pidsOf(fleet.processes) : []
+    const groups = { application: [load.pid], databases: pidsOf(servers), coordinators }
+    const { cpuMs, count, elapsedMs } = await withCpu(groups, () => load.run(row, run.seconds / SLICES))
+    const us = (part: Part): number => (cpuMs[part] / count) * 1000
+    return {
+      perSecond: (count / elapsedMs) * 1000,
+      application: us('application'),
+      databases: us('databases'),
+      coordinators: us('coordinators'),
+    }
+  })
+  return reportOf(linesOf(ways, measured))
+}
+
+function linesOf(ways: readonly Way[], measured: readonly (readonly Slice[])[]): readonly Line[] {
+  return ways.map(({ row, title }, at) => {
+    const slices = measured[at]!
+    const base = measured[row in BASES ? ways.findIndex((way) => way.row === BASES[row]) : at - 1]
+    const costOf = (part: Part): Cost => ({
+      cpuUs: median(slices.map((slice) => slice[part])).value,
+      addedUs: base && median(slices.map((slice, round) => slice[part] - base[round]![part])),
+    })
+    const perSecond = median(slices.map((slice) => slice.perSecond)).value
+    return {
+      row,
+      title,
+      perSecond,
+      application: costOf('application'),
+      databases: costOf('databases'),
+      coordinators: costOf('coordinators'),
+    }
+  })
+}
+
+function reportOf(lines: readonly Line[]): Report {
+  const head = [
+    'CPU time per transfer, µs',
+    'application',
+    'difference',
+    'both databases',
+    'difference',
+    'transfers per second',
+  ]
+  const rows = lines.map(({ title, application, databases, perSecond }) => [
+    title,
+    ...cellsOf(application),
+    ...cellsOf(databases),
+    count(perSecond),
+  ])
+  const { coordinators } = lines.find(({ row }) => row === 'fleet')!
+  return report({ lines }, table(head, rows), [
+    'Each difference is from the row above, with its 95% confidence interval. The last three rows have no subscriber, and are compared with the row of the reports.',
+    `The three coordinators use another ${count(coordinators.cpuUs)} µs per transfer.`,
+  ])
+}
+
+function cellsOf({ cpuUs, addedUs }: Cost): readonly string[] {
+  return [
+    count(cpuUs),
+    addedUs === undefined ? '' : `${signed(addedUs.value)} (${signed(addedUs.low)} to ${signed(addedUs.high)})`,
+  ]
+}
+
+function signed(value: number): string {
+  return value.toLocaleString('en-US', { maximumFractionDigits: 0, signDisplay: 'exceptZero' })
+}

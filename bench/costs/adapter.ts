@@ -1,0 +1,47 @@
+import type pg from 'pg'
+import type * as base from '../../src/base/index.ts'
+import type * as postgresModule from '../../src/databases/postgres/postgres.ts'
+import type * as sqlModule from '../../src/databases/sql/index.ts'
+import { credit, debit, type Transfer } from '../lib/accounts.ts'
+import { built, builtFile } from '../lib/built.ts'
+import type { Shared, Transfers } from './rows.ts'
+
+const { issueTxid, parseBranchId, parseClusterId, SEQUENCE_COUNT } = await built<typeof base>('base')
+const { PostgresResource, postgresDriver } = await builtFile<typeof postgresModule>('databases/postgres/postgres')
+const { sharedPool } = await built<typeof sqlModule>('databases/sql')
+
+const CLUSTER = parseClusterId('adapter')
+const ISSUER = 1 as base.IssuerId
+const [FIRST, SECOND] = [parseBranchId(0), parseBranchId(1)]
+
+/** The hand-written commit protocol over Concordat's PostgreSQL adapter, without `transaction()`. */
+export async function openRows({ pools: [left, right], log }: Shared): Promise<Transfers<'adapter'>> {
+  let sequence = 0
+  const transfer = (sharesSessions: boolean, options: sqlModule.BeginOptions): Transfer => {
+    const [debited, credited] = [resourceOf(left, 'left', sharesSessions), resourceOf(right, 'right', sharesSessions)]
+    return async (account) => {
+      const txid = issueTxid(Date.now(), ISSUER, ++sequence % SEQUENCE_COUNT)
+      const [from, to] = await Promise.all([
+        debited.begin({ cluster: CLUSTER, txid, branch: FIRST }, options),
+        credited.begin({ cluster: CLUSTER, txid, branch: SECOND }, options),
+      ])
+      await from.session.query(debit(account))
+      await to.session.query(credit(account))
+      for (const vote of await Promise.all([from.prepare(), to.prepare()])) {
+        if (vote.kind !== 'commit') throw new Error(`a branch voted ${vote.kind}`, { cause: vote })
+      }
+      await log.write()
+      await Promise.all([from.commit(), to.commit()])
+    }
+  }
+  return {
+    adapter: transfer(false, {}),
+    sharing: transfer(true, {}),
+    deferred: transfer(true, { mayDeferBegin: true }),
+  }
+}
+
+function resourceOf(pool: pg.Pool, name: string, sharesSessions: boolean): sqlModule.Resource<pg.PoolClient> {
+  const shared = sharesSessions ? sharedPool(pool, name) : undefined
+  return new PostgresResource({ name }, postgresDriver<pg.PoolClient>(pool), async () => {}, shared)
+}

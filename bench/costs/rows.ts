@@ -1,0 +1,50 @@
+import type pg from 'pg'
+import type { Transfer } from '../lib/accounts.ts'
+import type { DurableFile } from '../lib/disk.ts'
+
+/**
+ * The rows of the cost table, by the process that runs them. Each adds one feature to the row before it.
+ *
+ * `transaction()` switches promise hooks on for its whole process, and `postgres()` instruments its pool, so the earlier rows can't share
+ * a process with them.
+ */
+export const ROWS = {
+  byHand: {
+    byHand: 'two-phase commit by hand, with a log file',
+    marker: '+ `SET LOCAL concordat.branch`, checked before `PREPARE`',
+    evidence: '+ evidence: xid and WAL position',
+    role: '+ role reset',
+  },
+  adapter: {
+    adapter: 'the adapter instead: statement queue, guards, admission',
+    sharing: '+ session sharing',
+    deferred: '+ `BEGIN` sent with the first statement',
+  },
+  client: {
+    enlist: '+ `transaction()` with `tx.enlist`: context, deadline, commit protocol',
+    plainCalls: 'plain calls instead of `tx.enlist`',
+    reports: '+ reports of waiting and running transactions',
+    tracing: '+ a subscriber of the tracing channel',
+    embedded: 'embedded coordinator instead of the log file',
+    fleet: 'three coordinators instead of the log file',
+    deciding: 'deciding database instead of the log file',
+  },
+} as const
+
+export type Group = keyof typeof ROWS
+export type Row = { [Name in Group]: keyof (typeof ROWS)[Name] }[Group]
+
+/** The rows that build on another row than the one before them. */
+export const BASES: Partial<Record<Row, Row>> = { embedded: 'reports', fleet: 'reports', deciding: 'reports' }
+
+export const CALLERS = 32
+
+/** What the rows of one process share. */
+export interface Shared {
+  readonly pools: readonly [pg.Pool, pg.Pool]
+  readonly log: DurableFile
+  readonly directory: string
+  readonly coordinators: readonly string[]
+}
+
+export type Transfers<Name extends Group> = Readonly<Record<keyof (typeof ROWS)[Name], Transfer>>
