@@ -49,6 +49,7 @@ export function simTables({ concordat, resources }: SimApplication, nowMs: () =>
   class SimMeta extends OutboxMeta {
     /** All simulated processes are one application. */
     override async read(): Promise<undefined> {}
+    override async recordFailure(): Promise<void> {}
     override async claim(_: Send, __: string, value: string): Promise<string> {
       return value
     }

@@ -19,7 +19,7 @@ export class Publishing {
   readonly batches: number[][] = []
   readonly accepted: number[] = []
   readonly warnings: string[] = []
-  readonly meta = { lease: vi.fn(async () => true), leave: vi.fn(async () => {}) }
+  readonly meta = { lease: vi.fn(async () => true), leave: vi.fn(async () => {}), recordFailure: vi.fn(async () => {}) }
   readonly publisher: Publisher
   rows: WaitingRow[] = []
   isReadOnly = false

@@ -12,7 +12,7 @@ export interface MissingPublisherParts {
 /** Long enough for a publisher to poll several times between two checks. */
 const CHECK_MS = 2_000
 /** A publisher whose broker is down still takes the lease at least every 30 s. */
-const SILENT_MS = 45_000
+export const SILENT_MS = 45_000
 /** Limits the load on the database, and repeated warnings. */
 const QUIET_MS = 60_000
 

@@ -1,9 +1,9 @@
-import { randomUUID } from 'node:crypto'
 import { awake, type Clock, InvalidOptionsError, option, systemClock } from '../../base/index.ts'
 import type { Concordat } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
 import { checkConcordat, type JoinOptions, listLimit } from '../sql-tables/index.ts'
 import { MessageValueError } from './errors.ts'
+import { newMessageId, newPublisherId } from './ids.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
 import { MissingPublisher } from './missing-publisher.ts'
 import { checkOutboxOptions, DEFAULT_OUTBOX_TABLE, type OutboxOptions } from './outbox-options.ts'
@@ -58,7 +58,7 @@ export class Outbox {
   readonly #publisher: Publisher | undefined
 
   constructor(concordat: Concordat, options: OutboxOptions, seams: OutboxSeams = {}) {
-    const { clock = systemClock, Table = OutboxTable, newId = randomUUID } = seams
+    const { clock = systemClock, Table = OutboxTable, newId = newMessageId } = seams
     const settings = checkOutboxOptions(options)
     const { database, create, name, publish, waitFor, logger, isTableNamed } = settings
     const table = new Table(concordat, database, settings.table)
@@ -86,7 +86,7 @@ export class Outbox {
     })
     if (publish === undefined) return
     const branches = otherBranches(concordat, waitFor)
-    this.#publisher = new Publisher({ table, publish, branches, clock, logger, id: newId() })
+    this.#publisher = new Publisher({ table, publish, branches, clock, logger, id: (seams.newId ?? newPublisherId)() })
   }
 
   /** Statements that create the tables, for a migration. */

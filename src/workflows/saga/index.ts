@@ -18,7 +18,10 @@ export {
 } from './errors.ts'
 export type { SagaCount } from './journal/operations.ts'
 export type { SagaState } from './journal/saga-rows.ts'
+export { DEFAULT_SAGA_TABLE } from './journal/tables.ts'
 export type { Stored } from './json-values.ts'
+export type { SagaCursor, SagaHead, SagaQuery, StateCount } from './operator-tools/saga-browser.ts'
+export type { SagaDetails, StepDetails, StoredValue } from './operator-tools/saga-details.ts'
 export type { OverrideAuthor, StepOverride } from './operator-tools/step-override.ts'
 export { type StoredSaga, StoredSagas } from './operator-tools/stored-sagas.ts'
 export type {

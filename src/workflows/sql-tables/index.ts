@@ -8,6 +8,7 @@ export {
   listLimit,
   MISSED_MS,
 } from './application-tables.ts'
+export { openDatabaseUrl, type UrlDatabase } from './database-url.ts'
 export { deleteByKey } from './delete-by-key.ts'
 export { Retention, retentionOption } from './retention.ts'
 export type { JoinOptions } from './transaction-joiner.ts'

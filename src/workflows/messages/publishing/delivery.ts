@@ -1,6 +1,7 @@
 import type { Logger } from '../../../base/index.ts'
 import { type Clock, toError, withinTime } from '../../../base/index.ts'
 import type { WaitingMessage } from '../message.ts'
+import type { PublishFailure } from '../storage/outbox-meta.ts'
 import type { RowHead, WaitingRow } from '../storage/rows.ts'
 import type { Backlog } from './backlog.ts'
 import type { PublisherLease } from './publisher-lease.ts'
@@ -18,6 +19,8 @@ export interface DeliveryParts {
   readonly logger: Logger
   /** Called with the messages that were published. */
   readonly onPublished: (rows: readonly WaitingRow[]) => void
+  /** Called when the oldest of the rejected messages has failed. */
+  readonly onFailure: (failure: PublishFailure) => void
 }
 
 /** A publish call that the broker does not confirm within this time counts as failed. */
@@ -100,8 +103,10 @@ export class Delivery {
   }
 
   #failedAlone(row: WaitingRow, err: Error): void {
-    const { retries, clock, logger } = this.#parts
+    const { retries, clock, logger, onFailure } = this.#parts
     const failures = retries.failed(row, clock.monotonicMs())
+    if (retries.rows.every(({ number }) => number >= row.number))
+      onFailure({ number: row.number, id: row.id, attempts: failures, error: err.message || err.name })
     if (!Number.isInteger(Math.log2(failures))) return
     const { id, topic, key } = row.message
     const effect = key === undefined ? 'it is retried' : 'it is retried, and later messages with its key wait'

@@ -2,6 +2,7 @@ import type { Logger } from '../../../base/index.ts'
 import { type Clock, type Timer, toError } from '../../../base/index.ts'
 import type { Send } from '../../../databases/sql/index.ts'
 import { outside } from '../../../databases/sql/index.ts'
+import type { PublishFailure } from '../storage/outbox-meta.ts'
 import type { OutboxTable } from '../storage/outbox-table.ts'
 import type { WaitingRow } from '../storage/rows.ts'
 import { Backlog } from './backlog.ts'
@@ -39,6 +40,7 @@ export class Publisher {
   #polling: Promise<void> | undefined
   #shouldPollAgain = false
   #closing: Promise<void> | undefined
+  #recording: Promise<void> | undefined
   /** Whether held messages may have been removed from the table since the last check. */
   #areHoldsStale = false
   /** Whether the key table may have rows that are no longer needed. */
@@ -59,12 +61,13 @@ export class Publisher {
       this.#hasPublished = true
       this.#hasUsedKeys ||= rows.some(({ key }) => key !== undefined)
     }
+    const onFailure = (failure: PublishFailure): void => this.#record(failure)
     this.#parts = parts
     this.#send = send
     this.#lease = lease
     this.#gate = gate
     this.#backlog = backlog
-    this.#delivery = new Delivery({ backlog, retries, lease, publish, clock, logger, onPublished })
+    this.#delivery = new Delivery({ backlog, retries, lease, publish, clock, logger, onPublished, onFailure })
   }
 
   get isStarted(): boolean {
@@ -120,6 +123,7 @@ export class Publisher {
     if (this.#timer === undefined) return
     this.#parts.clock.cancel(this.#timer)
     await this.#polling
+    await this.#recording
     this.#gate.close()
     await this.#lease.leave().catch((error: unknown) => this.#warn(error, 'could not end its lease'))
     this.#release?.()
@@ -167,6 +171,14 @@ export class Publisher {
     this.#hasPublished = false
     this.#sweptMs = clock.monotonicMs()
     await table.removeOrphanedMarks(this.#send).catch(() => {})
+  }
+
+  /** Only the console reads the record, so publishing does not wait for it, and goes on without the INSERT privilege. */
+  #record(failure: PublishFailure): void {
+    const recorded = (): void => {
+      this.#recording = undefined
+    }
+    this.#recording ??= this.#parts.table.meta.recordFailure(this.#send, failure).then(recorded, recorded)
   }
 
   #warn(error: unknown, what: string): void {

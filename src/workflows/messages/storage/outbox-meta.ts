@@ -11,11 +11,34 @@ const ROWS = {
   owner: 2,
   /** The `Program` that most recently started an unnamed publisher. */
   program: 3,
+  /** The oldest message that the broker rejects, as `<number> <id> <attempts>`, with the time in `until_ms`. */
+  failed: 4,
+  /** The beginning of the broker's error. */
+  error: 5,
 } as const
 
 export type MetaEntry = keyof typeof ROWS
 
-/** The outbox's meta table: the publisher's lease and the owner. */
+/** The length of the column `publisher` in MySQL. */
+const VALUE_CHARACTERS_MAX = 110
+
+/** The last failure to publish a message, for operators. */
+export interface PublishFailure {
+  readonly number: number
+  readonly id: string
+  readonly attempts: number
+  readonly error: string
+}
+
+/** What the meta table tells an operator. Times are by the database's clock. */
+export interface MetaStatus {
+  readonly nowMs: number
+  /** The process that held the lease last, unless it has closed. */
+  readonly lease: { readonly publisher: string; readonly untilMs: number } | undefined
+  readonly failure: (PublishFailure & { readonly atMs: number }) | undefined
+}
+
+/** The outbox's meta table: the publisher's lease, the owner, and the last failure. */
 export class OutboxMeta {
   readonly #kind: SqlKind
   readonly #table: string
@@ -73,6 +96,32 @@ export class OutboxMeta {
 
   async replace(send: Send, entry: MetaEntry, value: string): Promise<void> {
     await send(`UPDATE ${this.#table} SET publisher = ? WHERE one = ${ROWS[entry]}`, value)
+  }
+
+  async recordFailure(send: Send, { number, id, attempts, error }: PublishFailure): Promise<void> {
+    const characters = [...error.slice(0, 4 * VALUE_CHARACTERS_MAX).replace(/[\p{Cc}\p{Cs}]+/gu, ' ')]
+    const short =
+      characters.length > VALUE_CHARACTERS_MAX ? [...characters.slice(0, VALUE_CHARACTERS_MAX - 1), '…'] : characters
+    const rows = `VALUES (${ROWS.failed}, 0, NULL), (${ROWS.error}, 0, NULL)`
+    const update = `UPDATE ${this.#table} SET publisher = CASE one WHEN ${ROWS.failed} THEN ? ELSE ? END, until_ms = ${this.#now}
+      WHERE one IN (${ROWS.failed}, ${ROWS.error})`
+    const write = () => send(update, `${number} ${id} ${attempts}`, short.join(''))
+    if ((await write()).count === 2) return
+    await send(insertNew(this.#kind, `${this.#table} (one, version, publisher)`, rows))
+    await write()
+  }
+
+  async status(send: Send): Promise<MetaStatus> {
+    const { rows } = await send(`SELECT one, publisher, until_ms, ${this.#now} FROM ${this.#table}`)
+    const find = (one: number) => rows.find((row) => Number(row[0]) === one && row[1] !== null)
+    const [lease, failed] = [find(1), find(ROWS.failed)]
+    const [number, id = '', attempts] = String(failed?.[1]).split(' ')
+    const error = String(find(ROWS.error)?.[1] ?? '')
+    return {
+      nowMs: Number(rows[0]?.[3]),
+      lease: lease && { publisher: String(lease[1]).split('@')[0]!, untilMs: Number(lease[2]) },
+      failure: failed && { number: Number(number), id, attempts: Number(attempts), error, atMs: Number(failed[2]) },
+    }
   }
 }
 

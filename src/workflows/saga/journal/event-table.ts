@@ -1,7 +1,7 @@
 import { frequent, type Send } from '../../../databases/sql/index.ts'
 import { NotWritten } from '../errors.ts'
 import { isNote, type Note } from './notes.ts'
-import type { EventRow, EventState, Owned } from './saga-rows.ts'
+import { type EventRow, eventOf, type Owned } from './saga-rows.ts'
 import { type SagaTables, WAKE } from './tables.ts'
 
 /** The table of events and notes. An event is resolved once: by the first `tell`, or by its timeout. */
@@ -132,11 +132,6 @@ export class EventTable {
   ): Promise<readonly EventRow[]> {
     const text = `SELECT event, state, data, due_ms FROM ${this.#tables.event} WHERE name = ? AND id = ? ${rest}`
     const { rows } = await send(text, name, id, ...values)
-    return rows.map(([event, state, data, dueMs]) => ({
-      event: String(event),
-      state: state as EventState,
-      data: String(data),
-      dueMs: dueMs === null ? undefined : Number(dueMs),
-    }))
+    return rows.map(eventOf)
   }
 }

@@ -3,9 +3,9 @@ import type { SagaTables } from './tables.ts'
 
 /** The audit record of an operator's intervention. */
 export interface OverrideRow {
-  /** Empty if the action applies to the whole saga. */
+  /** The event, for `tell`. Empty if the action applies to the whole saga. */
   readonly step: string
-  readonly action: 'skip' | 'answer' | 'retry' | 'cancel'
+  readonly action: 'skip' | 'answer' | 'retry' | 'cancel' | 'tell'
   readonly by: string
   readonly reason: string
   readonly atMs: number

@@ -21,6 +21,7 @@ import {
   type StepState,
   sagaColumns,
   sagaOf,
+  stepOf,
   type UNCONFIRMED,
 } from './saga-rows.ts'
 import { OPEN, type SagaTables, SESSION, sagaTables, TABLES_VERSION, WAKE } from './tables.ts'
@@ -262,13 +263,7 @@ export class SagaJournal extends ApplicationTables {
 
   async steps(send: Send, { name, id }: Pick<Owned, 'name' | 'id'>): Promise<readonly StepRow[]> {
     const { rows } = await send(this.#sql.steps, name, id)
-    return rows.map(([step, place, state, hasUndo, result]) => ({
-      step: String(step),
-      place: Number(place),
-      state: state as StepState,
-      hasUndo: Number(hasUndo) === 1,
-      result: String(result),
-    }))
+    return rows.map(stepOf)
   }
 
   /** @throws NotWritten */

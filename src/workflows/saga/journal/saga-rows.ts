@@ -144,3 +144,24 @@ export function sagaOf(row: readonly unknown[]): SagaRow {
     ageMs: Number(ageMs),
   }
 }
+
+/** Reads the columns `step`, `place`, `state`, `has_undo` and `result`. */
+export function stepOf([step, place, state, hasUndo, result]: readonly unknown[]): StepRow {
+  return {
+    step: String(step),
+    place: Number(place),
+    state: state as StepState,
+    hasUndo: Number(hasUndo) === 1,
+    result: String(result),
+  }
+}
+
+/** Reads the columns `event`, `state`, `data` and `due_ms`. */
+export function eventOf([event, state, data, dueMs]: readonly unknown[]): EventRow {
+  return {
+    event: String(event),
+    state: state as EventState,
+    data: String(data),
+    dueMs: dueMs === null ? undefined : Number(dueMs),
+  }
+}

@@ -45,11 +45,7 @@ export function planOverride(
     )
   }
   const { hasReturned } = saga
-  const open = steps.filter(hasReturned ? isDueAfterReturn : mustBeUndone)
-  const answerable = hasReturned
-    ? steps.filter(({ step }) => open.some((due) => due.step === confirmationOf(step)))
-    : open
-  const choice = override.action === 'skip' ? open : answerable
+  const choice = overridableSteps(hasReturned, steps)[override.action]
   const row = choice.find(({ step }) => step === override.step)
   if (row === undefined) {
     const names = choice.map(({ step }) => step).join(', ') || 'none'
@@ -62,6 +58,16 @@ export function planOverride(
   }
   if (row.state === 'due') return { after: { ...row, state: 'done' }, effect: `${row.step} does not run` }
   return { after: { ...row, hasUndo: false }, effect: `${row.step} is not compensated, and its effects remain` }
+}
+
+/** The steps of a stuck saga to which each override applies. */
+export function overridableSteps(
+  hasReturned: boolean,
+  steps: readonly StepRow[],
+): Readonly<Record<StepOverride['action'], readonly StepRow[]>> {
+  const skip = steps.filter(hasReturned ? isDueAfterReturn : mustBeUndone)
+  const answer = hasReturned ? steps.filter(({ step }) => skip.some((due) => due.step === confirmationOf(step))) : skip
+  return { skip, answer }
 }
 
 /** Reads a saga and plans an override. @throws SagaOverrideError */

@@ -1,12 +1,14 @@
 import type { Transaction } from '../../../client/index.ts'
 import type { Send } from '../../../databases/sql/index.ts'
+import { openDatabaseUrl, type UrlDatabase } from '../../sql-tables/index.ts'
 import { SagaOverrideError, SagaTablesError } from '../errors.ts'
+import type { OverrideRow } from '../journal/override-table.ts'
 import { SagaJournal } from '../journal/saga-journal.ts'
 import type { EventRow, EventState, SagaState, StepRow, StepState } from '../journal/saga-rows.ts'
 import { DEFAULT_SAGA_TABLE, unlessMissing } from '../journal/tables.ts'
 import { checkName, fromStoredJson, isValue, toStoredJson } from '../json-values.ts'
 import { type SagaView, sagaViewOf } from '../saga-view.ts'
-import { openDatabaseUrl, type UrlDatabase } from './database-url.ts'
+import { SagaBrowser } from './saga-browser.ts'
 import type { OverrideAuthor, StepOverride } from './step-override.ts'
 import { applyOverride, previewOverride } from './step-override.ts'
 
@@ -28,7 +30,7 @@ export interface StoredEvent {
 /** The audit record of an operator's intervention. */
 export interface StoredOverride extends OverrideAuthor {
   readonly step: string
-  readonly action: StepOverride['action'] | 'retry' | 'cancel'
+  readonly action: OverrideRow['action']
   readonly at: Date
 }
 
@@ -39,25 +41,26 @@ export interface StoredSaga extends SagaView {
 }
 
 /**
- * Direct access to the sagas in a database, without the application, for `concordat saga`. Runners notice a change
- * within a second.
+ * Direct access to the sagas in a database, without the application, for `concordat saga` and the console. Runners
+ * notice a change within a second.
  */
 export class StoredSagas {
+  readonly browser: SagaBrowser
   readonly #journal: SagaJournal
   readonly #database: UrlDatabase
 
-  private constructor(journal: SagaJournal, database: UrlDatabase) {
-    this.#journal = journal
+  constructor(database: UrlDatabase, table: string) {
+    const { kind, pool } = database
+    const transaction = (_options: unknown, work: (tx: Transaction) => Promise<unknown>): Promise<unknown> =>
+      inTransaction(database, work)
+    this.#journal = new SagaJournal({ transaction } as never, { kind, pool } as never, table)
     this.#database = database
+    this.browser = new SagaBrowser(database, table)
   }
 
   /** Connects at the first call. @throws DriverMissingError, ResourceMisconfiguredError */
   static async at(url: string, table = DEFAULT_SAGA_TABLE): Promise<StoredSagas> {
-    const database = await openDatabaseUrl(url)
-    const { kind, pool } = database
-    const transaction = (_options: unknown, work: (tx: Transaction) => Promise<unknown>): Promise<unknown> =>
-      inTransaction(database, work)
-    return new StoredSagas(new SagaJournal({ transaction } as never, { kind, pool } as never, table), database)
+    return new StoredSagas(await openDatabaseUrl(url), table)
   }
 
   async list(state: SagaState | undefined, limit: number): Promise<readonly SagaView[]> {
@@ -86,12 +89,14 @@ export class StoredSagas {
 
   /** @returns false if the saga is not stuck */
   retry(name: string, id: string, author: OverrideAuthor): Promise<boolean> {
-    return this.#audited(name, id, 'retry', author, (send) => this.#journal.operations.retry(send, name, id))
+    return this.#audited(name, id, { step: '', action: 'retry', ...author }, (send) =>
+      this.#journal.operations.retry(send, name, id),
+    )
   }
 
   /** @returns false if the saga is not running, or is already compensating */
   cancel(name: string, id: string, author: OverrideAuthor): Promise<boolean> {
-    return this.#audited(name, id, 'cancel', author, (send) =>
+    return this.#audited(name, id, { step: '', action: 'cancel', ...author }, (send) =>
       this.#journal.operations.cancel(send, name, id, author.reason),
     )
   }
@@ -100,19 +105,18 @@ export class StoredSagas {
    * Sends an event, like `SagaDefinition.tell`.
    *
    * @param data JSON; an empty string means `undefined`
+   * @param author is recorded with the saga
    * @returns false if the saga has ended, or the event has different data or has timed out
    * @throws SagaValueError
    */
-  async tell(name: string, id: string, event: string, data: string): Promise<boolean> {
+  async tell(name: string, id: string, event: string, data: string, author?: OverrideAuthor): Promise<boolean> {
     checkName('event', event)
     const text = toStoredJson(fromStoredJson(data), `the data of ${event}`)
-    return this.#withTableErrors(() =>
-      this.#journal.run(
-        async (send) =>
-          // An operator who names an unknown saga has probably mistyped its id.
-          (await this.#journal.find(send, name, id)) !== undefined && this.#journal.tell(send, name, id, event, text),
-      ),
-    )
+    const tell = async (send: Send): Promise<boolean> =>
+      // An operator who names an unknown saga has probably mistyped its id.
+      (await this.#journal.find(send, name, id)) !== undefined && this.#journal.tell(send, name, id, event, text)
+    if (author === undefined) return this.#withTableErrors(() => this.#journal.run(tell))
+    return this.#audited(name, id, { step: event, action: 'tell', ...author }, tell)
   }
 
   /** Describes what an override would do, without applying it. @throws SagaOverrideError */
@@ -133,8 +137,7 @@ export class StoredSagas {
   #audited(
     name: string,
     id: string,
-    action: 'retry' | 'cancel',
-    author: OverrideAuthor,
+    record: Omit<OverrideRow, 'atMs'>,
     change: (send: Send) => Promise<boolean>,
   ): Promise<boolean> {
     const { overrides } = this.#journal
@@ -142,7 +145,7 @@ export class StoredSagas {
       const [hasTable] = await unlessMissing(overrides.of(plainly, name, id).then(() => [true]))
       return this.#journal.runOnce(async (send) => {
         const isChanged = await change(send)
-        if (isChanged && hasTable) await overrides.add(send, name, id, { step: '', action, ...author })
+        if (isChanged && hasTable) await overrides.add(send, name, id, record)
         return isChanged
       })
     })

@@ -1,4 +1,6 @@
-import { DriverMissingError, ResourceMisconfiguredError } from '../../../databases/sql/index.ts'
+import { DriverMissingError, ResourceMisconfiguredError, type Send } from '../../databases/sql/index.ts'
+import { mysqlPoolSend } from './mysql-send.ts'
+import { sendIn } from './table-sessions.ts'
 
 /** A single connection from the driver's pool. */
 interface Session {
@@ -11,8 +13,10 @@ interface Session {
 /** A database that an operator specified by its URL. */
 export interface UrlDatabase {
   readonly kind: 'postgres' | 'mysql'
-  /** The driver's pool, limited to one connection. */
+  /** The driver's pool. */
   readonly pool: unknown
+  /** Sends through the pool, in autocommit mode. */
+  readonly send: Send
   session(): Promise<Session>
   close(): Promise<unknown>
 }
@@ -26,47 +30,55 @@ const KINDS = [
 const CONNECT_MS_MAX = 5_000
 
 /** Connects lazily, at the first statement. @throws DriverMissingError, ResourceMisconfiguredError */
-export async function openDatabaseUrl(url: string): Promise<UrlDatabase> {
+export async function openDatabaseUrl(url: string, connectionsMax = 1): Promise<UrlDatabase> {
   const kind = KINDS.find(([, form]) => form.test(url))?.[0]
   // The URL may contain a password, so the message does not repeat it.
   if (kind === undefined) throw new ResourceMisconfiguredError('sagas', 'write its URL as postgres://… or mysql://…')
-  return kind === 'postgres' ? openPostgres(url) : openMysql(url)
+  return kind === 'postgres' ? openPostgres(url, connectionsMax) : openMysql(url, connectionsMax)
 }
 
-async function openPostgres(url: string): Promise<UrlDatabase> {
+async function openPostgres(url: string, max: number): Promise<UrlDatabase> {
   const pg = await import(/* webpackIgnore: true */ 'pg').catch(() => undefined)
-  if (pg === undefined) return openPostgresJs(url)
-  const pool = new pg.default.Pool({ connectionString: url, max: 1, connectionTimeoutMillis: CONNECT_MS_MAX })
+  if (pg === undefined) return openPostgresJs(url, max)
+  const pool = new pg.default.Pool({
+    connectionString: url,
+    max,
+    connectionTimeoutMillis: CONNECT_MS_MAX,
+    keepAlive: true,
+    keepAliveInitialDelayMillis: 10_000,
+  })
   pool.on('error', () => {})
+  // The pool does not listen to a connection while it is lent, and an unhandled error would end the process.
+  pool.on('connect', (client) => client.on('error', () => {}))
   const session = async (): Promise<Session> => {
     const client = await pool.connect()
     return { client, run: (text) => client.query(text), release: () => client.release() }
   }
-  return { kind: 'postgres', pool, session, close: () => pool.end() }
+  return { kind: 'postgres', pool, send: sendIn('postgres', pool), session, close: () => pool.end() }
 }
 
-async function openPostgresJs(url: string): Promise<UrlDatabase> {
+async function openPostgresJs(url: string, max: number): Promise<UrlDatabase> {
   const js = await import(/* webpackIgnore: true */ 'postgres').catch(() => undefined)
   if (js === undefined) {
     throw new DriverMissingError('no PostgreSQL driver is installed; run "npm install pg" (or "npm install postgres")')
   }
-  const sql = js.default(url, { max: 1, connect_timeout: CONNECT_MS_MAX / 1000, onnotice: () => {} })
+  const sql = js.default(url, { max, connect_timeout: CONNECT_MS_MAX / 1000, onnotice: () => {} })
   const session = async (): Promise<Session> => {
     const client = await sql.reserve()
     return { client, run: (text) => client.unsafe(text), release: () => client.release() }
   }
-  return { kind: 'postgres', pool: sql, session, close: () => sql.end({ timeout: 1 }) }
+  return { kind: 'postgres', pool: sql, send: sendIn('postgres', sql), session, close: () => sql.end({ timeout: 1 }) }
 }
 
-async function openMysql(url: string): Promise<UrlDatabase> {
+async function openMysql(url: string, connectionLimit: number): Promise<UrlDatabase> {
   const mysql = await import(/* webpackIgnore: true */ 'mysql2/promise').catch((cause: unknown) => {
     throw new DriverMissingError('no MySQL driver is installed; run "npm install mysql2"', { cause })
   })
   const uri = url.replace(/^mariadb:/, 'mysql:')
-  const pool = mysql.default.createPool({ uri, connectionLimit: 1, connectTimeout: CONNECT_MS_MAX })
+  const pool = mysql.default.createPool({ uri, connectionLimit, connectTimeout: CONNECT_MS_MAX })
   const session = async (): Promise<Session> => {
     const client = await pool.getConnection()
     return { client, run: (text) => client.query(text), release: () => client.release() }
   }
-  return { kind: 'mysql', pool, session, close: () => pool.end() }
+  return { kind: 'mysql', pool, send: mysqlPoolSend(pool), session, close: () => pool.end() }
 }
