@@ -56,6 +56,7 @@ const PERMISSIONS: ReadonlyMap<string, readonly CallerRole[]> = new Map(
     outcome: [...READERS, 'application'],
     'outcome with settle': ['operator', 'application'],
     list: READERS,
+    recent: READERS,
     'in-doubt': READERS,
     'members.list': READERS,
     guard: READERS,

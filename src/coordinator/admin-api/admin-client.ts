@@ -11,6 +11,7 @@ import {
   tcpNetwork,
 } from '../../protocol/wire/index.ts'
 import type { Credentials } from '../access/index.ts'
+import type { RecentAnswer, RecentKind } from './activity.ts'
 import type { InDoubtAnswer } from './in-doubt.ts'
 import type { LeaderQuestionName, LeaderQuestions } from './methods.ts'
 import type { NodeStatus } from './status.ts'
@@ -39,6 +40,9 @@ export class AdminRefusedError extends ConcordatError {
   }
 }
 
+/** The client name of a console. It prepares no branches, so the end of its connections starts no scan. */
+export const CONSOLE_CLIENT = 'concordat-console'
+
 /** How to connect to a coordinator. */
 export interface AskOptions {
   readonly timeoutMs: number
@@ -47,12 +51,34 @@ export interface AskOptions {
   readonly token?: string | undefined
   /** Only for a coordinator's gateway: the operator whose request it forwards. */
   readonly onBehalfOf?: { readonly name: string; readonly address: string; readonly credentials?: Credentials }
+  readonly name?: typeof CONSOLE_CLIENT
   readonly clock?: Clock
 }
 
-/** Fetches one coordinator's status. @throws CoordinatorUnreachableError, AdminRefusedError */
-export async function askStatus(address: string, options: AskOptions): Promise<NodeStatus> {
-  return (await ask(address, 'status', {}, options)) as NodeStatus
+/**
+ * Fetches one coordinator's status.
+ *
+ * @param historyAfterMs also requests its history after this time
+ * @throws CoordinatorUnreachableError, AdminRefusedError
+ */
+export async function askStatus(address: string, options: AskOptions, historyAfterMs?: number): Promise<NodeStatus> {
+  return (await ask(address, 'status', { historyAfterMs }, options)) as NodeStatus
+}
+
+/**
+ * The transactions that one coordinator remembers. Ask only a coordinator whose status has a history.
+ * @throws CoordinatorUnreachableError, AdminRefusedError
+ */
+export async function askRecent(
+  address: string,
+  question: {
+    readonly kind: RecentKind
+    readonly reason?: string | undefined
+    readonly participant?: string | undefined
+  },
+  options: AskOptions,
+): Promise<RecentAnswer> {
+  return (await ask(address, 'recent', question, options)) as RecentAnswer
 }
 
 /** One coordinator's list of the members. @throws CoordinatorUnreachableError, AdminRefusedError */
@@ -141,7 +167,7 @@ export async function connect(address: string, options: AskOptions, clock: Clock
       ...parseEndpoint(address),
       clock,
       limits: { connectTimeoutMs: options.timeoutMs, handshakeTimeoutMs: options.timeoutMs },
-      hello: helloOf({ role: 'client', name: 'concordat-cli', token: options.token }),
+      hello: helloOf({ role: 'client', name: options.name ?? 'concordat-cli', token: options.token }),
     })
   } catch (cause) {
     if (isAccessDenied(cause)) {

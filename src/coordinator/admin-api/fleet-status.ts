@@ -12,9 +12,9 @@ export interface StatusAnswer {
 }
 
 /** Asks one coordinator for its status. Never rejects. */
-export async function tryStatus(address: string, options: AskOptions): Promise<StatusAnswer> {
+export async function tryStatus(address: string, options: AskOptions, historyAfterMs?: number): Promise<StatusAnswer> {
   try {
-    return { address, status: await askStatus(address, options) }
+    return { address, status: await askStatus(address, options, historyAfterMs) }
   } catch (thrown) {
     const isDenied = thrown instanceof AdminRefusedError && thrown.refusal === 'ACCESS_DENIED'
     return { address, error: toError(thrown).message, ...(isDenied && { denied: true }) }

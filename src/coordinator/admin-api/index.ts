@@ -1,13 +1,26 @@
 /** Admin requests, their responses, and a client. Every CLI command loads this, so it imports no server code. */
 
 export {
+  type ActivityHistory,
+  type ActivitySample,
+  type CauseCount,
+  type RecentAnswer,
+  type RecentKind,
+  type RecentTransaction,
+  SLOW_TRANSACTION_MS,
+  type TermStart,
+  type TransactionCause,
+} from './activity.ts'
+export {
   AdminRefusedError,
   type AskOptions,
   answerOf,
   askLeader,
   askOwnInDoubt,
   askOwnMembers,
+  askRecent,
   askStatus,
+  CONSOLE_CLIENT,
   CoordinatorUnreachableError,
   connect,
 } from './admin-client.ts'

@@ -1,4 +1,5 @@
 import type { MemberProblem } from '../../consensus/decision-log/index.ts'
+import type { ActivityHistory } from './activity.ts'
 
 /** The answer to `status`: one coordinator's own view. Times in milliseconds, sizes in bytes. */
 export interface NodeStatus {
@@ -32,6 +33,8 @@ export interface NodeStatus {
   readonly transactions: TransactionCounts
   /** Decision statistics of the last minute. Only on a leader with an HTTP gateway. */
   readonly rates?: DecisionRates
+  /** Only if it was requested, and only from a coordinator with an HTTP gateway. Undefined from older releases. */
+  readonly history?: ActivityHistory
   /**
    * Distributed deadlocks found since the start, and transactions now waiting for locks. Undefined from older releases.
    */

@@ -17,6 +17,7 @@ import { type AuthorizedRequest, authorizeRequest, type RequestAuthor } from './
 import { BranchForcer } from './settle/branch-forcer.ts'
 import { assertOwnCluster, SettleHandler } from './settle/settle-handler.ts'
 import type { SettleParts } from './settle/settle-log.ts'
+import type { ActivityRecorder } from './status/activity-recorder.ts'
 import type { Reachability } from './status/reachability.ts'
 
 interface AdminHandlerParts extends InDoubtSurveyParts, Omit<SettleParts, 'inDoubt'> {
@@ -26,6 +27,8 @@ interface AdminHandlerParts extends InDoubtSurveyParts, Omit<SettleParts, 'inDou
   readonly log: FleetLog
   readonly backups: BackupHandler
   readonly status: () => NodeStatus
+  /** Undefined if no console is configured. */
+  readonly activity?: Pick<ActivityRecorder, 'history'> | undefined
   readonly reachability: Pick<Reachability, 'reportUnreachable'>
 }
 
@@ -44,22 +47,26 @@ type Methods = {
 }
 
 /**
- * Authorizes admin requests and dispatches them to their handlers. Any node answers `status` from its local state. Any
- * node in contact with the leader answers `list`, `guard` and backup requests. Only the leader answers the others.
+ * Authorizes admin requests and dispatches them to their handlers. Any node answers `status` and `recent` from its local
+ * state. Any node in contact with the leader answers `list`, `guard` and backup requests. Only the leader answers the others.
  */
 export class AdminHandler {
   readonly #parts: AdminHandlerParts
   readonly #methods: Methods
 
   constructor(parts: AdminHandlerParts) {
-    const { backups, approvals, reachability, status } = parts
+    const { backups, approvals, reachability, status, activity, times } = parts
     const members = new MembersHandler(parts.node, parts.log)
     const inDoubt = new InDoubtSurvey(parts)
     const settle = new SettleHandler({ ...parts, inDoubt })
     const forcer = new BranchForcer({ ...parts, inDoubt })
     this.#parts = parts
     this.#methods = {
-      status,
+      status: ({ historyAfterMs }) => ({
+        ...status(),
+        ...(historyAfterMs !== undefined && activity && { history: activity.history(historyAfterMs) }),
+      }),
+      recent: (request) => times?.recent(request) ?? { transactions: [], causes: [] },
       'leader.missed': ({ node }, { caller }) => {
         reachability.reportUnreachable(caller.address, node)
         return {}

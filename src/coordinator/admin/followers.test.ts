@@ -49,6 +49,7 @@ const REQUESTS: {
 } = {
   // About the node itself.
   status: ['answers', {}],
+  recent: ['answers', { kind: 'slow' }],
   'leader.missed': ['answers', { node: 9 }],
   // From the replicated state, after a read barrier.
   list: ['answers', {}],

@@ -11,18 +11,24 @@ export const gatewaySchema = z.strictObject({
   listen: address,
   /** Host names under which callers reach it, besides IP addresses and those in `members`. */
   names: oneOrMore(z.array(hostName)).default([]),
+  /** The names of the resources whose sagas and outboxes the console shows. */
+  databases: oneOrMore(z.array(z.string())).default([]),
 })
 
 interface GatewayKeys extends AccessKeys {
-  readonly http?: { readonly listen: string } | undefined
+  readonly http?: { readonly listen: string; readonly databases?: readonly string[] } | undefined
+  readonly resources?: readonly { readonly name: string }[]
 }
 
 /**
  * Rejects an unsafe gateway configuration. The gateway decides transactions, so unauthenticated callers must not reach
  * it.
  */
-export function checkGateway({ http, tls, access }: GatewayKeys, report: ReportIssue): void {
+export function checkGateway({ http, tls, access, resources = [] }: GatewayKeys, report: ReportIssue): void {
   if (http === undefined) return
+  for (const name of http.databases ?? [])
+    if (!resources.some((each) => each.name === name))
+      report('http.databases', `${name} is not the name of a database in resources`)
   const key = 'http.listen'
   if (access !== undefined && tls?.ca === undefined)
     return report(key, 'needs tls.ca where access is set: the coordinators recognize each other by their certificates')

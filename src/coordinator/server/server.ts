@@ -29,19 +29,21 @@ import {
   tlsOptionsOf,
 } from '../access/index.ts'
 import {
+  ActivityRecorder,
   AdminHandler,
   Approvals,
   BackupHandler,
   CallerLog,
   lateDecisions,
   makeStatus,
+  oldestInDoubtMs,
   Reachability,
   RecentDecisions,
   ResourceChecks,
   TransactionTimes,
 } from '../admin/index.ts'
 import type { NodeStatus } from '../admin-api/index.ts'
-import { probeSettlementSupport } from '../admin-api/index.ts'
+import { CONSOLE_CLIENT, probeSettlementSupport } from '../admin-api/index.ts'
 import { Coordinator } from '../commit/index.ts'
 import type { ServerConfig } from '../config/index.ts'
 import { NO_DATA } from '../config/index.ts'
@@ -105,6 +107,7 @@ export class CoordinatorServer {
   readonly #sessions = new Set<ClientSession | ParticipantSession>()
   readonly #owners = new ConnectedOwners(this.#sessions)
   readonly #recent: RecentDecisions | undefined
+  readonly #activity: ActivityRecorder | undefined
   readonly #startedMs: number
   #accessDigest: string
   #listener: Listener | undefined
@@ -140,6 +143,8 @@ export class CoordinatorServer {
     // Only the console shows these statistics, and they add a cost to every decision.
     const times = config.http === undefined ? undefined : new TransactionTimes(clock)
     this.#recent = config.http === undefined ? undefined : new RecentDecisions(clock)
+    const oldestMs = () => oldestInDoubtMs(this.#coordinator, this.#resolver.status(), clock.monotonicMs())
+    this.#activity = config.http === undefined ? undefined : new ActivityRecorder(clock, oldestMs)
     this.#coordinator = new Coordinator({
       log: replica,
       clusterId: config.cluster,
@@ -151,7 +156,7 @@ export class CoordinatorServer {
       participants: seams.participants ?? this.#participants,
       observers: [
         { leading: () => this.#announceLeader(config.node), following: (leader) => this.#announceLeader(leader) },
-        ...[...(seams.observers ?? []), times, this.#recent].filter((each) => each !== undefined),
+        ...[...(seams.observers ?? []), times, this.#recent, this.#activity].filter((each) => each !== undefined),
       ],
     })
     this.#configured = new ConfiguredParticipants(resources, services, {
@@ -199,6 +204,7 @@ export class CoordinatorServer {
       backups: this.#backups,
       probeSupport: () => this.#probeSupport(),
       times,
+      activity: this.#activity,
       status: () => this.status(),
       reachability: this.#reachability,
     })
@@ -319,6 +325,7 @@ export class CoordinatorServer {
     // First, because the new leader continues open transactions within a round trip, while draining can take seconds.
     await this.#replica.handOver(HAND_OVER_MS)
     await Promise.race([this.#coordinator.drain(), sleep(this.#seams.clock, DRAIN_MS), this.failed])
+    this.#activity?.close()
     this.#checks.close()
     this.#deadlocks.close()
     this.#backups.close()
@@ -410,7 +417,7 @@ export class CoordinatorServer {
       hint: (leader) => this.#hint(leader),
       onEnd: (ended, reason) => {
         this.#sessions.delete(ended)
-        this.#coordinator.clientGone()
+        if ((connection.remote as Hello).name !== CONSOLE_CLIENT) this.#coordinator.clientGone()
         this.#logEnd(connection, reason)
       },
     })

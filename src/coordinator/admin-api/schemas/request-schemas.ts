@@ -30,7 +30,15 @@ const nothing = z.unknown()
 
 /** The parameters of every admin method. access/authorization.ts lists the roles that may call it. */
 export const REQUEST_SCHEMAS = {
-  status: nothing,
+  /** Older releases ignore the parameters, so invalid ones are no error either. */
+  status: z.object({ historyAfterMs: z.number().optional() }).catch({}),
+  /** With `reason`, only the transactions with exactly this reason and participant. */
+  recent: z.object({
+    kind: z.enum(['recent', 'slow', 'aborted']),
+    reason: z.string().optional(),
+    participant: z.string().optional(),
+    limit,
+  }),
   /** Sent by an application that can't connect to the leader that this coordinator named. */
   'leader.missed': z.object({ node }),
   outcome: z.object({ txid: z.string(), cluster, settle: z.boolean().default(false) }),

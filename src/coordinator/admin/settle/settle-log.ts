@@ -19,7 +19,7 @@ export interface SettleParts {
   readonly clusterId: ClusterId
   readonly node: number
   /** Undefined if no console is configured. */
-  readonly times?: Pick<TransactionTimes, 'of' | 'sinceMs'> | undefined
+  readonly times?: Pick<TransactionTimes, 'of' | 'recent' | 'sinceMs'> | undefined
   readonly clock: Clock
   /** Asks the other coordinators whether they support settlement records. */
   readonly probeSupport: () => Promise<readonly FeatureSupport[]>

@@ -2,12 +2,10 @@ import type { Clock, Txid } from '../../../base/index.ts'
 import type { Outcome } from '../../../protocol/index.ts'
 import type { DecisionRates } from '../../admin-api/index.ts'
 import type { CoordinatorObserver } from '../../commit/index.ts'
+import { BUCKETS, bucketOf, percentile } from './latency-buckets.ts'
 
 const SLOT_MS = 10_000
 const SLOTS = 6
-/** The buckets of the latency histogram grow by a factor of 2^(1/6), about 12%. */
-const BUCKETS_PER_DOUBLING = 6
-const BUCKETS = 160
 
 interface Slot {
   readonly number: number
@@ -58,20 +56,4 @@ export class RecentDecisions implements CoordinatorObserver {
     this.#slots = [...this.#slots.slice(1 - SLOTS), slot]
     return slot
   }
-}
-
-/** Bucket 0 ends at a hundredth of a millisecond. */
-function bucketOf(ms: number): number {
-  return Math.min(BUCKETS - 1, Math.max(0, Math.ceil(Math.log2(ms * 100) * BUCKETS_PER_DOUBLING)))
-}
-
-/** The upper bound of the bucket that contains the quantile `share`. */
-function percentile(counts: readonly number[], share: number): number | undefined {
-  let left = Math.ceil(counts.reduce((a, b) => a + b, 0) * share)
-  if (left === 0) return undefined
-  const bucket = counts.findIndex((count) => {
-    left -= count
-    return left <= 0
-  })
-  return 2 ** (bucket / BUCKETS_PER_DOUBLING) / 100
 }

@@ -17,7 +17,7 @@ function watch() {
   return { now, clock }
 }
 
-test('the leader tells when each step of an open, slow or aborted transaction happened, and forgets quick ones', () => {
+test('the leader tells when each step of an open, slow or aborted transaction happened, and soon forgets quick ones', () => {
   const { now, clock } = watch()
   const times = new TransactionTimes(clock)
   times.leading()
@@ -43,9 +43,22 @@ test('the leader tells when each step of an open, slow or aborted transaction ha
     ],
   })
   run('quick', COMMITTED, 1)
-  expect(times.of('quick' as never)).toBeUndefined()
+  expect(times.of('quick' as never)).toBeDefined()
   run('aborted', ABORTED, 1)
+  for (let n = 0; n < 100; n++) run(`later ${n}`, COMMITTED, 1)
+  expect(times.of('quick' as never)).toBeUndefined()
   expect(times.of('aborted' as never)?.branches[0]?.endedMs).toBe(7)
+
+  times.decided('presumed' as never, { kind: 'aborted', reason: 'presumed', participant: undefined })
+  const listed = (question: object) => times.recent({ kind: 'recent', limit: 3, ...question })
+  expect(listed({}).transactions.map(({ txid }) => txid)).toEqual(['presumed', 'later 99', 'later 98'])
+  expect(listed({ kind: 'slow' }).causes).toMatchObject([
+    { reason: 'acknowledgement', participant: 'flights', count: 1 },
+  ])
+  expect(listed({ kind: 'aborted', reason: 'votedAbort' })).toMatchObject({
+    transactions: [{ txid: 'aborted' }],
+    causes: [{ reason: 'votedAbort' }, { reason: 'presumed' }],
+  })
 })
 
 test('rates are those of the last minute', () => {

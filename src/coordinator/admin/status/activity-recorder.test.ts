@@ -1,0 +1,25 @@
+import { expect, test } from 'vitest'
+import { VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
+import { ActivityRecorder, oldestInDoubtMs } from './activity-recorder.ts'
+
+test('a leader keeps one sample a second for an hour, and a follower adds none', async () => {
+  const clock = new VirtualClock()
+  const recorder = new ActivityRecorder(clock, () => 7)
+  recorder.leading(3)
+  await clock.advance(4_000_000)
+  const { samples, terms } = recorder.history(0)
+  expect([samples.length, terms]).toMatchObject([3_600, [{ term: 3 }]])
+
+  recorder.decided('a' as never, { kind: 'committed' }, 10)
+  recorder.decided('b' as never, { kind: 'aborted', reason: 'presumed', participant: undefined }, undefined)
+  await clock.advance(1)
+  recorder.following()
+  await clock.advance(5_000)
+  expect(recorder.history(samples.at(-1)![0]).samples).toEqual([[expect.any(Number), 1, 1, 10.2, 10.2, 7]])
+})
+
+test('a branch that was young at the last scan does not count as being in doubt until the next one', () => {
+  const oldest = (oldestMs: number) =>
+    oldestInDoubtMs({ overdue: () => [] }, { resources: [{ oldestMs, scanAgeMs: 4_000 }] } as never, 0)
+  expect([oldest(4_005), oldest(9_000)]).toEqual([0, 9_000])
+})
