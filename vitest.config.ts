@@ -37,6 +37,7 @@ const LONG_RUN_ONLY = [
   'test/etcd/decisions.test.ts',
   'test/faults/one-way-partition.test.ts',
   'test/gateway/console.test.ts',
+  'test/gateway/console-databases.test.ts',
   'test/joining/key-value.test.ts',
   'test/operating/metrics.test.ts',
   'test/participants/key-value.test.ts',

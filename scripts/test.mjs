@@ -12,6 +12,7 @@ requireNode()
 ensureInstalled()
 ensureBuilt()
 ensureMariadb()
+ensureChromium()
 ensureSpin()
 const filters = process.argv.slice(2).filter((argument) => argument !== '--long')
 if (filters.length < process.argv.length - 2) process.env.CONCORDAT_TESTS = 'long'
@@ -35,4 +36,10 @@ process.exit(
 function ensureMariadb() {
   if (hasProgram('mariadbd')) return
   installPackages(['mariadb-server-core', 'mariadb-client-core'], 'mariadbd', 'the MariaDB suites')
+}
+
+function ensureChromium() {
+  if (process.env.CONCORDAT_CHROMIUM || hasProgram('chromium')) return
+  // Without a font, text has no size, and the tests would find nothing visible.
+  installPackages(['chromium', 'fonts-liberation'], 'chromium', "the console's browser tests")
 }

@@ -2,16 +2,17 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
+import { expect } from 'vitest'
 import { atEndOfFile } from '../support/end-of-file.support.ts'
 
-/** Debian's, or another one that the environment names. Undefined: the stories with a browser are skipped. */
+/** Debian's, or another one that the environment names. Undefined: the tests with a browser are skipped. */
 export const chromiumPath: string | undefined =
   process.env.CONCORDAT_CHROMIUM ??
   (spawnSync('which', ['chromium']).status === 0
     ? execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim()
     : undefined)
 if (chromiumPath === undefined)
-  console.warn('the stories with a browser are skipped; to run them: apt-get install chromium')
+  console.warn('the tests with a browser are skipped; to run them: apt-get install chromium')
 
 let browser: Browser | undefined
 
@@ -31,10 +32,41 @@ export async function openPage(options: Parameters<Browser['newPage']>[0] = {}):
   return page
 }
 
-/** Keeps a picture for people, if CONCORDAT_PICTURES names a folder. */
+/** A name that would run a script if a page took it for markup. */
+export const MARKUP = '<img src=x onerror=window.hacked=1>'
+
+/** Collects what must never happen in a page: errors, among them violations of its policy, and requests to other origins. */
+export function watchFaults(page: Page, origin: string): readonly string[] {
+  const faults: string[] = []
+  page.on('request', (request) => request.url().startsWith(origin) || faults.push(`it loaded ${request.url()}`))
+  page.on('pageerror', (error) => faults.push(error.message))
+  // A refusal by the server is an answer, although the browser logs it.
+  page.on(
+    'console',
+    (message) => message.type() === 'error' && !/status of [45]/.test(message.text()) && faults.push(message.text()),
+  )
+  return faults
+}
+
+const SCREENS = { phone: { width: 375, height: 720 }, desktop: { width: 1280, height: 720 } } as const
+
+/** Expects the page to fit a phone. If CONCORDAT_PICTURES names a folder, keeps screenshots: phone and desktop, light and dark. */
 export async function picture(page: Page, name: string): Promise<void> {
   const folder = process.env.CONCORDAT_PICTURES
-  if (folder === undefined) return
-  mkdirSync(folder, { recursive: true })
-  await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true })
+  for (const [screen, size] of Object.entries(SCREENS)) {
+    await page.setViewportSize(size)
+    const excess = await page.evaluate('document.documentElement.scrollWidth - innerWidth')
+    expect(excess, `${name} scrolls sideways on a ${screen}`).toBeLessThanOrEqual(0)
+    if (folder === undefined) continue
+    mkdirSync(folder, { recursive: true })
+    for (const colorScheme of ['dark', 'light'] as const) {
+      await page.emulateMedia({ colorScheme })
+      await page.screenshot({
+        path: join(folder, `${name}-${screen}-${colorScheme}.png`),
+        fullPage: true,
+        animations: 'disabled',
+      })
+    }
+  }
+  expect(await page.evaluate('window.hacked'), 'text was taken for markup').toBeUndefined()
 }

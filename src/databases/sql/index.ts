@@ -45,7 +45,13 @@ export {
   type StoreState,
 } from './decisions/decision-store.ts'
 export { SqlDecisionStore } from './decisions/sql-decision-store.ts'
-export { type DecisionDialect, formatNames, type Query, type TableNames } from './decisions/sql-decision-tables.ts'
+export {
+  type DecisionDialect,
+  formatNames,
+  parseNames,
+  type Query,
+  type TableNames,
+} from './decisions/sql-decision-tables.ts'
 export {
   BranchAbortedError,
   BranchEndedError,

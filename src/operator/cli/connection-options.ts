@@ -27,7 +27,7 @@ export function addCoordinatorOptions(command: Command): Command {
       new Option('-c, --coordinators <host:port,…>', 'addresses of coordinators')
         .env('CONCORDAT_COORDINATORS')
         .default(COORDINATORS_DEFAULT, '127.0.0.1:7400')
-        .argParser(addresses)
+        .argParser(coordinatorAddresses)
         .helpGroup(CONNECTION),
     )
     .addOption(
@@ -63,7 +63,7 @@ export function askOptions(flags: Omit<CoordinatorFlags, 'coordinators'>): AskOp
   return { timeoutMs, tls, token: token ? token.trim() : undefined }
 }
 
-function addresses(text: string): readonly string[] {
+export function coordinatorAddresses(text: string): readonly string[] {
   // Environment variables and generated lists often end with a line break or an extra comma.
   const found = text.split(',').flatMap((address) => address.trim() || [])
   return found.length === 0 ? COORDINATORS_DEFAULT : found.map(oneAddress)

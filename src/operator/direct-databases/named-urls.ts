@@ -24,12 +24,21 @@ const SCHEMES = ['postgres', 'postgresql', 'mysql', 'mariadb']
 export function readNamedUrls(decideIn: string, resources: readonly string[]): readonly NamedUrl[] {
   if (SEPARATOR.test(decideIn.trim()))
     throw new ConfigError('--decide-in takes one database; give the others with --resources')
-  const given = [
+  return distinct([
     readNamedUrl(decideIn, '--decide-in'),
     ...resources
       .flatMap((text) => text.trim().split(SEPARATOR))
       .map((text, at) => readNamedUrl(text, `--resources number ${at + 1}`)),
-  ]
+  ])
+}
+
+/** Reads URLs that are a command's arguments, and adds them to `earlier`. @throws ConfigError */
+export function readUrlArguments(given: readonly string[], earlier: readonly NamedUrl[]): readonly NamedUrl[] {
+  const urls = given.flatMap((text) => text.trim().split(SEPARATOR))
+  return distinct([...earlier, ...urls.map((text, at) => readNamedUrl(text, `argument number ${at + 1}`))])
+}
+
+function distinct(given: readonly NamedUrl[]): readonly NamedUrl[] {
   const byLocation = new Map<string, NamedUrl>()
   for (const each of given) {
     const earlier = byLocation.get(each.location) ?? each

@@ -4,7 +4,11 @@ import { type Authorizer, tlsOptionsOf } from '../../coordinator/access/index.ts
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { parseEndpoint, tcpNetwork } from '../../protocol/wire/index.ts'
 import { consoleRoutes } from './console/console-routes.ts'
-import { renderRefusal } from './console/render.tsx'
+import { operatorRoutes } from './console/operator-routes.ts'
+import { renderRefusal, renderSignIn } from './console/render.tsx'
+import { ApplicationDatabases } from './console/sources/application-databases.ts'
+import { FleetObserver } from './console/sources/fleet-observer.ts'
+import { fleetSource } from './console/transaction-sources.ts'
 import { HttpAccessControl } from './http/access-control.ts'
 import { HttpServer, type HttpServerParts } from './http/http-server.ts'
 import { json } from './http/response.ts'
@@ -14,6 +18,9 @@ import { SignInStore } from './http/sign-in-store.ts'
 import { OpenTransactions } from './transactions/open-transactions.ts'
 import { gatewayOpenApi } from './transactions/openapi.ts'
 import { TransactionRoutes } from './transactions/transaction-routes.ts'
+
+/** If the leader crashes, the charts lack at most this much of its history. */
+const COPY_HISTORY_MS = 5_000
 
 /**
  * Runs the gateway: an HTTP server, and a client of the coordinators like any application.
@@ -52,15 +59,25 @@ export async function serveGateway(
   })
   const names = [...(config.http?.names ?? []), ...addresses.map(({ host }) => host)]
   const signIns = new SignInStore(clock, `concordat-${config.cluster}-${config.node}`)
+  const { cluster, node, members, resources, http } = config
+  const hasApprovals = (): boolean => access.rules?.approvals === 'againstDecision'
+  const fleet = new FleetObserver({ members, node, hasApprovals, copyMs: COPY_HISTORY_MS, ask: { tls }, clock })
+  const shown = resources.filter(({ name }) => http?.databases.includes(name))
+  const databases = await ApplicationDatabases.open(shown, clock)
   const server = new HttpServer({
     accessControl: new HttpAccessControl(access, signIns, names),
     routes: [
       ...transactions.routes,
       OPENAPI,
-      ...signInRoutes(signIns, tls !== undefined),
-      ...consoleRoutes({ config, access, ask: { tls }, clock }),
+      ...signInRoutes(signIns, tls !== undefined, renderSignIn()),
+      ...consoleRoutes({ subject: () => cluster, node, transactions: fleetSource(fleet), databases, signIns, clock }),
+      ...operatorRoutes({
+        addresses: () => fleet.answering(),
+        ask: { tls },
+        hasRoles: () => access.rules !== undefined,
+      }),
     ],
-    renderRefusal,
+    renderRefusal: (status, message, home) => renderRefusal(status, message, home, 'gateway'),
     tls,
     logger,
     answered,
@@ -69,8 +86,9 @@ export async function serveGateway(
   coordinators.connect()
   await server.listen(parseEndpoint(config.http?.listen ?? ''))
   return async () => {
+    fleet.close()
     await server.close()
-    await coordinators.close()
+    await Promise.all([coordinators.close(), databases.close()])
   }
 }
 

@@ -195,7 +195,7 @@ export function formatNames(names: readonly string[]): string {
 }
 
 /** MySQL with `sql_mode = EMPTY_STRING_IS_NULL` stores no empty string. */
-function parseNames(text: unknown): readonly string[] {
+export function parseNames(text: unknown): readonly string[] {
   return String(text ?? '')
     .split(',')
     .filter(Boolean)

@@ -1,95 +1,92 @@
-import { createHash } from 'node:crypto'
-import { readFileSync } from 'node:fs'
-import { gzipSync } from 'node:zlib'
-import { type Txid, toError } from '../../../base/index.ts'
-import { packageFile } from '../../../base/package-files.ts'
-import { askLeader, CoordinatorUnreachableError } from '../../../coordinator/admin-api/index.ts'
+import { type Clock, type Txid, truncate } from '../../../base/index.ts'
+import { packageVersion } from '../../../base/package-files.ts'
 import { type GatewayResponse, InvalidRequestError, json } from '../http/response.ts'
 import type { GatewayRequest, GatewayRoute } from '../http/route.ts'
+import type { SignInStore } from '../http/sign-in-store.ts'
 import { txidSchema } from '../transactions/schemas.ts'
-import { type FleetObservation, FleetObserver, type FleetObserverParts } from './fleet-observer.ts'
-import {
-  byHandPage,
-  type Frame,
-  fleetPage,
-  inDoubtPage,
-  nowPage,
-  type Page,
-  pageFrameOf,
-  transactionPage,
-} from './model/pages.ts'
-import { operatorRoutes } from './operator-routes.ts'
+import { assetRoutes, etagOf } from './asset-routes.ts'
+import { manualRoutes } from './manual-routes.ts'
+import { isReason } from './model/causes.ts'
+import { messagesView } from './model/messages.ts'
+import { overviewView } from './model/overview.ts'
+import type { Page, View } from './model/pages.ts'
+import { SAGA_STATES, sagasView } from './model/sagas.ts'
 import { renderPage } from './render.tsx'
+import { readSaga, sagaActionRoutes, sagaFilterIn } from './saga-routes.ts'
+import type { ApplicationDatabases } from './sources/application-databases.ts'
+import type { TransactionSource } from './transaction-sources.ts'
 
-/** How long a page about one transaction waits for the leader, and the leader for the databases. */
-const SETTLE_MS_MAX = 5_000
-const INSPECT_MS_MAX = 1_500
-/** The maximum number of overrides on the page that lists them. */
-const LISTED_MAX = 200
-
-const TYPES = {
-  'console.js': 'text/javascript; charset=utf-8',
-  'sign-in.js': 'text/javascript; charset=utf-8',
-  'console.css': 'text/css; charset=utf-8',
-  'icon.svg': 'image/svg+xml',
-} as const
+export interface ConsoleParts {
+  /** The name of the fleet, or of the databases. */
+  readonly subject: () => string
+  /** The coordinator that serves the console. */
+  readonly node?: number
+  readonly transactions: TransactionSource
+  readonly databases: ApplicationDatabases
+  readonly signIns: Pick<SignInStore, 'callerOf'>
+  readonly clock: Clock
+}
 
 /** The pages for operators. A page polls its own URL for JSON to stay current. */
-export function consoleRoutes(parts: FleetObserverParts): readonly GatewayRoute[] {
-  const observer = new FleetObserver(parts)
+export function consoleRoutes(parts: ConsoleParts): readonly GatewayRoute[] {
+  const { transactions, databases, clock } = parts
+  const { fleet } = transactions
+  const release = packageVersion()
   const page = (
     path: string,
-    home: string,
-    make: (seen: FleetObservation, frame: Frame, request: GatewayRequest) => Page | Promise<Page>,
+    make: (request: GatewayRequest, mayOperate: boolean) => Promise<View> | GatewayResponse,
   ): GatewayRoute => ({
     method: 'GET',
     path,
     action: 'in-doubt',
     handle: async (request) => {
-      const seen = await observer.observe()
-      const made = await make(seen, pageFrameOf(seen, request.caller), request)
-      return answerWith(made, home, parts.clock.wallMs(), request)
+      const { caller, headers } = request
+      const mayOperate = caller.roles.has('operator')
+      const view = await make(request, mayOperate)
+      if ('status' in view) return view
+      const maySignOut = parts.signIns.callerOf(headers.cookie) !== undefined
+      const frame = {
+        subject: parts.subject(),
+        release,
+        hasFleet: fleet !== undefined,
+        node: parts.node,
+        caller: caller.name,
+        mayOperate,
+        maySignOut,
+      }
+      return answerWith({ frame, view }, path.includes('{') ? '../' : './', clock.wallMs(), request)
     },
-  })
-  const options = { ...parts.ask, timeoutMs: SETTLE_MS_MAX }
-  const transaction = page('/transactions/{txid}', '../', async (seen, frame, { parameters }) => {
-    const txid = txidIn(parameters.txid ?? '')
-    const question = { method: 'settle', txid, cluster: undefined, waitMs: INSPECT_MS_MAX } as const
-    const answer = await askLeader(answering(seen.coordinators), question, options).catch(explain)
-    return transactionPage(txid, answer, seen, frame)
   })
   return [
-    page('/', './', nowPage),
-    page('/in-doubt', './', inDoubtPage),
-    page('/fleet', './', fleetPage),
-    page('/by-hand', './', async ({ coordinators }, frame) => {
-      const question = { method: 'settle.list', limit: LISTED_MAX } as const
-      return byHandPage(await askLeader(answering(coordinators), question, options).catch(explain), frame)
+    page('/', async ({ query }) =>
+      overviewView(transactions.summary(query.get('range')), await databases.find(), clock.wallMs()),
+    ),
+    page('/transactions', ({ query }) => {
+      const [txid, show, reason] = [query.get('txid'), query.get('show'), query.get('reason')]
+      if (txid !== null) return redirect(`transactions/${txidIn(txid)}`)
+      const filter = isReason(reason) ? { reason, participant: query.get('participant')?.slice(0, 200) } : undefined
+      return transactions.list({ show: show === 'slow' || show === 'aborted' ? show : 'recent', filter })
     }),
+    page('/transactions/{txid}', ({ parameters }, mayOperate) =>
+      transactions.transaction(txidIn(parameters.txid ?? ''), mayOperate),
+    ),
+    page('/in-doubt', (_, mayOperate) => transactions.inDoubt(mayOperate)),
+    page('/sagas', async ({ query }) => sagasView(await databases.find(), databases.names, sagaFilterIn(query))),
+    page('/saga', ({ query }, mayOperate) => readSaga(databases, query, mayOperate)),
+    page('/messages', async (_, showsPayloads) =>
+      messagesView(await databases.find(), databases.names, { nowMs: clock.wallMs(), showsPayloads }),
+    ),
+    ...(fleet === undefined ? [] : [page('/fleet', fleet.nodes), page('/by-hand', fleet.overrides)]),
     {
       method: 'GET',
-      path: '/transactions',
+      path: '/search',
       action: 'in-doubt',
-      handle: ({ query }) => findTransaction(query.get('txid') ?? ''),
+      handle: ({ query }) => search(query.get('q')?.trim() ?? '', databases),
     },
-    transaction,
-    ...operatorRoutes({
-      addresses: async () => answering((await observer.observe()).coordinators),
-      ask: parts.ask,
-      hasRoles: () => parts.access.rules !== undefined,
-    }),
+    ...sagaActionRoutes(databases),
+    ...manualRoutes(),
     ...assetRoutes(),
   ]
-}
-
-function answering(coordinators: FleetObservation['coordinators']): readonly string[] {
-  return coordinators.flatMap(({ address, status }) => (status === undefined ? [] : [address]))
-}
-
-/** The error's own advice is for the command line. */
-function explain(thrown: unknown): Error {
-  if (!(thrown instanceof CoordinatorUnreachableError)) return toError(thrown)
-  return new Error('Only a leader can tell all of this, and none answers. The page Fleet shows why.')
 }
 
 /** HTML for navigation, JSON for the page's own script. */
@@ -97,38 +94,36 @@ function answerWith(page: Page, home: string, nowMs: number, { headers }: Gatewa
   const shared = { vary: 'accept' }
   if (headers.accept !== 'application/json')
     return { status: 200, type: 'text/html; charset=utf-8', body: renderPage(page, home, nowMs), headers: shared }
-  const etag = `"${createHash('sha256').update(JSON.stringify(page)).digest('base64url').slice(0, 16)}"`
-  if (headers['if-none-match'] === etag)
-    return { status: 304, type: 'application/json', body: '', headers: { ...shared, etag } }
-  return json(200, page, { ...shared, etag })
+  const answer = json(200, page)
+  const etag = etagOf(answer.body)
+  const isUnchanged = headers['if-none-match'] === etag
+  return { ...answer, ...(isUnchanged && { status: 304, body: '' }), headers: { ...shared, etag } }
+}
+
+/** A saga's id may be a UUID like a txid, so sagas are tried first. */
+async function search(text: string, databases: ApplicationDatabases): Promise<GatewayResponse> {
+  const { journals } = await databases.find()
+  const list = redirect(`sagas?${new URLSearchParams({ id: text })}`)
+  const txid = findTxid(text)
+  if (txid === undefined && journals.length > 0) return list
+  const query = { states: SAGA_STATES, idPrefix: text, limit: 1 }
+  const found = await Promise.all(journals.map((journal) => journal.list(query)))
+  if (found.some((sagas) => !(sagas instanceof Error) && sagas[0]?.id === text)) return list
+  return redirect(`transactions/${txidIn(text)}`)
+}
+
+function redirect(location: string): GatewayResponse {
+  return { status: 303, type: 'text/plain', body: '', headers: { location } }
 }
 
 /** Operators find a gid in their database, and a txid in a log. */
-function findTransaction(text: string): GatewayResponse {
-  const txid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/.exec(text.toLowerCase())?.[0] ?? text.trim()
-  return { status: 303, type: 'text/plain', body: '', headers: { location: `transactions/${txidIn(txid)}` } }
+function findTxid(text: string): Txid | undefined {
+  return txidSchema.safeParse(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/.exec(text.toLowerCase())?.[0]).data
 }
 
 /** @throws InvalidRequestError */
 function txidIn(text: string): Txid {
-  const { data } = txidSchema.safeParse(text)
-  if (data !== undefined) return data
-  throw new InvalidRequestError(`the text ${JSON.stringify(text.slice(0, 100))} is neither a txid nor a gid (cdt_…)`)
-}
-
-/** The console's files, from the build. Nothing is loaded from elsewhere. */
-export function assetRoutes(): readonly GatewayRoute[] {
-  return Object.entries(TYPES).map(([name, type]) => {
-    const body = readFileSync(packageFile(`bin/gateway/${name}`))
-    const packed = gzipSync(body)
-    const etag = `"${createHash('sha256').update(body).digest('base64url').slice(0, 16)}"`
-    // Browsers revalidate each time, and get a 304 until the release changes.
-    const shared = { etag, 'cache-control': 'no-cache', vary: 'accept-encoding' }
-    const handle = ({ headers }: GatewayRequest): GatewayResponse => {
-      if (headers['if-none-match'] === etag) return { status: 304, type, body: '', headers: shared }
-      if (!String(headers['accept-encoding']).includes('gzip')) return { status: 200, type, body, headers: shared }
-      return { status: 200, type, body: packed, headers: { ...shared, 'content-encoding': 'gzip' } }
-    }
-    return { method: 'GET', path: `/assets/${name}`, action: undefined, handle }
-  })
+  const txid = findTxid(text)
+  if (txid !== undefined) return txid
+  throw new InvalidRequestError(`${JSON.stringify(truncate(text, 100))} is neither a txid nor a gid (cdt_…)`)
 }

@@ -1,23 +1,26 @@
 import { expect, test } from 'vitest'
-import type { InDoubtPage } from './model/pages.ts'
+import type { Page } from './model/pages.ts'
 import { renderPage } from './render.tsx'
 
 const EVIL = '</script><script>alert(1)</script><img src=x onerror=alert(1)>'
 
 test('what users named stays text, in the page and in the data for its script', () => {
-  const page: InDoubtPage = {
-    kind: 'in-doubt',
-    frame: { cluster: EVIL, node: 1, caller: EVIL, mayOperate: false, isOwnView: false },
-    isKnown: true,
-    old: [],
-    young: [],
-    more: 0,
-    unseen: [{ name: EVIL, error: EVIL }],
-    attention: [{ txid: EVIL, text: EVIL }],
+  const page: Page = {
+    frame: { subject: EVIL, release: '1', hasFleet: true, node: 1, caller: EVIL, mayOperate: false, maySignOut: false },
+    view: {
+      kind: 'in-doubt',
+      error: EVIL,
+      caveat: undefined,
+      old: [],
+      young: [],
+      more: 0,
+      unseen: [{ name: EVIL, error: EVIL }],
+      attention: [{ txid: EVIL, text: EVIL }],
+    },
   }
   const html = renderPage(page, './', 0)
   expect(html.match(/<script/g), 'the two that belong there').toHaveLength(2)
-  expect(html).not.toContain('<img')
+  expect(html).not.toContain('<img src=x')
   const start = /id="start">(.*)<\/script>/.exec(html)?.[1] ?? ''
   expect(JSON.parse(start).page).toEqual(page)
 })

@@ -10,9 +10,14 @@ export class HttpAccessControl {
   readonly #access: Authorizer
   readonly #signIns: SignInStore
   readonly #names: ReadonlySet<string>
+  readonly #asksForPassword: boolean
 
-  /** @param names the host names of this gateway, besides `localhost` */
-  constructor(access: Authorizer, signIns: SignInStore, names: Iterable<string>) {
+  /**
+   * @param names the host names of this gateway, besides `localhost`
+   * @param asksForPassword whether a browser that has not signed in should prompt for a token
+   */
+  constructor(access: Authorizer, signIns: SignInStore, names: Iterable<string>, asksForPassword = true) {
+    this.#asksForPassword = asksForPassword
     this.#access = access
     this.#signIns = signIns
     this.#names = new Set(['localhost', ...[...names].map((name) => name.toLowerCase())])
@@ -67,7 +72,7 @@ export class HttpAccessControl {
     }
     // The challenge makes browsers prompt for a password, which is the token. It is omitted for scripts, whose request
     // would block on the prompt.
-    const asks = (headers['sec-fetch-mode'] ?? 'navigate') === 'navigate'
+    const asks = this.#asksForPassword && (headers['sec-fetch-mode'] ?? 'navigate') === 'navigate'
     const challenge = 'Basic realm="Concordat: any name, and a token as password", charset="UTF-8"'
     return problemResponse(401, denial.code, denial.message, asks ? { 'www-authenticate': challenge } : {})
   }

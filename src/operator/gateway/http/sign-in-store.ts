@@ -22,6 +22,7 @@ export class SignInStore {
   readonly #clock: Clock
   readonly #cookie: string
   readonly #codes = new RecentMap<string, Grant>(KEPT_MAX)
+  readonly #standing = new Map<string, Caller>()
   readonly #sessions = new RecentMap<string, Grant>(KEPT_MAX)
 
   /**
@@ -37,9 +38,14 @@ export class SignInStore {
     return this.#keep(this.#codes, caller, CODE_MS)
   }
 
+  /** Accepts `code` any number of times, for as long as this process runs. */
+  admit(code: string, caller: Caller): void {
+    this.#standing.set(hash(code), caller)
+  }
+
   /** Exchanges a code for a cookie; undefined if the code was already used or has expired. */
   redeem(code: string, hasTls: boolean): string | undefined {
-    const caller = this.#find(this.#codes, code)
+    const caller = this.#standing.get(hash(code)) ?? this.#find(this.#codes, code)
     if (caller === undefined) return undefined
     this.#codes.delete(hash(code))
     const session = this.#keep(this.#sessions, caller, SESSION_MS)
@@ -49,8 +55,17 @@ export class SignInStore {
 
   /** @param cookies the `Cookie` header */
   callerOf(cookies: string | undefined): Caller | undefined {
-    const [, session] = new RegExp(`(?:^|; *)${this.#cookie}=([\\w-]+)`).exec(cookies ?? '') ?? []
-    return session === undefined ? undefined : this.#find(this.#sessions, session)
+    return this.#find(this.#sessions, this.#sessionIn(cookies))
+  }
+
+  /** Ends a browser's session. @returns the `Set-Cookie` header that removes its cookie */
+  signOut(cookies: string | undefined): string {
+    this.#sessions.delete(hash(this.#sessionIn(cookies)))
+    return `${this.#cookie}=; Path=/; Max-Age=0; HttpOnly; SameSite=Strict`
+  }
+
+  #sessionIn(cookies: string | undefined): string {
+    return new RegExp(`(?:^|; *)${this.#cookie}=([\\w-]+)`).exec(cookies ?? '')?.[1] ?? ''
   }
 
   #keep(kept: Map<string, Grant>, caller: Caller, forMs: number): string {

@@ -133,7 +133,7 @@ export const stateResponse = z
 const CONTROL = String.raw`\x00-\x1f\x7f-\x9f`
 const ONE_LINE = new RegExp(String.raw`^\s*[^\s${CONTROL}]([^${CONTROL}]*[^\s${CONTROL}])?\s*$`)
 
-const why = z
+export const why = z
   .string()
   .trim()
   .min(1, 'say why')

@@ -6,7 +6,9 @@ import {
   type InDoubtResource,
 } from '../../../../coordinator/admin-api/index.ts'
 import type { Decision, Knowledge } from '../../../../protocol/index.ts'
+import { wholeSeconds } from './finding.ts'
 import { type Obstacle, obstacleOf } from './obstacle.ts'
+import { YOUNG_MS } from './rows.ts'
 
 /** A branch in doubt, as pages show it. */
 export interface BranchCard {
@@ -16,8 +18,8 @@ export interface BranchCard {
   readonly sinceMs: number
   /** The age is an upper bound: the database stores no prepare time. */
   readonly isBound: boolean
-  /** `unsure`: no leader answers, and this coordinator may have missed the decision. */
-  readonly decision: Knowledge['kind'] | 'lost' | 'orphan' | 'unsure'
+  /** `unsure`: no leader or deciding database answers. `noRow` and `foreign` occur only with a deciding database. */
+  readonly decision: Knowledge['kind'] | 'lost' | 'orphan' | 'unsure' | 'noRow' | 'foreign'
   /** Its database or participant lists it. If not, what it blocks is unknown. */
   readonly isListed: boolean
   readonly sessionCount: number
@@ -78,8 +80,7 @@ export function branchCard(
     txid,
     branch: number,
     where: resource,
-    // Whole seconds: a page that has not changed is not sent again.
-    sinceMs: Math.round((atMs - ageMs) / 1_000) * 1_000,
+    sinceMs: wholeSeconds(atMs - ageMs),
     isBound: ageIsBound,
     decision: decisionOf(branch, isCurrent),
     isListed: branch.isListed,
@@ -87,7 +88,7 @@ export function branchCard(
     tables: branch.tables.map(({ name }) => name),
     sessions: (showsSessions ? branch.sessions : []).map(({ id, user, client, waitMs, waitsFor, statement }) => ({
       who: [`session ${id}`, user, client].filter((each) => each !== undefined).join(', '),
-      sinceMs: waitMs === undefined ? undefined : Math.round((atMs - waitMs) / 1_000) * 1_000,
+      sinceMs: waitMs === undefined ? undefined : wholeSeconds(atMs - waitMs),
       waitsFor,
       statement,
     })),
@@ -95,6 +96,18 @@ export function branchCard(
     obstacle: obstacleOf(place),
     byHand: isCurrent ? byHandOf(branch, all) : NO_LEADER,
     orders: forcing === undefined ? [] : overridesFor(branch, forcing),
+  }
+}
+
+/** Sets young branches apart. Of the others, those that block most sessions come first, and then the oldest. */
+export function sortedCards<Branch extends InDoubtBranch>(
+  branches: readonly Branch[],
+  cardOf: (branch: Branch) => BranchCard,
+): Readonly<Record<'old' | 'young', readonly BranchCard[]>> {
+  const old = branches.filter(({ ageMs }) => ageMs >= YOUNG_MS).map(cardOf)
+  return {
+    old: old.sort((a, b) => b.sessionCount - a.sessionCount || a.sinceMs - b.sinceMs),
+    young: branches.filter(({ ageMs }) => ageMs < YOUNG_MS).map(cardOf),
   }
 }
 
@@ -153,10 +166,10 @@ function nextOf({ decision, guarded, orphan, endedBy, resource }: InDoubtBranch)
   const verb = endedBy === 'participant' ? ['commits', 'rolls'] : ['commit', 'roll']
   switch (decision.kind) {
     case 'committed':
-      return `${who} ${verb[0]} it as soon as nothing stands in the way.`
+      return `${who} ${verb[0]} it as soon as possible.`
     case 'aborted':
     case 'forgotten':
-      return `${who} ${verb[1]} it back as soon as nothing stands in the way.`
+      return `${who} ${verb[1]} it back as soon as possible.`
     case 'preparing':
       return 'The coordinators gather votes, and decide at its deadline at the latest.'
     case 'unknown':

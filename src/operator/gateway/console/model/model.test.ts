@@ -1,23 +1,34 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import type { Txid } from '../../../../base/index.ts'
 import type {
   InDoubtAnswer,
   InDoubtBranch,
   InDoubtResource,
   NodeStatus,
 } from '../../../../coordinator/admin-api/index.ts'
-import type { FleetObservation } from '../fleet-observer.ts'
 import { renderPage } from '../render.tsx'
+import type { FleetObservation } from '../sources/fleet-observer.ts'
 import { branchCard, type Forcing } from './branch-card.ts'
 import { fleetFindings } from './fleet-findings.ts'
+import { fleetSummary, inDoubtView, transactionView } from './fleet-pages.ts'
 import { formatDuration } from './format.ts'
 import { obstacleOf } from './obstacle.ts'
-import { fleetPage, inDoubtPage, pageFrameOf, transactionPage } from './pages.ts'
-import { timelineOf } from './timeline.ts'
+import type { View } from './pages.ts'
 
-const TXID = '01a1ff9d-b5a2-7a6e-8dc3-a0e3d0eb4c45'
+const TXID = '01a1ff9d-b5a2-7a6e-8dc3-a0e3d0eb4c45' as Txid
 const AT_MS = 1_700_000_000_000
-const ANNA = { name: 'anna', roles: new Set(['operator'] as const) }
+const FRAME = {
+  subject: 'trips',
+  release: '1',
+  hasFleet: true,
+  node: 1,
+  caller: 'anna',
+  mayOperate: true,
+  maySignOut: false,
+}
+
+const html = (view: View): string => renderPage({ frame: FRAME, view }, './', AT_MS).split('<script')[0]!
 
 function branch(given: Partial<InDoubtBranch> = {}): InDoubtBranch {
   return {
@@ -55,19 +66,19 @@ function fleet(dead: readonly number[], inDoubt: Partial<InDoubtAnswer> = {}): F
     current: true,
     ...inDoubt,
   } as unknown as InDoubtAnswer
-  return { atMs: AT_MS, cluster: 'trips', node: 1, coordinators, inDoubt: answer, approvals: [] }
+  return { atMs: AT_MS, coordinators, inDoubt: answer, approvals: [] }
 }
 
 const lines = (seen: FleetObservation): readonly string[] =>
   fleetFindings(seen).map(({ level, text }) => `${level}: ${text}`)
 
 test('the verdict says what is wrong, the worst first', () => {
-  expect(lines(fleet([]))).toEqual(['ok: All is well: node 1 decides, and nothing is in doubt for long.'])
+  expect(lines(fleet([]))).toEqual([])
   expect(lines(fleet([3]))).toEqual(['warn: Node 3 does not answer. The next loss stops all decisions.'])
-  expect(lines(fleet([2, 3]))[0]).toMatch(/^bad: No coordinator decides, .* Nodes 2 and 3 do not answer\.$/)
+  expect(lines(fleet([2, 3]))[0]).toMatch(/^bad: There is no leader, .* Nodes 2 and 3 do not answer\.$/)
 
   const young = branch({ ageMs: 300 })
-  expect(lines(fleet([], { branches: [young] }))[0], 'normal under load').toMatch(/^ok/)
+  expect(lines(fleet([], { branches: [young] })), 'normal under load').toEqual([])
   const blocking = branch({ sessionCount: 5, resource: 'hotels' })
   expect(lines(fleet([3], { branches: [young, branch(), branch(), blocking] }))).toEqual([
     'bad: hotels: 1 branch in doubt, blocking 5 sessions.',
@@ -96,7 +107,7 @@ test('the console calls ending a branch by hand safe only as the decision says, 
   expect(command({ isListed: false })).toBeUndefined()
 
   const alone = fleet([2, 3], { branches: [branch()], current: false })
-  const [card] = inDoubtPage(alone, pageFrameOf(alone, ANNA)).old
+  const [card] = inDoubtView(alone, true).old
   expect(card?.byHand).toMatchObject({ isSafe: false, command: undefined })
 })
 
@@ -132,7 +143,7 @@ test('an operator is offered both orders, the one that follows the decision firs
 test('branches that block most sessions come first, and young ones are set apart', () => {
   const branches = [branch({ branch: 1 }), branch({ branch: 2, sessionCount: 3 }), branch({ branch: 3, ageMs: 10 })]
   const seen = fleet([], { branches, branchCount: 9 })
-  const page = inDoubtPage(seen, pageFrameOf(seen, ANNA))
+  const page = inDoubtView(seen, true)
   expect(page.old.map((card) => card.branch)).toEqual([2, 1])
   expect(page.young.map((card) => card.branch)).toEqual([3])
   expect(page.more).toBe(6)
@@ -140,7 +151,7 @@ test('branches that block most sessions come first, and young ones are set apart
 
 test('time spans have one unit', () => {
   expect([10, 1_999, 119_999, 420_000, 7_300_000, 200_000_000].map(formatDuration)).toEqual([
-    'less than a second',
+    '<1 s',
     '1 s',
     '119 s',
     '7 min',
@@ -149,52 +160,62 @@ test('time spans have one unit', () => {
   ])
 })
 
-test('no page says that a database that can’t be read blocks nothing, or has no limit', () => {
+test('no page says that a database that can’t be read blocks nothing, or has nothing prepared', () => {
   const resources = [{ name: 'flights', error: 'it is down', notes: [] }] as never
   const seen = fleet([], { branches: [branch({ isListed: false })], resources })
-  expect(renderPage(inDoubtPage(seen, pageFrameOf(seen, ANNA)), './', AT_MS)).not.toContain('no session now')
-  expect(renderPage(fleetPage(seen, pageFrameOf(seen, ANNA)), './', AT_MS)).not.toContain('no limit')
+  expect(html(inDoubtView(seen, true))).not.toContain('No session now')
+  expect(html(inDoubtView(seen, true)).match(/it is down/g), 'each error once').toHaveLength(1)
+  expect(fleetSummary(seen, { samples: [], elections: [] }, null).places).toMatchObject([
+    { state: 'unreadable', prepared: undefined },
+  ])
 })
 
 test('a branch whose vote is missing has not ended', () => {
   const transaction = { branches: [{ branch: 0, participant: 'payments' }] }
   const answer = { decision: { kind: 'preparing' }, transaction, prepared: [], ended: [], unseen: [], settlements: [] }
-  const page = transactionPage(TXID, answer as never, fleet([]), pageFrameOf(fleet([]), ANNA))
+  const page = transactionView(TXID, answer as never, fleet([]), true)
   expect(page.branches[0]?.state).toBe('not prepared')
 })
 
-test('the timeline does not say how a branch ended, because that may have been against the decision', () => {
-  const branches = [{ branch: 0, participant: 'flights', votedMs: 0, endedMs: 9 }]
-  expect(timelineOf({ requestedAtMs: AT_MS, decidedMs: 1, branches }, 'committed').steps.at(-1)?.what).toBe('ended')
+test('the sequence does not say how a branch ended, because that may have been against the decision', () => {
+  const times = {
+    requestedAtMs: AT_MS,
+    decidedMs: 1,
+    branches: [{ branch: 0, participant: 'flights', votedMs: 0, endedMs: 9 }],
+  }
+  const answer = { decision: { kind: 'committed' }, times, prepared: [], ended: [], unseen: [], settlements: [] }
+  expect(html(transactionView(TXID, answer as never, fleet([]), true))).toContain(
+    'prepared before the request, acknowledged at 9 ms',
+  )
 })
 
 test('no page says that nothing is in doubt when no coordinator told what is', () => {
   const seen = { ...fleet([]), inDoubt: undefined }
-  expect(lines(seen)).toEqual([expect.stringMatching(/^warn: The leader did not tell/)])
-  expect(renderPage(inDoubtPage(seen, pageFrameOf(seen, ANNA)), './', AT_MS)).not.toMatch(/None is in|Nothing in doubt/)
+  expect(lines(seen)).toEqual([expect.stringMatching(/^warn: The leader did not report/)])
+  expect(html(inDoubtView(seen, true))).not.toMatch(/Nothing is in doubt/)
 })
 
 test('the verdict tells an election from a lost majority', () => {
   expect(fleetFindings(fleet([1]))[0]?.advice).toMatch(/^The others are a majority/)
-  expect(fleetFindings(fleet([1, 2]))[0]?.advice).toContain('The majority is lost')
+  expect(fleetFindings(fleet([1, 2]))[0]?.manual?.text).toBe('The majority is lost')
 })
 
 test('the verdict names a branch in doubt and its cause in one finding', () => {
   const resources = [{ name: 'flights', error: 'it is not available', notes: [] }] as never
   expect(fleetFindings(fleet([], { branches: [branch()], resources }))).toMatchObject([
-    { text: 'flights: 1 branch in doubt.', advice: 'In the way: it is not available' },
+    { text: 'flights: 1 branch in doubt.', advice: 'Cause: it is not available' },
   ])
 })
 
 test('without a leader the page of a transaction shows what this coordinator sees of it', () => {
   const seen = fleet([2, 3], { branches: [branch(), branch({ txid: 'another' as never })], current: false })
-  const page = transactionPage(TXID, new Error('no leader'), seen, pageFrameOf(seen, ANNA))
+  const page = transactionView(TXID, new Error('no leader'), seen, true)
   expect(page).toMatchObject({ decision: 'committed', held: [{ where: 'flights', orders: [] }] })
 })
 
 test('a coordinator without a leader does not claim that no commit was requested', () => {
   const seen = fleet([2, 3], { branches: [branch({ decision: { kind: 'unknown' } })], current: false })
-  expect(renderPage(inDoubtPage(seen, pageFrameOf(seen, ANNA)), './', AT_MS)).not.toContain('no commit was requested')
+  expect(html(inDoubtView(seen, true))).not.toContain('no commit was requested')
 })
 
 test('the verdict tells a node that runs at a wrong address from one that has just died', () => {

@@ -11,7 +11,7 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/the user may not do this/, 'GRANT the application’s user TO the coordinators’ user.'],
   [
     /still connected/,
-    'Nothing while its application works: it is about to end the branch. If the application hangs, stop it, or end that session with KILL CONNECTION.',
+    'Wait if its application is working, because it is about to end the branch. If the application hangs, stop it, or end that session with KILL CONNECTION.',
   ],
   [/does not acknowledge/, 'Read what the service says, and fix it. Until then the transaction is half done.'],
   [/no instance is connected/, 'Start it, and check that it reaches the coordinators.'],

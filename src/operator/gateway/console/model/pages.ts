@@ -1,26 +1,36 @@
-import { txidTimeMs } from '../../../../base/index.ts'
-import type { Caller } from '../../../../coordinator/access/index.ts'
-import type { DecisionRates } from '../../../../coordinator/admin-api/index.ts'
-import { leaderOf, type SettleAnswer, type SettlementsAnswer } from '../../../../coordinator/admin-api/index.ts'
-import type { Knowledge, Settlement } from '../../../../protocol/index.ts'
-import { resourceOfJoined } from '../../../../protocol/index.ts'
-import type { FleetObservation } from '../fleet-observer.ts'
-import { type BranchCard, branchCard } from './branch-card.ts'
-import { type FleetFinding, fleetFindings } from './fleet-findings.ts'
-import { type NodeRow, nodeRows, type ResourceRow, resourceRows, YOUNG_MS } from './rows.ts'
-import { type Timeline, timelineOf } from './timeline.ts'
+// The data of each page. The server sends it as JSON, so it must contain nothing that its caller may not see.
+import type {
+  CauseCount,
+  DecisionRates,
+  RecentKind,
+  TransactionCause,
+} from '../../../../coordinator/admin-api/index.ts'
+import type { Unread } from '../sources/application-databases.ts'
+import type { Election } from '../sources/fleet-history.ts'
+import type { BranchCard } from './branch-card.ts'
+import type { Charts } from './charts.ts'
+import type { Finding } from './finding.ts'
+import type { MessagesView } from './messages.ts'
+import type { NodeRow, ResourceRow } from './rows.ts'
+import type { SagaView } from './saga.ts'
+import type { SagasView } from './sagas.ts'
+import type { Sequence } from './sequence.ts'
 
 /** What every page shows at its top and bottom. */
 export interface Frame {
-  readonly cluster: string
-  /** The coordinator whose gateway answers. */
-  readonly node: number
-  /** The caller's name, if a certificate or token proves one. */
+  /** The name of the fleet, or of the databases. */
+  readonly subject: string
+  /** The version of the server, so that an open page notices an upgrade. */
+  readonly release: string
+  readonly hasFleet: boolean
+  /** The coordinator that serves this console; undefined for `concordat console`. */
+  readonly node: number | undefined
+  /** The caller's name, if a certificate, token or sign-in link proves one. */
   readonly caller: string | undefined
-  /** The caller is an operator, and may change something. */
+  /** The caller is an operator: it sees payloads, and may change something. */
   readonly mayOperate: boolean
-  /** No leader answered: this is one coordinator's own view. */
-  readonly isOwnView: boolean
+  /** The caller has a session. A browser can't be made to forget a certificate or a password. */
+  readonly maySignOut: boolean
 }
 
 export interface Approval {
@@ -32,63 +42,96 @@ export interface Approval {
   readonly reason: string
 }
 
-export interface NowPage {
-  readonly kind: 'now'
-  readonly frame: Frame
-  readonly findings: readonly FleetFinding[]
+/** The part of the overview that a fleet or a deciding database provides. */
+export interface TransactionSummary {
+  readonly findings: readonly Finding[]
   /** Overrides that are waiting for approval. */
   readonly approvals: readonly Approval[]
   readonly places: readonly ResourceRow[]
-  readonly nodes: readonly NodeRow[]
-  readonly transactions: { readonly open: number; readonly committed: number; readonly aborted: number } | undefined
-  /** Over the last minute, as counted by the leader. */
+  /** Over the last minute. */
   readonly rates: DecisionRates | undefined
+  /** Branches that have been in doubt for more than a second; undefined if that is not known. */
+  readonly inDoubt: number | undefined
+  readonly fleet: { readonly leader: number | undefined; readonly up: number; readonly size: number } | undefined
+  readonly charts: Charts | undefined
+  /** What this source can't tell. */
+  readonly limits: string | undefined
 }
 
-export interface InDoubtPage {
+export interface OverviewView extends TransactionSummary {
+  readonly kind: 'overview'
+  /** Undefined without a journal or an outbox, or if one of them could not be read. */
+  readonly sagas: { readonly open: number; readonly stuck: number } | undefined
+  readonly messages: { readonly pending: number; readonly outboxes: number } | undefined
+}
+
+export interface InDoubtView {
   readonly kind: 'in-doubt'
-  readonly frame: Frame
-  /** A coordinator reported what is in doubt. If none did, empty lists prove nothing. */
-  readonly isKnown: boolean
+  /** Why nothing is known. Then the empty lists prove nothing. */
+  readonly error: string | undefined
+  /** Why the lists may be incomplete or out of date. */
+  readonly caveat: string | undefined
   readonly old: readonly BranchCard[]
   readonly young: readonly BranchCard[]
   /** Older ones than those listed do not exist; there may be more young ones. */
   readonly more: number
-  readonly unseen: readonly { readonly name: string; readonly error: string }[]
+  readonly unseen: readonly Unread[]
   readonly attention: readonly { readonly txid: string; readonly text: string }[]
 }
 
-export interface TransactionPage {
+export interface TransactionRow {
+  readonly txid: string
+  readonly outcome: 'committed' | 'aborted'
+  readonly atMs: number
+  readonly participants: readonly string[]
+  /** From the commit request to the decision, and to the end of the last branch. */
+  readonly decidedMs: number | undefined
+  readonly totalMs: number | undefined
+  readonly cause: TransactionCause | undefined
+}
+
+export interface TransactionsView {
+  readonly kind: 'transactions'
+  readonly show: RecentKind
+  readonly filter: TransactionCause | undefined
+  /** Undefined if the source can't list this kind. */
+  readonly rows: readonly TransactionRow[] | undefined
+  readonly causes: readonly CauseCount[]
+  /** What the list contains, and what it can't. */
+  readonly limits: string
+  readonly error: string | undefined
+}
+
+export interface TransactionView {
   readonly kind: 'transaction'
-  readonly frame: Frame
   readonly txid: string
   readonly begunMs: number
   readonly decision: BranchCard['decision']
   readonly cause: string | undefined
   readonly held: readonly BranchCard[]
   readonly branches: readonly { readonly branch: number; readonly where: string; readonly state: string }[]
-  readonly unseen: readonly { readonly name: string; readonly error: string }[]
+  readonly unseen: readonly Unread[]
   readonly settlements: readonly { readonly atMs: number; readonly text: string; readonly reason: string }[]
-  /** What happened when, in order; undefined if the leader does not remember. */
-  readonly timeline: Timeline | undefined
-  /** The leader has no timings from before this time, in ms since 1970. */
-  readonly watchedSinceMs: number | undefined
-  /** Why the leader did not answer. `held` is then what another coordinator sees. */
+  /** What happened when, or a sentence that says why that is not known. */
+  readonly sequence: Sequence | string | undefined
+  /** Why the source did not answer. `held` is then what another coordinator sees. */
   readonly error: string | undefined
 }
 
-export interface FleetPage {
+export interface FleetView {
   readonly kind: 'fleet'
-  readonly frame: Frame
   readonly nodes: readonly NodeRow[]
+  readonly isOnEtcd: boolean
   readonly places: readonly ResourceRow[]
-  readonly findings: readonly FleetFinding[]
+  /** The newest first; undefined if no coordinator records them. */
+  readonly elections: readonly Election[] | undefined
+  /** Why no coordinator is known. */
+  readonly error: string | undefined
 }
 
 /** The history of operators' overrides. */
-export interface ByHandPage {
-  readonly kind: 'by-hand'
-  readonly frame: Frame
+export interface OverridesView {
+  readonly kind: 'overrides'
   /** Those without an acknowledgement first, then the newest. */
   readonly entries: readonly {
     readonly txid: string
@@ -101,158 +144,18 @@ export interface ByHandPage {
   readonly error: string | undefined
 }
 
-export type Page = NowPage | InDoubtPage | TransactionPage | FleetPage | ByHandPage
+export type View =
+  | OverviewView
+  | TransactionsView
+  | TransactionView
+  | InDoubtView
+  | SagasView
+  | SagaView
+  | MessagesView
+  | FleetView
+  | OverridesView
 
-export function pageFrameOf(
-  { cluster, node, coordinators }: FleetObservation,
-  { name, roles }: Pick<Caller, 'name' | 'roles'>,
-): Frame {
-  const isOwnView = leaderOf(coordinators) === undefined
-  return { cluster, node, caller: name, mayOperate: roles.has('operator'), isOwnView }
-}
-
-export function nowPage(seen: FleetObservation, frame: Frame): NowPage {
-  const counts = (leaderOf(seen.coordinators) ?? seen.coordinators.find(({ status }) => status)?.status)?.transactions
-  const transactions = counts && {
-    open: counts.preparing + counts.decided,
-    committed: counts.committed,
-    aborted: counts.aborted,
-  }
-  const rates = roundedRates(leaderOf(seen.coordinators)?.rates)
-  const approvals = seen.approvals.map(({ leftMs: _, ...approval }) => approval)
-  const rows = { places: resourceRows(seen), nodes: nodeRows(seen) }
-  return { kind: 'now', frame, findings: fleetFindings(seen), approvals, ...rows, transactions, rates }
-}
-
-/** Rounded as displayed, so that a page that looks the same keeps its ETag. */
-function roundedRates(rates: DecisionRates | undefined): DecisionRates | undefined {
-  if (rates === undefined) return undefined
-  const { perSecond, abortedShare, p99Ms } = rates
-  return {
-    perSecond: perSecond < 10 ? Math.round(perSecond * 10) / 10 : Math.round(perSecond),
-    abortedShare: Math.round(abortedShare * 1_000) / 1_000,
-    p99Ms: p99Ms === undefined ? undefined : Math.round(p99Ms * 10) / 10,
-  }
-}
-
-export function fleetPage(seen: FleetObservation, frame: Frame): FleetPage {
-  const findings = fleetFindings(seen).filter(({ page }) => page === 'fleet')
-  return { kind: 'fleet', frame, findings, nodes: nodeRows(seen), places: resourceRows(seen) }
-}
-
-export function byHandPage(answer: SettlementsAnswer | Error, frame: Frame): ByHandPage {
-  if (answer instanceof Error) return { kind: 'by-hand', frame, entries: [], error: answer.message }
-  const entries = answer.settlements.map((each) => {
-    const { txid, atMs, reason, evidence, action, standing, acknowledged } = each
-    const needsAttention = action !== 'acknowledge' && standing !== 'asDecided' && !acknowledged
-    return { txid, atMs, text: describeOverride(each), reason, evidence, needsAttention }
-  })
-  entries.sort((a, b) => Number(b.needsAttention) - Number(a.needsAttention) || b.atMs - a.atMs)
-  return { kind: 'by-hand', frame, entries, error: undefined }
-}
-
-export function inDoubtPage({ inDoubt, atMs }: FleetObservation, frame: Frame): InDoubtPage {
-  const isCurrent = !frame.isOwnView && inDoubt?.current === true
-  const sight = { atMs, isCurrent, showsSessions: frame.mayOperate, all: inDoubt?.branches }
-  const { branches = [], branchCount = 0, resources = [], attention } = inDoubt ?? {}
-  const cards = branches.map((branch) => {
-    const place = resources.find(({ name }) => name === branch.resource)
-    return { isOld: branch.ageMs >= YOUNG_MS, card: branchCard(branch, place, sight) }
-  })
-  const findings = (attention?.transactions ?? []).flatMap(({ txid, heuristics }) =>
-    heuristics.map(({ branch, found }) => ({ txid, text: `branch ${branch} ${FOUND[found]}` })),
-  )
-  const orders = (attention?.settlements ?? []).map((each) => ({ txid: each.txid, text: describeOverride(each) }))
-  return {
-    kind: 'in-doubt',
-    frame,
-    isKnown: inDoubt !== undefined,
-    old: byImpact(cards.filter(({ isOld }) => isOld).map(({ card }) => card)),
-    young: cards.filter(({ isOld }) => !isOld).map(({ card }) => card),
-    more: branchCount - branches.length,
-    unseen: resources.flatMap(({ name, error }) => (error === undefined ? [] : [{ name, error }])),
-    attention: [...orders, ...findings],
-  }
-}
-
-export function transactionPage(
-  txid: string,
-  answer: SettleAnswer | Error,
-  { atMs, inDoubt }: FleetObservation,
-  frame: Frame,
-): TransactionPage {
-  const base = {
-    kind: 'transaction',
-    frame,
-    txid,
-    begunMs: txidTimeMs(txid as Parameters<typeof txidTimeMs>[0]),
-  } as const
-  const placeOf = (resource: string) => inDoubt?.resources.find(({ name }) => name === resource)
-  const sight = {
-    atMs,
-    isCurrent: !(answer instanceof Error),
-    showsSessions: frame.mayOperate,
-    all: answer instanceof Error ? inDoubt?.branches : answer.prepared,
-  }
-  if (answer instanceof Error) {
-    const own = inDoubt?.branches.filter((branch) => branch.txid === txid) ?? []
-    const held = own.map((branch) => branchCard(branch, placeOf(branch.resource), sight))
-    const nothing = { branches: [], unseen: [], settlements: [], cause: undefined, timeline: undefined }
-    const decision = held[0]?.decision ?? 'unsure'
-    return { ...base, ...nothing, held, decision, watchedSinceMs: undefined, error: answer.message }
-  }
-  const { decision, guarded, prepared, transaction, ended, unseen, settlements, forcing } = answer
-  const held = prepared.map((branch) => branchCard(branch, placeOf(branch.resource), sight, forcing))
-  const branches = (transaction?.branches ?? []).map(({ branch, participant, vote }) => {
-    const isHeld = held.some((card) => card.branch === branch)
-    const proof = ended.find((each) => each.branch === branch)?.evidence
-    const byHand = settlements.findLast((each) => each.branch === branch && each.action !== 'acknowledge')?.found
-    const state = isHeld
-      ? 'prepared, and keeps its locks'
-      : vote === 'readOnly'
-        ? 'only read'
-        : decision.kind === 'preparing'
-          ? 'not prepared'
-          : ENDED[proof ?? byHand ?? 'none']
-    return { branch, where: resourceOfJoined(participant) ?? participant, state }
-  })
-  return {
-    ...base,
-    decision: prepared.some(({ orphan }) => orphan) ? 'orphan' : guarded ? 'lost' : decision.kind,
-    cause: decision.kind === 'aborted' ? causeOf(decision) : undefined,
-    held,
-    branches,
-    unseen: unseen.map(({ resource, error }) => ({ name: resource, error })),
-    settlements: settlements.map((each) => ({ atMs: each.atMs, text: describeOverride(each), reason: each.reason })),
-    timeline: answer.times && timelineOf(answer.times, decision.kind),
-    watchedSinceMs: answer.watchedSinceMs,
-    error: undefined,
-  }
-}
-
-const FOUND = { committed: 'was committed', aborted: 'was rolled back', none: 'ended in an unknown way' } as const
-const ENDED = { committed: 'committed', aborted: 'rolled back', none: 'ended' } as const
-
-const REASONS = {
-  votedAbort: 'voted to abort',
-  deadline: 'did not vote in time',
-  requested: 'The application asked for it',
-  presumed: 'Its application did not commit it in time',
-  unreachable: 'could not be reached',
-} as const
-
-function causeOf({ reason, participant }: Extract<Knowledge, { kind: 'aborted' }>): string {
-  const name = participant === undefined ? '' : `${resourceOfJoined(participant) ?? participant} `
-  return `${name}${REASONS[reason]}.`
-}
-
-function describeOverride({ branch, action, found, by }: Settlement): string {
-  if (action === 'acknowledge') return `acknowledged by ${by}`
-  const end = found === undefined ? `was ordered to ${action}, with an unknown result` : FOUND[found]
-  return `branch ${branch} ${end}, by ${by}`
-}
-
-/** Most waiting sessions first, then the oldest. */
-function byImpact(cards: readonly BranchCard[]): readonly BranchCard[] {
-  return [...cards].sort((a, b) => b.sessionCount - a.sessionCount || a.sinceMs - b.sinceMs)
+export interface Page {
+  readonly frame: Frame
+  readonly view: View
 }

@@ -1,5 +1,12 @@
-import { leaderOf } from '../../../../coordinator/admin-api/index.ts'
-import type { FleetObservation, ObservedCoordinator } from '../fleet-observer.ts'
+import {
+  type InDoubtAnswer,
+  type InDoubtBranch,
+  leaderOf,
+  type NodeStatus,
+  problemsOf,
+} from '../../../../coordinator/admin-api/index.ts'
+import type { FleetObservation } from '../sources/fleet-observer.ts'
+import { wholeSeconds } from './finding.ts'
 
 /** Younger branches are normal: every transaction is prepared for some milliseconds. */
 export const YOUNG_MS = 1_000
@@ -7,21 +14,29 @@ export const YOUNG_MS = 1_000
 export interface ResourceRow {
   readonly name: string
   readonly kind: string
-  readonly inDoubt: number | undefined
+  /** The error itself is in a finding. */
+  readonly state: 'ok' | 'unreadable' | 'recoveryFails'
+  /** Undefined if it can't be read. */
+  readonly prepared: number | undefined
+  /** The branches that are no longer young, also those that only the coordinators' log knows. */
+  readonly old: number
   readonly oldestSinceMs: number | undefined
   readonly waiting: number
   readonly slots: { readonly max: number; readonly used: number } | undefined
   /** Connected instances, for a service or store. */
   readonly instances: number | undefined
-  readonly trouble: string | undefined
 }
 
 export interface NodeRow {
   readonly node: number
   readonly address: string
-  readonly role: string
-  readonly version: string | undefined
+  readonly role: 'leader' | 'follower' | 'candidate' | 'learner' | 'removed' | 'down'
+  readonly term: number | undefined
+  /** The last entry of its log, and how far that is behind the leader's. */
+  readonly lastIndex: number | undefined
   readonly lag: number | undefined
+  readonly hasProblem: boolean
+  readonly version: string | undefined
   readonly logBytes: number | undefined
   readonly memoryBytes: number | undefined
   readonly lastSeenMs: number | undefined
@@ -29,41 +44,63 @@ export interface NodeRow {
   readonly error: string | undefined
 }
 
-export function resourceRows({ inDoubt, atMs, coordinators }: FleetObservation): readonly ResourceRow[] {
-  return (inDoubt?.resources ?? []).map(({ name, kind, inDoubt: found, slots, error, resolverError }) => {
-    const cards = (inDoubt?.branches ?? []).filter(({ resource }) => resource === name)
-    const oldestMs = Math.max(...cards.map(({ ageMs }) => ageMs))
+/** The number of sessions and transactions that wait for these branches' locks. */
+export function waitingFor(branches: readonly InDoubtBranch[]): number {
+  return branches.reduce((sum, { sessionCount, holds }) => sum + sessionCount + (holds?.waiting ?? 0), 0)
+}
+
+export function resourceRows(
+  { resources, branches }: Pick<InDoubtAnswer, 'resources' | 'branches'>,
+  atMs: number,
+  participants: NodeStatus['participants'] = [],
+): readonly ResourceRow[] {
+  return resources.map(({ name, kind, inDoubt, slots, error, resolverError }) => {
+    const own = branches.filter(({ resource }) => resource === name)
+    const ages = own.map(({ ageMs }) => ageMs).filter((ageMs) => ageMs >= YOUNG_MS)
     return {
       name,
       kind,
-      inDoubt: error === undefined ? found : undefined,
-      oldestSinceMs: oldestMs >= YOUNG_MS ? Math.round((atMs - oldestMs) / 1_000) * 1_000 : undefined,
-      waiting: cards.reduce((sum, { sessionCount, holds }) => sum + sessionCount + (holds?.waiting ?? 0), 0),
+      state: error !== undefined ? 'unreadable' : resolverError !== undefined ? 'recoveryFails' : 'ok',
+      prepared: error === undefined ? inDoubt : undefined,
+      old: ages.length,
+      oldestSinceMs: ages.length === 0 ? undefined : wholeSeconds(atMs - Math.max(...ages)),
+      waiting: waitingFor(own),
       slots,
-      instances: leaderOf(coordinators)?.participants?.find((each) => each.name === name)?.instances,
-      trouble: error ?? resolverError,
+      instances: participants.find((each) => each.name === name)?.instances,
     }
   })
 }
 
 export function nodeRows({ coordinators, atMs }: FleetObservation): readonly NodeRow[] {
   const leader = leaderOf(coordinators)
-  return coordinators.map(({ node, address, status, error, lastSeenMs }: ObservedCoordinator) => ({
-    node,
-    address,
-    role: status === undefined ? 'no answer' : status === leader ? 'leads' : roleOf(status),
-    version: status?.version,
-    lag: leader?.members.find((member) => member.node === node)?.lag,
-    logBytes: status?.log.bytesOnDisk,
-    memoryBytes: status && Math.round(status.residentBytes / 1e6) * 1e6,
-    lastSeenMs,
-    upSinceMs: status && Math.round((atMs - status.uptimeMs) / 1_000) * 1_000,
-    error,
-  }))
+  const longest = Math.max(...coordinators.map(({ status }) => status?.lastIndex ?? 0))
+  return coordinators.map(({ node, address, status, error, lastSeenMs }) => {
+    const member = leader?.members.find((each) => each.node === node)
+    // The coordinators answer at different moments, so only the leader's figures fit together.
+    const known = member?.lag === undefined ? undefined : leader!.lastIndex - member.lag
+    // A new leader knows nothing about the log of a member that has not answered it.
+    const lastIndex = known || status?.lastIndex
+    return {
+      node,
+      address,
+      role: status === undefined ? 'down' : status === leader ? 'leader' : roleOf(status),
+      term: status?.term,
+      lastIndex,
+      lag: lastIndex === undefined ? undefined : Math.max(0, (leader?.lastIndex ?? longest) - lastIndex),
+      hasProblem: status?.log.spaceLow === true || (member !== undefined && problemsOf(member).length > 0),
+      version: status?.version,
+      logBytes: status?.log.bytesOnDisk,
+      memoryBytes: status && Math.round(status.residentBytes / 1e6) * 1e6,
+      lastSeenMs,
+      upSinceMs: status && wholeSeconds(atMs - status.uptimeMs),
+      error,
+    }
+  })
 }
 
-function roleOf({ role, removed, node, members }: NonNullable<ObservedCoordinator['status']>): string {
-  if (removed) return 'removed: stop it'
-  if (members.find((each) => each.node === node)?.role === 'learner') return 'learns, without a vote'
-  return role === 'follower' ? 'follows' : role === 'leader' ? 'starts to lead' : 'seeks votes'
+/** A node that has won an election counts as a candidate until it makes decisions. */
+function roleOf({ role, removed, node, members }: NodeStatus): NodeRow['role'] {
+  if (removed) return 'removed'
+  if (members.find((each) => each.node === node)?.role === 'learner') return 'learner'
+  return role === 'follower' ? 'follower' : 'candidate'
 }

@@ -1,23 +1,22 @@
 import { pluralize } from './format.ts'
-import type { Page } from './pages.ts'
+import type { Page, View } from './pages.ts'
 
 /** A tab's title: it shows what is wrong while the tab is in the background. */
-export function titleOf(page: Page): string {
-  return `${headlineOf(page)} · ${page.frame.cluster}`
+export function titleOf({ view, frame }: Page): string {
+  return `${headlineOf(view)} · ${frame.subject} · Concordat`
 }
 
-function headlineOf(page: Page): string {
-  switch (page.kind) {
-    case 'now':
-      return page.findings[0]?.level === 'ok' ? 'All is well' : (page.findings[0]?.text ?? '')
+function headlineOf(view: View): string {
+  switch (view.kind) {
+    case 'overview':
+      return view.findings[0]?.text.replace(/\.$/, '') ?? ''
     case 'in-doubt':
-      if (!page.isKnown) return 'In doubt'
-      return page.old.length === 0 ? 'Nothing in doubt for long' : `${pluralize(page.old.length, 'branch')} in doubt`
+      return view.old.length === 0 ? 'In doubt' : `${pluralize(view.old.length, 'branch')} in doubt`
     case 'transaction':
-      return `Transaction ${page.txid.slice(-6)}`
-    case 'by-hand':
-      return 'Done by hand'
-    case 'fleet':
-      return 'Fleet'
+      return `Transaction ${view.txid.slice(-6)}`
+    case 'saga':
+      return `${view.name} ${view.id}`
+    default:
+      return view.kind[0]!.toUpperCase() + view.kind.slice(1)
   }
 }

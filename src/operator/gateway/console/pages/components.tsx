@@ -1,205 +1,182 @@
 import type { ComponentChildren } from 'preact'
-import type { BranchCard } from '../model/branch-card.ts'
-import type { FleetFinding } from '../model/fleet-findings.ts'
-import { formatBytes, formatDuration, pluralize } from '../model/format.ts'
-import type { NodeRow, ResourceRow } from '../model/rows.ts'
-import type { Timeline } from '../model/timeline.ts'
+import type { Link } from '../model/finding.ts'
+import { formatDuration, formatTime } from '../model/format.ts'
+import type { Payload, Tone } from '../model/saga.ts'
+import type { Unread } from '../sources/application-databases.ts'
+import { usePage } from './context.ts'
 
-/** What the pages need besides their data. */
-export interface PageContext {
-  /** The relative URL of the console's home page, because the console may be served under any path. */
-  readonly home: string
-  readonly nowMs: number
+interface Parent {
+  readonly children: ComponentChildren
 }
 
 /** Untrusted text. Isolated, so that characters of another writing direction cannot rearrange the words around it. */
-export function Untrusted({ children }: { readonly children: ComponentChildren }) {
+export function Untrusted({ children }: Parent) {
   return <bdi>{children}</bdi>
 }
 
-const LEVELS = { bad: 'Act now', warn: 'Look into it', ok: 'Fine' } as const
-
-export function FindingList({ findings, home, nowMs }: { readonly findings: readonly FleetFinding[] } & PageContext) {
+/** A page's heading, with what it is about and the manual's page on that. */
+export function Heading({
+  title,
+  manual,
+  children,
+}: { readonly title: ComponentChildren; readonly manual?: Link } & Partial<Parent>) {
   return (
-    <ul class="findings" aria-live="polite">
-      {findings.map(({ level, text, sinceMs, advice, page }) => (
-        <li key={text} class={level}>
-          <strong>{LEVELS[level]}</strong>
-          <p>
-            <Untrusted>{text}</Untrusted>
-            {/* Screen readers announce what is new, and not each second. */}
-            {sinceMs !== undefined && <span aria-live="off"> Oldest: {formatDuration(nowMs - sinceMs)}.</span>}
-          </p>
-          {advice !== undefined && (
-            <p class="quiet">
-              <Untrusted>{advice}</Untrusted>
-            </p>
-          )}
-          {page !== undefined && (
-            <a href={`${home}${page}`}>{page === 'fleet' ? 'Show the fleet' : 'Show the branches'}</a>
-          )}
-        </li>
-      ))}
-    </ul>
+    <div class="heading">
+      <h1>{title}</h1>
+      {children !== undefined && (
+        <p>
+          {children} {manual !== undefined && <ManualLink {...manual} />}
+        </p>
+      )}
+    </div>
   )
 }
 
-function Table({
-  caption,
-  heads,
+export function ManualLink({ text, path }: Link) {
+  return <a href={`${usePage().home}manual/${path}`}>Manual: {text}</a>
+}
+
+export function Card({
+  title,
+  aside,
   children,
-}: {
-  caption: string
-  heads: readonly string[]
-  children: ComponentChildren
-}) {
+}: { readonly title: ComponentChildren; readonly aside?: ComponentChildren } & Parent) {
   return (
-    // biome-ignore lint/a11y/noNoninteractiveTabindex: on a phone the table scrolls, also by keyboard
-    <section class="wide" tabIndex={0} aria-label={caption}>
-      <table>
-        <caption>{caption}</caption>
-        <thead>
-          <tr>
-            {heads.map((head) => (
-              <th key={head} scope="col">
-                {head}
-              </th>
-            ))}
-          </tr>
-        </thead>
-        <tbody>{children}</tbody>
-      </table>
+    <section class="card">
+      <div class="card-head">
+        <h2>{title}</h2>
+        {aside}
+      </div>
+      {children}
     </section>
   )
 }
 
-export function ResourceTable({
-  places,
-  nowMs,
-}: { readonly places: readonly ResourceRow[] } & Pick<PageContext, 'nowMs'>) {
-  if (places.length === 0) return <p>No databases or services are configured, or no coordinator could look at them.</p>
-  return (
-    <Table caption="Databases and services" heads={['Name', 'In doubt', 'Oldest', 'Waiting', 'Slots left', 'State']}>
-      {places.map(({ name, inDoubt, oldestSinceMs, waiting, slots, trouble, instances }) => (
-        <tr key={name}>
-          <th scope="row">
-            <Untrusted>{name}</Untrusted>
-          </th>
-          <td>{inDoubt === undefined ? 'unknown' : inDoubt}</td>
-          <td>{oldestSinceMs === undefined ? '–' : formatDuration(nowMs - oldestSinceMs)}</td>
-          <td>{waiting === 0 ? '–' : pluralize(waiting, 'session')}</td>
-          <td>{slots ? `${slots.max - slots.used} of ${slots.max}` : inDoubt === undefined ? '–' : 'no limit'}</td>
-          <td class={trouble === undefined ? '' : 'bad'}>
-            <Untrusted>
-              {trouble ?? (instances === undefined ? 'ok' : `ok, ${pluralize(instances, 'instance')}`)}
-            </Untrusted>
-          </td>
-        </tr>
-      ))}
-    </Table>
-  )
+/** A state. Its colour only repeats its words. */
+export function Badge({ tone, children }: { readonly tone: Tone } & Parent) {
+  return <span class={`badge ${tone}`}>{children}</span>
 }
 
-export function NodeTable({ nodes, nowMs }: { readonly nodes: readonly NodeRow[] } & Pick<PageContext, 'nowMs'>) {
-  return (
-    <Table caption="Coordinators" heads={['Node', 'State', 'Address', 'Behind', 'Release', 'Up', 'Memory', 'Log']}>
-      {nodes.map(({ node, address, role, lag, version, upSinceMs, memoryBytes, logBytes, error, lastSeenMs }) => (
-        <tr key={address}>
-          <th scope="row">{node}</th>
-          <td class={error !== undefined ? 'bad' : role === 'leads' ? 'leader' : ''} title={error}>
-            {role}
-            {lastSeenMs !== undefined && `, last seen ${formatDuration(nowMs - lastSeenMs)} ago`}
-          </td>
-          <td>
-            <Untrusted>{address}</Untrusted>
-          </td>
-          <td>{lag === undefined ? '–' : lag === 0 ? 'nothing' : pluralize(lag, 'entry', 'entries')}</td>
-          <td>{version ?? '–'}</td>
-          <td>{upSinceMs === undefined ? '–' : formatDuration(nowMs - upSinceMs)}</td>
-          <td>{memoryBytes === undefined ? '–' : formatBytes(memoryBytes)}</td>
-          <td>{logBytes === undefined ? '–' : formatBytes(logBytes)}</td>
-        </tr>
-      ))}
-    </Table>
-  )
-}
-
-const DECISIONS = {
-  committed: 'committed',
-  aborted: 'aborted',
-  preparing: 'not decided yet',
-  unknown: 'no commit was requested',
-  forgotten: 'ended long ago',
-  lost: 'perhaps lost',
-  orphan: 'in another log',
-  unsure: 'not known without a leader',
-} as const
-
-/**
- * One branch in doubt: since when, what it blocks, what happens by itself, and what an operator may do.
- *
- * @param children how to end it, instead of a command
- */
-export function BranchDetails({
-  card,
-  home,
-  nowMs,
+export function Notice({
+  tone = 'warn',
+  title,
   children,
-}: { readonly card: BranchCard; readonly children?: ComponentChildren } & PageContext) {
-  const { txid, branch, where, sinceMs, isBound, decision, tables, sessions, sessionCount, next, obstacle, byHand } =
-    card
+}: { readonly tone?: Tone; readonly title?: ComponentChildren } & Partial<Parent>) {
   return (
-    <article>
-      <h3>
-        <Untrusted>{where}</Untrusted>: in doubt for {isBound && 'at most '}
-        {formatDuration(nowMs - sinceMs)}
-      </h3>
-      <dl>
-        <dt>Transaction</dt>
-        <dd>
-          <a href={`${home}transactions/${txid}`}>{txid}</a>, branch {branch}
-        </dd>
-        <dt>Decision</dt>
-        <dd>{DECISIONS[decision]}</dd>
-        <dt>Blocks</dt>
-        <dd>
-          {sessionCount > 0 ? pluralize(sessionCount, 'session') : card.isListed ? 'no session now' : 'not known'}
-          {tables.length > 0 && (
+    <div class={`notice ${tone}`}>
+      {title !== undefined && <strong>{title}</strong>}
+      {children}
+    </div>
+  )
+}
+
+/** An error message of a database or a coordinator, if there is one. */
+export function ErrorNotice({ error }: { readonly error: string | undefined }) {
+  if (error === undefined) return null
+  return (
+    <Notice>
+      <p class="sentence">
+        <Untrusted>{error}</Untrusted>
+      </p>
+    </Notice>
+  )
+}
+
+/** @param effect what the page lacks because of that */
+export function UnreadNotices({ unread, effect }: { readonly unread: readonly Unread[]; readonly effect: string }) {
+  return (
+    <>
+      {unread.map(({ name, error }) => (
+        <Notice
+          key={name}
+          title={
             <>
-              ; holds locks in <Untrusted>{tables.join(', ')}</Untrusted>
+              <Untrusted>{name}</Untrusted> can’t be read, so {effect}.
+            </>
+          }
+        >
+          <p>
+            Cause: <Untrusted>{error}</Untrusted>
+          </p>
+        </Notice>
+      ))}
+    </>
+  )
+}
+
+export function Empty({ title, children }: { readonly title: string } & Partial<Parent>) {
+  return (
+    <div class="empty">
+      <strong>{title}</strong>
+      {children !== undefined && <p>{children}</p>}
+    </div>
+  )
+}
+
+/** Why the console has found no journal or outbox. */
+export function NoTables({ what, databases }: { readonly what: string; readonly databases: readonly string[] }) {
+  const { node } = usePage().frame
+  return (
+    <section class="card">
+      {databases.length > 0 ? (
+        <Empty title={`No ${what} found`}>
+          The console searched <Untrusted>{databases.join(', ')}</Untrusted>. It finds the tables as soon as an
+          application has created them, if its database user may read them.
+        </Empty>
+      ) : (
+        <Empty title="No database is connected">
+          The {what} is stored in your application’s database.{' '}
+          {node === undefined ? (
+            <>
+              Add its URL to <code>concordat console</code>.
+            </>
+          ) : (
+            <>
+              Add its name to <code>http.databases</code> in this coordinator’s configuration, or run{' '}
+              <code>concordat console</code> with its URL.
             </>
           )}
-          {sessions.length > 0 && (
-            <ul>
-              {sessions.map((session) => (
-                <li key={session.who}>
-                  <Untrusted>{session.who}</Untrusted>
-                  {session.sinceMs === undefined ? ' waits' : ` has waited ${formatDuration(nowMs - session.sinceMs)}`}{' '}
-                  for <Untrusted>{session.waitsFor}</Untrusted>
-                  {session.statement !== undefined && <code>{session.statement}</code>}
-                </li>
-              ))}
-            </ul>
-          )}
-        </dd>
-        <dt>What happens next</dt>
-        <dd>
-          {next}
-          {obstacle !== undefined && (
-            <p class="bad obstacle">
-              In the way: <Untrusted>{obstacle.reason}</Untrusted>
-            </p>
-          )}
-          {obstacle?.remedy !== undefined && <p class="obstacle">To fix it: {obstacle.remedy}</p>}
-        </dd>
-        <dt>End it by hand?</dt>
-        <dd>
-          {byHand.text}
-          {byHand.isSafe && obstacle !== undefined && ' But the same obstacle may stop you, so fix it first.'}
-          {children ?? (byHand.command !== undefined && <Command text={byHand.command} />)}
-        </dd>
-      </dl>
-    </article>
+        </Empty>
+      )}
+    </section>
+  )
+}
+
+/** `4 min ago`, with the exact time as a tooltip. */
+export function Ago({ atMs }: { readonly atMs: number }) {
+  const ms = usePage().nowMs - atMs
+  return (
+    <time dateTime={new Date(atMs).toISOString()} title={formatTime(atMs)}>
+      {ms < 1_000 ? 'just now' : `${formatDuration(ms)} ago`}
+    </time>
+  )
+}
+
+export function TransactionLink({ txid }: { readonly txid: string }) {
+  return (
+    <a class="id" href={`${usePage().home}transactions/${txid}`}>
+      {txid}
+    </a>
+  )
+}
+
+/** Links that switch between the variants of a page. */
+export function Segments({
+  label,
+  links,
+}: {
+  readonly label: string
+  readonly links: readonly (Link & { readonly isCurrent: boolean })[]
+}) {
+  const { home } = usePage()
+  return (
+    <nav class="segments" aria-label={label}>
+      {links.map(({ text, path, isCurrent }) => (
+        <a key={path} href={`${home}${path}`} aria-current={isCurrent ? 'true' : undefined}>
+          {text}
+        </a>
+      ))}
+    </nav>
   )
 }
 
@@ -208,30 +185,24 @@ export function Command({ text }: { readonly text: string }) {
   return (
     <span class="command">
       <code>{text}</code>
-      <button type="button" data-copy={text}>
+      <button type="button" class="scripted" data-copy={text}>
         Copy
       </button>
     </span>
   )
 }
 
-/** What happened to a transaction, after its application had requested the commit. */
-export function Steps({ requestedAtMs, steps }: Timeline) {
+export function PayloadText({ payload }: { readonly payload: Payload | undefined }) {
+  if (payload === undefined) return null
+  if (payload === 'hidden') return <p class="quiet small">Only operators see this value.</p>
   return (
-    <Table caption={`Since the commit was requested at ${timeOf(requestedAtMs)}`} heads={['After', 'Where', 'What']}>
-      {steps.map(({ afterMs, where, what }, at) => (
-        <tr key={at}>
-          <td>{afterMs < 10_000 ? `${afterMs} ms` : formatDuration(afterMs)}</td>
-          <td>
-            <Untrusted>{where ?? 'coordinators'}</Untrusted>
-          </td>
-          <td>{what}</td>
-        </tr>
-      ))}
-    </Table>
+    <>
+      {/* A long value scrolls, also by keyboard. */}
+      <pre dir="ltr" tabIndex={payload.text.length > 300 ? 0 : undefined}>
+        {payload.text}
+        {payload.isCut && '…'}
+      </pre>
+      {payload.isCut && <p class="quiet small">Only the beginning of this value is shown.</p>}
+    </>
   )
-}
-
-export function timeOf(atMs: number): string {
-  return `${new Date(atMs).toISOString().slice(0, 19).replace('T', ' ')} UTC`
 }

@@ -1,0 +1,242 @@
+import { type Txid, txidTimeMs } from '../../../../base/index.ts'
+import {
+  type CauseCount,
+  type DecisionRates,
+  leaderOf,
+  type RecentAnswer,
+  type RecentTransaction,
+  type SettleAnswer,
+  type SettlementsAnswer,
+  SLOW_TRANSACTION_MS,
+} from '../../../../coordinator/admin-api/index.ts'
+import type { Settlement } from '../../../../protocol/index.ts'
+import type { FleetHistory } from '../sources/fleet-history.ts'
+import type { FleetObservation } from '../sources/fleet-observer.ts'
+import { branchCard, sortedCards } from './branch-card.ts'
+import { describeCause } from './causes.ts'
+import { chartsOf } from './charts.ts'
+import { fleetFindings } from './fleet-findings.ts'
+import type {
+  FleetView,
+  InDoubtView,
+  OverridesView,
+  TransactionRow,
+  TransactionSummary,
+  TransactionsView,
+  TransactionView,
+} from './pages.ts'
+import { nodeRows, type ResourceRow, resourceRows, YOUNG_MS } from './rows.ts'
+import { displayName, sequenceOf } from './sequence.ts'
+
+const ROWS_MAX = 50
+const ELECTIONS_MAX = 8
+const NOT_RECORDING =
+  'The leader records no history, because it runs an older release or its configuration has no http.listen.'
+
+export function fleetSummary(
+  seen: FleetObservation,
+  history: Pick<FleetHistory, 'samples' | 'elections'>,
+  range: string | null,
+): TransactionSummary {
+  const { coordinators, inDoubt, atMs } = seen
+  const { samples, elections } = history
+  const leader = leaderOf(coordinators)
+  const isRecording = leader === undefined || leader.history !== undefined
+  const up = coordinators.filter(({ status }) => status !== undefined).length
+  return {
+    findings: fleetFindings(seen),
+    approvals: seen.approvals.map(({ leftMs: _, ...approval }) => approval),
+    places: placesOf(seen),
+    rates: roundedRates(leader?.rates),
+    inDoubt: inDoubt?.branches.filter(({ ageMs }) => ageMs >= YOUNG_MS).length,
+    fleet: { leader: leader?.node, up, size: coordinators.length },
+    charts: isRecording || samples.length > 0 ? chartsOf(samples, { range, nowMs: atMs, elections }) : undefined,
+    limits: isRecording ? undefined : NOT_RECORDING,
+  }
+}
+
+function placesOf({ inDoubt, atMs, coordinators }: FleetObservation): readonly ResourceRow[] {
+  return inDoubt === undefined ? [] : resourceRows(inDoubt, atMs, leaderOf(coordinators)?.participants)
+}
+
+/** Rounded as displayed. */
+function roundedRates(rates: DecisionRates | undefined): DecisionRates | undefined {
+  if (rates === undefined) return undefined
+  const { perSecond, abortedShare, p99Ms } = rates
+  return { perSecond: Math.round(perSecond * 10) / 10, abortedShare: Math.round(abortedShare * 1_000) / 1_000, p99Ms }
+}
+
+export function fleetView(seen: FleetObservation, { elections }: Pick<FleetHistory, 'elections'>): FleetView {
+  const statuses = seen.coordinators.flatMap(({ status }) => status ?? [])
+  const isRecorded = elections.length > 0 || statuses.some(({ history }) => history !== undefined)
+  return {
+    kind: 'fleet',
+    nodes: nodeRows(seen),
+    isOnEtcd: statuses.some(({ log }) => log.kind === 'etcd'),
+    places: placesOf(seen),
+    elections: isRecorded ? elections.slice(0, ELECTIONS_MAX) : undefined,
+    error: seen.error,
+  }
+}
+
+export function overridesView(answer: SettlementsAnswer | Error): OverridesView {
+  if (answer instanceof Error) return { kind: 'overrides', entries: [], error: answer.message }
+  const entries = answer.settlements.map((each) => {
+    const { txid, atMs, reason, evidence, action, standing, acknowledged } = each
+    const needsAttention = action !== 'acknowledge' && standing !== 'asDecided' && !acknowledged
+    return { txid, atMs, text: describeOverride(each), reason, evidence, needsAttention }
+  })
+  entries.sort((a, b) => Number(b.needsAttention) - Number(a.needsAttention) || b.atMs - a.atMs)
+  return { kind: 'overrides', entries, error: undefined }
+}
+
+export function inDoubtView({ inDoubt, atMs, coordinators }: FleetObservation, showsSessions: boolean): InDoubtView {
+  const isCurrent = leaderOf(coordinators) !== undefined && inDoubt?.current === true
+  const sight = { atMs, isCurrent, showsSessions, all: inDoubt?.branches }
+  const { branches = [], branchCount = 0, resources = [], attention } = inDoubt ?? {}
+  const findings = (attention?.transactions ?? []).flatMap(({ txid, heuristics }) =>
+    heuristics.map(({ branch, found }) => ({ txid, text: `branch ${branch} ${FOUND[found]}` })),
+  )
+  const orders = (attention?.settlements ?? []).map((each) => ({ txid: each.txid, text: describeOverride(each) }))
+  const ownView = `No leader answers, so this is what node ${inDoubt?.node} sees. A decision is final; the rest may be out of date.`
+  return {
+    kind: 'in-doubt',
+    error: inDoubt === undefined ? 'No coordinator reported the branches in doubt in time.' : undefined,
+    caveat: inDoubt === undefined || isCurrent ? undefined : ownView,
+    ...sortedCards(branches, (branch) =>
+      branchCard(
+        branch,
+        resources.find(({ name }) => name === branch.resource),
+        sight,
+      ),
+    ),
+    more: branchCount - branches.length,
+    unseen: resources.flatMap(({ name, error }) => (error === undefined ? [] : [{ name, error }])),
+    attention: [...orders, ...findings],
+  }
+}
+
+const CONTENTS = {
+  recent:
+    'The latest transactions that the coordinators decided. A transaction that writes to only one database does not reach them.',
+  slow: `Committed transactions that took at least ${SLOW_TRANSACTION_MS} ms from the commit request to the end of their last branch.`,
+  aborted:
+    'Transactions that the coordinators aborted. One that its application rolls back before the commit does not always reach them.',
+} as const
+
+/** @param answers of the present leader and of earlier ones */
+export function transactionsView(
+  { show, filter }: Pick<TransactionsView, 'show' | 'filter'>,
+  answers: readonly (RecentAnswer | Error)[],
+  { coordinators }: FleetObservation,
+): TransactionsView {
+  const leader = leaderOf(coordinators)
+  const known = answers.filter((answer): answer is RecentAnswer => !(answer instanceof Error))
+  // A transaction that two leaders saw is listed once.
+  const transactions = new Map(known.flatMap((answer) => answer.transactions).map((each) => [each.txid, each]))
+  const causes = new Map<string, CauseCount>()
+  for (const cause of known.flatMap((answer) => answer.causes)) {
+    const key = `${cause.reason} ${cause.participant}`
+    const { count = 0, lastMs = 0 } = causes.get(key) ?? {}
+    causes.set(key, { ...cause, count: count + cause.count, lastMs: Math.max(lastMs, cause.lastMs) })
+  }
+  const gap =
+    leader === undefined
+      ? 'No leader answers, so the list may be incomplete.'
+      : leader.history === undefined
+        ? NOT_RECORDING
+        : undefined
+  const newest = [...transactions.values()].sort((a, b) => b.atMs - a.atMs).slice(0, ROWS_MAX)
+  return {
+    kind: 'transactions',
+    show,
+    filter,
+    rows: known.length === 0 ? undefined : newest.map(rowOf),
+    causes: show === 'recent' ? [] : [...causes.values()].sort((a, b) => b.count - a.count),
+    limits: `${CONTENTS[show]} Each leader keeps its list in memory, and loses it when it restarts.`,
+    error: answers.find((answer) => answer instanceof Error)?.message ?? gap,
+  }
+}
+
+function rowOf({ txid, outcome, atMs, cause, times }: RecentTransaction): TransactionRow {
+  const branches = times?.branches ?? []
+  const ends = branches.flatMap(({ endedMs }) => endedMs ?? [])
+  return {
+    txid,
+    outcome,
+    atMs,
+    participants: [...new Set(branches.map(({ participant }) => displayName(participant)))],
+    decidedMs: times?.decidedMs,
+    totalMs: outcome === 'committed' ? Math.max(times?.decidedMs ?? 0, ...ends) : undefined,
+    cause,
+  }
+}
+
+/** @param listed the transaction as a list showed it; the leader may have forgotten its times since */
+export function transactionView(
+  txid: Txid,
+  answer: SettleAnswer | Error,
+  { atMs, inDoubt }: FleetObservation,
+  showsSessions: boolean,
+  listed?: RecentTransaction,
+): TransactionView {
+  const base = { kind: 'transaction', txid, begunMs: txidTimeMs(txid) } as const
+  const placeOf = (resource: string) => inDoubt?.resources.find(({ name }) => name === resource)
+  if (answer instanceof Error) {
+    const sight = { atMs, isCurrent: false, showsSessions, all: inDoubt?.branches }
+    const own = inDoubt?.branches.filter((branch) => branch.txid === txid) ?? []
+    const held = own.map((branch) => branchCard(branch, placeOf(branch.resource), sight))
+    const decision = listed?.outcome ?? held[0]?.decision ?? 'unsure'
+    const sequence = listed?.times && sequenceOf(listed.times)
+    return {
+      ...base,
+      branches: [],
+      unseen: [],
+      settlements: [],
+      cause: undefined,
+      held,
+      decision,
+      sequence,
+      error: answer.message,
+    }
+  }
+  const { decision, guarded, prepared, transaction, ended, unseen, settlements, forcing } = answer
+  const sight = { atMs, isCurrent: true, showsSessions, all: prepared }
+  const held = prepared.map((branch) => branchCard(branch, placeOf(branch.resource), sight, forcing))
+  const branches = (transaction?.branches ?? []).map(({ branch, participant, vote }) => {
+    const proof = ended.find((each) => each.branch === branch)?.evidence
+    const byHand = settlements.findLast((each) => each.branch === branch && each.action !== 'acknowledge')?.found
+    const where = displayName(participant)
+    if (held.some((card) => card.branch === branch)) return { branch, where, state: 'prepared, and keeps its locks' }
+    if (vote === 'readOnly') return { branch, where, state: 'read only' }
+    return { branch, where, state: decision.kind === 'preparing' ? 'not prepared' : ENDED[proof ?? byHand ?? 'none'] }
+  })
+  // The log lists every branch of a committed transaction, for as long as one of them is open.
+  const mayHoldMore = ({ resource }: { readonly resource: string }): boolean =>
+    decision.kind !== 'committed' || branches.some(({ where }) => where === displayName(resource))
+  const times = answer.times ?? listed?.times
+  const cause = decision.kind === 'aborted' ? decision : listed?.cause
+  return {
+    ...base,
+    decision: prepared.some(({ orphan }) => orphan) ? 'orphan' : guarded ? 'lost' : decision.kind,
+    cause: cause && describeCause({ ...cause, participant: cause.participant && displayName(cause.participant) }),
+    held,
+    branches,
+    unseen: unseen.filter(mayHoldMore).map(({ resource, error }) => ({ name: resource, error })),
+    settlements: settlements.map((each) => ({ atMs: each.atMs, text: describeOverride(each), reason: each.reason })),
+    sequence:
+      times === undefined ? (answer.watchedSinceMs === undefined ? NOT_RECORDING : NO_TIMES) : sequenceOf(times),
+    error: undefined,
+  }
+}
+
+const NO_TIMES =
+  'The leader has no times for this transaction. It keeps them for open, slow, aborted and the very latest transactions whose commit was requested from it.'
+const FOUND = { committed: 'was committed', aborted: 'was rolled back', none: 'ended in an unknown way' } as const
+const ENDED = { committed: 'committed', aborted: 'rolled back', none: 'ended' } as const
+
+function describeOverride({ branch, action, found, by }: Settlement): string {
+  if (action === 'acknowledge') return `acknowledged by ${by}`
+  const end = found === undefined ? `was ordered to ${action}, with an unknown result` : FOUND[found]
+  return `branch ${branch} ${end}, by ${by}`
+}

@@ -1,0 +1,102 @@
+import { formatList, formatTime } from '../model/format.ts'
+import type { TransactionView } from '../model/pages.ts'
+import { Ago, Card, Empty, ErrorNotice, Heading, Untrusted } from './components.tsx'
+import { usePage } from './context.ts'
+import { BranchDetails, Obstacles, TerminalNote } from './in-doubt.tsx'
+import { OverrideForms } from './override-forms.tsx'
+import { SequenceDiagram } from './sequence.tsx'
+
+const HEADLINES = {
+  committed: 'Committed',
+  aborted: 'Aborted',
+  preparing: 'Not decided yet',
+  unknown: 'No coordinator has a record of it',
+  forgotten: 'It ended long ago',
+  lost: 'Its decision may be lost',
+  orphan: 'Its decision is in another log',
+  unsure: 'Its decision is not known here',
+  noRow: 'It has no decision row',
+  foreign: 'These decision tables do not know it',
+} as const
+
+export function Transaction({
+  txid,
+  begunMs,
+  decision,
+  cause,
+  held,
+  branches,
+  unseen,
+  settlements,
+  error,
+  sequence,
+}: TransactionView) {
+  const { mayOperate } = usePage().frame
+  const holders = [...new Set(held.map(({ where }) => where))]
+  const locks = holders.length > 0 && (
+    <>
+      , and <Untrusted>{formatList(holders)}</Untrusted> still {holders.length === 1 ? 'keeps' : 'keep'} locks
+    </>
+  )
+  return (
+    <>
+      <Heading
+        title={
+          <>
+            {HEADLINES[decision]}
+            {locks}
+          </>
+        }
+      >
+        Transaction <code>{txid}</code> began <Ago atMs={begunMs} />. <Untrusted>{cause}</Untrusted>
+      </Heading>
+      <ErrorNotice error={error} />
+      <Obstacles cards={held} unseen={unseen} />
+      {typeof sequence === 'object' ? (
+        <Card
+          title="Sequence"
+          aside={<span class="quiet small">Commit requested at {formatTime(sequence.requestedAtMs)}</span>}
+        >
+          <SequenceDiagram sequence={sequence} decision={decision} />
+        </Card>
+      ) : (
+        sequence !== undefined && (
+          <section class="card">
+            <Empty title="No sequence was recorded">{sequence}</Empty>
+          </section>
+        )
+      )}
+      {branches.length > held.length && (typeof sequence !== 'object' || held.length + settlements.length > 0) && (
+        <Card title="Branches">
+          <ul class="lines">
+            {branches.map(({ branch, where, state }) => (
+              <li key={branch}>
+                <strong>
+                  <Untrusted>{where}</Untrusted>
+                </strong>{' '}
+                (branch {branch}): {state}
+              </li>
+            ))}
+          </ul>
+        </Card>
+      )}
+      {held.map((card) => (
+        <BranchDetails key={card.branch} card={card}>
+          {mayOperate && card.orders.length > 0 ? <OverrideForms card={card} /> : undefined}
+        </BranchDetails>
+      ))}
+      {settlements.length > 0 && (
+        <Card title="Overrides">
+          <ul class="lines">
+            {settlements.map(({ atMs, text, reason }) => (
+              <li key={`${atMs} ${text}`}>
+                {formatTime(atMs)}: <Untrusted>{text}</Untrusted>: “<Untrusted>{reason}</Untrusted>”
+              </li>
+            ))}
+          </ul>
+        </Card>
+      )}
+      {held.length > 0 && <TerminalNote />}
+    </>
+  )
+}

@@ -1,0 +1,142 @@
+import type { Clock } from '../../../../base/index.ts'
+import { type OutboxStatus, StoredOutbox } from '../../../../workflows/messages/index.ts'
+import { StoredSagas } from '../../../../workflows/saga/index.ts'
+import { openDatabaseUrl, type UrlDatabase } from '../../../../workflows/sql-tables/index.ts'
+import { ObservedJournal } from './observed-journal.ts'
+import { SharedRead } from './shared-read.ts'
+
+export interface NamedDatabase {
+  readonly name: string
+  readonly url: string
+}
+
+export interface ObservedOutbox {
+  readonly database: string
+  readonly table: string
+  readonly status: SharedRead<OutboxStatus>
+}
+
+export interface DecisionTable {
+  readonly database: string
+  readonly table: string
+  readonly connection: UrlDatabase
+}
+
+/** A database that could not be read. */
+export interface Unread {
+  readonly name: string
+  readonly error: string
+}
+
+/** Concordat's tables in the application's databases. */
+export interface FoundTables {
+  readonly journals: readonly ObservedJournal[]
+  readonly outboxes: readonly ObservedOutbox[]
+  readonly decisionTables: readonly DecisionTable[]
+  readonly unread: readonly Unread[]
+}
+
+/** Applications choose the names of the tables, so they are recognized by their columns. */
+const COLUMNS = {
+  saga: ['epoch', 'runner', 'begun_ms', 'changed_ms'],
+  outbox: ['number', 'topic', 'message_key', 'body', 'headers'],
+  decision: ['txid', 'committed', 'others', 'asked'],
+} as const
+
+type TableKind = keyof typeof COLUMNS
+
+/** A slow count must not delay a list, nor an operator's change. */
+const CONNECTIONS_MAX = 4
+/** An application may create its tables after the console has started. */
+const SEARCH_MS = 3_000
+const SEARCH_WAIT_MS = 2_000
+
+interface Opened {
+  readonly name: string
+  readonly connection: UrlDatabase
+  readonly tables: SharedRead<readonly (readonly [TableKind, string])[]>
+}
+
+/** The databases whose sagas and outboxes the console shows. They are queried only while a page is open. */
+export class ApplicationDatabases {
+  readonly #opened: readonly Opened[]
+  readonly #clock: Clock
+  readonly #journals = new Map<string, ObservedJournal>()
+  readonly #outboxes = new Map<string, ObservedOutbox>()
+
+  private constructor(opened: readonly Opened[], clock: Clock) {
+    this.#opened = opened
+    this.#clock = clock
+  }
+
+  /** Connects at the first use. @throws DriverMissingError */
+  static async open(databases: readonly NamedDatabase[], clock: Clock): Promise<ApplicationDatabases> {
+    const opening = databases.map(async ({ name, url }): Promise<Opened> => {
+      const connection = await openDatabaseUrl(url, CONNECTIONS_MAX)
+      return { name, connection, tables: new SharedRead(clock, () => findTables(connection), SEARCH_MS) }
+    })
+    return new ApplicationDatabases(await Promise.all(opening), clock)
+  }
+
+  get names(): readonly string[] {
+    return this.#opened.map(({ name }) => name)
+  }
+
+  async find(): Promise<FoundTables> {
+    const all = await Promise.all(
+      this.#opened.map(async (opened) => ({ ...opened, found: await opened.tables.get(SEARCH_WAIT_MS) })),
+    )
+    const each = <T>(wanted: TableKind, make: (opened: Opened, table: string) => T): readonly T[] =>
+      all.flatMap(({ found, ...opened }) =>
+        found instanceof Error ? [] : found.filter(([kind]) => kind === wanted).map(([, table]) => make(opened, table)),
+      )
+    return {
+      journals: each('saga', (opened, table) => this.#journalOf(opened, table)),
+      outboxes: each('outbox', (opened, table) => this.#outboxOf(opened, table)),
+      decisionTables: each('decision', ({ name, connection }, table) => ({ database: name, table, connection })),
+      unread: all.flatMap(({ name, found }) => (found instanceof Error ? [{ name, error: found.message }] : [])),
+    }
+  }
+
+  async close(): Promise<void> {
+    await Promise.allSettled(this.#opened.map(({ connection }) => connection.close()))
+  }
+
+  #journalOf({ name, connection }: Opened, table: string): ObservedJournal {
+    return kept(this.#journals, `${name}/${table}`, () => {
+      return new ObservedJournal(name, table, new StoredSagas(connection, table), this.#clock)
+    })
+  }
+
+  #outboxOf({ name, connection }: Opened, table: string): ObservedOutbox {
+    return kept(this.#outboxes, `${name}/${table}`, () => {
+      const stored = new StoredOutbox(connection, table)
+      return { database: name, table, status: new SharedRead(this.#clock, () => stored.status()) }
+    })
+  }
+}
+
+function kept<T>(map: Map<string, T>, key: string, make: () => T): T {
+  if (!map.has(key)) map.set(key, make())
+  return map.get(key)!
+}
+
+/** The catalog lists only the tables on which the user has a privilege. */
+async function findTables({ kind, send }: UrlDatabase): Promise<readonly (readonly [TableKind, string])[]> {
+  const names = Object.values(COLUMNS).flatMap((columns) => columns.map((column) => `'${column}'`))
+  const [current, scope] =
+    kind === 'postgres' ? ['current_schema()', ''] : ['DATABASE()', 'AND table_schema = DATABASE()']
+  const { rows } = await send(`SELECT table_schema, table_name, column_name, ${current} FROM information_schema.columns
+    WHERE column_name IN (${names.join(', ')}) ${scope} ORDER BY table_schema, table_name`)
+  const columnsByTable = new Map<string, string[]>()
+  for (const [schema, table, column, own] of rows.map((row) => row.map(String))) {
+    // The option `table` allows no other names, and these need no escaping.
+    if (!/^\w+$/.test(table!) || (schema !== own && !/^[^"`.]+$/.test(schema!))) continue
+    kept(columnsByTable, schema === own ? table! : `${schema}.${table}`, () => []).push(column!)
+  }
+  return [...columnsByTable].flatMap(([table, found]) =>
+    (Object.keys(COLUMNS) as TableKind[])
+      .filter((each) => COLUMNS[each].every((column) => found.includes(column)))
+      .map((each) => [each, table] as const),
+  )
+}

@@ -1,0 +1,38 @@
+import { expect, test } from 'vitest'
+import { VirtualClock } from '../../../../../lab/support/base/virtual-clock.ts'
+import { sleep } from '../../../../base/index.ts'
+import { SharedRead, StillReading } from './shared-read.ts'
+
+function slowQuery(durationMs: number) {
+  const clock = new VirtualClock()
+  const query = { runs: 0 }
+  const read = new SharedRead(clock, async () => {
+    const run = ++query.runs
+    await sleep(clock, durationMs)
+    return run
+  })
+  const getAfter = async (ms: number) => (await Promise.all([read.get(), clock.advance(ms)]))[0]
+  return { clock, query, read, getAfter }
+}
+
+test('a query that hangs runs once, however often pages ask for it', async () => {
+  const { query, getAfter } = slowQuery(60_000)
+  for (let poll = 0; poll < 8; poll++) expect(await getAfter(6_000)).toBeInstanceOf(StillReading)
+  expect(query.runs).toBe(1)
+})
+
+test('a slow query lets the database rest, and a page does not wait for its refresh', async () => {
+  const { query, getAfter } = slowQuery(1_000)
+  expect(await getAfter(19_000)).toBe(1)
+  expect([await getAfter(3_000), query.runs]).toEqual([1, 1])
+  expect([await getAfter(1_000), query.runs]).toEqual([1, 2])
+  expect(await getAfter(0)).toBe(2)
+})
+
+test('after a change, no result from before it is returned', async () => {
+  const { clock, read, getAfter } = slowQuery(100)
+  void read.get()
+  await clock.advance(50)
+  read.forget()
+  expect(await getAfter(200)).toBe(2)
+})

@@ -1,0 +1,148 @@
+import type { Clock, Txid } from '../../../base/index.ts'
+import { Deployment, type DeploymentOptions, type NamedUrl } from '../../direct-databases/index.ts'
+import {
+  decidingInDoubt,
+  decidingSummary,
+  decidingTransaction,
+  decidingTransactions,
+  NO_DECISION_TABLE,
+  NO_TRANSACTIONS,
+} from './model/deciding-pages.ts'
+import {
+  fleetSummary,
+  fleetView,
+  inDoubtView,
+  overridesView,
+  transactionsView,
+  transactionView,
+} from './model/fleet-pages.ts'
+import type {
+  FleetView,
+  InDoubtView,
+  OverridesView,
+  TransactionSummary,
+  TransactionsView,
+  TransactionView,
+} from './model/pages.ts'
+import type { ApplicationDatabases, DecisionTable } from './sources/application-databases.ts'
+import { DecidingObserver } from './sources/deciding-observer.ts'
+import type { FleetObserver } from './sources/fleet-observer.ts'
+
+/** Where the pages about transactions get their data: from a fleet, or from a deciding database. */
+export interface TransactionSource {
+  /** @param range of the charts */
+  summary(range: string | null): Promise<TransactionSummary>
+  list(question: Pick<TransactionsView, 'show' | 'filter'>): Promise<TransactionsView>
+  /** @param showsSessions whether the caller may see whose sessions a branch blocks */
+  transaction(txid: Txid, showsSessions: boolean): Promise<TransactionView>
+  inDoubt(showsSessions: boolean): Promise<InDoubtView>
+  readonly fleet?: { nodes(): Promise<FleetView>; overrides(): Promise<OverridesView> }
+}
+
+export function fleetSource(observer: FleetObserver): TransactionSource {
+  return {
+    summary: async (range) => fleetSummary(await observer.observe(), observer.history, range),
+    list: async (question) => {
+      const answers = await observer.recent({ kind: question.show, ...question.filter })
+      return transactionsView(question, answers, await observer.observe())
+    },
+    transaction: async (txid, showsSessions) => {
+      const [seen, answer] = await Promise.all([observer.observe(), observer.transaction(txid)])
+      return transactionView(txid, answer, seen, showsSessions, observer.listed(txid))
+    },
+    inDoubt: async (showsSessions) => inDoubtView(await observer.observe(), showsSessions),
+    fleet: {
+      nodes: async () => fleetView(await observer.observe(), observer.history),
+      overrides: async () => overridesView(await observer.overrides()),
+    },
+  }
+}
+
+export interface DecidingSourceOptions extends Pick<DeploymentOptions, 'table' | 'synchronousFailover'> {
+  readonly urls: readonly NamedUrl[]
+  /** The name of the deciding database; undefined for the only one that has a decision table. */
+  readonly decideIn: string | undefined
+}
+
+const ANSWER_MS_MAX = 3_000
+
+/** Finds the deciding database among `databases`, also if its tables are created later. */
+export class DecidingSource implements TransactionSource {
+  readonly #databases: ApplicationDatabases
+  readonly #options: DecidingSourceOptions
+  readonly #clock: Clock
+  #observer: Promise<DecidingObserver> | undefined
+
+  constructor(databases: ApplicationDatabases, options: DecidingSourceOptions, clock: Clock) {
+    this.#databases = databases
+    this.#options = options
+    this.#clock = clock
+  }
+
+  async summary(range: string | null): Promise<TransactionSummary> {
+    const found = await this.#find()
+    if (found instanceof Error) return { ...NO_TRANSACTIONS, limits: found.message }
+    const [survey, commits] = await Promise.all([found.inDoubt.get(), found.commits.get(500)])
+    return decidingSummary(found.name, survey, commits, found.oldest, { range, nowMs: this.#clock.wallMs() })
+  }
+
+  async list({ show }: Pick<TransactionsView, 'show'>): Promise<TransactionsView> {
+    const found = await this.#find()
+    if (found instanceof Error) return decidingTransactions('', show, found)
+    return decidingTransactions(found.name, show, show === 'slow' ? undefined : await found[show].get())
+  }
+
+  async transaction(txid: Txid, showsSessions: boolean): Promise<TransactionView> {
+    const found = await this.#find()
+    const stored = found instanceof Error ? found : await found.transaction(txid)
+    return decidingTransaction(found.name, txid, stored, { nowMs: this.#clock.wallMs(), showsSessions })
+  }
+
+  async inDoubt(showsSessions: boolean): Promise<InDoubtView> {
+    const found = await this.#find()
+    return decidingInDoubt(found instanceof Error ? found : await found.inDoubt.get(), showsSessions)
+  }
+
+  async close(): Promise<void> {
+    await (await this.#observer)?.close()
+  }
+
+  /** With the wrong table, every branch would look like another application's. So this does not guess among several. */
+  async #find(): Promise<DecidingObserver | Error> {
+    if (this.#observer !== undefined) return this.#observer
+    const { decideIn, table } = this.#options
+    const { decisionTables, unread } = await this.#databases.find()
+    const candidates = decisionTables.filter(
+      (each) => each.database === (decideIn ?? each.database) && (table === undefined || isNamed(each.table, table)),
+    )
+    const missing = unread.find(({ name }) => name === (decideIn ?? name))
+    if (candidates.length > 1) {
+      const found = candidates.map((each) => `${each.table} in ${each.database}`).join(', ')
+      return new Error(`There are several decision tables (${found}). Choose one with --decide-in and --table.`)
+    }
+    if (candidates[0] === undefined)
+      return new Error(
+        missing === undefined ? NO_DECISION_TABLE : `Transactions are not shown while ${missing.name} can’t be read.`,
+      )
+    this.#observer ??= this.#open(candidates[0])
+    return this.#observer
+  }
+
+  async #open(found: DecisionTable): Promise<DecidingObserver> {
+    const { urls, synchronousFailover } = this.#options
+    const textOf = ({ name, url, location }: NamedUrl): string => (name === location ? url : `${name}=${url}`)
+    const deployment = await Deployment.open({
+      decideIn: textOf(urls.find(({ name }) => name === found.database)!),
+      resources: urls.map(textOf),
+      table: found.table,
+      synchronousFailover,
+      waitMs: ANSWER_MS_MAX,
+    })
+    return new DecidingObserver(deployment, found, this.#clock)
+  }
+}
+
+/** A table in the default schema is found without it, but may be given with it. */
+function isNamed(found: string, given: string): boolean {
+  return found === given || found === given.split('.')[1]
+}

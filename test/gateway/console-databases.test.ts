@@ -1,0 +1,282 @@
+// `concordat console` with the URLs of databases, on PostgreSQL and MariaDB.
+import { createServer } from 'node:net'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { type BranchId, makeGid } from '../../src/base/index.ts'
+import { DECIDING_CLUSTER } from '../../src/client/index.ts'
+import { findMariadb, freePorts } from '../../src/demo/local-databases/index.ts'
+import { openDatabaseUrl } from '../../src/workflows/sql-tables/index.ts'
+import { newTxid } from '../support/decisions.support.ts'
+import { testPool, testServers } from '../support/fixtures.support.ts'
+import { concordat } from '../support/program.support.ts'
+import { chromiumPath, openPage, picture, watchFaults } from './browser.support.ts'
+import { databaseAt, openShop, SECRET, startConsole } from './shop.support.ts'
+
+const JOURNAL = { journal: 'shop/concordat_saga', name: 'order' }
+const sagaPath = (id: string): string => `saga?${new URLSearchParams({ ...JOURNAL, id })}`
+
+describe.each(findMariadb() === undefined ? ['PostgreSQL'] : ['PostgreSQL', 'MariaDB'])('on %s', (kind) => {
+  async function start() {
+    const servers = testServers()
+    const url = (await (kind === 'MariaDB' ? servers.startMariadb() : servers.startPostgres())).url()
+    const database = await openDatabaseUrl(url)
+    onTestFinished(async () => void (await database.close()))
+    const shop = await openShop(databaseAt(url, 'shop'))
+    return { url, shop, send: database.send, ask: (await startConsole(`shop=${url}`, '--by', 'anna')).ask }
+  }
+
+  test('each change of a saga takes effect and records who and why, or says why nothing changed', async () => {
+    const { shop, ask } = await start()
+    await Promise.all([
+      shop.begin('a', 'stuck'),
+      shop.begin('b', 'stuck'),
+      shop.begin('c', 'waiting'),
+      shop.begin('d', 'waiting'),
+    ])
+    const change = (action: string, id: string, fields = {}) =>
+      ask(`saga/${action}`, { ...JOURNAL, id, reason: `to ${action}`, ...fields })
+    const refused = (status: number, words: string) => ({ status, message: expect.stringContaining(words) })
+
+    expect(await ask(sagaPath('a'))).toMatchObject({ saga: { skippable: ['reserve', 'charge-card'] } })
+    expect(await ask(sagaPath('c'))).toMatchObject({ saga: { awaited: ['approved'], skippable: [] } })
+    expect(await change('retry', 'c')).toMatchObject(refused(409, 'not stuck'))
+    expect(await change('retry', 'a', { reason: ' ' })).toMatchObject(refused(400, 'say why'))
+    expect(await change('skip', 'a', { step: 'ship' })).toMatchObject(refused(409, 'has no step ship'))
+    expect(await change('tell', 'c', { event: 'approved', data: '{by' })).toMatchObject(refused(400, 'not JSON'))
+    expect(await change('tell', 'c', { event: 'approved', data: '[3544790567247868102]' })).toMatchObject(
+      refused(400, 'too large'),
+    )
+    expect(await change('tell', 'c', { event: '#wake' })).toMatchObject(refused(409, 'no #'))
+
+    await change('skip', 'a', { step: 'charge-card' })
+    await change('answer', 'b', { step: 'charge-card', result: ' "manual" ' })
+    await change('tell', 'c', { event: 'approved', data: '{"share": 0.2345678901234568}' })
+    await expect
+      .poll(() => Promise.all(['a', 'b', 'c'].map(shop.stateOf)))
+      .toEqual(['compensated', 'compensated', 'done'])
+    expect(shop.refunded).toEqual(['manual'])
+    shop.fix()
+    await change('cancel', 'd')
+    await expect.poll(() => shop.stateOf('d')).toBe('compensated')
+    for (const [id, action] of Object.entries({ a: 'skip', b: 'answer', c: 'tell', d: 'cancel' }))
+      expect((await ask(sagaPath(id))).saga.overrides).toMatchObject([
+        { action, by: 'anna (console)', reason: `to ${action}` },
+      ])
+    await expect
+      .poll(async () => (await ask(sagaPath('c'))).saga.result)
+      .toEqual({ text: '{"share":0.2345678901234568}', isCut: false })
+  })
+
+  test('paging lists each saga once, with and without the index, and a search puts the exact id first', async () => {
+    const { send, ask } = await start()
+    const ids = Array.from({ length: 70 }, (_, at) => `n_${at}`)
+    // Many begin in the same millisecond, and two names have the same ids.
+    const insert =
+      'INSERT INTO concordat_saga (name, id, state, input, epoch, begun_ms, changed_ms) VALUES (?, ?, ?, ?, 1, ?, 0)'
+    for (const [at, id] of ids.entries())
+      for (const name of ['x', 'ü'])
+        await send(insert, name, id, at % 3 === 0 ? 'compensated' : 'done', '1', Math.floor(at / 20))
+    await send(insert, 'x', 'nx1', 'done', JSON.stringify('y'.repeat(200_000)), 9)
+    const listAll = async (filter: Record<string, string>): Promise<readonly string[]> => {
+      const found: string[] = []
+      for (let after = {}; ; ) {
+        const { sagas, next } = await ask(`sagas?${new URLSearchParams({ ...filter, ...after })}`)
+        found.push(...sagas.map(({ name, id }: Record<string, string>) => `${name} ${id}`))
+        if (next === undefined) return found
+        after = { afterName: next.name, afterId: next.id, afterMs: next.begunMs }
+      }
+    }
+    const all = await listAll({})
+    expect([all.length, new Set(all).size, all[0]]).toEqual([141, 141, 'x nx1'])
+    expect(await listAll({ name: 'ü', state: 'done' })).toHaveLength(46)
+    expect(await listAll({ id: 'n_' }), '_ is no wildcard').toHaveLength(140)
+    expect((await listAll({ id: 'n_1' })).slice(0, 3)).toEqual(['x n_1', 'ü n_1', 'x n_10'])
+    await send('CREATE INDEX concordat_saga_list ON concordat_saga (state, begun_ms, name, id)')
+    expect(await listAll({ name: 'x' })).toEqual(all.filter((each) => each.startsWith('x')))
+    expect((await ask('saga?journal=shop/concordat_saga&name=x&id=nx1')).saga.input).toMatchObject({ isCut: true })
+    await expect
+      .poll(async () => (await ask('sagas')).counts[0])
+      .toMatchObject({ name: 'x', states: { done: 47, compensated: 24, stuck: 0 } })
+    expect(await ask('sagas?id=%00')).toMatchObject({ status: 400 })
+  })
+
+  test('an outbox shows its backlog, its publisher, and the message that blocks others until it is set aside', async () => {
+    const { shop, send, ask } = await start()
+    const outbox = async () => (await ask('messages')).outboxes[0]
+    const sentMs = Date.now()
+    const [first] = await shop.events.sendAll(
+      ['invoices', 'mails', 'mails'].map((topic) => ({ topic, key: 'ann', value: SECRET })),
+    )
+    await expect.poll(outbox).toMatchObject({ state: 'noPublisher', pendingCount: 3 })
+    expect((await outbox()).pending[0].sentAtMs).toBeGreaterThanOrEqual(sentMs)
+    await shop.events.start()
+    await expect.poll(outbox).toMatchObject({
+      state: 'failing',
+      publisher: { isActive: true, name: expect.stringContaining(`process ${process.pid} on`) },
+      lastError: { message: 'the topic invoices does not exist' },
+      blocking: { message: { id: first }, behind: 2 },
+    })
+    await shop.events.setAside(first!)
+    await expect
+      .poll(outbox)
+      .toMatchObject({ state: 'empty', pendingCount: 0, setAsideCount: 1, setAside: [{ id: first }] })
+    expect((await outbox()).blocking).toBeUndefined()
+
+    await shop.events.close()
+    const random = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
+    await send(
+      'INSERT INTO concordat_outbox (id, topic, body, headers) VALUES (?, ?, ?, ?)',
+      random,
+      'mails',
+      '1',
+      '{}',
+    )
+    await expect.poll(outbox).toMatchObject({ state: 'noPublisher', pending: [{ id: random }] })
+    expect((await outbox()).pending[0].sentAtMs, 'a message of 0.3.0 has no time').toBeUndefined()
+  })
+
+  test('a deciding database shows its commits', async () => {
+    const servers = testServers()
+    const url = (await (kind === 'MariaDB' ? servers.startMariadb() : servers.startPostgres())).url()
+    const otherUrl = (await servers.startPostgres()).url()
+    const [own, other] = [databaseAt(url, 'shop'), databaseAt(otherUrl, 'stock')]
+    const { ask } = await startConsole(`stock=${otherUrl}`, `shop=${url}`)
+    expect((await ask('')).findings).toMatchObject([{ level: 'warn', text: 'No Concordat tables were found.' }])
+    const shop = await openShop(own, [other])
+    const txid = await commitInBoth(shop.concordat, own, other)
+    await expect
+      .poll(async () => (await ask('transactions')).rows)
+      .toMatchObject([{ txid, participants: ['shop', 'stock'] }])
+    expect(await ask(`transactions/${txid}`)).toMatchObject({
+      decision: 'committed',
+      cause: 'It wrote to shop and stock.',
+    })
+    expect(await ask('transactions?show=aborted')).toMatchObject({ rows: [] })
+    await expect.poll(async () => Math.max(...(await ask('')).charts.series.commits)).toBeGreaterThan(0)
+  })
+})
+
+type Queried = { query(text: string): Promise<unknown> }
+
+async function commitInBoth(
+  client: Awaited<ReturnType<typeof openShop>>['concordat'],
+  ...databases: readonly unknown[]
+): Promise<string> {
+  for (const each of databases as Queried[]) await each.query('create table if not exists items (n int)')
+  return client.transaction(async ({ txid }) => {
+    for (const each of databases as Queried[]) await each.query('insert into items values (1)')
+    return txid
+  })
+}
+
+test.skipIf(chromiumPath === undefined)(
+  'every page says what it does not know: without tables, with a database down, and as a viewer',
+  async () => {
+    const servers = testServers()
+    const [first, second] = await Promise.all([servers.startPostgres(), servers.startPostgres()])
+    const urls = [`shop=${first.url()}`, `stock=${second.url()}`]
+    const [operator, viewer] = await Promise.all([
+      startConsole(...urls, '--by', 'anna'),
+      startConsole(...urls, '--read-only', '--by', 'ben'),
+    ])
+    const page = await openPage()
+    const faults = watchFaults(page, 'http://127.0.0.1:')
+    const visit = async (state: string, expected: Record<string, string>, { origin } = operator): Promise<void> => {
+      for (const [path, words] of Object.entries(expected)) {
+        await page.goto(`${origin}/${path}`)
+        await page.getByText(words).first().waitFor()
+        await picture(
+          page,
+          `${state}-${path.replace(/\?journal.*id=|\?show=/, '-').replace(/s\/.*/, '') || 'overview'}`,
+        )
+      }
+    }
+    for (const { link } of [operator, viewer]) {
+      await page.goto(link)
+      await page.getByRole('button', { name: 'Sign out' }).waitFor()
+    }
+    await visit('empty', {
+      '': 'No Concordat tables',
+      transactions: 'No decision table',
+      sagas: 'No saga journal found',
+      messages: 'No outbox found',
+    })
+
+    const [own, other] = [databaseAt(first.url(), 'shop'), databaseAt(second.url(), 'stock')]
+    const shop = await openShop(own, [other])
+    await shop.events.start()
+    await Promise.all([shop.begin('order-1', 'done'), shop.begin('order-2', 'waiting')])
+    const txid = await commitInBoth(shop.concordat, own, other)
+    await visit('healthy', {
+      '': 'All is well',
+      transactions: txid,
+      'transactions?show=slow': 'Not recorded without a fleet',
+      [`transactions/${txid}`]: 'It wrote to shop and stock',
+      'in-doubt': 'Nothing is in doubt',
+      sagas: 'order-2',
+      [sagaPath('order-2')]: 'times out in',
+      [sagaPath('gone')]: 'There is no such saga',
+      messages: 'up to date',
+    })
+
+    await page.goto(`${operator.origin}/${sagaPath('order-2')}`)
+    await page.getByText('Tell it an event').click()
+    await page.getByLabel('Data, as JSON').fill('{"by": "anna"}')
+    await page.getByLabel('Reason').first().fill('approved by phone')
+    // What an operator has typed survives the updates.
+    await page.locator('h1').click()
+    await page.waitForResponse((answer) => answer.request().headers().accept === 'application/json')
+    await picture(page, 'saga-tell')
+    await page.getByRole('button', { name: 'Send the event' }).click()
+    await page.getByText('Event approved received').waitFor()
+    await page.getByText('{"by":"anna"}').first().waitFor()
+    await picture(page, 'saga-told')
+
+    await shop.begin('order-3', 'stuck')
+    await shop.events.send({ topic: 'invoices', value: SECRET })
+    await visit(
+      'viewer',
+      { [sagaPath('order-3')]: 'Only an operator can retry it', messages: 'can’t be published' },
+      viewer,
+    )
+    expect(await page.content()).not.toContain(SECRET)
+
+    const gid = makeGid(DECIDING_CLUSTER, newTxid(), 1 as BranchId)
+    await testPool({ connectionString: second.url() }).query(
+      `begin; insert into items values (2); prepare transaction '${gid}'`,
+    )
+    await visit('foreign', { 'in-doubt': 'stock: in doubt for 2 s' })
+    await first.kill()
+    const down = 'shop can’t be read'
+    await visit('down', { '': down, 'in-doubt': down, sagas: down, messages: down, transactions: 'ECONNREFUSED' })
+    await page.goto(operator.origin)
+    expect((await page.getByRole('main').textContent())?.match(/ECONNREFUSED/g), 'each error once').toHaveLength(1)
+    await first.restart()
+    await page.getByText('1 saga is stuck.').waitFor()
+    expect(await operator.process.kill('SIGINT')).toBe(0)
+    await page.getByText('The page below is out of date').waitFor()
+    await picture(page, 'console-stopped')
+    expect(faults.filter((each) => !each.includes('ERR_CONNECTION_REFUSED'))).toEqual([])
+  },
+)
+
+test('the command refuses what it can’t serve, and never repeats a password', async () => {
+  const [port, closed] = await freePorts(2)
+  const taken = createServer().listen(port, '127.0.0.1')
+  onTestFinished(() => void taken.close())
+  const url = `postgres://ann:made-up-word@127.0.0.1:${closed}/shop`
+  for (const [args, words] of [
+    [[url, '--port', `${port}`], 'another program listens there'],
+    [[url, `http://127.0.0.1:${closed}`], 'argument number 2 is not a database URL'],
+    [[url.replace('postgres', 'mongodb')], 'supports only PostgreSQL, MariaDB and MySQL'],
+    [[`http://127.0.0.1:${closed}`, '--read-only'], '--read-only needs the URL of a database'],
+  ] as const) {
+    const { code, stderr } = await concordat(['console', ...args], { env: {} })
+    expect([code, stderr]).toEqual([2, expect.stringContaining(words)])
+    expect(stderr).not.toContain('made-up-word')
+  }
+  const { ask, origin } = await startConsole(url)
+  expect(JSON.stringify(await ask(''))).toMatch(/^(?!.*made-up-word).*can’t be read/)
+  for (const path of ['', 'sagas', 'messages', 'manual/index.md'])
+    expect((await fetch(`${origin}/${path}`)).status).toBe(401)
+  expect(await ask('manual/..%2Fpackage.json')).toMatchObject({ status: 404 })
+})
