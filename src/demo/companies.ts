@@ -13,7 +13,7 @@ export type DecideIn = 'fleet' | 'database'
 export interface Endpoints {
   /** `host:port` each. */
   readonly coordinators: readonly string[]
-  /** Where each coordinator has its console. */
+  /** The coordinators' HTTP gateways. Only with one does a coordinator record what the console shows. */
   readonly consoles: readonly string[]
   /** A PostgreSQL. */
   readonly flights: string

@@ -87,6 +87,12 @@ export class DemoDatabases {
     }
   }
 
+  /** Creates a further database on the server of flights. @returns its URL */
+  async createDatabase(name: string): Promise<string> {
+    await this.#flights.query(`create database ${name}`)
+    return this.servers[0]![1].url(name)
+  }
+
   /** Stops the servers and removes their directories. */
   async stop(): Promise<void> {
     await Promise.allSettled([this.#flights.end(), this.#hotels.pool.end()])

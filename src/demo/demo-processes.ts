@@ -6,6 +6,7 @@ import { ApplicationProcesses } from './application-processes.ts'
 import { type Audit, audit } from './audit.ts'
 import { CleanupWatchdog } from './cleanup-watchdog.ts'
 import type { Companies, Databases, DecideIn } from './companies.ts'
+import { DemoConsole } from './console/demo-console.ts'
 import { DemoDatabases } from './demo-databases.ts'
 import { FleetProcesses } from './fleet-processes.ts'
 import { InDoubtMonitor } from './in-doubt-monitor.ts'
@@ -15,6 +16,7 @@ import { type DemoReport, makeReport } from './report.ts'
 import { Statistics } from './statistics.ts'
 import type { StopRequest } from './stop-request.ts'
 import type { View } from './view.ts'
+import type { WaitContext } from './wait-for.ts'
 
 /** One booking for four seats of the window, so that about a fifth of the bookings finds its seat or room taken. */
 const SEATS_PER_BOOKING = 4
@@ -48,6 +50,8 @@ export class DemoProcesses {
   readonly #outcomesFile = join(this.#directory, 'told')
   readonly #watchdog: CleanupWatchdog
   readonly #statistics = new Statistics()
+  readonly #console = new DemoConsole()
+  #consoleLink: string | undefined
   #databases: DemoDatabases | undefined
   #fleet: FleetProcesses | undefined
   #companies: Companies | Databases | undefined
@@ -77,6 +81,7 @@ export class DemoProcesses {
     const withFleet = decideIn === 'fleet' ? await this.#startFleet(databases, stop) : undefined
     this.#companies = withFleet ?? databases.clients
     stop.throwIfRequested()
+    if (!this.#options.json) await this.#startConsole(databases, withFleet?.endpoints.coordinators, stop)
     const monitor = new InDoubtMonitor(this.#companies)
     this.#monitor = monitor
     const endpoints = withFleet?.endpoints ?? databases.endpoints
@@ -105,15 +110,29 @@ export class DemoProcesses {
   async #startFleet(databases: DemoDatabases, stop: StopRequest): Promise<Companies> {
     const fleet = new FleetProcesses(this.#directory, databases, (line) => this.#fail(line))
     this.#fleet = fleet
-    const companies = await fleet.start(this.#options.log, {
+    const companies = await fleet.start(this.#options.log, this.#waitContext(stop))
+    this.#poll(100, () => fleet.askStatuses())
+    return companies
+  }
+
+  async #startConsole(
+    databases: DemoDatabases,
+    coordinators: readonly string[] | undefined,
+    stop: StopRequest,
+  ): Promise<void> {
+    const context = { ...this.#waitContext(stop), onUnexpectedEnd: (line: string) => this.#fail(line) }
+    this.#consoleLink = await this.#console.start(this.#directory, databases, coordinators, context)
+    this.#view.say(`open the console: ${this.#consoleLink}`)
+  }
+
+  #waitContext(stop: StopRequest): WaitContext {
+    return {
       say: (line) => this.#view.say(line),
       throwIfCancelled: () => {
         stop.throwIfRequested()
         if (this.#failure !== undefined) throw this.#failure
       },
-    })
-    this.#poll(100, () => fleet.askStatuses())
-    return companies
+    }
   }
 
   /** Why bookings were rolled back that no company refused. */
@@ -173,6 +192,7 @@ export class DemoProcesses {
     this.#monitor?.stop()
     await this.#kills?.stop().catch(() => {})
     this.#applications?.killAll()
+    await this.#console.stop()
     await this.#fleet?.stop()
     await this.#databases?.stop()
     rmSync(this.#directory, { recursive: true, force: true })
@@ -222,6 +242,7 @@ export class DemoProcesses {
   #draw(): void {
     this.#view.draw({
       described: this.#described,
+      console: this.#consoleLink,
       fleet: this.#fleet?.state,
       applications: this.#applications!.names,
       statistics: this.#statistics,

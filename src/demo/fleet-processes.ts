@@ -3,7 +3,6 @@ import type { NodeStatus } from '../coordinator/admin-api/index.ts'
 import { type Companies, chooseEndpoints, openCompanies } from './companies.ts'
 import type { DemoDatabases } from './demo-databases.ts'
 import { makeFleet } from './fleet.ts'
-import { describeConsoles } from './format.ts'
 import { type DemoVictim, type Leader, victimsOf } from './kill-scheduler.ts'
 import { LocalEtcd } from './local-databases/index.ts'
 import type { Coordinators } from './local-fleet/index.ts'
@@ -20,7 +19,6 @@ export class FleetProcesses {
   #coordinators: Coordinators | undefined
   #participants: ParticipantProcesses | undefined
   #companies: Companies | undefined
-  #console = ''
   #statuses: readonly (NodeStatus | undefined)[] = []
 
   constructor(directory: string, databases: DemoDatabases, onUnexpectedEnd: (line: string) => void) {
@@ -42,8 +40,6 @@ export class FleetProcesses {
     const log = this.#etcd && { kind: 'etcd', endpoints: this.#etcd.endpoints }
     this.#coordinators = makeFleet(this.#directory, endpoints, secret, this.#onUnexpectedEnd, log)
     this.#coordinators.start()
-    this.#console = describeConsoles(endpoints.consoles)
-    say(`open their console in a browser: ${this.#console}`)
     await waitFor({ ...context, what: 'the coordinators to elect a leader', missing: () => this.#leaderless() })
     say('starting payments, tickets and insurance')
     this.#participants = new ParticipantProcesses(this.#directory, endpoints, secret, this.#onUnexpectedEnd)
@@ -62,7 +58,7 @@ export class FleetProcesses {
   }
 
   get state(): FleetState {
-    return { addresses: this.#coordinators!.addresses, console: this.#console, statuses: this.#statuses }
+    return { addresses: this.#coordinators!.addresses, statuses: this.#statuses }
   }
 
   /** The last known leader, if it runs. */

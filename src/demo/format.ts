@@ -27,9 +27,3 @@ export function describeKills(kills: Readonly<Record<VictimKind, number>>): stri
   const last = text.pop() ?? 'nothing'
   return text.length === 0 ? last : `${text.join(', ')} and ${last}`
 }
-
-/** `http://127.0.0.1:7480, or port 7481 or 7482`: each coordinator has one, and any may be dead. */
-export function describeConsoles([first, ...others]: readonly string[]): string {
-  const ports = others.map((address) => address.split(':').at(-1))
-  return `http://${first}, or port ${ports.join(' or ')}`
-}

@@ -5,14 +5,14 @@ import type { Statistics } from './statistics.ts'
 
 export interface FleetState {
   readonly addresses: readonly string[]
-  /** Where to open it in a browser. */
-  readonly console: string
   readonly statuses: readonly (NodeStatus | undefined)[]
 }
 
 /** What the view shows; updated several times a second. */
 export interface DemoState {
   readonly described: readonly string[]
+  /** The link that signs a browser in. */
+  readonly console: string | undefined
   /** Undefined with a deciding database. */
   readonly fleet: FleetState | undefined
   readonly applications: readonly string[]
@@ -114,6 +114,7 @@ export function renderScreen(
     title(state, width),
     '',
     ...coordinatorLines(state.fleet),
+    ...labelled('Console', state.console === undefined ? [] : [state.console]),
     '',
     ...labelled('Companies', state.described),
     '',
@@ -152,7 +153,6 @@ function coordinatorLines(fleet: FleetState | undefined): readonly string[] {
   return [
     ...labelled('Coordinators', [stdoutColors.dim(head)]),
     ...fleet.addresses.map((address, index) => row(index + 1, address, fleet.statuses[index])),
-    ...labelled('Console', [fleet.console]),
   ]
 }
 
