@@ -3,6 +3,8 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { benchCatchUp } from './catch-up.ts'
+import { benchConsole } from './console.ts'
+import { benchConsolePages } from './console-pages.ts'
 import { benchCosts } from './costs.ts'
 import { benchDeadlocks } from './deadlocks.ts'
 import { benchDecisions } from './decisions.ts'
@@ -42,6 +44,8 @@ const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   'key-value': benchKeyValue,
   deadlocks: benchDeadlocks,
   metrics: benchMetrics,
+  console: benchConsole,
+  'console-pages': benchConsolePages,
   memory: benchMemory,
   idle: benchIdle,
   five: (run) => benchDecisions(run, 5),
