@@ -1,6 +1,7 @@
 // `npm run build`: compiles `src` to `dist` and `bin`. It checks no types: `npm run verify` does. See docs/internals/build.md.
 import { chmodSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { writeBuildMarker } from './lib/build-marker.mjs'
 import { buildBundles } from './lib/bundles.mjs'
 import { buildCommonJs } from './lib/commonjs.mjs'
 import { buildConsole } from './lib/console.mjs'
@@ -17,5 +18,6 @@ if (status !== 0) process.exit(status)
 
 const [bundled, console] = await Promise.all([buildBundles(root), buildConsole(root), buildCommonJs(root)])
 writeLicenses(root, [...bundled, ...console])
+writeBuildMarker(root)
 chmodSync(join(root, 'bin/cli/main.js'), 0o755)
 writeFileSync(join(root, 'bin/.built'), '')

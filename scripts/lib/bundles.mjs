@@ -1,6 +1,6 @@
 // The ES modules that users import (`dist/exports`) and run (`bin`), and the chunks that they share (`bin/parts`).
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
+import { createRequire, isBuiltin } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { build } from 'esbuild'
 
@@ -44,15 +44,15 @@ export async function buildBundles(root) {
     // Drivers and the store's engine are the application's own, in its versions.
     external: Object.keys(peerDependencies).flatMap((name) => [name, `${name}/*`]),
     plugins: [ownTelemetry],
-    // Bundled CommonJS packages require Node's own modules.
-    banner: {
-      js: "import { createRequire as makeRequire } from 'node:module'\nconst require = makeRequire(import.meta.url)",
-    },
+    // Bundled CommonJS packages require Node's own modules. `createRequire` would need `import.meta.url`, which is undefined once an
+    // application has been bundled as CommonJS.
+    banner: { js: 'const require = globalThis.process.getBuiltinModule' },
     sourcemap: true,
     metafile: true,
     write: false,
     logLevel: 'warning',
   })
+  checkRequires(metafile)
   const names = chunkNames(metafile)
   const renamed = (text) => text.replace(/\b[\w.-]+-[A-Z0-9]{8}\.js/g, (name) => names.get(name) ?? name)
   for (const { path, text } of outputFiles) {
@@ -63,6 +63,14 @@ export async function buildBundles(root) {
     )
   }
   return Object.keys(metafile.inputs)
+}
+
+/** The `require` of the banner returns undefined for anything but Node's own modules. */
+function checkRequires({ outputs }) {
+  const foreign = Object.values(outputs)
+    .flatMap(({ imports }) => imports)
+    .find(({ kind, path }) => kind === 'require-call' && !isBuiltin(path))
+  if (foreign !== undefined) throw new Error(`a bundled package requires ${foreign.path}, which is not bundled`)
 }
 
 /** Names each chunk after the folder or package that contributes most to it, because stack traces show these names. */

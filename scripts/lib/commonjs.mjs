@@ -1,7 +1,7 @@
 // The package as CommonJS, in `dist/commonjs`, for tools that can't load ES modules through `require()`: Jest, and TypeScript with
 // older settings. Node itself always takes the modules of `dist`, so a process has one copy.
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { build } from 'esbuild'
 
 const FOLDER = 'dist/commonjs'
@@ -9,8 +9,8 @@ const FOLDER = 'dist/commonjs'
 /** Needs the declarations in `dist`. */
 export async function buildCommonJs(root) {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const stubs = Object.values(exports).flatMap((conditions) => conditions.require?.default ?? [])
-  const modules = stubs.map((stub) => relative(FOLDER, stub).replaceAll('\\', '/'))
+  const entries = Object.values(exports).flatMap((conditions) => conditions.require?.default ?? [])
+  const modules = entries.map((entry) => `exports/${basename(entry, '.cjs')}.js`)
   // One file: Jest reads each module anew for each file of tests. What is required in a function is only run when it is called.
   await build({
     absWorkingDir: root,
@@ -52,7 +52,9 @@ export async function buildCommonJs(root) {
 function addTypes(file, found) {
   if (found.has(file)) return
   found.add(file)
-  for (const [, path] of readFileSync(file, 'utf8').matchAll(/(?:from|import)\s*\(?\s*["'](\.[^"']+)\.[jt]s["']/g))
+  // The examples in comments have imports too.
+  const code = readFileSync(file, 'utf8').replace(/^\s*\*.*/gm, '')
+  for (const [, path] of code.matchAll(/(?:from|import)\s*\(?\s*["'](\.[^"']+)\.[jt]s["']/g))
     addTypes(join(dirname(file), `${path}.d.ts`), found)
 }
 

@@ -186,9 +186,12 @@ function saysTransactionEnded(thrown: unknown, txid: Txid): boolean {
  * outlives its callback.
  *
  * @example
- * // Works in the running transaction, or else in a new one:
- * const tx = currentTransaction()
- * await (tx ? work(tx) : concordat.transaction(work))
+ * import { currentTransaction } from 'concordat'
+ *
+ * // Joins the running transaction, or begins one if there is none.
+ * function atomically<T>(work: () => Promise<T>): Promise<T> {
+ *   return currentTransaction() ? work() : concordat.transaction(work)
+ * }
  */
 export function currentTransaction(): Transaction | undefined {
   return ambientTransaction()?.transaction as Transaction | undefined

@@ -71,13 +71,20 @@ export interface ConcordatSeams {
  * Runs transactions over many databases. Create one for the process and share it. It connects when the first transaction begins.
  *
  * @example
- * const flights = postgres(pgPool, { name: 'flights' })
- * const hotels = mysql(mysqlPool, { name: 'hotels' })
+ * import { Concordat } from 'concordat'
+ * import { mysql } from 'concordat/mysql'
+ * import { postgres } from 'concordat/postgres'
+ * import mysql2 from 'mysql2/promise'
+ * import pg from 'pg'
+ *
+ * const flights = postgres(new pg.Pool({ connectionString: process.env.FLIGHTS_URL }), { name: 'flights' })
+ * const hotels = mysql(mysql2.createPool(process.env.HOTELS_URL!), { name: 'hotels' })
  * const concordat = new Concordat({ decideIn: flights, resources: [flights, hotels], create: true })
+ *
  * await concordat.transaction(async () => {
- *   const taken = await flights.query('update seats set taken_by = $1 where id = $2 and taken_by is null', [who, seat])
- *   if (taken.rowCount === 0) throw new Error('the seat is taken') // the room is not booked either
- *   await hotels.query('insert into nights (guest, room) values (?, ?)', [who, room])
+ *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
+ *   // If this statement fails, the seat is not booked either.
+ *   await hotels.query('insert into nights values (?, ?)', [101, 'Ann'])
  * })
  */
 export class Concordat {
@@ -164,7 +171,9 @@ export class Concordat {
    *
    * @throws InvalidOptionsError; WalLockedError when another process uses `dataDir`; other errors of the log
    * @example
-   * await using concordat = await Concordat.embedded({ dataDir: './decisions', resources: [flights, hotels] })
+   * import { Concordat } from 'concordat'
+   *
+   * const concordat = await Concordat.embedded({ dataDir: './decisions', resources: [flights, hotels] })
    */
   static async embedded(options: EmbeddedOptions): Promise<Concordat> {
     // Imported here, so applications that use a fleet don't load the log, the replica and the coordinator.
@@ -190,6 +199,12 @@ export class Concordat {
    * @throws RequestRefusedError when the coordinators refuse the certificate or token: nothing was done
    * @throws NestedTransactionError inside the callback of another transaction
    * @throws ConcordatClosedError after `close()`; InvalidOptionsError
+   * @example
+   * const txid = await concordat.transaction(async (tx) => {
+   *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
+   *   await hotels.query('insert into nights values (?, ?)', [101, 'Ann'])
+   *   return tx.txid
+   * })
    */
   transaction<T>(callback: TransactionCallback<T>): Promise<T>
   transaction<T>(options: TransactionOptions, callback: TransactionCallback<T>): Promise<T>
@@ -222,6 +237,18 @@ export class Concordat {
    *
    * @throws CoordinatorUnavailableError when no answer came within `timeoutMs` (default 10,000)
    * @throws MalformedIdError, RequestRefusedError, ConcordatClosedError, InvalidOptionsError
+   * @example
+   * import { OutcomeUnknownError } from 'concordat'
+   *
+   * try {
+   *   await concordat.transaction(async () => {
+   *     await flights.query('delete from seats where guest = $1', ['Ann'])
+   *     await hotels.query('delete from nights where guest = ?', ['Ann'])
+   *   })
+   * } catch (error) {
+   *   if (!(error instanceof OutcomeUnknownError)) throw error
+   *   console.log(await concordat.outcome(error.txid))
+   * }
    */
   async outcome(txid: string, options: { readonly timeoutMs?: number } = {}): Promise<TransactionOutcome> {
     const id = parseTxid(txid)

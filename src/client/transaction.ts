@@ -100,8 +100,10 @@ export interface TransactionOptions {
    * docs/concepts/isolation.md.
    *
    * @example
-   * await concordat.transaction({ isolation: 'repeatable read', attempts: 5 }, async () => { … })
-   * await concordat.transaction({ isolation: { flights: 'serializable' }, attempts: 5 }, async () => { … })
+   * await concordat.transaction({ isolation: { flights: 'serializable' }, attempts: 5 }, async () => {
+   *   await flights.query('update seats set guest = $1 where id = $2', ['Ann', 7])
+   *   await hotels.query('insert into nights values (?, ?)', [101, 'Ann'])
+   * })
    */
   readonly isolation?: IsolationLevel | Readonly<Record<string, IsolationLevel>> | undefined
   /**

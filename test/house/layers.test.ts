@@ -33,9 +33,9 @@ const sources = new Map(
 const files = [...sources.keys()]
 
 function importsOf(file: string): string[] {
-  const specifiers = [...(sources.get(file) ?? '').matchAll(/(?:(?<![.'])\bfrom |^import |\bimport\()'([^']+)'/gm)].map(
-    ([, each]) => each!,
-  )
+  // The examples in comments have imports too.
+  const code = (sources.get(file) ?? '').replace(/^\s*\*.*/gm, '')
+  const specifiers = [...code.matchAll(/(?:(?<![.'])\bfrom |^import |\bimport\()'([^']+)'/gm)].map(([, each]) => each!)
   return specifiers.map((each) => (each.startsWith('.') ? posix.join(posix.dirname(file), each) : `package ${each}`))
 }
 

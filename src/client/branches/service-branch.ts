@@ -58,8 +58,14 @@ export class ServiceBranch {
    * only after the branch's last call: a service that has voted does no more work for it.
    *
    * @example
-   * const answer = await fetch('http://payments/charge', { method: 'POST', headers: branch.headers(), body })
-   * branch.answered(answer.headers)
+   * import { service } from 'concordat'
+   *
+   * await concordat.transaction(async (tx) => {
+   *   const branch = await tx.enlist(service('payments'))
+   *   const response = await fetch('http://payments/charge', { method: 'POST', headers: branch.headers() })
+   *   if (!response.ok) throw new Error(`the payment failed with status ${response.status}`)
+   *   branch.answered(response.headers)
+   * })
    */
   answered(headers: AnswerHeaders): void {
     const value = headerIn(headers, VOTE_HEADER)

@@ -12,11 +12,13 @@ export interface Service {
  * @param name 1 to 64 characters of `A-Z a-z 0-9 . _ -`
  * @throws InvalidOptionsError
  * @example
+ * import { service } from 'concordat'
+ *
  * const payments = service('payments')
  * await concordat.transaction(async (tx) => {
  *   const branch = await tx.enlist(payments)
- *   const answer = await fetch('http://payments/charge', { method: 'POST', headers: branch.headers(), body })
- *   if (!answer.ok) throw new Error(`the payment was refused with ${answer.status}`)
+ *   const response = await fetch('http://payments/charge', { method: 'POST', headers: branch.headers() })
+ *   if (!response.ok) throw new Error(`the payment failed with status ${response.status}`)
  * })
  */
 export function service(name: string): Service {

@@ -20,8 +20,18 @@ class ConcordatDownError extends Error {
  * A health indicator for `@nestjs/terminus`: up while a leader can decide transactions.
  *
  * @example
- * \@Get('health') \@HealthCheck()
- * check() { return this.health.check([() => this.concordat.isHealthy('concordat')]) }
+ * import { Controller, Get } from '@nestjs/common'
+ * import { ConcordatHealth } from 'concordat/nestjs'
+ *
+ * \@Controller('health')
+ * export class HealthController {
+ *   constructor(private readonly health: ConcordatHealth) {}
+ *
+ *   \@Get()
+ *   check() {
+ *     return this.health.isHealthy('concordat')
+ *   }
+ * }
  */
 export class ConcordatHealth {
   readonly #concordat: Concordat

@@ -37,7 +37,12 @@ const OPTIONS = Symbol('concordat.options')
  * down (`app.enableShutdownHooks()`).
  *
  * @example
- * \@Module({ imports: [ConcordatModule.forRoot({ coordinators, participants: { flights, hotels } })] })
+ * import { Module } from '@nestjs/common'
+ * import { ConcordatModule } from 'concordat/nestjs'
+ *
+ * const options = { decideIn: flights, resources: [flights, hotels], participants: { flights, hotels } }
+ *
+ * \@Module({ imports: [ConcordatModule.forRoot(options)] })
  * export class AppModule {}
  */
 export class ConcordatModule implements OnApplicationShutdown {
@@ -85,7 +90,15 @@ Inject(Concordat)(ConcordatModule, undefined, 0)
  * Injects a participant of `ConcordatModule`.
  *
  * @example
- * constructor(@InjectParticipant('flights') private readonly flights: Flights) {}
+ * import { Injectable } from '@nestjs/common'
+ * import { InjectParticipant } from 'concordat/nestjs'
+ * import type { PostgresDatabase } from 'concordat/postgres'
+ * import type pg from 'pg'
+ *
+ * \@Injectable()
+ * export class Seats {
+ *   constructor(@InjectParticipant('flights') private readonly flights: PostgresDatabase<pg.Pool>) {}
+ * }
  */
 export function InjectParticipant(name: string): ReturnType<typeof Inject> {
   return Inject(participantToken(name))

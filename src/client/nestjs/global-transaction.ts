@@ -20,8 +20,17 @@ const CONCORDAT = Symbol('concordat')
  * belong to that transaction. When the method throws, everything is rolled back.
  *
  * @example
- * \@GlobalTransaction({ timeoutMs: 5_000 })
- * async book(seat: number): Promise<void> { … }
+ * import { Injectable } from '@nestjs/common'
+ * import { GlobalTransaction } from 'concordat/nestjs'
+ *
+ * \@Injectable()
+ * export class Trips {
+ *   \@GlobalTransaction({ timeoutMs: 5_000 })
+ *   async book(guest: string): Promise<void> {
+ *     await flights.query('insert into seats values ($1, $2)', [7, guest])
+ *     await hotels.query('insert into nights values (?, ?)', [101, guest])
+ *   }
+ * }
  */
 export function GlobalTransaction({
   propagation = 'required',

@@ -29,8 +29,10 @@ export interface InstrumentOptions {
  *
  * @returns a function that turns the instrumentation off
  * @example
- * sdk.start()
- * instrument()
+ * import { instrument } from 'concordat/otel'
+ *
+ * // After the OpenTelemetry SDK has started:
+ * const stop = instrument()
  */
 export function instrument({ tracerProvider = trace, meterProvider = metrics }: InstrumentOptions = {}): () => void {
   const tracer = tracerProvider.getTracer('concordat')

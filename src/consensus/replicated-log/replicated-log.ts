@@ -38,7 +38,21 @@ export interface CallOptions {
  * all of them.
  *
  * @example
- * const log = await ReplicatedLog.open({ node: 1, members, data: './data-1', machine })
+ * import { ReplicatedLog } from 'concordat/raft'
+ *
+ * let count = 0
+ * const log = await ReplicatedLog.open({
+ *   node: 1,
+ *   members: { 1: '127.0.0.1:7601', 2: '127.0.0.1:7602', 3: '127.0.0.1:7603' },
+ *   data: './data-1',
+ *   machine: {
+ *     apply: (command: { add: number }) => (count += command.add),
+ *     snapshot: () => count,
+ *     restore: (state: number) => {
+ *       count = state
+ *     },
+ *   },
+ * })
  * const sum = await log.propose({ add: 1 })
  */
 export class ReplicatedLog<Command, Result> {

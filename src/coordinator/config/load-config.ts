@@ -15,6 +15,10 @@ const FILE_BYTES_MAX = 4 * 1024 * 1024
  *
  * @param file undefined if flags set every key
  * @throws ConfigError that lists every problem, not only the first
+ * @example
+ * import { loadConfig } from 'concordat/server'
+ *
+ * const config = loadConfig('concordat.yaml')
  */
 export function loadConfig(
   file: string | undefined,

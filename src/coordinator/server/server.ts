@@ -81,8 +81,11 @@ const HAND_OVER_MS = 1_000
  * peers and clients.
  *
  * @example
+ * import { CoordinatorServer, loadConfig } from 'concordat/server'
+ * import { pino } from 'pino'
+ *
  * const server = await CoordinatorServer.start(loadConfig('concordat.yaml'), pino())
- * await server.stop()
+ * process.once('SIGTERM', () => void server.stop())
  */
 export class CoordinatorServer {
   /** Resolves with a fatal error. The process must then exit. */

@@ -32,7 +32,12 @@ export interface MongodbDatabase<Session> extends Resource<Session, 'mongodb'> {
    * The options that make an operation part of the surrounding transaction: `{ session }` within `transaction()`, and `{}` outside.
    *
    * @example
-   * await collection.insertOne({ guest: 'Ann' }, await orders.sessionOptions())
+   * import { mongodb } from 'concordat/mongodb'
+   * import { MongoClient } from 'mongodb'
+   *
+   * const client = new MongoClient(process.env.ORDERS_URL!, { monitorCommands: true })
+   * const orders = mongodb(client, { name: 'orders' })
+   * await client.db().collection('orders').insertOne({ guest: 'Ann' }, await orders.sessionOptions())
    */
   sessionOptions(): Promise<{ session?: Session }>
 }
@@ -45,12 +50,16 @@ const checkOptions = option.object({ name: option.participantName } satisfies op
  * @param client a `MongoClient` with `monitorCommands: true`; the application stays its owner and closes it
  * @throws DriverMissingError when `client` is of another kind, or does not monitor commands
  * @example
- * const client = new MongoClient(url, { monitorCommands: true })
+ * import { Concordat } from 'concordat'
+ * import { mongodb } from 'concordat/mongodb'
+ * import { MongoClient } from 'mongodb'
+ *
+ * const client = new MongoClient(process.env.ORDERS_URL!, { monitorCommands: true })
  * const orders = mongodb(client, { name: 'orders' })
- * const concordat = new Concordat({ decideIn: orders, resources: [payments], create: true })
+ * const concordat = new Concordat({ decideIn: orders, resources: [flights], create: true })
  * await concordat.transaction(async (tx) => {
  *   await client.db().collection('orders').insertOne({ guest: 'Ann' }, { session: await tx.enlist(orders) })
- *   await payments.query('insert into charges (guest) values ($1)', ['Ann'])
+ *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
  * })
  */
 export function mongodb<Session extends MongoSessionShape>(

@@ -12,6 +12,12 @@ const CONNECT_MS_MAX = 5_000
  * operators. Connects lazily. `inDoubt.close()` closes the pool.
  *
  * @throws DriverMissingError when mysql2 is not installed
+ * @example
+ * import { mysqlFromUrl } from 'concordat/mysql'
+ *
+ * const hotels = await mysqlFromUrl(process.env.HOTELS_URL!, { name: 'hotels' })
+ * // When the process no longer needs the database:
+ * await hotels.inDoubt.close()
  */
 export async function mysqlFromUrl(url: string, options: MysqlOptions): Promise<Resource<unknown>> {
   const loaded = await import(/* webpackIgnore: true */ 'mysql2').catch((cause: unknown) => {

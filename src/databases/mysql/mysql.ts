@@ -113,8 +113,12 @@ export type MysqlDatabase<Pool> = Resource<MysqlSession<Pool>> & {
  *
  * @throws DriverMissingError when `pool` is not a mysql2 pool
  * @example
- * const hotels = mysql(mysql2.createPool({ uri }), { name: 'hotels' })
- * await concordat.transaction(() => hotels.query('delete from nights')) // in the transaction; elsewhere ordinary
+ * import { mysql } from 'concordat/mysql'
+ * import mysql2 from 'mysql2/promise'
+ *
+ * const hotels = mysql(mysql2.createPool(process.env.HOTELS_URL!), { name: 'hotels' })
+ * await hotels.query('select 1') // an ordinary query
+ * await concordat.transaction(() => hotels.query('delete from nights')) // part of the transaction
  */
 export function mysql<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): MysqlDatabase<Pool>
 /**
@@ -122,6 +126,11 @@ export function mysql<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions)
  * the surrounding transaction.
  *
  * @example
+ * import { mysql } from 'concordat/mysql'
+ * import { DataTypes, Sequelize } from 'sequelize'
+ *
+ * const sequelize = new Sequelize(process.env.HOTELS_URL!)
+ * const Night = sequelize.define('night', { guest: DataTypes.TEXT })
  * const hotels = mysql(sequelize, { name: 'hotels' })
  * await concordat.transaction(() => Night.create({ guest: 'Ann' }))
  */

@@ -17,6 +17,12 @@ const CONNECT_MS_MAX = 5_000
  * Uses the driver `pg` or `postgres`, whichever is installed. `inDoubt.close()` closes the pool.
  *
  * @throws DriverMissingError when neither driver is installed
+ * @example
+ * import { postgresFromUrl } from 'concordat/postgres'
+ *
+ * const flights = await postgresFromUrl(process.env.FLIGHTS_URL!, { name: 'flights' })
+ * // When the process no longer needs the database:
+ * await flights.inDoubt.close()
  */
 export async function postgresFromUrl(url: string, options: PostgresOptions): Promise<Resource<unknown>> {
   const { driver, close } = await openPool(url)

@@ -128,15 +128,23 @@ export type PostgresDatabase<Pool> = Resource<PostgresSession<Pool>> & {
  * @param pool a `pg` Pool or a postgres.js `sql` function; the application stays its owner and closes it
  * @throws DriverMissingError when `pool` is of another kind
  * @example
- * const flights = postgres(new pg.Pool({ connectionString }), { name: 'flights' })
- * await flights.query('select 1')                                     // ordinary
- * await concordat.transaction(() => flights.query('delete from seats')) // in the transaction
+ * import { postgres } from 'concordat/postgres'
+ * import pg from 'pg'
+ *
+ * const flights = postgres(new pg.Pool({ connectionString: process.env.FLIGHTS_URL }), { name: 'flights' })
+ * await flights.query('select 1') // an ordinary query
+ * await concordat.transaction(() => flights.query('delete from seats')) // part of the transaction
  */
 export function postgres<Pool extends PostgresPool>(pool: Pool, options: PostgresOptions): PostgresDatabase<Pool>
 /**
  * The PostgreSQL database of a Sequelize 6 instance as a participant. From now on, the instance works in the surrounding transaction.
  *
  * @example
+ * import { postgres } from 'concordat/postgres'
+ * import { DataTypes, Sequelize } from 'sequelize'
+ *
+ * const sequelize = new Sequelize(process.env.FLIGHTS_URL!)
+ * const Seat = sequelize.define('seat', { guest: DataTypes.TEXT })
  * const flights = postgres(sequelize, { name: 'flights' })
  * await concordat.transaction(() => Seat.create({ guest: 'Ann' }))
  */

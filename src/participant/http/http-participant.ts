@@ -77,8 +77,14 @@ export class HttpParticipant<Sql = undefined> extends ServiceInstance<Sql> {
    * URLs.
    *
    * @example
-   * await payments.work(ticket, ({ gid }) => setAside(gid, amount))
-   * response.writeHead(200, await payments.vote(ticket)).end()
+   * import type { ServerResponse } from 'node:http'
+   * import type { HttpParticipant } from 'concordat/http'
+   * import { reserve } from './payments.js'
+   *
+   * async function charge(payments: HttpParticipant, ticket: string, response: ServerResponse): Promise<void> {
+   *   await payments.work(ticket, ({ gid }) => reserve(gid))
+   *   response.writeHead(200, await payments.vote(ticket)).end()
+   * }
    */
   async vote(ticket: string | BranchTicket): Promise<Record<string, string>> {
     return this.#handler.voteEarly(typeof ticket === 'string' ? parseBranchTicket(ticket) : ticket)
@@ -119,10 +125,20 @@ export class HttpParticipant<Sql = undefined> extends ServiceInstance<Sql> {
  * @throws InvalidOptionsError; WalLockedError while another process uses the journal; WalIdentityError if it belongs to
  * another cluster; JournalUnusableError if its tables are missing; other errors of the journal
  * @example
+ * import { httpParticipant } from 'concordat/http'
+ * import express from 'express'
+ * import { book, release, reserve } from './payments.js'
+ *
  * const payments = await httpParticipant({
- *   name: 'payments', clusterId: 'trips', journal: './payments-journal', credentials: { secret: process.env.SECRET ?? '' },
- *   prepare: ({ gid }) => reserve(gid), commit: ({ gid }) => book(gid), abort: ({ gid }) => release(gid),
+ *   name: 'payments',
+ *   clusterId: 'trips',
+ *   journal: './payments-journal',
+ *   credentials: { secret: process.env.CONCORDAT_SECRET! },
+ *   prepare: ({ gid }) => reserve(gid),
+ *   commit: ({ gid }) => book(gid),
+ *   abort: ({ gid }) => release(gid),
  * })
+ * const app = express()
  * app.use('/concordat', payments.express())
  */
 export function httpParticipant<Sql = undefined>(

@@ -158,14 +158,17 @@ const CLOSE_POLL_MS = 20
  * @param seams only for the simulator
  * @throws InvalidOptionsError, MalformedIdError
  * @example
- * const stock = postgres(pool, { name: 'stock' })
- * const joins = await joining({ coordinators: ['10.0.0.1:7400'], clusterId: 'trips', resources: [stock] })
+ * import { joining } from 'concordat/joining'
+ * import express from 'express'
+ *
+ * const joins = await joining({ coordinators: ['10.0.0.1:7400'], clusterId: 'trips', resources: [flights] })
+ * const app = express()
  * app.use(joins.express())
- * app.post('/reserve', async (request, response) => {
- *   const db = await joins.transaction(request).enlist(stock)
- *   const { rowCount } = await db.query('update items set free = free - 1 where id = $1 and free > 0', [request.body.id])
+ * app.post('/seats/:id', async (request, response) => {
+ *   // This query is part of the caller's transaction.
+ *   const { rowCount } = await flights.query('update seats set taken = true where id = $1 and not taken', [request.params.id])
  *   // An error status aborts the caller's transaction.
- *   response.status(rowCount === 1 ? 200 : 409).json({ reserved: rowCount === 1 })
+ *   response.sendStatus(rowCount === 1 ? 200 : 409)
  * })
  */
 export function joining(options: JoiningOptions, seams: Partial<ParticipantSeams> = {}): Promise<Joining> {

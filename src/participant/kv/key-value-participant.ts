@@ -233,10 +233,16 @@ export class KeyValueParticipant {
  * @throws InvalidOptionsError, KvInvalidError; KvNameChangedError, WalIdentityError if the data belongs to another
  * participant or cluster; WalLockedError while another process uses it; other errors of log, data or port
  * @example
+ * import { keyValueParticipant } from 'concordat/participant'
+ *
  * const accounts = await keyValueParticipant({
- *   name: 'accounts', coordinators: ['10.0.0.1:7400'], clusterId: 'trips', data: './accounts', listen: '127.0.0.1:7500',
+ *   name: 'accounts',
+ *   coordinators: ['10.0.0.1:7400'],
+ *   clusterId: 'trips',
+ *   data: './accounts',
+ *   listen: '127.0.0.1:7500',
  * })
- * await concordat.transaction(async (tx) => (await tx.enlist(accounts.store)).add('account/ada', -40))
+ * await concordat.transaction(() => accounts.store.add('account/ann', -40))
  */
 export function keyValueParticipant(
   options: KeyValueParticipantOptions,

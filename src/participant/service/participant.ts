@@ -41,9 +41,17 @@ export class Participant<Sql = undefined> extends ServiceInstance<Sql> {
  * @throws InvalidOptionsError; WalLockedError while another process uses the journal; WalIdentityError if it belongs to
  * another cluster; JournalUnusableError if its tables are missing; other errors of the journal
  * @example
+ * import { participant } from 'concordat/participant'
+ * import { book, release, reserve } from './payments.js'
+ *
  * const payments = await participant({
- *   name: 'payments', coordinators: ['10.0.0.1:7400'], clusterId: 'trips', journal: './payments-journal',
- *   prepare: ({ gid }) => reserve(gid), commit: ({ gid }) => book(gid), abort: ({ gid }) => release(gid),
+ *   name: 'payments',
+ *   coordinators: ['10.0.0.1:7400'],
+ *   clusterId: 'trips',
+ *   journal: './payments-journal',
+ *   prepare: ({ gid }) => reserve(gid),
+ *   commit: ({ gid }) => book(gid),
+ *   abort: ({ gid }) => release(gid),
  * })
  */
 export function participant<Sql = undefined>(

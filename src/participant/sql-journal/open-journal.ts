@@ -53,8 +53,25 @@ const MS_MAX = 2 ** 31 - 1
  * @param pool a `pg` Pool or a postgres.js `sql` function; close it after the participant
  * @throws InvalidOptionsError, DriverMissingError
  * @example
- * const journal = postgresJournal(pool)
- * await participant({ name: 'payments', …, journal, commit: ({ gid }, sql) => sql.query('update …', [gid]), … })
+ * import { participant, postgresJournal } from 'concordat/participant'
+ * import pg from 'pg'
+ *
+ * const payments = await participant({
+ *   name: 'payments',
+ *   coordinators: ['10.0.0.1:7400'],
+ *   clusterId: 'trips',
+ *   journal: postgresJournal(new pg.Pool({ connectionString: process.env.PAYMENTS_URL })),
+ *   async prepare({ gid }, sql) {
+ *     const { rowCount } = await sql.query('select from holds where gid = $1', [gid])
+ *     if (rowCount === 0) throw new Error('there is no hold for this branch')
+ *   },
+ *   async commit({ gid }, sql) {
+ *     await sql.query('update holds set booked = true where gid = $1', [gid])
+ *   },
+ *   async abort({ gid }, sql) {
+ *     await sql.query('delete from holds where gid = $1 and not booked', [gid])
+ *   },
+ * })
  */
 export function postgresJournal<Pool extends PostgresPool>(
   pool: Pool,
@@ -71,7 +88,11 @@ export function postgresJournal<Pool extends PostgresPool>(
  * @param pool a mysql2 pool, with promises or callbacks; close it after the participant
  * @throws InvalidOptionsError, DriverMissingError
  * @example
- * const journal = mysqlJournal(mysql2.createPool({ uri }))
+ * import { mysqlJournal } from 'concordat/participant'
+ * import mysql2 from 'mysql2/promise'
+ *
+ * // Pass it as the option `journal` to participant() or httpParticipant().
+ * const journal = mysqlJournal(mysql2.createPool(process.env.PAYMENTS_URL!))
  */
 export function mysqlJournal<Pool extends MysqlPool>(
   pool: Pool,

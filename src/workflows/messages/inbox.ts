@@ -43,8 +43,13 @@ const ATTEMPTS = 5
  *
  * @throws InvalidOptionsError, MessageValueError
  * @example
- * const billing = inbox(concordat, { database: invoices, name: 'billing', create: true })
- * await billing.once(message.id, () => bill(JSON.parse(message.body)))
+ * import { inbox } from 'concordat/messages'
+ *
+ * const bookings = inbox(concordat, { database: flights, name: 'bookings', create: true })
+ *
+ * async function onMessage(id: string, seat: number, guest: string): Promise<void> {
+ *   await bookings.once(id, () => flights.query('insert into seats values ($1, $2)', [seat, guest]))
+ * }
  */
 export function inbox(concordat: Concordat, options: InboxOptions): Inbox {
   checkConcordat(concordat)

@@ -25,11 +25,14 @@ export interface ListMessagesOptions {
  *
  * @throws InvalidOptionsError
  * @example
- * const events = outbox(concordat, { database: flights, create: true, publish: (messages) => giveToBroker(messages) })
+ * import { outbox } from 'concordat/messages'
+ * import { sendToBroker } from './broker.js'
+ *
+ * const events = outbox(concordat, { database: flights, create: true, publish: (messages) => sendToBroker(messages) })
  * await events.start()
  * await concordat.transaction(async () => {
- *   await takeSeat(trip)
- *   await events.send({ topic: 'trips', key: trip.guest, value: trip })
+ *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
+ *   await events.send({ topic: 'seats', key: 'Ann', value: { seat: 7 } })
  * })
  */
 export function outbox(concordat: Concordat, options: OutboxOptions): Outbox {

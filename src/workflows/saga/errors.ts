@@ -3,6 +3,14 @@ import { ConcordatError, InvalidOptionsError } from '../../base/index.ts'
 /**
  * A permanent failure: the seat is taken, the card was declined. Throw it in a step. The saga then compensates, unless
  * its function catches the error. Any other error counts as transient, and the step is retried.
+ *
+ * @example
+ * import { Refused } from 'concordat/saga'
+ *
+ * async function takeSeat(seat: number, guest: string): Promise<void> {
+ *   const { rowCount } = await flights.query('insert into seats values ($1, $2) on conflict do nothing', [seat, guest])
+ *   if (rowCount === 0) throw new Refused(`seat ${seat} is taken`)
+ * }
  */
 export class Refused extends ConcordatError {
   readonly code = 'SAGA_REFUSED'

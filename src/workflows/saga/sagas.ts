@@ -14,7 +14,7 @@ import { checkConcordat, listLimit, type Retention, retentionOption } from '../s
 import { checkSagaOptions } from './argument-checks.ts'
 import { assertNotInCheckMode, checkMode } from './code-changes/check-mode.ts'
 import { checkSagas, type SagaCheck } from './code-changes/saga-check.ts'
-import { SagaDefinedError } from './errors.ts'
+import { Refused, SagaDefinedError } from './errors.ts'
 import { sagaRetention } from './journal/clean-up.ts'
 import type { SagaCount } from './journal/operations.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
@@ -70,17 +70,31 @@ const CLOSE_MS = 10_000
  *
  * @throws InvalidOptionsError
  * @example
+ * import { sagas } from 'concordat/saga'
+ * import { charge, refund } from './payments.js'
+ *
  * const trips = sagas(concordat, { journal: flights, create: true })
- * const bookTrip = trips.define('book-trip', async (saga, trip: { who: string }) => {
- *   await saga.step('seat', () => takeSeat(trip), { compensate: () => freeSeat(trip) })
- *   return await saga.call('pay', ({ key }) => charge(trip, key), { compensate: (_, { key }) => refund(key) })
+ * const bookTrip = trips.define('book-trip', async (saga, { guest, seat }: { guest: string; seat: number }) => {
+ *   const takeSeat = async () => void (await flights.query('insert into seats values ($1, $2)', [seat, guest]))
+ *   await saga.step('seat', takeSeat, { compensate: () => flights.query('delete from seats where id = $1', [seat]) })
+ *   await saga.call('pay', ({ key }) => charge(guest, key), { compensate: (_, { key }) => refund(key) })
  * })
  * await trips.start()
- * await bookTrip.run('trip-4711', { who: 'Ann' })
+ * await bookTrip.run('trip-4711', { guest: 'Ann', seat: 7 })
  */
 export function sagas(concordat: Concordat, options: SagasOptions): Sagas {
   checkConcordat(concordat)
   return new Sagas(concordat, options)
+}
+
+/** The journal stores errors with the names of their classes, and a minifier chooses different names in each build. */
+function warnIfMinified(logger: Logger): void {
+  if (Refused.name.includes('Refused')) return
+  logger.warn(
+    {},
+    'a minifier has renamed the classes of this program, so `instanceof` in a saga can be wrong for a stored error. ' +
+      'Keep class names, as described in docs/operating/install.md',
+  )
 }
 
 /** @internal Dependencies that tests replace. */
@@ -113,6 +127,7 @@ export class Sagas {
   constructor(concordat: Concordat, options: SagasOptions, seams: SagaSeams = {}) {
     const { clock = systemClock, random = Math.random, onPoint, onTaken } = seams
     const { journal, table, concurrency, retentionMs, logger } = checkOptions(options)
+    warnIfMinified(logger)
     checkMode()?.made.push(this)
     this.#concordat = concordat
     this.#options = options

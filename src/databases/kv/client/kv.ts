@@ -43,12 +43,15 @@ const checkOptions = option.object({
  * @param seams only for the simulator
  * @throws KvInvalidError for a wrong option
  * @example
+ * import { kv } from 'concordat/kv'
+ *
  * const accounts = kv({ name: 'accounts', address: '10.0.0.5:7500' })
  * await concordat.transaction(async () => {
- *   await accounts.add('account/ada', -40) // in the transaction
- *   await flights.query('insert into seats values ($1)', ['ada'])
+ *   await accounts.add('account/ann', -40)
+ *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
  * })
- * await accounts.get('account/ada') // its own transaction
+ * // Outside a transaction, each call commits by itself.
+ * const balance = await accounts.get('account/ann')
  */
 export function kv(options: KvClientOptions, seams: KvClientSeams = {}): KeyValueStore {
   const { name, address, tls, clusterId, timeoutMs } = checked(options)

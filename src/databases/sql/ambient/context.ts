@@ -68,7 +68,12 @@ export function calledWithin<T>(transaction: AmbientTransaction, work: () => T):
  * surrounding transaction is rolled back. For example for an audit log.
  * @returns what `work` returns; a query that is only sent when it is awaited (Knex, Drizzle, postgres.js) is sent here
  * @example
- * await outside(() => flights.query('insert into audit (what) values ($1)', ['tried']))
+ * import { outside } from 'concordat'
+ *
+ * await concordat.transaction(async () => {
+ *   await outside(() => flights.query('insert into audit (event) values ($1)', ['booking attempted']))
+ *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
+ * })
  */
 export function outside<T>(work: () => T | PromiseLike<T>): Promise<T> {
   const txid = surroundingTxid() ?? ambientTransaction()?.txid

@@ -57,10 +57,18 @@ const LATE_MS = 2_000
  * @returns the number of runs
  * @throws Error that describes the crash, if `check` throws or the saga does not end
  * @example
- * test('a trip is booked whole or not at all', () =>
- *   everyCrash(bookTrip, (run) => ({ who: 'Ann', seat: run }), async ({ input, end }) => {
- *     expect(await isTaken(input.seat)).toBe(end === 'done')
- *   }))
+ * import assert from 'node:assert/strict'
+ * import { everyCrash } from 'concordat/testing'
+ * import { bookTrip } from './trips.js'
+ *
+ * await everyCrash(
+ *   bookTrip,
+ *   (run) => ({ guest: 'Ann', seat: run }),
+ *   async ({ input, end }) => {
+ *     const { rowCount } = await flights.query('select from seats where id = $1', [input.seat])
+ *     assert.equal(rowCount, end === 'done' ? 1 : 0)
+ *   },
+ * )
  */
 export function everyCrash<Input>(
   saga: SagaDefinition<Input, unknown>,
