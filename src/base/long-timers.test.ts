@@ -30,3 +30,11 @@ test('fake timers of an application’s tests run a long timeout', () => {
   vi.advanceTimersByTime(5_000)
   expect(task).toHaveBeenCalledOnce()
 })
+
+test('fake timers that were installed before the import get no sweep either, because a test may clear it', async () => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const copy = './long-timers.ts?after-fake-timers'
+  const { LongTimer } = await import(copy)
+  expect(LongTimer.suits(5_000)).toBe(false)
+})

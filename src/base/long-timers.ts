@@ -5,6 +5,9 @@ const SWEEP_MS = 500
 
 const original = setTimeout
 
+/** The fake timers of Jest, Vitest and Sinon may be installed before this module loads. They have the property `clock`. */
+const isReal = !('clock' in original)
+
 /** The sweep belongs to no caller, so it must not retain the async context of the first one. */
 const module = new AsyncResource('LongTimers')
 
@@ -24,7 +27,7 @@ export class LongTimer {
 
   /** False for short delays, and while a test has replaced `setTimeout`: it might never run the sweep. */
   static suits(delayMs: number): boolean {
-    return delayMs >= 2 * SWEEP_MS && setTimeout === original
+    return delayMs >= 2 * SWEEP_MS && isReal && setTimeout === original
   }
 
   /** @param delayMs within the range of `setTimeout` */
