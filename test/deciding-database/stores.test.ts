@@ -12,7 +12,7 @@ afterAll(() => servers.close())
 type Settings = Readonly<Record<string, string>>
 
 const POSTGRES: Settings = {
-  search_path: 'nowhere,"Odd.Schema"',
+  search_path: 'nowhere,"Odd.Schema$1"',
   default_transaction_isolation: 'serializable',
   synchronous_commit: 'off',
   standard_conforming_strings: 'off',
@@ -71,7 +71,7 @@ for (const driver of DRIVERS) {
         const url = await servers.database(driver, await servers.deciding(driver))
         if (!isPostgres) return url
         const { query } = connect(driver, url, 'admin')
-        await query('CREATE SCHEMA "Odd.Schema"')
+        await query('CREATE SCHEMA "Odd.Schema$1"')
         for (const [name, value] of Object.entries(settings))
           await query(`ALTER DATABASE ${new URL(url).pathname.slice(1)} SET ${name} = ${value}`)
         return url

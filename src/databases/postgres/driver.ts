@@ -50,10 +50,15 @@ export interface PostgresDriver<Client> {
   acquire(): Promise<DriverSession<Client>>
 }
 
+/** The name of a schema may contain `$1`. */
+const QUOTED_OR_PARAMETER = /'[^']*'|"[^"]*"|\$(\d)/g
+
 /** The statements with their values as literals, for `Run`. */
 export function asOneString(statements: readonly OwnStatement[]): string {
   const inlined = ({ text, values }: OwnStatement): string =>
-    values === undefined ? text : text.replace(/\$(\d)/g, (_, number) => literal(values[number - 1]))
+    values === undefined
+      ? text
+      : text.replace(QUOTED_OR_PARAMETER, (quoted, number) => (number ? literal(values[number - 1]) : quoted))
   return statements.map(inlined).join('; ')
 }
 
