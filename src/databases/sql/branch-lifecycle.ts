@@ -290,8 +290,13 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
       const voted = (vote: PrepareResult): void => {
         // If PREPARE was abandoned meanwhile, its session was closed and `#held` is a different one.
         if (this.#held === held && vote.kind === 'abort') return void this.#aborted(vote.cause).then(first(answered))
-        if (this.#held === held && (vote.kind === 'readOnly' || this.#phaseTwo !== undefined)) this.#release()
-        first(answered)(vote)
+        try {
+          if (this.#held === held && (vote.kind === 'readOnly' || this.#phaseTwo !== undefined)) this.#release()
+          first(answered)(vote)
+        } catch (error) {
+          // A pool calls the application's listeners when it takes a session back.
+          first(failed)(error)
+        }
       }
       this.#prepareIn(held).then(voted, first(failed))
     })
@@ -410,8 +415,12 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
           this.#finished = verb
           if (this.#vote?.kind === 'commit') this.#slots?.decrement()
         }
-        if (result.kind !== 'busy' || !this.#steps.keepsSessionForRetry) this.#release()
-        resolve(result)
+        try {
+          if (result.kind !== 'busy' || !this.#steps.keepsSessionForRetry) this.#release()
+          resolve(result)
+        } catch (error) {
+          failed(error)
+        }
       }
       const send = (held: Session): void => {
         this.#held = held
