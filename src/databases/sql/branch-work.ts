@@ -71,6 +71,8 @@ export class BranchWork {
   errors = 0
   /** The number of partial and full rollbacks. */
   rollbacks = 0
+  /** Whether `pg` was given a cursor, a stream or a query object. */
+  hasStreamed = false
 
   constructor(rules: StatementRules) {
     this.#rules = rules

@@ -22,7 +22,9 @@ export function pgDriver<Client>(pool: PgPoolShape): PostgresDriver<Client> {
  */
 function acquire<Client>(pool: PgPoolShape): Promise<PgSession<Client>> {
   return new Promise((resolve, reject) => {
-    pool.connect((error, client) => (client === undefined ? reject(error) : resolve(new PgSession<Client>(client))))
+    pool.connect((error, client) =>
+      client === undefined ? reject(error) : resolve(new PgSession<Client>(client, pool)),
+    )
   })
 }
 
@@ -32,12 +34,14 @@ function acquire<Client>(pool: PgPoolShape): Promise<PgSession<Client>> {
  */
 class PgSession<Client> implements DriverSession<Client> {
   readonly #client: PgClientShape
+  readonly #pool: PgPoolShape
   readonly #onError: (error: Error) => void
   #lost: Error | undefined
   #queue: StatementQueue | undefined
 
-  constructor(client: PgClientShape) {
+  constructor(client: PgClientShape, pool: PgPoolShape) {
     this.#client = client
+    this.#pool = pool
     // A checked-out client has no other listener: without one, a lost connection would end the process.
     this.#onError = (error) => {
       this.#lost ??= error
@@ -54,7 +58,9 @@ class PgSession<Client> implements DriverSession<Client> {
   }
 
   get pipeline(): PgPipeline | undefined {
-    return this.#lost === undefined ? PgPipeline.of(this.#client) : undefined
+    // P1: nothing waits for a stream, and a wrapper of `query` may still hold it. A PREPARE that overtook it would leave it to commit by itself.
+    if (this.#lost !== undefined || this.#queue?.work.hasStreamed === true) return undefined
+    return PgPipeline.of(this.#client, this.#pool)
   }
 
   guarded(queue: StatementQueue): Client {

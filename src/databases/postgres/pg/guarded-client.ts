@@ -116,6 +116,7 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
       queue.work.poison(error)
       handleError(error, connection)
     }
+    queue.work.hasStreamed = true
     client.query(config)
     isSent = true
   }

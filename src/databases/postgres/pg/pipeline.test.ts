@@ -1,3 +1,5 @@
+import { once } from 'node:events'
+import { setTimeout } from 'node:timers/promises'
 import pg from 'pg'
 import Cursor from 'pg-cursor'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
@@ -153,4 +155,66 @@ test('a branch without statements sends nothing, and the driver knows that a com
   await branch.session.query(INSERT, ['one phase'])
   await branch.commitOnePhase()
   expect([client.getTransactionStatus(), await count('one phase')]).toEqual(['I', 1])
+})
+
+test('a pool whose sessions keep losing their prepared statements fails only once', async () => {
+  const { pool, begin } = open()
+  let failures = 0
+  for (let round = 0; round < 6; round++) {
+    const branch = await begin()
+    await branch.session.query(INSERT, ['kept losing']).catch(() => {})
+    await branch.commitOnePhase().catch(() => failures++)
+    await pool.query(HIDDEN_DEALLOCATE)
+  }
+  expect([failures, await count('kept losing')]).toEqual([1, 5])
+})
+
+test('P1: PREPARE does not overtake a query object that a wrapper of query() delays', async () => {
+  const { pool, begin } = open()
+  let delayed: Promise<unknown> = Promise.resolve()
+  pool.on('connect', (client) => {
+    const query = client.query.bind(client) as (...args: unknown[]) => unknown
+    const delay = (...args: unknown[]) => {
+      delayed = delayed.then(() => setTimeout(5)).then(() => void query(...args))
+    }
+    Object.assign(client, { query: delay })
+  })
+  const branch = await begin()
+  const inserted = once(branch.session.query(new pg.Query(INSERT, ['overtaken'])), 'end')
+  await branch.prepare()
+  await Promise.all([inserted, branch.abort()])
+  expect(await count('overtaken')).toBe(0)
+})
+
+test('query_timeout ends the wait for PREPARE', async () => {
+  const { begin, book } = open()
+  await admin.query('CREATE TABLE once (k text UNIQUE DEFERRABLE INITIALLY DEFERRED)')
+  const rival = await admin.connect()
+  onTestFinished(() => rival.release(true))
+  await rival.query(`BEGIN; INSERT INTO once VALUES ('taken')`)
+  const branch = await begin()
+  await branch.session.query('INSERT INTO once VALUES ($1)', ['taken'])
+  // Only now, so that it can't end an earlier statement on a busy machine.
+  const { connectionParameters } = branch.session as unknown as { connectionParameters: object }
+  Object.assign(connectionParameters, { query_timeout: 50 })
+  expect(await branch.prepare()).toMatchObject({ kind: 'unknown', cause: { message: 'Query read timeout' } })
+  await book('after a timeout')
+})
+
+test.each([
+  ['PREPARE', 'SELECT $1::text'],
+  ['COMMIT PREPARED', INSERT],
+])('a listener of the pool that throws after %s leaves no call pending', async (key, text) => {
+  const pool = new pg.Pool({ connectionString: server.url() })
+  pool.on('error', () => {})
+  const branch = await postgres(pool, { name: 'shop' }).begin(newIdentity())
+  await branch.session.query(text, [key])
+  pool.once('release', (_error, client) => {
+    // The pool never gets this client back.
+    void (client as unknown as pg.Client).end()
+    throw new Error('a faulty listener')
+  })
+  const vote = await branch.prepare()
+  const ended = vote.kind === 'commit' ? await branch.commit().catch((cause) => ({ cause })) : vote
+  expect(ended).toMatchObject({ cause: { message: expect.stringContaining('a faulty listener') } })
 })

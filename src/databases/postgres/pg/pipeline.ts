@@ -1,3 +1,4 @@
+import { startTimeout, systemClock, type Timer } from '../../../base/index.ts'
 import type { OwnStatement, Pipeline, PostgresResult, Row } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
 import { valueFrom } from '../result-values.ts'
@@ -23,6 +24,8 @@ interface Batch {
   readonly resolve: (result: PostgresResult) => void
   readonly reject: (error: unknown) => void
   readonly first: OwnStatement
+  /** Enforces the client's `query_timeout`. */
+  readonly timer: Timer | undefined
   readonly rows: Row[]
   columns: readonly Column[]
   command: string | undefined
@@ -43,6 +46,9 @@ const NAME_ERRORS: ReadonlySet<string | undefined> = new Set(['26000', '42P05'])
 /** The columns of a statement are the same in all sessions, so only the first one asks for them. */
 const columnsByText = new Map<string, readonly Column[]>()
 
+/** The pools in which a session has reported one of `NAME_ERRORS`. The cause would hit their other sessions too, so none prepares any more. */
+const unreliablePools = new WeakSet<object>()
+
 const pipelines = new WeakMap<object, PgPipeline>()
 
 /**
@@ -55,26 +61,28 @@ const pipelines = new WeakMap<object, PgPipeline>()
 export class PgPipeline implements Pipeline {
   readonly #client: PgClientShape
   readonly #stream: Connection['stream']
-  /** The texts of the session's prepared statements. Undefined once they have proved unreliable. */
-  #prepared: Set<string> | undefined = new Set()
+  readonly #pool: object
+  /** The texts of the session's prepared statements. */
+  readonly #prepared = new Set<string>()
   #batch: Batch | undefined
   #prelude: Prelude | undefined
 
-  private constructor(client: PgClientShape, connection: Connection) {
+  private constructor(client: PgClientShape, connection: Connection, pool: object) {
     this.#client = client
+    this.#pool = pool
     this.#stream = connection.stream
     const { emit } = connection
     connection.emit = (event, ...args) => this.#takes(event, args[0]) || emit.call(connection, event, ...args)
   }
 
   /** Undefined for clients that work differently: pg-native, stand-ins for `pg`, and its own pipeline mode. */
-  static of(client: PgClientShape): PgPipeline | undefined {
+  static of(client: PgClientShape, pool: object): PgPipeline | undefined {
     const known = pipelines.get(client)
     if (known !== undefined) return known
     const connection = client.connection as Partial<Connection> | undefined
     if (typeof connection?.emit !== 'function' || typeof connection.stream?.cork !== 'function') return undefined
     if (typeof client.readyForQuery !== 'boolean' || client.pipeline === true) return undefined
-    const made = new PgPipeline(client, connection as Connection)
+    const made = new PgPipeline(client, connection as Connection, pool)
     pipelines.set(client, made)
     return made
   }
@@ -94,14 +102,15 @@ export class PgPipeline implements Pipeline {
     return new Promise((resolve, reject) => {
       const first = statements[0]!
       const columns = columnsByText.get(first.text)
-      const bytes = encodeStatements(statements, this.#prepared, { describes: columns === undefined, syncs: true })
-      this.#batch = { resolve, reject, first, rows: [], columns: columns ?? [], command: undefined }
+      const bytes = encodeStatements(statements, this.#reusable, { describes: columns === undefined, syncs: true })
+      const timer = this.#startQueryTimeout(reject)
+      this.#batch = { resolve, reject, first, timer, rows: [], columns: columns ?? [], command: undefined }
       this.#stream.write(bytes)
     })
   }
 
   precede<T>(statements: readonly OwnStatement[], query: () => T, ended: Prelude['ended']): T {
-    const bytes = encodeStatements(statements, this.#prepared, { describes: false, syncs: false })
+    const bytes = encodeStatements(statements, this.#reusable, { describes: false, syncs: false })
     this.#prelude = { ended, left: statements.length }
     this.#stream.cork()
     try {
@@ -112,11 +121,36 @@ export class PgPipeline implements Pipeline {
     }
   }
 
+  get #reusable(): Set<string> | undefined {
+    return unreliablePools.has(this.#pool) ? undefined : this.#prepared
+  }
+
+  /** The client applies its `query_timeout` only to its own queries. The error has the words of `pg`. */
+  #startQueryTimeout(reject: Batch['reject']): Timer | undefined {
+    const timeoutMs = Number(this.#client.connectionParameters?.query_timeout)
+    if (!(timeoutMs > 0)) return undefined
+    return startTimeout(systemClock, timeoutMs, () => {
+      reject(new Error('Query read timeout'))
+      this.#stream.destroy()
+    })
+  }
+
+  #endBatch({ timer }: Batch): void {
+    this.#batch = undefined
+    if (timer !== undefined) systemClock.cancel(timer)
+  }
+
+  #forgetPrepared(error: unknown): void {
+    // The server has skipped the later statements, so it has not prepared them.
+    this.#prepared.clear()
+    if (NAME_ERRORS.has(sqlStateOf(error))) unreliablePools.add(this.#pool)
+  }
+
   /** @returns whether the event is not for the client */
   #takes(event: string, message: unknown): boolean {
     if (this.#prelude !== undefined) return this.#takesForPrelude(this.#prelude, event, message)
     if (this.#batch !== undefined) return this.#takesForBatch(this.#batch, event, message)
-    if (event === 'commandComplete' && DEALLOCATES.test((message as { text: string }).text)) this.#prepared?.clear()
+    if (event === 'commandComplete' && DEALLOCATES.test((message as { text: string }).text)) this.#prepared.clear()
     return false
   }
 
@@ -136,6 +170,7 @@ export class PgPipeline implements Pipeline {
       case 'error':
       case 'end':
         this.#prelude = undefined
+        this.#forgetPrepared(errorOf(message))
         this.#stream.destroy()
         prelude.ended(errorOf(message))
         return false
@@ -162,18 +197,17 @@ export class PgPipeline implements Pipeline {
         batch.command = (message as { text: string }).text
         return true
       case 'errorMessage':
-        // The server has skipped the later statements, so it has not prepared them.
-        this.#prepared = this.#prepared && !NAME_ERRORS.has(sqlStateOf(message)) ? new Set() : undefined
+        this.#forgetPrepared(message)
         batch.reject(message)
         return true
       case 'readyForQuery':
-        this.#batch = undefined
+        this.#endBatch(batch)
         batch.resolve({ command: batch.command?.split(' ', 1)[0] ?? '', rows: batch.rows })
         // An idle client only notes the status of the transaction. A busy one would take this for the end of its query.
         return this.#client.readyForQuery !== true
       case 'error':
       case 'end':
-        this.#batch = undefined
+        this.#endBatch(batch)
         batch.reject(errorOf(message))
         return false
       default:

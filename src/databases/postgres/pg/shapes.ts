@@ -14,6 +14,7 @@ export interface PgClientShape {
   removeListener(event: 'error', listener: (error: Error) => void): unknown
   /** Passed to a submittable's `handleError`. */
   readonly connection?: unknown
+  readonly connectionParameters?: { readonly query_timeout?: unknown }
   /** Whether no query is in flight. */
   readonly readyForQuery?: unknown
   /** Whether it sends a query before the last one is answered. */
