@@ -9,7 +9,7 @@ export class NotLeaderError extends ConcordatError {
 
   constructor(leader: NodeId | undefined) {
     const who = leader === undefined ? 'no leader is known yet; ask again shortly' : `ask node ${leader}, the leader`
-    super(`this node does not lead, so it can't answer for the log: ${who}`)
+    super(`this node is not the leader, so it can't answer for the log: ${who}`)
     this.leader = leader
   }
 }

@@ -38,7 +38,7 @@ function notesOf(blocking: InnodbBlocking | undefined, onMariadb: boolean, waite
   const notes: string[] = []
   if (blocking === undefined)
     notes.push(
-      `what is blocked can't be seen: the coordinators' user lacks privileges; GRANT PROCESS ON *.* ${onMariadb ? 'shows' : 'and GRANT SELECT ON performance_schema.* show'} it`,
+      `what is blocked can't be seen: this database user lacks privileges; GRANT PROCESS ON *.* ${onMariadb ? 'shows' : 'and GRANT SELECT ON performance_schema.* show'} it`,
     )
   else if (onMariadb && blocking.tableCount > blocking.tables.length)
     notes.push('MariaDB names a locked table only while a session waits for it')

@@ -85,7 +85,7 @@ export async function inspectPostgres(run: Run, cluster: ClusterId | undefined):
 }
 
 const NOT_ALL_SEEN =
-  "statements of other users' sessions are hidden from the coordinators' user; GRANT pg_read_all_stats shows them"
+  "statements of other users' sessions are hidden from this database user; GRANT pg_read_all_stats shows them"
 
 /**
  * Whether this branch is the oldest obstacle to vacuum. @param oldestXids the age of the oldest prepared transaction

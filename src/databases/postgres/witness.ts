@@ -42,13 +42,13 @@ export class PostgresWitness {
    * to it
    */
   ensure(run: Run): Promise<void> {
-    return this.#ensure(run, async () => void (await run(`EXPLAIN ${this.insertion('' as Gid)}`)))
+    return this.#ensure(run, 'INSERT', async () => void (await run(`EXPLAIN ${this.insertion('' as Gid)}`)))
   }
 
   /** For coordinators, which need no INSERT privilege. */
   async check(run: Run): Promise<readonly SetupProblem[]> {
     try {
-      await this.#ensure(run, () => this.tryDeletion(run))
+      await this.#ensure(run, 'SELECT and DELETE', () => this.tryDeletion(run))
       return []
     } catch (error) {
       if (!(error instanceof ResourceMisconfiguredError)) throw error
@@ -122,13 +122,13 @@ export class PostgresWitness {
     return rows.map(({ gid }) => String(gid) as Gid)
   }
 
-  async #ensure(run: Run, tryPrivileges: () => Promise<void>): Promise<void> {
+  async #ensure(run: Run, privileges: string, tryPrivileges: () => Promise<void>): Promise<void> {
     try {
       if (!(await this.exists(run))) await this.#create(run)
       await tryPrivileges()
     } catch (refusal) {
       if (!isRefusal(refusal) || isReadOnly(refusal)) throw refusal
-      const what = `the witness table ${this.name} can't be used (${(refusal as Error).message}). Create it as a privileged user, and grant SELECT, INSERT and DELETE on it to this user; or omit the option witness.`
+      const what = `the witness table ${this.name} can't be used (${(refusal as Error).message}). As a privileged user, create it if it is missing, and grant ${privileges} on it to this user; or omit the option witness.`
       throw new ResourceMisconfiguredError(this.#resource, what, { cause: refusal })
     }
   }

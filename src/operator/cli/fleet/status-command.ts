@@ -65,7 +65,11 @@ function describeLate(name: string, { count, oldestMs }: LateDecisions): string 
 function printOrphans({ orphans = [], logId }: NodeStatus): void {
   for (const { name, count } of orphans) {
     const what = count === 1 ? '1 orphaned branch keeps its' : `${count} orphaned branches keep their`
-    printLine(red(`\n${what} locks in ${name}, and only an operator can end them. See: concordat in-doubt`))
+    printLine(
+      red(
+        `\n${what} locks in ${name}, and only an operator can end ${count === 1 ? 'it' : 'them'}. See: concordat in-doubt`,
+      ),
+    )
   }
   if (logId === null)
     printLine(

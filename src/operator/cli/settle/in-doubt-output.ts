@@ -192,7 +192,7 @@ export function printDetails(title: string, what: Blocked & Partial<Pick<InDoubt
   }
   if (what.vacuum?.isOldest === true)
     printLine(
-      `  vacuum    held back by this branch more than by anything else; ${what.vacuum.xids} transaction ids used since`,
+      `  vacuum    held back by this branch more than by anything else; transaction ids used since: ${what.vacuum.xids}`,
     )
   for (const { id, user, client, waitMs, waitsFor, behind, statement } of what.sessions) {
     const who = [user, client].filter((each) => each !== undefined).join('@')
