@@ -42,7 +42,16 @@ interface Line {
 }
 
 function reportOf(lines: readonly Line[]): Report {
-  const head = ['round', 'all in sync, per second', 'p99', 'follower down, per second', 'catching up, per second', 'p99', 'catching up / in sync', 'time to catch up']
+  const head = [
+    'round',
+    'all in sync, per second',
+    'p99',
+    'follower down, per second',
+    'catching up, per second',
+    'p99',
+    'catching up / in sync',
+    'time to catch up',
+  ]
   const rows = lines.map(({ inStep, alone, meanwhile, tookMs }, index) => [
     String(index + 1),
     count(inStep.perSecond),

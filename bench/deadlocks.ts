@@ -72,7 +72,17 @@ async function openRows(sql: postgresJs.Sql): Promise<void> {
 }
 
 function reportOf(lines: readonly Line[], broken: Rate): Report {
-  const head = ['workload', 'detection on, per second', 'p50', 'p99', 'detection off, per second', 'p50', 'p99', 'throughput, on / off', 'CPU time, on / off']
+  const head = [
+    'workload',
+    'detection on, per second',
+    'p50',
+    'p99',
+    'detection off, per second',
+    'p50',
+    'p99',
+    'throughput, on / off',
+    'CPU time, on / off',
+  ]
   const rows = lines.map(({ waiting, on, off, throughput, cpu }) => [
     nameOf(waiting),
     ...[on, off].flatMap(cells),

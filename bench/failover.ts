@@ -27,9 +27,7 @@ export async function benchFailover(run: Run): Promise<Report> {
   return report(
     { electionTimeoutMs: ELECTION_TIMEOUT_MS, ...figures, outages },
     table(['kills', 'p50', 'p90', 'p99', 'max'], [[String(kills), ...[p50Ms, p90Ms, p99Ms, maxMs].map(cell)]]),
-    [
-      `The figures in parentheses are multiples of the election timeout (${ELECTION_TIMEOUT_MS} ms).`,
-    ],
+    [`The figures in parentheses are multiples of the election timeout (${ELECTION_TIMEOUT_MS} ms).`],
   )
 }
 

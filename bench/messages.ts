@@ -99,13 +99,14 @@ function reportOf(speed: Speed, { sagasMs, outboxMs }: Takeovers): Report {
     [`ten messages per transaction (\`sendAll\`), ${CALLERS} callers`, ...countCells(streamedInTens)],
   ]
   const takeover = (what: string, { count, p50Ms, p99Ms }: Spread) => [what, String(count), ms(p50Ms), ms(p99Ms)]
-  const takeovers = [takeover('a saga resumes', spread(sagasMs)), takeover('the next message is published', spread(outboxMs))]
+  const takeovers = [
+    takeover('a saga resumes', spread(sagasMs)),
+    takeover('the next message is published', spread(outboxMs)),
+  ]
   return report(
     { ...speed, sagasMs, outboxMs },
     table(['outbox workload', 'messages per second', '95% confidence interval'], rows),
-    [
-      `Latency from commit to broker, one message at a time: p50 ${ms(singleMs.value)}.`,
-    ],
+    [`Latency from commit to broker, one message at a time: p50 ${ms(singleMs.value)}.`],
     table(['takeover by another process after `kill -9`', 'count', 'p50', 'p99'], takeovers),
   )
 }

@@ -34,7 +34,14 @@ export async function benchMetrics(run: Run): Promise<Report> {
   }
   const of = (figure: keyof Round): Median => median(rounds.map((round) => round[figure]))
   const [throughput, cpu] = [of('throughput'), of('cpu')]
-  const head = ['callers', 'rounds', 'metrics on, per second', 'metrics off, per second', 'throughput, on / off', 'CPU time, on / off']
+  const head = [
+    'callers',
+    'rounds',
+    'metrics on, per second',
+    'metrics off, per second',
+    'throughput, on / off',
+    'CPU time, on / off',
+  ]
   const row = [
     ...[CALLERS, roundCount, of('on').value, of('off').value].map(count),
     interval(throughput),

@@ -26,7 +26,14 @@ export async function benchSim(run: Run): Promise<Report> {
   const realMs = performance.now() - begun
   const speed = total.simulatedMs / realMs
   const perSecond = (value: number): string => count((value / realMs) * 1000)
-  const head = ['runs', 'simulated time', 'real time', 'speedup', 'transactions per real second', 'steps per real second']
+  const head = [
+    'runs',
+    'simulated time',
+    'real time',
+    'speedup',
+    'transactions per real second',
+    'steps per real second',
+  ]
   const row = [
     count(total.runs),
     `${count(total.simulatedMs / 1000)} s`,

@@ -49,6 +49,8 @@ export async function measureDisk(directory: string, seconds: number): Promise<R
 
 /** The note under a table. @param rates one, or those before and after the benchmark */
 export function diskNote(...rates: readonly Rate[]): string {
-  const text = rates.map((rate) => `${count(rate.perSecond)} per second, p50 ${ms(rate.p50Ms)}`).join('; after the run: ')
+  const text = rates
+    .map((rate) => `${count(rate.perSecond)} per second, p50 ${ms(rate.p50Ms)}`)
+    .join('; after the run: ')
   return `Disk baseline (sequential durable 4 KiB writes)${rates.length > 1 ? ' before the run' : ''}: ${text}.`
 }

@@ -56,7 +56,9 @@ export class ServerLocks {
     const problem = this.isMariadb
       ? `MariaDB releases share locks at XA PREPARE, before the other databases commit, so they do not guard rows there. Lock with FOR UPDATE, or set isolation: { ${this.#resource}: 'serializable' }.`
       : 'MySQL releases the locks of a branch that changed no row at XA PREPARE, before the other databases commit, so they do not guard rows there. Update the locked row, or enable witness rows.'
-    process.emitWarning(`database "${this.#resource}": ${problem} See docs/concepts/isolation.md.`, { type: 'ConcordatWarning' })
+    process.emitWarning(`database "${this.#resource}": ${problem} See docs/concepts/isolation.md.`, {
+      type: 'ConcordatWarning',
+    })
   }
 }
 

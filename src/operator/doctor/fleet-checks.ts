@@ -66,7 +66,11 @@ function checkQuorum(present: readonly NodeStatus[], findings: Findings): void {
       'Start the missing voters, or replace them: docs/operating/deploy.md.',
     )
   else if (voters.length < 3)
-    findings.warning('noSpareVoter', `${what}: if one fails, nothing can be decided.`, 'Run three: docs/operating/deploy.md.')
+    findings.warning(
+      'noSpareVoter',
+      `${what}: if one fails, nothing can be decided.`,
+      'Run three: docs/operating/deploy.md.',
+    )
   else findings.ok('quorum', `${what}.`)
   if (voters.length >= 4 && voters.length % 2 === 0)
     findings.warning(
