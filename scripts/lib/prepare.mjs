@@ -29,22 +29,28 @@ export function requireNode() {
 
 /** Installs the locked dependencies unless this exact lock file was installed before. */
 export function ensureInstalled() {
-  const lock = join(root, 'package-lock.json')
-  const installed = join(root, 'node_modules', '.package-lock.json')
   // A plain `npm install` brings only the build tools: vitest is among the rest.
   const isWhole = existsSync(join(root, 'node_modules', 'vitest'))
-  if (isWhole && existsSync(installed) && statSync(installed).mtimeMs >= statSync(lock).mtimeMs) return
+  if (isWhole && isInstalled(root)) return
   console.error('concordat: installing dependencies (npm ci) …')
-  const status = run(npm, [
-    'ci',
-    '--workspaces',
-    '--include-workspace-root',
-    // A warm cache saves half of the time; npm still asks for what it lacks.
-    '--prefer-offline',
-    '--no-audit',
-    '--no-fund',
-    '--loglevel=error',
-  ])
+  install(root, ['--workspaces', '--include-workspace-root'])
+}
+
+/** The same for a folder of tools that has its own lock file. */
+export function ensureToolsInstalled(folder) {
+  if (isInstalled(join(root, folder))) return
+  console.error(`concordat: installing ${folder} (npm ci) …`)
+  install(join(root, folder), ['--prefix', join(root, folder), '--ignore-scripts'])
+}
+
+function isInstalled(folder) {
+  const installed = join(folder, 'node_modules', '.package-lock.json')
+  return existsSync(installed) && statSync(installed).mtimeMs >= statSync(join(folder, 'package-lock.json')).mtimeMs
+}
+
+function install(cwd, flags) {
+  // A warm cache saves half of the time; npm still asks for what it lacks.
+  const status = run(npm, ['ci', ...flags, '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'], { cwd })
   if (status !== 0) fail('npm ci', status)
 }
 

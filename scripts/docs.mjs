@@ -1,0 +1,11 @@
+// `npm run docs` builds the documentation site into `site`; with `-- --serve` it then serves it. The tools have their own lock file in
+// `tools/docs`, and are installed on the first run.
+import { join } from 'node:path'
+import { ensureInstalled, ensureToolsInstalled, requireNode, root, run } from './lib/prepare.mjs'
+
+requireNode()
+// The API reference needs the types of the project's own dependencies.
+ensureInstalled()
+ensureToolsInstalled('tools/docs')
+const args = [join(root, 'tools/docs/build.mjs'), ...process.argv.slice(2)]
+process.exit(run(process.execPath, args, { stdio: 'inherit' }))
