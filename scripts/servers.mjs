@@ -1,9 +1,10 @@
 // Fetches the servers that `npm test` takes from Debian unstable, unless they are there. One process fetches both, so
-// that they share the package list. The long run also takes MongoDB from conda-forge.
+// that they share the package list. The long run also takes MongoDB and other versions of Node.js from conda-forge.
 import { existsSync } from 'node:fs'
 import { ensureEtcd } from './lib/etcd.mjs'
 import { ensureMongodb } from './lib/mongodb.mjs'
 import { fetchedMysql } from './lib/mysql.mjs'
+import { ensureNodeVersions } from './lib/node-versions.mjs'
 
 if (!process.env.CONCORDAT_MYSQLD && !fetchedMysql()) {
   if (process.getuid?.() === 0 && existsSync('/usr/bin/apt-get')) await import('./mysql.mjs')
@@ -13,4 +14,7 @@ if (!process.env.CONCORDAT_MYSQLD && !fetchedMysql()) {
     )
 }
 ensureEtcd()
-if (process.env.CONCORDAT_TESTS === 'long') ensureMongodb()
+if (process.env.CONCORDAT_TESTS === 'long') {
+  ensureMongodb()
+  ensureNodeVersions()
+}

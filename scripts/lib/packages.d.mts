@@ -1,1 +1,5 @@
-export function installedPackages(name: string, versions: Readonly<Record<string, string>>): string
+export function installedPackages(
+  name: string,
+  versions: Readonly<Record<string, string>>,
+  env?: NodeJS.ProcessEnv,
+): string

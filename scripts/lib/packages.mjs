@@ -10,10 +10,11 @@ import { root } from './prepare.mjs'
  *
  * @param name of their folder
  * @param versions by package
+ * @param env npm's environment
  * @returns their folder: `createRequire(join(folder, 'package.json'))` finds them
  * @throws when npm fails
  */
-export function installedPackages(name, versions) {
+export function installedPackages(name, versions, env = process.env) {
   const folder = join(root, 'node_modules/.cache/concordat', name)
   const wanted = `${JSON.stringify({ private: true, dependencies: versions }, null, 2)}\n`
   const stamp = join(folder, 'installed')
@@ -22,7 +23,7 @@ export function installedPackages(name, versions) {
   mkdirSync(folder, { recursive: true })
   writeFileSync(join(folder, 'package.json'), wanted)
   const args = ['install', '--prefix', folder, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']
-  const { status } = spawnSync('npm', args, { cwd: folder, stdio: ['ignore', 2, 2] })
+  const { status } = spawnSync('npm', args, { cwd: folder, env, stdio: ['ignore', 2, 2] })
   if (status !== 0) throw new Error(`npm install failed in ${folder}`)
   writeFileSync(stamp, wanted)
   return folder

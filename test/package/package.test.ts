@@ -1,4 +1,4 @@
-import { execFile, execFileSync, spawn } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,21 +8,13 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { DEMO_PARTS } from '../../src/operator/cli/demo-installation.ts'
-import { plainEnvironment, program, root } from '../support/program.support.ts'
+import { root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
+import { env, packed, repository, run } from './installing.support.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'cdt-package-'))
 const fromGit = join(folder, 'from-git')
 const fromFile = join(folder, 'from-file')
-/** Nothing of the npm that runs these tests may steer the npm of a user. */
-const env = {
-  ...Object.fromEntries(Object.entries(plainEnvironment()).filter(([name]) => !/^npm_/i.test(name))),
-  NODE_EXTRA_CA_CERTS: process.env.CONCORDAT_NPM_CA_CERTS,
-}
-
-function run(cwd: string, command: string, ...args: readonly string[]): string {
-  return execFileSync(command, args, { cwd, env, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim()
-}
 
 /** An application that installs Concordat. npm fails when there is a script that its user must allow. */
 async function install(application: string, spec: string): Promise<void> {
@@ -32,28 +24,11 @@ async function install(application: string, spec: string): Promise<void> {
   await promisify(execFile)('npm', ['install', ...flags, spec], { cwd: application, env })
 }
 
-/** The files of this checkout, committed or not, as a repository of one commit. */
-function repository(): string {
-  const git = join(folder, 'repository')
-  run(folder, 'git', 'init', '--quiet', git)
-  const inCheckout = ['--git-dir', join(git, '.git'), '--work-tree', root]
-  run(root, 'git', ...inCheckout, 'add', '--all')
-  const author = ['-c', 'user.name=test', '-c', 'user.email=test@localhost', '-c', 'commit.gpgSign=false']
-  run(root, 'git', ...inCheckout, ...author, 'commit', '--quiet', '--message', 'all')
-  return git
-}
-
-/** The build of this checkout, as `npm pack` makes it. */
-function packed(): string {
-  program()
-  const [{ filename }] = JSON.parse(
-    run(root, 'npm', 'pack', '--json', '--ignore-scripts', '--pack-destination', folder),
-  ) as [{ filename: string }]
-  return join(folder, filename)
-}
-
 beforeAll(async () => {
-  await Promise.all([isLongRun && install(fromGit, `git+file://${repository()}`), install(fromFile, packed())])
+  await Promise.all([
+    isLongRun && install(fromGit, `git+file://${repository(folder)}`),
+    install(fromFile, packed(folder)),
+  ])
 })
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
@@ -101,8 +76,9 @@ test('the installed coordinator serves metrics without any optional package', as
   expect(child.exitCode).toBeNull()
 })
 
-test('the package has the manual that messages name', () => {
+test('the package has the manual that messages name, without its images', () => {
   expect(filesOf(fromFile)).toContain('docs/operating/incidents.md')
+  expect(filesOf(fromFile).filter((path) => path.startsWith('docs/') && /\.(?!md$|json$)\w+$/.test(path))).toEqual([])
 })
 
 test('a bundler is told to leave the optional peers alone, because an application may not have them', () => {

@@ -1,0 +1,3 @@
+export const NODE_MAJORS: readonly number[]
+export function nodeOfMajor(major: number): string | undefined
+export function ensureNodeVersions(): void

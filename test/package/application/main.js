@@ -1,0 +1,20 @@
+// Has no top-level await, so that it can also be bundled as CommonJS.
+import { Concordat } from 'concordat'
+import { sagas } from 'concordat/saga'
+import { book, connect } from './databases.js'
+import './libraries.js'
+
+async function main() {
+  const { concordat, resources } = connect()
+  // This warns if a minifier has renamed classes.
+  await sagas(concordat, { journal: resources[0] }).close()
+  await book({ concordat, resources }, 'deciding')
+  await concordat.close()
+
+  const embedded = await Concordat.embedded({ dataDir: `./decisions-${process.pid}`, resources })
+  await book({ concordat: embedded, resources }, 'embedded')
+  await embedded.close()
+  console.log('done')
+}
+
+main()

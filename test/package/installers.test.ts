@@ -1,0 +1,108 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeAll, describe, expect, test } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
+import { NODE_MAJORS, nodeOfMajor } from '../../scripts/lib/node-versions.mjs'
+import { installedPackages } from '../../scripts/lib/packages.mjs'
+import { packageVersion } from '../../src/base/package-files.ts'
+import { root } from '../support/program.support.ts'
+import { Applications } from './application.support.ts'
+import { attempt, type Ended, env, repository, run, succeed } from './installing.support.ts'
+
+/** pnpm and Bun are native programs, with one package for each platform. */
+const PNPM = `@pnpm/exe.${process.platform}-${process.arch}`
+const BUN = `@oven/bun-${process.platform}-${process.arch.replace('arm64', 'aarch64')}`
+const VERSIONS = { [PNPM]: '12.30.1', [BUN]: '1.5.0', yarn: '1.22.22', '@yarnpkg/cli-dist': '4.19.0' }
+
+const ADVICE = 'if-this-file-is-missing/run-npm-pack-in-a-clone-and-install-the-tarball'
+const tool = (path: string): string => join(installedPackages('package-managers', VERSIONS, env), 'node_modules', path)
+const yarn1 = () => [process.execPath, tool('yarn/bin/yarn.js'), '--silent']
+const yarn4 = () => [process.execPath, tool('@yarnpkg/cli-dist/bin/yarn.js')]
+const pnpm = () => tool(`${PNPM}/pnpm`)
+const bun = () => tool(`${BUN}/bin/bun`)
+
+/** Command lines that install the dependencies, run a program, and run a command of a dependency. */
+type Commands = Readonly<Record<'install' | 'node' | 'exec', readonly string[]>>
+
+const npm = (...flags: readonly string[]): Commands => ({
+  install: ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', ...flags],
+  node: [process.execPath],
+  exec: ['npx', '--no', '--'],
+})
+
+const MANAGERS = {
+  npm: () => npm(),
+  'npm --ignore-scripts': () => npm('--ignore-scripts'),
+  pnpm: () => ({ install: [pnpm(), 'install'], node: [process.execPath], exec: [pnpm(), 'exec'] }),
+  'Yarn 1': () => ({ install: [...yarn1(), 'install'], node: [process.execPath], exec: [...yarn1(), 'run'] }),
+  // It installs with Plug'n'Play, so there is no `node_modules`.
+  'Yarn 4': () => ({ install: [...yarn4(), 'install'], node: [...yarn4(), 'node'], exec: [...yarn4(), 'run'] }),
+  // Bun is also the runtime of the program.
+  Bun: () => ({ install: [bun(), 'install'], node: [bun()], exec: [bun(), 'run', '--silent'] }),
+} satisfies Record<string, () => Commands>
+
+type Manager = keyof typeof MANAGERS
+
+describe.runIf(isLongRun)('the package', () => {
+  const applications = new Applications()
+  let gitUrl = ''
+  beforeAll(() => {
+    gitUrl = `git+file://${repository(applications.folder)}`
+  })
+
+  async function install(manager: Manager, dependencies = {}): Promise<Commands & Ended & { cwd: string }> {
+    const cwd = applications.create(dependencies)
+    const commands = MANAGERS[manager]()
+    const registry = run(root, 'npm', 'config', 'get', 'registry')
+    if (manager === 'Yarn 1') {
+      // Its cache would keep each run's tarball.
+      writeFileSync(join(cwd, '.yarnrc'), `registry "${registry}"\ncache-folder "${join(cwd, 'cache')}"\n`)
+    }
+    if (manager === 'Yarn 4') {
+      const settings = { npmRegistryServer: registry, enableImmutableInstalls: false, enableTelemetry: false }
+      writeFileSync(join(cwd, '.yarnrc.yml'), JSON.stringify({ ...settings, globalFolder: join(cwd, 'cache') }))
+    }
+    return { cwd, ...commands, ...(await attempt(cwd, commands.install)) }
+  }
+
+  test.each<Manager>(['npm', 'pnpm', 'Yarn 1', 'Yarn 4', 'Bun'])(
+    'installed from a tarball with %s runs transactions and the command',
+    async (manager) => {
+      const { cwd, code, output, node, exec } = await install(manager)
+      expect(code, output).toBe(0)
+      await applications.expectToWork(cwd, [...node, 'main.js'])
+      expect(await succeed(cwd, [...exec, 'concordat', '--version'])).toBe(packageVersion())
+    },
+  )
+
+  test.each<Manager>(['npm --ignore-scripts', 'Yarn 1', 'Bun'])(
+    'installed from git with %s is not built, and says to install a tarball',
+    async (manager) => {
+      const { cwd, code, output, node, exec } = await install(manager, { concordat: gitUrl })
+      expect(code, output).toBe(0)
+      expect(await attempt(cwd, [...node, 'main.js'], applications.urls)).toEqual({
+        code: 1,
+        output: expect.stringContaining(ADVICE),
+      })
+      expect(await attempt(cwd, [...exec, 'concordat', '--version'])).toEqual({
+        code: 2,
+        output: expect.stringContaining('npm ci && npm pack'),
+      })
+    },
+  )
+
+  test.each<Manager>(['pnpm', 'Yarn 4'])('is not installed from git by %s without approval', async (manager) => {
+    const { code, output } = await install(manager, { concordat: gitUrl })
+    expect(output).toMatch(/allowBuilds|approvedGitRepositories/)
+    expect(code).not.toBe(0)
+  })
+
+  test.for(NODE_MAJORS)('runs transactions and the command on Node.js %i', async (major, { skip }) => {
+    const node = nodeOfMajor(major) ?? skip(`Node.js ${major} is not installed`)
+    const cwd = await applications.installed()
+    expect(run(cwd, node, '--version')).toMatch(`v${major}.`)
+    await applications.expectToWork(cwd, [node, 'main.js'])
+    expect(run(cwd, node, 'node_modules/.bin/concordat', '--version')).toBe(packageVersion())
+    expect(run(cwd, node, '--input-type=commonjs', '-p', "typeof require('concordat').Concordat")).toBe('function')
+  })
+})
