@@ -2,7 +2,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
-import { afterAll, beforeAll, expect } from 'vitest'
+import { afterAll, beforeAll, beforeEach, expect } from 'vitest'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { root } from '../support/program.support.ts'
 import { packed, succeed } from './installing.support.ts'
@@ -31,6 +31,9 @@ export class Applications {
       this.urls = { FLIGHTS_URL: flights.url(), HOTELS_URL: hotels.url() }
       this.#pools = Object.values(this.urls).map((connectionString) => new pg.Pool({ connectionString, max: 1 }))
       for (const pool of this.#pools) await pool.query('create table bookings (guest text)')
+    })
+    beforeEach(async () => {
+      for (const pool of this.#pools) await pool.query('delete from bookings')
     })
     afterAll(async () => {
       await Promise.all(this.#pools.map((pool) => pool.end()))
@@ -66,12 +69,12 @@ export class Applications {
     await this.expectBookings(['deciding', 'embedded'])
   }
 
-  /** Checks that both databases hold these bookings and no prepared transaction, and empties them. */
+  /** Checks that both databases hold these bookings and no prepared transaction. */
   async expectBookings(guests: readonly string[]): Promise<void> {
     const found = []
     for (const pool of this.#pools) {
       await expect.poll(async () => (await pool.query('select gid from pg_prepared_xacts')).rows).toEqual([])
-      const { rows } = await pool.query<{ guest: string }>('delete from bookings returning guest')
+      const { rows } = await pool.query<{ guest: string }>('select guest from bookings')
       found.push(rows.map(({ guest }) => guest).sort())
     }
     expect(found).toEqual([guests, guests])

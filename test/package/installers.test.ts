@@ -35,8 +35,7 @@ const MANAGERS = {
   'npm --ignore-scripts': () => npm('--ignore-scripts'),
   pnpm: () => ({ install: [pnpm(), 'install'], node: [process.execPath], exec: [pnpm(), 'exec'] }),
   'Yarn 1': () => ({ install: [...yarn1(), 'install'], node: [process.execPath], exec: [...yarn1(), 'run'] }),
-  // It installs with Plug'n'Play, so there is no `node_modules`.
-  'Yarn 4': () => ({ install: [...yarn4(), 'install'], node: [...yarn4(), 'node'], exec: [...yarn4(), 'run'] }),
+  'Yarn 4': () => ({ install: [...yarn4(), 'install'], node: [process.execPath], exec: [...yarn4(), 'run'] }),
   // Bun is also the runtime of the program.
   Bun: () => ({ install: [bun(), 'install'], node: [bun()], exec: [bun(), 'run', '--silent'] }),
 } satisfies Record<string, () => Commands>
@@ -60,7 +59,9 @@ describe.runIf(isLongRun)('the package', () => {
     }
     if (manager === 'Yarn 4') {
       const settings = { npmRegistryServer: registry, enableImmutableInstalls: false, enableTelemetry: false }
-      writeFileSync(join(cwd, '.yarnrc.yml'), JSON.stringify({ ...settings, globalFolder: join(cwd, 'cache') }))
+      // Plug'n'Play has no `FileHandle.sync()`, which the embedded coordinator needs.
+      const layout = { nodeLinker: 'node-modules', globalFolder: join(cwd, 'cache') }
+      writeFileSync(join(cwd, '.yarnrc.yml'), JSON.stringify({ ...settings, ...layout }))
     }
     return { cwd, ...commands, ...(await attempt(cwd, commands.install)) }
   }
