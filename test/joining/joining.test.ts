@@ -361,7 +361,7 @@ describe('deadlines', () => {
   })
 
   test('P7: a caller that says nothing any more holds sessions for its time and a little more', async () => {
-    const joins = await joiningOf(fleet, { resources: [places.stock], timeoutMaxMs: 300 })
+    const joins = await joiningOf(fleet, { resources: [places.stock], timeoutMaxMs: 2_000 })
     const url = await serve(
       joins.node(async (request, response) => {
         await note(joins.transaction(request), 'left')
