@@ -21,13 +21,12 @@ const { chromium } = await import('playwright-core')
 const executablePath =
   process.env.CONCORDAT_CHROMIUM ?? execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim()
 const browser = await chromium.launch({ executablePath, args: ['--disable-background-networking'] })
-const demo = spawn(
-  process.execPath,
-  [join(root, 'bin/cli/main.js'), 'demo', '--concurrency', '3', '--leader-kill-every', '17'],
-  {
-    stdio: ['ignore', 'inherit', 'pipe'],
-  },
-)
+// Fewer kills than by default, so that each one stands out in the charts.
+const kills = { leader: 19, application: 27, participant: 600, database: 600 }
+const flags = Object.entries(kills).flatMap(([victim, seconds]) => [`--${victim}-kill-every`, String(seconds)])
+const demo = spawn(process.execPath, [join(root, 'bin/cli/main.js'), 'demo', '--concurrency', '3', ...flags], {
+  stdio: ['ignore', 'inherit', 'pipe'],
+})
 const ended = once(demo, 'exit')
 try {
   await photograph(await linkOfDemo())

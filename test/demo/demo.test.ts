@@ -209,3 +209,26 @@ function isOpenToAll(path: string): boolean {
     if (folder === dirname(folder)) return true
   }
 }
+
+test.runIf(isLongRun)(
+  'the demo’s console has the stuck saga that the README names, and a retry finishes it',
+  async () => {
+    const show = new Show(['--decide-in', 'database'])
+    await show.said(/open the console: /)
+    const { origin, hash } = new URL(/open the console: (\S+)/.exec(show.stderr)![1]!)
+    const headers = {
+      authorization: `Bearer ${hash.slice(1)}`,
+      accept: 'application/json',
+      'content-type': 'application/json',
+    }
+    const page = async (path: string): Promise<string> => (await fetch(`${origin}/${path}`, { headers })).text()
+    const saga = { journal: 'support/concordat_saga', name: 'change-trip', id: 'trip-4711' }
+    await expect.poll(() => page('sagas?state=stuck')).toContain('"id":"trip-4711"')
+    await fetch(`${origin}/saga/retry`, { method: 'POST', headers, body: JSON.stringify({ ...saga, reason: 'a try' }) })
+    await expect.poll(() => page(`saga?${new URLSearchParams(saga)}`)).toContain('"state":"compensated"')
+    await expect.poll(() => page('transactions')).toContain('"participants":["flights","hotels"]')
+    show.child.kill('SIGINT')
+    expect(await show.end()).toBe(0)
+    await show.expectNothingLeft()
+  },
+)

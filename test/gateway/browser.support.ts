@@ -3,6 +3,7 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { expect } from 'vitest'
+import { isLongRun } from '../../lab/support/base/extent.ts'
 import { atEndOfFile } from '../support/end-of-file.support.ts'
 
 /** Debian's, or another one that the environment names. Undefined: the tests with a browser are skipped. */
@@ -48,25 +49,30 @@ export function watchFaults(page: Page, origin: string): readonly string[] {
   return faults
 }
 
-const SCREENS = { phone: { width: 375, height: 720 }, desktop: { width: 1280, height: 720 } } as const
+export const SCREENS = { phone: { width: 375, height: 720 }, desktop: { width: 1280, height: 720 } } as const
 
-/** Expects the page to fit a phone. If CONCORDAT_PICTURES names a folder, keeps screenshots: phone and desktop, light and dark. */
+/**
+ * Expects the page to fit its screen; in the long run, both screens. If CONCORDAT_PICTURES names a folder, keeps screenshots there:
+ * phone and desktop, light and dark.
+ */
 export async function picture(page: Page, name: string): Promise<void> {
   const folder = process.env.CONCORDAT_PICTURES
+  const check = async (): Promise<void> => {
+    const faults = await page.evaluate(
+      '({ isTooWide: document.documentElement.scrollWidth > innerWidth, ranMarkup: "hacked" in window })',
+    )
+    expect(faults, name).toEqual({ isTooWide: false, ranMarkup: false })
+  }
+  if (folder === undefined && !isLongRun) return check()
   for (const [screen, size] of Object.entries(SCREENS)) {
     await page.setViewportSize(size)
-    const excess = await page.evaluate('document.documentElement.scrollWidth - innerWidth')
-    expect(excess, `${name} scrolls sideways on a ${screen}`).toBeLessThanOrEqual(0)
+    await check()
     if (folder === undefined) continue
     mkdirSync(folder, { recursive: true })
     for (const colorScheme of ['dark', 'light'] as const) {
       await page.emulateMedia({ colorScheme })
-      await page.screenshot({
-        path: join(folder, `${name}-${screen}-${colorScheme}.png`),
-        fullPage: true,
-        animations: 'disabled',
-      })
+      const path = join(folder, `${name}-${screen}-${colorScheme}.png`)
+      await page.screenshot({ path, fullPage: true, animations: 'disabled' })
     }
   }
-  expect(await page.evaluate('window.hacked'), 'text was taken for markup').toBeUndefined()
 }

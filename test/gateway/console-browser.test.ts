@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
 import { testServers } from '../support/fixtures.support.ts'
-import { chromiumPath, MARKUP, openPage, picture, watchFaults } from './browser.support.ts'
+import { chromiumPath, MARKUP, openPage, picture, SCREENS, watchFaults } from './browser.support.ts'
 import { gatewayFleet, listening } from './gateway.support.ts'
 import { databaseAt, openShop, SECRET, startConsole } from './shop.support.ts'
 
@@ -10,7 +10,7 @@ import { databaseAt, openShop, SECRET, startConsole } from './shop.support.ts'
 const ODD_ID = `../a/b?c=1&d#e %2F+'${MARKUP}`
 
 test.skipIf(chromiumPath === undefined)(
-  'without a fleet, an operator finds a stuck saga and retries it by keyboard, and a viewer sees it without payloads',
+  'without a fleet, an operator finds a stuck saga and retries it by keyboard on a small screen, and a viewer sees it without payloads',
   async () => {
     const url = (await testServers().startPostgres()).url()
     const shop = await openShop(databaseAt(url, 'shop'))
@@ -22,7 +22,7 @@ test.skipIf(chromiumPath === undefined)(
       shop.begin(ODD_ID, 'stuck'),
       shop.begin('order-2', 'done'),
     ])
-    const page = await openPage()
+    const page = await openPage({ viewport: SCREENS.phone, colorScheme: 'dark' })
     const faults = watchFaults(page, operator.origin)
 
     await page.goto(operator.origin)
@@ -94,7 +94,7 @@ test.skipIf(chromiumPath === undefined)(
       { ...votedBranch(1, 'payments'), kind: 'service', vote: undefined } as const,
     ]
     await port.commit({ clusterId, txid: newTxid(), timeoutMs: 300, branches })
-    const page = await openPage()
+    const page = await openPage({ reducedMotion: 'reduce' })
     const faults = watchFaults(page, url)
 
     await page.goto(url)

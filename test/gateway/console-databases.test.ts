@@ -36,7 +36,7 @@ describe.each(findMariadb() === undefined ? ['PostgreSQL'] : ['PostgreSQL', 'Mar
       ask(`saga/${action}`, { ...JOURNAL, id, reason: `to ${action}`, ...fields })
     const refused = (status: number, words: string) => ({ status, message: expect.stringContaining(words) })
 
-    expect(await ask(sagaPath('a'))).toMatchObject({ saga: { skippable: ['reserve', 'charge-card'] } })
+    expect(await ask(sagaPath('a'))).toMatchObject({ saga: { skippable: ['charge-card', 'reserve'] } })
     expect(await ask(sagaPath('c'))).toMatchObject({ saga: { awaited: ['approved'], skippable: [] } })
     expect(await change('retry', 'c')).toMatchObject(refused(409, 'not stuck'))
     expect(await change('retry', 'a', { reason: ' ' })).toMatchObject(refused(400, 'say why'))
@@ -244,7 +244,7 @@ test.skipIf(chromiumPath === undefined)(
     await testPool({ connectionString: second.url() }).query(
       `begin; insert into items values (2); prepare transaction '${gid}'`,
     )
-    await visit('foreign', { 'in-doubt': 'stock: in doubt for 2 s' })
+    await visit('foreign', { 'in-doubt': 'branches are ended only from a terminal' })
     await first.kill()
     const down = 'shop can’t be read'
     await visit('down', { '': down, 'in-doubt': down, sagas: down, messages: down, transactions: 'ECONNREFUSED' })

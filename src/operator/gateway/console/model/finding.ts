@@ -34,5 +34,5 @@ export function ranked(findings: readonly Finding[]): readonly Finding[] {
 
 /** Times on a page are whole seconds, so that a page that has not changed is not sent again. */
 export function wholeSeconds(ms: number): number {
-  return Math.round(ms / 1_000) * 1_000
+  return Math.floor(ms / 1_000) * 1_000
 }

@@ -185,7 +185,7 @@ test('the sequence does not say how a branch ended, because that may have been a
   }
   const answer = { decision: { kind: 'committed' }, times, prepared: [], ended: [], unseen: [], settlements: [] }
   expect(html(transactionView(TXID, answer as never, fleet([]), true))).toContain(
-    'prepared before the request, acknowledged at 9 ms',
+    'voted with the request, acknowledged at 9 ms',
   )
 })
 

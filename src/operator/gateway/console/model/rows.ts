@@ -74,12 +74,12 @@ export function resourceRows(
 export function nodeRows({ coordinators, atMs }: FleetObservation): readonly NodeRow[] {
   const leader = leaderOf(coordinators)
   const longest = Math.max(...coordinators.map(({ status }) => status?.lastIndex ?? 0))
-  return coordinators.map(({ node, address, status, error, lastSeenMs }) => {
+  return coordinators.map(({ node, address, status, error, lastSeen }) => {
     const member = leader?.members.find((each) => each.node === node)
     // The coordinators answer at different moments, so only the leader's figures fit together.
     const known = member?.lag === undefined ? undefined : leader!.lastIndex - member.lag
     // A new leader knows nothing about the log of a member that has not answered it.
-    const lastIndex = known || status?.lastIndex
+    const lastIndex = known || (status ?? lastSeen)?.lastIndex
     return {
       node,
       address,
@@ -91,7 +91,7 @@ export function nodeRows({ coordinators, atMs }: FleetObservation): readonly Nod
       version: status?.version,
       logBytes: status?.log.bytesOnDisk,
       memoryBytes: status && Math.round(status.residentBytes / 1e6) * 1e6,
-      lastSeenMs,
+      lastSeenMs: lastSeen?.atMs,
       upSinceMs: status && wholeSeconds(atMs - status.uptimeMs),
       error,
     }

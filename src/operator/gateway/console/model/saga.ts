@@ -80,6 +80,8 @@ export function shownSaga(details: SagaDetails, showsPayloads: boolean): ShownSa
     steps,
   } = details
   const events = details.events.map((event) => eventEntry(event, isGoingForward, showsPayloads))
+  // The step at which the saga is stuck comes first.
+  const inTurn = details.hasReturned ? steps : steps.toReversed()
   return {
     ...{ state, problem, begunMs, changedMs, hasDiverged, isGoingForward, stepsOmitted, hasMoreEvents, overrides },
     input: payloadOf(details.input, showsPayloads),
@@ -92,8 +94,8 @@ export function shownSaga(details: SagaDetails, showsPayloads: boolean): ShownSa
       ...followUps(details),
     ],
     waits: events.filter(({ tone }) => tone !== 'busy'),
-    skippable: steps.filter(({ maySkip }) => maySkip).map(({ step }) => step),
-    answerable: steps.filter(({ mayAnswer }) => mayAnswer).map(({ step }) => step),
+    skippable: inTurn.filter(({ maySkip }) => maySkip).map(({ step }) => step),
+    answerable: inTurn.filter(({ mayAnswer }) => mayAnswer).map(({ step }) => step),
     awaited: events.filter(({ kind, tone }) => kind === 'event' && tone === 'busy').map(({ name }) => name),
   }
 }

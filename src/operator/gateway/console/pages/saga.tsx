@@ -116,10 +116,7 @@ function Timeline({ state, problem, begunMs, changedMs, input, result, timeline,
           />
         )}
       </ol>
-      <p class="quiet small">
-        The journal records the order of the steps, but not their times. A step in a transaction appears when it has
-        ended.
-      </p>
+      <p class="quiet small">The journal records the order of the steps, but not their times.</p>
     </>
   )
 }

@@ -87,7 +87,7 @@ function spansOf(
 function describe({ votedMs, endedMs, isReadOnly }: Sequence['lanes'][number], owesAcknowledgement: boolean): string {
   if (isReadOnly) return 'read only'
   const vote =
-    votedMs === undefined ? 'no vote' : votedMs === 0 ? 'prepared before the request' : `voted at ${formatMs(votedMs)}`
+    votedMs === undefined ? 'no vote' : votedMs === 0 ? 'voted with the request' : `voted at ${formatMs(votedMs)}`
   if (endedMs !== undefined) return `${vote}, acknowledged at ${formatMs(endedMs)}`
   return owesAcknowledgement ? `${vote}, not acknowledged yet` : vote
 }

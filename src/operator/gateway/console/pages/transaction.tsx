@@ -12,7 +12,7 @@ const HEADLINES = {
   preparing: 'Not decided yet',
   unknown: 'No coordinator has a record of it',
   forgotten: 'It ended long ago',
-  lost: 'Its decision may be lost',
+  lost: 'Its decision is in another log, or may be lost',
   orphan: 'Its decision is in another log',
   unsure: 'Its decision is not known here',
   noRow: 'It has no decision row',

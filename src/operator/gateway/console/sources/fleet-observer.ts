@@ -21,8 +21,8 @@ import { FleetHistory } from './fleet-history.ts'
 
 export interface ObservedCoordinator extends StatusAnswer {
   readonly node: number
-  /** For a coordinator that does not answer: when it last answered this console. */
-  readonly lastSeenMs?: number | undefined
+  /** For a coordinator that does not answer: when it last answered this console, and the end of its log then. */
+  readonly lastSeen?: { readonly atMs: number; readonly lastIndex: number } | undefined
 }
 
 /** This console's snapshot of the fleet. Pages are rendered from it. */
@@ -71,7 +71,7 @@ export class FleetObserver {
   #addresses: ReadonlyMap<number, string>
   /** Given addresses at which a node has answered. They may be tunnels, so they win over those of the member list. */
   readonly #given = new Map<number, string>()
-  readonly #seenMs = new Map<number, number>()
+  readonly #lastSeen = new Map<number, ObservedCoordinator['lastSeen']>()
   /** Under load, the leader has forgotten a listed transaction by the time an operator clicks on it. */
   readonly #listed = new RecentMap<string, RecentTransaction>(REMEMBERED_MAX)
 
@@ -163,9 +163,9 @@ export class FleetObserver {
 
   async #ask(node: number, address: string): Promise<ObservedCoordinator> {
     const answer = await tryStatus(address, this.#options(STATUS_MS_MAX), this.history.knownMs(node))
-    if (answer.status === undefined) return { ...answer, node, lastSeenMs: this.#seenMs.get(node) }
+    if (answer.status === undefined) return { ...answer, node, lastSeen: this.#lastSeen.get(node) }
     const nowMs = this.#parts.clock.wallMs()
-    this.#seenMs.set(node, nowMs)
+    this.#lastSeen.set(node, { atMs: nowMs, lastIndex: answer.status.lastIndex })
     this.history.add(answer.status, nowMs)
     return { ...answer, node: answer.status.node }
   }
