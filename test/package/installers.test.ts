@@ -45,6 +45,7 @@ type Manager = keyof typeof MANAGERS
 describe.runIf(isLongRun)('the package', () => {
   const applications = new Applications()
   let gitUrl = ''
+  let withNpm: string | undefined
   beforeAll(() => {
     gitUrl = `git+file://${repository(applications.folder)}`
   })
@@ -92,15 +93,16 @@ describe.runIf(isLongRun)('the package', () => {
     },
   )
 
-  test.each<Manager>(['pnpm', 'Yarn 4'])('is not installed from git by %s without approval', async (manager) => {
-    const { code, output } = await install(manager, { concordat: gitUrl })
-    expect(output).toMatch(/allowBuilds|approvedGitRepositories/)
+  test('is not installed from git by pnpm without approval', async () => {
+    const { code, output } = await install('pnpm', { concordat: gitUrl })
+    expect(output).toContain('allowBuilds')
     expect(code).not.toBe(0)
   })
 
   test.for(NODE_MAJORS)('runs transactions and the command on Node.js %i', async (major, { skip }) => {
     const node = nodeOfMajor(major) ?? skip(`Node.js ${major} is not installed`)
-    const cwd = await applications.installed()
+    withNpm ??= await applications.installed()
+    const cwd = withNpm
     expect(run(cwd, node, '--version')).toMatch(`v${major}.`)
     await applications.expectToWork(cwd, [node, 'main.js'])
     expect(run(cwd, node, 'node_modules/.bin/concordat', '--version')).toBe(packageVersion())

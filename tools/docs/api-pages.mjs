@@ -33,6 +33,9 @@ export async function writeApiPages() {
     logLevel: 'Warn',
     hidePageHeader: true,
     hideBreadcrumbs: true,
+    // TypeDoc and VitePress number headings of the same name differently, so TypeDoc's links get anchors of their own.
+    useHTMLAnchors: true,
+    anchorPrefix: 'api-',
     useCodeBlocks: true,
     sanitizeComments: true,
     parametersFormat: 'table',

@@ -17,6 +17,8 @@ function likeGitHub({ renderer: { rules } }) {
 export default defineConfig({
   title: 'Concordat',
   description: 'A distributed transaction coordinator for Node.js',
+  // Without an icon, browsers request one that does not exist.
+  head: [['link', { rel: 'icon', href: 'data:,' }]],
   srcDir: PAGES,
   outDir: SITE,
   // `dead-links.mjs` checks them more thoroughly.
