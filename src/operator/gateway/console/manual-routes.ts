@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { packageFile } from '../../../base/package-files.ts'
 import { type GatewayResponse, problemResponse } from '../http/response.ts'
@@ -57,6 +58,8 @@ async function toHtml(markdown: string, path: string): Promise<string> {
         const source = text.replaceAll('&', '&amp;').replaceAll('<', '&lt;')
         return `<details><summary>Diagram, as Mermaid source</summary><pre>${source}</pre></details>\n`
       },
+      // The package leaves out the screenshots, which a clone has.
+      image: ({ href }) => (existsSync(new URL(href, packageFile(`docs/${path}`))) ? false : ''),
       // Links to the repository's other files become plain text.
       link({ href, tokens }) {
         const { origin, pathname } = new URL(href, `http://docs/docs/${path}`)
