@@ -54,7 +54,7 @@ export async function openRows({ pools: [left, right], log }: Shared): Promise<T
 
 function prepareAfter(statements: readonly driverModule.OwnStatement[]): Prepare {
   return (session, gid) =>
-    PgPipeline.of(session as unknown as PgClientShape)!
+    PgPipeline.of(session as unknown as PgClientShape, session)!
       .run([...statements, { text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true }])
       .then(({ rows: [row] }) => {
         if (row?.branch !== gid) throw new Error(`the transaction of ${gid} has ended before its PREPARE`)
