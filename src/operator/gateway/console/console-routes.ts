@@ -58,9 +58,10 @@ export function consoleRoutes(parts: ConsoleParts): readonly GatewayRoute[] {
     },
   })
   return [
-    page('/', async ({ query }) =>
-      overviewView(transactions.summary(query.get('range')), await databases.find(), clock.wallMs()),
-    ),
+    page('/', async ({ query }) => {
+      const tables = await databases.find()
+      return overviewView(transactions.summary(query.get('range')), tables, clock.wallMs())
+    }),
     page('/transactions', ({ query }) => {
       const [txid, show, reason] = [query.get('txid'), query.get('show'), query.get('reason')]
       if (txid !== null) return redirect(`transactions/${txidIn(txid)}`)

@@ -1,4 +1,4 @@
-import type { Clock, Txid } from '../../../base/index.ts'
+import { type Clock, type Txid, toError } from '../../../base/index.ts'
 import { Deployment, type DeploymentOptions, type NamedUrl } from '../../direct-databases/index.ts'
 import {
   decidingInDoubt,
@@ -71,7 +71,7 @@ export class DecidingSource implements TransactionSource {
   readonly #databases: ApplicationDatabases
   readonly #options: DecidingSourceOptions
   readonly #clock: Clock
-  #observer: Promise<DecidingObserver> | undefined
+  #observer: Promise<DecidingObserver | Error> | undefined
 
   constructor(databases: ApplicationDatabases, options: DecidingSourceOptions, clock: Clock) {
     this.#databases = databases
@@ -104,12 +104,12 @@ export class DecidingSource implements TransactionSource {
   }
 
   async close(): Promise<void> {
-    await (await this.#observer)?.close()
+    const observer = await this.#observer
+    if (observer instanceof DecidingObserver) await observer.close()
   }
 
   /** With the wrong table, every branch would look like another application's. So this does not guess among several. */
   async #find(): Promise<DecidingObserver | Error> {
-    if (this.#observer !== undefined) return this.#observer
     const { decideIn, table } = this.#options
     const { decisionTables, unread } = await this.#databases.find()
     const candidates = decisionTables.filter(
@@ -120,11 +120,13 @@ export class DecidingSource implements TransactionSource {
       const found = candidates.map((each) => `${each.table} in ${each.database}`).join(', ')
       return new Error(`There are several decision tables (${found}). Choose one with --decide-in and --table.`)
     }
+    // Only now, because a database that was down at first may have another table.
+    if (this.#observer !== undefined) return this.#observer
     if (candidates[0] === undefined)
       return new Error(
         missing === undefined ? NO_DECISION_TABLE : `Transactions are not shown while ${missing.name} can’t be read.`,
       )
-    this.#observer ??= this.#open(candidates[0])
+    this.#observer = this.#open(candidates[0]).catch(toError)
     return this.#observer
   }
 

@@ -37,7 +37,8 @@ export class DecidingObserver {
   constructor(deployment: Deployment, { database, table, connection }: DecisionTable, clock: Clock) {
     const rows = new DecisionRows(connection, table)
     this.name = database
-    this.inDoubt = new SharedRead(clock, () => this.#survey())
+    // A survey is slow while a database hangs, and then an operator needs it most.
+    this.inDoubt = new SharedRead(clock, () => this.#survey(), 500, 3_000)
     this.recent = new SharedRead(clock, () => rows.newest(false, ROWS_LISTED_MAX))
     this.aborted = new SharedRead(clock, () => rows.newest(true, ROWS_LISTED_MAX))
     this.commits = new SharedRead(clock, () => this.#countCommits(), PERIOD_MS / 2)

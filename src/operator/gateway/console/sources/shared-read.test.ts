@@ -3,14 +3,19 @@ import { VirtualClock } from '../../../../../lab/support/base/virtual-clock.ts'
 import { sleep } from '../../../../base/index.ts'
 import { SharedRead, StillReading } from './shared-read.ts'
 
-function slowQuery(durationMs: number) {
+function slowQuery(durationMs: number, restMsMax?: number) {
   const clock = new VirtualClock()
   const query = { runs: 0 }
-  const read = new SharedRead(clock, async () => {
-    const run = ++query.runs
-    await sleep(clock, durationMs)
-    return run
-  })
+  const read = new SharedRead(
+    clock,
+    async () => {
+      const run = ++query.runs
+      await sleep(clock, durationMs)
+      return run
+    },
+    500,
+    restMsMax,
+  )
   const getAfter = async (ms: number) => (await Promise.all([read.get(), clock.advance(ms)]))[0]
   return { clock, query, read, getAfter }
 }
@@ -27,6 +32,13 @@ test('a slow query lets the database rest, and a page does not wait for its refr
   expect([await getAfter(3_000), query.runs]).toEqual([1, 1])
   expect([await getAfter(1_000), query.runs]).toEqual([1, 2])
   expect(await getAfter(0)).toBe(2)
+})
+
+test('a result that matters in an incident is read again soon, however slow its query was', async () => {
+  const { query, getAfter } = slowQuery(3_000, 3_000)
+  await getAfter(6_001)
+  await getAfter(0)
+  expect(query.runs).toBe(2)
 })
 
 test('after a change, no result from before it is returned', async () => {

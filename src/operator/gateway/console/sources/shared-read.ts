@@ -2,7 +2,7 @@ import { type Clock, toError, waitAtMost } from '../../../../base/index.ts'
 
 /** After a read, the database rests this many times as long, so a slow query uses at most 5% of one connection. */
 const REST_FACTOR = 20
-const REST_MS_MAX = 300_000
+const REST_MS_MAX = 60_000
 /** How long a page waits for a new result if it has an earlier one, and how much longer that one may be shown. */
 const REFRESH_MS_MAX = 250
 const STALE_MS_MAX = 10_000
@@ -20,14 +20,19 @@ export class SharedRead<T> {
   readonly #clock: Clock
   readonly #work: () => Promise<T>
   readonly #freshMs: number
+  readonly #restMsMax: number
   #last: { readonly result: T | Error; readonly untilMs: number } | undefined
   #running: { readonly result: Promise<T | Error>; readonly sinceMs: number } | undefined
 
-  /** @param freshMs the shortest time for which a result is reused */
-  constructor(clock: Clock, work: () => Promise<T>, freshMs = 500) {
+  /**
+   * @param freshMs the shortest time for which a result is reused
+   * @param restMsMax the longest
+   */
+  constructor(clock: Clock, work: () => Promise<T>, freshMs = 500, restMsMax = REST_MS_MAX) {
     this.#clock = clock
     this.#work = work
     this.#freshMs = freshMs
+    this.#restMsMax = restMsMax
   }
 
   /** Never rejects. @param waitMs how long to wait if there is no earlier result */
@@ -55,7 +60,7 @@ export class SharedRead<T> {
     void result.then((value) => {
       if (this.#running?.result !== result) return
       const nowMs = this.#clock.monotonicMs()
-      const restMs = value instanceof Error ? 0 : Math.min(REST_MS_MAX, REST_FACTOR * (nowMs - sinceMs))
+      const restMs = value instanceof Error ? 0 : Math.min(this.#restMsMax, REST_FACTOR * (nowMs - sinceMs))
       this.#last = { result: value, untilMs: nowMs + Math.max(restMs, value instanceof Error ? 500 : this.#freshMs) }
       this.#running = undefined
     })
