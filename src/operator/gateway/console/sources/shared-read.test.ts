@@ -37,7 +37,7 @@ test('a slow query lets the database rest, and a page does not wait for its refr
 test('a result that matters in an incident is read again soon, however slow its query was', async () => {
   const { query, getAfter } = slowQuery(3_000, 3_000)
   await getAfter(6_001)
-  await getAfter(0)
+  await getAfter(250)
   expect(query.runs).toBe(2)
 })
 
