@@ -41,7 +41,7 @@ test.skipIf(chromiumPath === undefined)(
     await page.getByText(`receipt for ${SECRET}`).waitFor()
     await picture(page, 'saga-stuck')
 
-    const path = page.url().slice(operator.origin.length + 1)
+    const path = page.url().slice(operator.home.length + 1)
     for (const each of ['', 'sagas', path, 'messages'])
       expect(JSON.stringify(await viewer.ask(each))).not.toContain(SECRET)
     expect(await viewer.ask(path)).toMatchObject({ saga: { state: 'stuck', input: 'hidden' } })
@@ -70,7 +70,7 @@ test.skipIf(chromiumPath === undefined)(
     await page.getByRole('button', { name: 'Sign out' }).click()
     await page.getByRole('heading', { name: 'Sign in' }).waitFor()
     await page.context().addCookies(cookies)
-    expect((await page.goto(operator.origin))?.status(), 'the server has ended the session').toBe(401)
+    expect((await page.goto(`${operator.home}/`))?.status(), 'the server has ended the session').toBe(401)
     expect(faults).toEqual([])
   },
 )
@@ -106,6 +106,7 @@ test.skipIf(chromiumPath === undefined)(
     await page.getByRole('link', { name: 'Transactions', exact: true }).click()
     await page.getByRole('link', { name: 'Aborted', exact: true }).click()
     await page
+      .getByRole('table', { name: 'By reason and participant' })
       .getByRole('row', { name: /payments 1/ })
       .getByRole('link')
       .click()

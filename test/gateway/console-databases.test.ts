@@ -1,5 +1,7 @@
 // `concordat console` with the URLs of databases, on PostgreSQL and MariaDB.
-import { createServer } from 'node:net'
+import { once } from 'node:events'
+import { createServer as createHttpServer } from 'node:http'
+import { type AddressInfo, createServer } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { DECIDING_CLUSTER } from '../../src/client/index.ts'
@@ -21,7 +23,7 @@ describe.each(findMariadb() === undefined ? ['PostgreSQL'] : ['PostgreSQL', 'Mar
     const database = await openDatabaseUrl(url)
     onTestFinished(async () => void (await database.close()))
     const shop = await openShop(databaseAt(url, 'shop'))
-    return { url, shop, send: database.send, ask: (await startConsole(`shop=${url}`, '--by', 'anna')).ask }
+    return { url, shop, database, send: database.send, ask: (await startConsole(`shop=${url}`, '--by', 'anna')).ask }
   }
 
   test('each change of a saga takes effect and records who and why, or says why nothing changed', async () => {
@@ -97,6 +99,33 @@ describe.each(findMariadb() === undefined ? ['PostgreSQL'] : ['PostgreSQL', 'Mar
       .poll(async () => (await ask('sagas')).counts[0])
       .toMatchObject({ name: 'x', states: { done: 47, compensated: 24, stuck: 0 } })
     expect(await ask('sagas?id=%00')).toMatchObject({ status: 400 })
+  })
+
+  test('while reads wait for a lock, their number is bounded, and an operator can still retry a saga', async () => {
+    const { shop, ask, database } = await start()
+    await shop.begin('a', 'stuck')
+    await ask('sagas')
+    // A saga's page reads its steps, and a retry does not.
+    const lock = await database.session()
+    const [take, release] =
+      kind === 'MariaDB'
+        ? ['LOCK TABLES concordat_saga_step WRITE', 'UNLOCK TABLES']
+        : ['BEGIN; LOCK TABLE concordat_saga_step', 'ROLLBACK']
+    const ids = Array.from({ length: 20 }, (_, at) => `n${at}`)
+    for (const id of ids)
+      await lock.run(`INSERT INTO concordat_saga (name, id, state, input, epoch, begun_ms, changed_ms)
+        VALUES ('order', '${id}', 'done', '1', 1, 0, 0)`)
+    await lock.run(take)
+    try {
+      const pages = await Promise.all(ids.map((id) => ask(sagaPath(id))))
+      shop.fix()
+      expect(await ask('saga/retry', { ...JOURNAL, id: 'a', reason: 'fixed' })).toMatchObject({ status: 200 })
+      expect(pages.filter(({ error }) => error?.includes('too many'))).toHaveLength(4)
+    } finally {
+      await lock.run(release)
+      lock.release()
+    }
+    await expect.poll(async () => (await ask(sagaPath('a'))).saga?.state).toBe('compensated')
   })
 
   test('an outbox shows its backlog, its publisher, and the message that blocks others until it is set aside', async () => {
@@ -180,9 +209,9 @@ test.skipIf(chromiumPath === undefined)(
     ])
     const page = await openPage()
     const faults = watchFaults(page, 'http://127.0.0.1:')
-    const visit = async (state: string, expected: Record<string, string>, { origin } = operator): Promise<void> => {
+    const visit = async (state: string, expected: Record<string, string>, { home } = operator): Promise<void> => {
       for (const [path, words] of Object.entries(expected)) {
-        await page.goto(`${origin}/${path}`)
+        await page.goto(`${home}/${path}`)
         await page.getByText(words).first().waitFor()
         await picture(
           page,
@@ -218,7 +247,7 @@ test.skipIf(chromiumPath === undefined)(
       messages: 'up to date',
     })
 
-    await page.goto(`${operator.origin}/${sagaPath('order-2')}`)
+    await page.goto(`${operator.home}/${sagaPath('order-2')}`)
     await page.getByText('Tell it an event').click()
     await page.getByLabel('Data, as JSON').fill('{"by": "anna"}')
     await page.getByLabel('Reason').first().fill('approved by phone')
@@ -247,8 +276,8 @@ test.skipIf(chromiumPath === undefined)(
     await visit('foreign', { 'in-doubt': 'branches are ended only from a terminal' })
     await first.kill()
     const down = 'shop can’t be read'
-    await visit('down', { '': down, 'in-doubt': down, sagas: down, messages: down, transactions: 'ECONNREFUSED' })
-    await page.goto(operator.origin)
+    await visit('down', { '': down, 'in-doubt': down, sagas: down, messages: down, transactions: down })
+    await page.goto(`${operator.home}/`)
     expect((await page.getByRole('main').textContent())?.match(/ECONNREFUSED/g), 'each error once').toHaveLength(1)
     await first.restart()
     await page.getByText('1 saga is stuck.').waitFor()
@@ -258,6 +287,55 @@ test.skipIf(chromiumPath === undefined)(
     expect(faults.filter((each) => !each.includes('ERR_CONNECTION_REFUSED'))).toEqual([])
   },
 )
+
+const DECISION_COLUMNS = '(txid text, committed int, others text, asked int)'
+
+test('a decision table that can’t be opened is reported, and the console keeps running', async () => {
+  const url = (await testServers().startPostgres()).url()
+  await testPool({ connectionString: url }).query(
+    `create schema "old shop"; create table "old shop".decisions ${DECISION_COLUMNS}`,
+  )
+  const { ask, process } = await startConsole(`shop=${url}`)
+  const said = expect.stringContaining('letters, digits')
+  await expect.poll(() => ask('transactions')).toMatchObject({ error: said })
+  expect(await ask('')).toMatchObject({ limits: said })
+  expect(await process.kill('SIGINT')).toBe(0)
+})
+
+test('a second decision table is noticed although its database was down at first', async () => {
+  const servers = testServers()
+  const [first, second] = await Promise.all([servers.startPostgres(), servers.startPostgres()])
+  for (const server of [first, second])
+    await testPool({ connectionString: server.url() }).query(`create table decisions ${DECISION_COLUMNS}`)
+  await second.kill()
+  const { ask } = await startConsole(`shop=${first.url()}`, `stock=${second.url()}`)
+  await expect.poll(async () => (await ask('transactions?show=slow')).error).toBeUndefined()
+  await second.restart()
+  await expect.poll(async () => (await ask('transactions')).error).toContain('several decision tables')
+})
+
+test.skipIf(chromiumPath === undefined)('other servers on loopback do not receive the session', async () => {
+  const [closed] = await freePorts(1)
+  const { link, origin, home } = await startConsole(`postgres://ann@127.0.0.1:${closed}/shop`)
+  const other = createHttpServer(({ headers }, response) => response.end(`cookie: ${headers.cookie ?? 'none'}`))
+  await once(other.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void other.close())
+  const page = await openPage()
+  await page.goto(link)
+  await page.getByRole('button', { name: 'Sign out' }).waitFor()
+  const answer = await page.goto(`http://127.0.0.1:${(other.address() as AddressInfo).port}/`)
+  expect(await answer?.text()).toBe('cookie: none')
+
+  const signOut = await fetch(`${origin}/v1/sign-out`, { method: 'POST' })
+  expect(signOut.headers.get('set-cookie'), 'the path is a secret').not.toContain(new URL(home).pathname)
+  expect((await page.goto(`${home}/nothing/here`))?.status()).toBe(404)
+  await picture(page, 'not-found')
+  await page.getByRole('link', { name: 'Back to the console' }).click()
+  await page.getByRole('button', { name: 'Sign out' }).waitFor()
+  await page.goto(`${home}/sign-in#mistyped`)
+  await page.getByText('or is incomplete').waitFor()
+  await picture(page, 'wrong-link')
+})
 
 test('the command refuses what it can’t serve, and never repeats a password', async () => {
   const [port, closed] = await freePorts(2)

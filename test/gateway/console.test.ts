@@ -6,9 +6,9 @@ import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
 import { pemFile } from '../../lab/support/certificates/index.ts'
-import { type BranchId, makeGid, type Txid } from '../../src/base/index.ts'
+import { type BranchId, type IssuerId, issueTxid, makeGid, type Txid } from '../../src/base/index.ts'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
-import { testServers } from '../support/fixtures.support.ts'
+import { testPool, testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat, root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -101,11 +101,7 @@ test.skipIf(chromiumPath === undefined)(
     await first.getByRole('link', { name: committed }).click()
     await page.getByRole('heading', { name: 'Committed, and flights still keeps locks' }).waitFor()
     // On a busy machine another coordinator may lead by now, which has not seen the decision.
-    const unseen = page.getByText(/The leader has no times/)
-    await page
-      .getByText(/^decided to commit at/)
-      .or(unseen)
-      .waitFor()
+    if ((await fleet.leader()).term === 1) await page.getByText(/^decided to commit at/).waitFor()
     await picture(page, 'transaction')
     await page.getByRole('searchbox').fill(makeGid(asCluster('test'), committed, 0 as BranchId))
     await page.keyboard.press('Enter')
@@ -309,6 +305,49 @@ test('the charts keep the history of a leader that has died, and mark its succes
   expect(await peak()).toBeGreaterThan(0)
   expect((await ask('fleet')).nodes).toContainEqual(expect.objectContaining({ node, role: 'down' }))
 })
+
+test.skipIf(chromiumPath === undefined)(
+  'a viewer follows an orphan, a new leader and a database that is down, and only an operator gets forms',
+  async () => {
+    const database = await testServers().startPostgres()
+    const resources = [{ name: 'flights', kind: 'postgres', url: database.url() } as const]
+    const { fleet } = await gatewayFleet(3, { resources, resolver: { scanMs: 500 } })
+    fleet.startAll()
+    const { node } = await fleet.leader()
+    await until('the log has an id', async () => /\(log [0-9a-f]{16}\)/.test((await fleet.operator('status')).stdout))
+    // It began before this log existed.
+    const txid = issueTxid(Date.now() - 600_000, 7 as IssuerId, 0)
+    await testPool({ connectionString: database.url() }).query(
+      `begin; create table seats (n int); prepare transaction '${makeGid(asCluster('test'), txid, 0 as BranchId)}'`,
+    )
+    const flags = ['--coordinators', fleet.addresses.join(',')]
+    const [operator, viewer] = await Promise.all([startConsole(...flags), startConsole(...flags, '--read-only')])
+    const page = await openPage()
+    const faults = watchFaults(page, 'http://127.0.0.1:')
+    const see = async (name: string, url: string, words: string | RegExp): Promise<void> => {
+      await page.goto(url)
+      await page.getByText(words).first().waitFor()
+      await picture(page, name)
+    }
+    await see('orphan-overview', viewer.link, '1 orphaned branch')
+    await see('orphan-viewer', `${viewer.home}/transactions/${txid}`, 'flights: in doubt')
+    expect(await page.locator('form.order').count()).toBe(0)
+    await see('no-overrides', `${viewer.home}/by-hand`, 'No operator has ended a branch')
+    await see('no-transactions', `${viewer.home}/transactions`, 'Recent')
+    await page.goto(operator.link)
+    await page.getByText('1 orphaned branch').waitFor()
+    await see('orphan-operator', `${operator.home}/transactions/${txid}`, 'flights: in doubt')
+    expect(await page.locator('form.order').count()).toBeGreaterThan(0)
+
+    await fleet.kill(node)
+    await see('new-leader', `${viewer.home}/fleet`, new RegExp(`^Node [^${node}] is the leader`))
+    await database.kill()
+    await see('fleet-database-down', `${viewer.home}/`, 'unreadable')
+    expect(await page.getByRole('main').ariaSnapshot(), 'not 0').toMatch(/Branches in doubt \S+ not known/)
+    await see('fleet-database-down-in-doubt', `${viewer.home}/in-doubt`, 'can’t be read')
+    expect(faults).toEqual([])
+  },
+)
 
 test('with a leader that records no history, as one of an older release, the pages say so and show the rest', async () => {
   const fleet = await Fleet.start({ size: 1 })

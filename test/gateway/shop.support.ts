@@ -77,6 +77,8 @@ export interface TestConsole {
   readonly process: TestProcess
   readonly link: string
   readonly origin: string
+  /** The URL of the overview, without its last slash. */
+  readonly home: string
   /** Fetches a page's data, or posts a change, with the link's code as a token. */
   // biome-ignore lint/suspicious/noExplicitAny: the tests match parts of it
   ask(path: string, body?: object): Promise<any>
@@ -100,5 +102,5 @@ export async function startConsole(...args: readonly string[]): Promise<TestCons
     const { view, ...rest } = (await answer.json()) as { readonly view?: object }
     return view ?? { status: answer.status, ...rest }
   }
-  return { process: running, link, origin, ask }
+  return { process: running, link, origin, home: link.replace(/\/sign-in.*/, ''), ask }
 }

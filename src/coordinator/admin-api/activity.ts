@@ -11,7 +11,7 @@ export type ActivitySample = readonly [
   aborted: number,
   p50Ms: number | null,
   p99Ms: number | null,
-  oldestInDoubtMs: number,
+  oldestInDoubtMs: number | null,
 ]
 
 /** A coordinator began to lead. */

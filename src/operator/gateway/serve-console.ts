@@ -47,7 +47,9 @@ export async function serveConsole(options: ConsoleOptions): Promise<RunningCons
   const tokens = [{ name, role, sha256: createHash('sha256').update(code).digest('hex') }]
   // A role that has no list would be granted to every caller.
   const access = new Authorizer({ access: { ...Object.fromEntries(ROLES.map((each) => [each, []])), tokens } })
-  const signIns = new SignInStore(clock, `concordat-console-${randomBytes(4).toString('hex')}`)
+  // Browsers send a cookie to every port of its host, but only for its path, which other servers can't guess.
+  const home = `/~${randomBytes(9).toString('base64url')}/`
+  const signIns = new SignInStore(clock, 'concordat-console', home)
   signIns.admit(code, access.callerOf({ address: HOST }, code))
 
   const databases = await ApplicationDatabases.open(urls, clock)
@@ -58,6 +60,8 @@ export async function serveConsole(options: ConsoleOptions): Promise<RunningCons
     fleet && new FleetObserver({ members, hasApprovals: () => true, copyMs: COPY_HISTORY_MS, ask, clock })
   const server = new HttpServer({
     accessControl: new HttpAccessControl(access, signIns, [], false),
+    // Any such prefix, so that a page of an earlier run is asked to sign in again.
+    prefix: /^\/~[\w-]+(?=\/)/,
     routes: [
       ...signInRoutes(signIns, false, renderSignIn()),
       ...consoleRoutes({
@@ -86,5 +90,5 @@ export async function serveConsole(options: ConsoleOptions): Promise<RunningCons
     const why = cause.code === 'EADDRINUSE' ? 'another program listens there' : cause.message
     throw new ConfigError(`--port: ${HOST}:${options.port} can't be used: ${why}`, { cause })
   })
-  return { link: `http://${HOST}:${port}/sign-in#${code}`, close }
+  return { link: `http://${HOST}:${port}${home}sign-in#${code}`, close }
 }

@@ -23,3 +23,7 @@ test('a branch that was young at the last scan does not count as being in doubt 
     oldestInDoubtMs({ overdue: () => [] }, { resources: [{ oldestMs, scanAgeMs: 4_000 }] } as never, 0)
   expect([oldest(4_005), oldest(9_000)]).toEqual([0, 9_000])
 })
+
+test('a database that can’t be read leaves a gap in the chart, not a zero', () => {
+  expect(oldestInDoubtMs({ overdue: () => [] }, { resources: [{ error: 'it is down' }] } as never, 0)).toBeNull()
+})

@@ -13,7 +13,7 @@ const TERMS_MAX = 200
 /** Records the data of the console's charts while this coordinator leads. A decision costs two increments. */
 export class ActivityRecorder implements CoordinatorObserver {
   readonly #clock: Clock
-  readonly #oldestInDoubtMs: () => number
+  readonly #oldestInDoubtMs: () => number | null
   readonly #samples: ActivitySample[] = []
   readonly #terms: TermStart[] = []
   readonly #durations: number[] = Array(BUCKETS).fill(0)
@@ -21,7 +21,7 @@ export class ActivityRecorder implements CoordinatorObserver {
   #aborted = 0
   #timer: Timer | undefined
 
-  constructor(clock: Clock, oldestInDoubtMs: () => number) {
+  constructor(clock: Clock, oldestInDoubtMs: () => number | null) {
     this.#clock = clock
     this.#oldestInDoubtMs = oldestInDoubtMs
   }
@@ -69,7 +69,7 @@ export class ActivityRecorder implements CoordinatorObserver {
       const ms = percentile(this.#durations, share)
       return ms === undefined ? null : Number(ms.toPrecision(3))
     }
-    const [endMs, oldestMs] = [Math.round(this.#clock.wallMs()), Math.round(this.#oldestInDoubtMs())]
+    const [endMs, oldestMs] = [Math.round(this.#clock.wallMs()), this.#oldestInDoubtMs()]
     keep(this.#samples, [endMs, this.#committed, this.#aborted, quantile(0.5), quantile(0.99), oldestMs], SAMPLES_MAX)
     this.#committed = 0
     this.#aborted = 0
@@ -81,17 +81,24 @@ export class ActivityRecorder implements CoordinatorObserver {
 const LEFT_BEHIND_MS = 1_000
 const SCANNED_MAX = 100
 
-/** The age of the oldest branch in doubt that the leader knows of without asking a database; 0 if there is none. */
+/**
+ * The age of the oldest branch in doubt that the leader knows of without asking a database. It is 0 if there is none,
+ * and null if there may be one in a database that can't be read.
+ */
 export function oldestInDoubtMs(
   coordinator: Pick<Coordinator, 'overdue'>,
   resolver: ResolverStatus,
   nowMs: number,
-): number {
+): number | null {
   const [first] = coordinator.overdue(nowMs, SCANNED_MAX)
   const scanned = resolver.resources.map(({ oldestMs = 0, scanAgeMs = 0 }) =>
     oldestMs - scanAgeMs < LEFT_BEHIND_MS ? 0 : oldestMs,
   )
-  return Math.max(first === undefined ? 0 : nowMs - first[0].sinceMs, ...scanned)
+  const oldestMs = Math.round(Math.max(first === undefined ? 0 : nowMs - first[0].sinceMs, ...scanned))
+  const isUnknown = resolver.resources.some(
+    ({ inDoubtCount, error }) => inDoubtCount === undefined && error !== undefined,
+  )
+  return oldestMs === 0 && isUnknown ? null : oldestMs
 }
 
 function keep<Item>(items: Item[], item: Item, lengthMax: number): void {

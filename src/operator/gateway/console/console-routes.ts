@@ -108,7 +108,7 @@ async function search(text: string, databases: ApplicationDatabases): Promise<Ga
   const txid = findTxid(text)
   if (txid === undefined && journals.length > 0) return list
   const query = { states: SAGA_STATES, idPrefix: text, limit: 1 }
-  const found = await Promise.all(journals.map((journal) => journal.list(query)))
+  const found = await Promise.all(journals.map((journal) => journal.list(query).get()))
   if (found.some((sagas) => !(sagas instanceof Error) && sagas[0]?.id === text)) return list
   return redirect(`transactions/${txidIn(text)}`)
 }

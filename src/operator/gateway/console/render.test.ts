@@ -24,3 +24,23 @@ test('what users named stays text, in the page and in the data for its script', 
   const start = /id="start">(.*)<\/script>/.exec(html)?.[1] ?? ''
   expect(JSON.parse(start).page).toEqual(page)
 })
+
+test('a page with stale figures shows their age instead of “Live”', () => {
+  const frame = {
+    subject: 'shop',
+    release: '1',
+    hasFleet: false,
+    node: undefined,
+    caller: 'anna',
+    mayOperate: true,
+    maySignOut: true,
+  }
+  const html = (staleSinceMs: number | undefined): string =>
+    renderPage(
+      { frame, view: { kind: 'messages', databases: [], unread: [], outboxes: [], staleSinceMs } },
+      './',
+      50_000,
+    )
+  expect(html(undefined)).toContain('>Live<')
+  expect(html(7_000)).toContain('>43 s old<')
+})

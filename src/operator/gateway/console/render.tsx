@@ -40,10 +40,10 @@ export function renderRefusal(status: number, message: string, home: string, ser
     return dialog('Sign in', home, how)
   }
   return dialog(
-    'This page can’t be shown',
+    status === 404 ? 'Page not found' : 'This page can’t be shown',
     home,
     <>
-      <p class="sentence">{message}</p>
+      <p class="sentence">{status === 404 ? 'The console has no page at this address.' : message}</p>
       <a class="button" href={home}>
         Back to the console
       </a>

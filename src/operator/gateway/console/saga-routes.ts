@@ -42,10 +42,12 @@ export async function readSaga(
 ): Promise<SagaView> {
   const { journal, name, id } = read(identity, Object.fromEntries(query))
   const observed = await findJournal(databases, journal)
-  const details = observed instanceof Error ? observed : await observed.details(name, id)
-  const view = { kind: 'saga', journal, name, id } as const
-  if (details instanceof Error) return { ...view, saga: undefined, error: details.message }
-  return { ...view, saga: details && shownSaga(details, showsPayloads), error: undefined }
+  const view = { kind: 'saga', journal, name, id, saga: undefined, error: undefined } as const
+  if (observed instanceof Error) return { ...view, error: observed.message }
+  const stored = observed.details(name, id)
+  const details = await stored.get()
+  if (details instanceof Error) return { ...view, error: details.message }
+  return { ...view, saga: details && shownSaga(details, showsPayloads), staleSinceMs: stored.staleSinceMs }
 }
 
 async function findJournal(databases: ApplicationDatabases, key: string): Promise<ObservedJournal | Error> {

@@ -1,5 +1,6 @@
 import { type Clock, type Txid, toError } from '../../../base/index.ts'
 import { Deployment, type DeploymentOptions, type NamedUrl } from '../../direct-databases/index.ts'
+import { oldestOf } from './model/aged.ts'
 import {
   decidingInDoubt,
   decidingSummary,
@@ -83,24 +84,30 @@ export class DecidingSource implements TransactionSource {
     const found = await this.#find()
     if (found instanceof Error) return { ...NO_TRANSACTIONS, limits: found.message }
     const [survey, commits] = await Promise.all([found.inDoubt.get(), found.commits.get(500)])
-    return decidingSummary(found.name, survey, commits, found.oldest, { range, nowMs: this.#clock.wallMs() })
+    const summary = decidingSummary(found.name, survey, commits, found.oldest, { range, nowMs: this.#clock.wallMs() })
+    return { ...summary, ...oldestOf([found.inDoubt, found.commits]) }
   }
 
   async list({ show }: Pick<TransactionsView, 'show'>): Promise<TransactionsView> {
     const found = await this.#find()
     if (found instanceof Error) return decidingTransactions('', show, found)
-    return decidingTransactions(found.name, show, show === 'slow' ? undefined : await found[show].get())
+    const read = show === 'slow' ? undefined : found[show]
+    return { ...decidingTransactions(found.name, show, await read?.get()), staleSinceMs: read?.staleSinceMs }
   }
 
   async transaction(txid: Txid, showsSessions: boolean): Promise<TransactionView> {
     const found = await this.#find()
     const stored = found instanceof Error ? found : await found.transaction(txid)
-    return decidingTransaction(found.name, txid, stored, { nowMs: this.#clock.wallMs(), showsSessions })
+    return decidingTransaction(found instanceof Error ? '' : found.name, txid, stored, {
+      nowMs: this.#clock.wallMs(),
+      showsSessions,
+    })
   }
 
   async inDoubt(showsSessions: boolean): Promise<InDoubtView> {
     const found = await this.#find()
-    return decidingInDoubt(found instanceof Error ? found : await found.inDoubt.get(), showsSessions)
+    if (found instanceof Error) return decidingInDoubt(found, showsSessions)
+    return { ...decidingInDoubt(await found.inDoubt.get(), showsSessions), staleSinceMs: found.inDoubt.staleSinceMs }
   }
 
   async close(): Promise<void> {

@@ -40,6 +40,8 @@ const SECURITY_HEADERS = {
 export interface HttpServerParts {
   readonly accessControl: HttpAccessControl
   readonly routes: readonly GatewayRoute[]
+  /** Matches a beginning of a path that is ignored. */
+  readonly prefix?: RegExp
   /** Renders a refusal as HTML. @param home the relative URL from the refused path to the console's home page */
   readonly renderRefusal: (status: number, message: string, home: string) => string
   readonly tls: TlsOptions | undefined
@@ -101,7 +103,8 @@ export class HttpServer {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { routes, answered } = this.#parts
+    const { routes, prefix, answered } = this.#parts
+    if (prefix !== undefined) request.url = request.url?.replace(prefix, '')
     const begunMs = answered === undefined ? 0 : performance.now()
     const made = await this.#answer(request, response).catch((thrown: unknown) => {
       if (thrown instanceof InvalidRequestError) return thrown.answer

@@ -34,7 +34,7 @@ export function signInRoutes(signIns: SignInStore, hasTls: boolean, page: string
         const { data } = redemption.safeParse(body)
         const cookie = data && signIns.redeem(data.code, hasTls)
         if (cookie !== undefined) return json(201, {}, { 'set-cookie': cookie })
-        const message = 'this link was used before, or has expired; run concordat console again'
+        const message = 'this link was used before, has expired, or is incomplete; run concordat console again'
         return problemResponse(403, 'HTTP_SIGN_IN_OVER', message)
       },
     },

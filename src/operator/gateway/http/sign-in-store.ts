@@ -21,16 +21,19 @@ interface Grant {
 export class SignInStore {
   readonly #clock: Clock
   readonly #cookie: string
+  readonly #path: string
   readonly #codes = new RecentMap<string, Grant>(KEPT_MAX)
   readonly #standing = new Map<string, Caller>()
   readonly #sessions = new RecentMap<string, Grant>(KEPT_MAX)
 
   /**
    * @param cookie the cookie's name. Browsers share cookies among the ports of a host, so each gateway needs its own
+   * @param path the cookie's path. It may be a secret, so only a browser that has signed in learns it
    */
-  constructor(clock: Clock, cookie = 'concordat') {
+  constructor(clock: Clock, cookie = 'concordat', path = '/') {
     this.#clock = clock
     this.#cookie = cookie
+    this.#path = path
   }
 
   /** Issues a single-use code that is valid for a minute. */
@@ -50,7 +53,7 @@ export class SignInStore {
     this.#codes.delete(hash(code))
     const session = this.#keep(this.#sessions, caller, SESSION_MS)
     const secure = hasTls ? '; Secure' : ''
-    return `${this.#cookie}=${session}; Path=/; Max-Age=${SESSION_MS / 1_000}; HttpOnly; SameSite=Strict${secure}`
+    return `${this.#cookie}=${session}; Path=${this.#path}; Max-Age=${SESSION_MS / 1_000}; HttpOnly; SameSite=Strict${secure}`
   }
 
   /** @param cookies the `Cookie` header */
@@ -60,8 +63,8 @@ export class SignInStore {
 
   /** Ends a browser's session. @returns the `Set-Cookie` header that removes its cookie */
   signOut(cookies: string | undefined): string {
-    this.#sessions.delete(hash(this.#sessionIn(cookies)))
-    return `${this.#cookie}=; Path=/; Max-Age=0; HttpOnly; SameSite=Strict`
+    const path = this.#sessions.delete(hash(this.#sessionIn(cookies))) ? this.#path : '/'
+    return `${this.#cookie}=; Path=${path}; Max-Age=0; HttpOnly; SameSite=Strict`
   }
 
   #sessionIn(cookies: string | undefined): string {

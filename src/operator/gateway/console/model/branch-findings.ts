@@ -1,6 +1,6 @@
 import type { InDoubtAnswer, InDoubtBranch, InDoubtResource } from '../../../../coordinator/admin-api/index.ts'
 import { type Finding, SHOW_BRANCHES, wholeSeconds } from './finding.ts'
-import { pluralize } from './format.ts'
+import { formatList, pluralize } from './format.ts'
 import { obstacleOf } from './obstacle.ts'
 import { waitingFor } from './rows.ts'
 
@@ -16,16 +16,23 @@ export function branchFindings(
   atMs: number,
 ): readonly Finding[] {
   const old = branches.filter(({ ageMs }) => ageMs >= OLD_MS)
-  const names = [...new Set(old.map(({ resource }) => resource))]
-  const inDoubt = names.map((name) => {
-    const place = resources.find((each) => each.name === name)
-    return doubtIn(
-      name,
-      place,
-      old.filter(({ resource }) => resource === name),
-      atMs,
-    )
-  })
+  const each = [...new Set(old.map(({ resource }) => resource))].map((name) => ({
+    name,
+    obstacle: obstacleOf(resources.find((place) => place.name === name)),
+    held: old.filter(({ resource }) => resource === name),
+  }))
+  // One late transaction has a branch in many places. Those with nothing else to say share a finding, and
+  // orphans have their own.
+  const plain = each.filter(({ obstacle, held }) => obstacle === undefined && waitingFor(held) === 0)
+  const late = plain.flatMap(({ held }) => held).filter(({ orphan }) => !orphan)
+  const shared = {
+    name: formatList([...new Set(late.map(({ resource }) => resource))]),
+    obstacle: undefined,
+    held: late,
+  }
+  const inDoubt = [...each.filter((one) => !plain.includes(one)), shared]
+    .filter(({ held }) => held.length > 0)
+    .map(({ name, obstacle, held }) => doubtIn(name, obstacle, held, atMs))
   return [...orphans(old), ...inDoubt, ...resources.flatMap(troubleIn)]
 }
 
@@ -39,11 +46,10 @@ function orphans(old: readonly InDoubtBranch[]): readonly Finding[] {
 
 function doubtIn(
   name: string,
-  place: InDoubtResource | undefined,
+  obstacle: ReturnType<typeof obstacleOf>,
   branches: readonly InDoubtBranch[],
   atMs: number,
 ): Finding {
-  const obstacle = obstacleOf(place)
   const oldestMs = Math.max(...branches.map(({ ageMs }) => ageMs))
   const waiting = waitingFor(branches)
   const blocked = waiting === 0 ? '' : `, blocking ${pluralize(waiting, 'session')}`

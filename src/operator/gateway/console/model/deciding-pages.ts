@@ -9,7 +9,7 @@ import { chartsOf, type Sample } from './charts.ts'
 import { type Finding, SHOW_BRANCHES } from './finding.ts'
 import { formatList, pluralize } from './format.ts'
 import type { InDoubtView, TransactionSummary, TransactionsView, TransactionView } from './pages.ts'
-import { resourceRows, YOUNG_MS } from './rows.ts'
+import { countInDoubt, resourceRows } from './rows.ts'
 
 type Survey = DeploymentAnswer & { readonly atMs: number }
 
@@ -53,8 +53,13 @@ export function decidingSummary(
     ...shared,
     findings: [...decidingFindings(name, survey), ...branchFindings(survey, survey.atMs)],
     places: resourceRows(survey, survey.atMs),
-    inDoubt: survey.branches.filter(({ ageMs }) => ageMs >= YOUNG_MS).length,
+    inDoubt: countInDoubt(survey),
   }
+}
+
+/** @param name of the deciding database; empty if none was found, which the error then explains */
+function explain(name: string, { message }: Error): string {
+  return name === '' ? message : `The decision tables in ${name} can’t be read. Cause: ${message}`
 }
 
 function unreadTables(name: string, error: string): Finding {
@@ -175,7 +180,7 @@ export function decidingTransactions(
     totalMs: undefined,
     cause: isCommitted ? undefined : { reason: 'presumed' as const },
   }))
-  const error = found instanceof Error ? found.message : undefined
+  const error = found instanceof Error ? explain(name, found) : undefined
   return { kind: 'transactions', show, filter: undefined, rows, causes: [], limits: CONTENTS[show], error }
 }
 
@@ -194,7 +199,7 @@ export function decidingTransaction(
       branches: [],
       unseen: [],
       sequence: undefined,
-      error: found.message,
+      error: explain(name, found),
     }
   const { verdict, row, prepared } = found
   const held = prepared.branches.map((branch) => cardOf(branch, nowMs, showsSessions))

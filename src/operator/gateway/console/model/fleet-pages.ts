@@ -25,7 +25,7 @@ import type {
   TransactionsView,
   TransactionView,
 } from './pages.ts'
-import { nodeRows, type ResourceRow, resourceRows, YOUNG_MS } from './rows.ts'
+import { countInDoubt, nodeRows, type ResourceRow, resourceRows } from './rows.ts'
 import { displayName, sequenceOf } from './sequence.ts'
 
 const ROWS_MAX = 50
@@ -48,7 +48,7 @@ export function fleetSummary(
     approvals: seen.approvals.map(({ leftMs: _, ...approval }) => approval),
     places: placesOf(seen),
     rates: roundedRates(leader?.rates),
-    inDoubt: inDoubt?.branches.filter(({ ageMs }) => ageMs >= YOUNG_MS).length,
+    inDoubt: inDoubt && countInDoubt(inDoubt),
     fleet: { leader: leader?.node, up, size: coordinators.length },
     charts: isRecording || samples.length > 0 ? chartsOf(samples, { range, nowMs: atMs, elections }) : undefined,
     limits: isRecording ? undefined : NOT_RECORDING,

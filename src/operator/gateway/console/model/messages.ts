@@ -1,5 +1,6 @@
 import type { OutboxStatus, StoredMessage } from '../../../../workflows/messages/index.ts'
 import type { FoundTables, Unread } from '../sources/application-databases.ts'
+import { type Aged, oldestOf } from './aged.ts'
 import { type Payload, payloadOf } from './saga.ts'
 
 export interface ShownMessage extends Pick<StoredMessage, 'id' | 'topic' | 'sentAtMs' | 'txid'> {
@@ -18,7 +19,7 @@ export interface ShownOutbox extends Pick<OutboxStatus, 'pendingCount' | 'setAsi
   readonly setAside: readonly ShownMessage[]
 }
 
-export interface MessagesView {
+export interface MessagesView extends Aged {
   readonly kind: 'messages'
   /** The databases that were searched for outboxes. */
   readonly databases: readonly string[]
@@ -56,7 +57,13 @@ export async function messagesView(
     ]
   })
   const shown = (await Promise.all(reading)).flat()
-  return { kind: 'messages', databases, unread: [...errors].map(([name, error]) => ({ name, error })), outboxes: shown }
+  return {
+    kind: 'messages',
+    ...oldestOf(outboxes.map(({ status }) => status)),
+    databases,
+    unread: [...errors].map(([name, error]) => ({ name, error })),
+    outboxes: shown,
+  }
 }
 
 function stateOf({ pending: [oldest], publisher, blocking }: OutboxStatus, nowMs: number): ShownOutbox['state'] {

@@ -15,6 +15,7 @@ import { fleetSummary, inDoubtView, transactionView } from './fleet-pages.ts'
 import { formatDuration } from './format.ts'
 import { obstacleOf } from './obstacle.ts'
 import type { View } from './pages.ts'
+import { nodeRows } from './rows.ts'
 
 const TXID = '01a1ff9d-b5a2-7a6e-8dc3-a0e3d0eb4c45' as Txid
 const AT_MS = 1_700_000_000_000
@@ -198,6 +199,21 @@ test('no page says that nothing is in doubt when no coordinator told what is', (
 test('the verdict tells an election from a lost majority', () => {
   expect(fleetFindings(fleet([1]))[0]?.advice).toMatch(/^The others are a majority/)
   expect(fleetFindings(fleet([1, 2]))[0]?.manual?.text).toBe('The majority is lost')
+})
+
+test('places whose branches are merely late share one finding', () => {
+  const branches = ['flights', 'hotels', 'tickets'].map((resource) => branch({ resource }))
+  expect(lines(fleet([], { branches }))).toEqual(['warn: flights, hotels and tickets: 3 branches in doubt.'])
+})
+
+test('an orphan is reported once', () => {
+  expect(lines(fleet([], { branches: [branch({ orphan: true })] }))).toEqual([expect.stringContaining('1 orphaned')])
+})
+
+test('a node that is down is explained without repeating its address', () => {
+  const error = 'a:1 does not answer (cannot connect to a:1: connect ECONNREFUSED a:1; is the process running there?)'
+  const seen = { ...fleet([]), coordinators: [{ node: 1, address: 'a:1', status: undefined, error }] }
+  expect(nodeRows(seen)[0]?.error).toBe('It refuses connections. Check that its process is running.')
 })
 
 test('the verdict names a branch in doubt and its cause in one finding', () => {

@@ -1,5 +1,6 @@
 import type { FoundTables } from '../sources/application-databases.ts'
 import { StillReading } from '../sources/shared-read.ts'
+import { oldestOf } from './aged.ts'
 import { unreadFinding } from './branch-findings.ts'
 import { type Finding, ranked } from './finding.ts'
 import { pluralize } from './format.ts'
@@ -29,6 +30,11 @@ export async function overviewView(
   return {
     kind: 'overview',
     ...transactions,
+    ...oldestOf([
+      transactions,
+      ...tables.journals.map(({ open }) => open),
+      ...tables.outboxes.map(({ status }) => status),
+    ]),
     findings: findings.length > 0 ? findings : [allIsWell(transactions, tables)],
     sagas: isComplete ? sagas.counts : undefined,
     messages: outboxes.length === 0 || unread.length > 0 ? undefined : { pending, outboxes: outboxes.length },

@@ -7,6 +7,7 @@ import type {
 } from '../../../../coordinator/admin-api/index.ts'
 import type { Unread } from '../sources/application-databases.ts'
 import type { Election } from '../sources/fleet-history.ts'
+import type { Aged } from './aged.ts'
 import type { BranchCard } from './branch-card.ts'
 import type { Charts } from './charts.ts'
 import type { Finding } from './finding.ts'
@@ -43,7 +44,7 @@ export interface Approval {
 }
 
 /** The part of the overview that a fleet or a deciding database provides. */
-export interface TransactionSummary {
+export interface TransactionSummary extends Aged {
   readonly findings: readonly Finding[]
   /** Overrides that are waiting for approval. */
   readonly approvals: readonly Approval[]
@@ -65,7 +66,7 @@ export interface OverviewView extends TransactionSummary {
   readonly messages: { readonly pending: number; readonly outboxes: number } | undefined
 }
 
-export interface InDoubtView {
+export interface InDoubtView extends Aged {
   readonly kind: 'in-doubt'
   /** Why nothing is known. Then the empty lists prove nothing. */
   readonly error: string | undefined
@@ -90,7 +91,7 @@ export interface TransactionRow {
   readonly cause: TransactionCause | undefined
 }
 
-export interface TransactionsView {
+export interface TransactionsView extends Aged {
   readonly kind: 'transactions'
   readonly show: RecentKind
   readonly filter: TransactionCause | undefined
@@ -157,5 +158,5 @@ export type View =
 
 export interface Page {
   readonly frame: Frame
-  readonly view: View
+  readonly view: View & Aged
 }

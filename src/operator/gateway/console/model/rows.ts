@@ -44,6 +44,15 @@ export interface NodeRow {
   readonly error: string | undefined
 }
 
+/** Undefined instead of 0 if a database that can't be read may hold some. */
+export function countInDoubt({
+  branches,
+  resources,
+}: Pick<InDoubtAnswer, 'branches' | 'resources'>): number | undefined {
+  const { length } = branches.filter(({ ageMs }) => ageMs >= YOUNG_MS)
+  return length === 0 && resources.some(({ error }) => error !== undefined) ? undefined : length
+}
+
 /** The number of sessions and transactions that wait for these branches' locks. */
 export function waitingFor(branches: readonly InDoubtBranch[]): number {
   return branches.reduce((sum, { sessionCount, holds }) => sum + sessionCount + (holds?.waiting ?? 0), 0)
@@ -93,7 +102,8 @@ export function nodeRows({ coordinators, atMs }: FleetObservation): readonly Nod
       memoryBytes: status && Math.round(status.residentBytes / 1e6) * 1e6,
       lastSeenMs: lastSeen?.atMs,
       upSinceMs: status && wholeSeconds(atMs - status.uptimeMs),
-      error,
+      // The usual error names the address three times, and the table has it already.
+      error: error?.includes('ECONNREFUSED') ? 'It refuses connections. Check that its process is running.' : error,
     }
   })
 }

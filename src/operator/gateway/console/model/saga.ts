@@ -1,4 +1,5 @@
 import type { SagaDetails, StepDetails, StoredValue } from '../../../../workflows/saga/index.ts'
+import type { Aged } from './aged.ts'
 
 /** A value of the application's, as indented JSON. `hidden`: the caller is a viewer. */
 export type Payload = { readonly text: string; readonly isCut: boolean } | 'hidden'
@@ -20,7 +21,7 @@ export interface SagaEntry {
   readonly dueMs?: number | undefined
 }
 
-export interface SagaView {
+export interface SagaView extends Aged {
   readonly kind: 'saga'
   readonly journal: string
   readonly name: string

@@ -1,6 +1,7 @@
 import type { SagaCursor, SagaHead, SagaQuery, SagaState, StateCount } from '../../../../workflows/saga/index.ts'
 import type { FoundTables, Unread } from '../sources/application-databases.ts'
 import type { ObservedJournal } from '../sources/observed-journal.ts'
+import { type Aged, oldestOf } from './aged.ts'
 
 /** In the order in which pages show them. */
 export const SAGA_STATES = ['stuck', 'running', 'waiting', 'turning', 'done', 'compensated'] as const
@@ -17,7 +18,7 @@ export interface ListedSaga extends SagaHead {
   readonly journal: string
 }
 
-export interface SagasView {
+export interface SagasView extends Aged {
   readonly kind: 'sagas'
   /** The databases that were searched for journals. */
   readonly databases: readonly string[]
@@ -56,11 +57,14 @@ export async function sagasView(
     if (!errors.has(database)) errors.set(database, result.message)
     return undefined
   }
+  const reads: Aged[] = journals.flatMap(({ open, ended }) => [open, ended])
   const list = async (query: SagaQuery): Promise<readonly ListedSaga[] | undefined> => {
     const lists = await Promise.all(
-      journals.map(async (each) =>
-        orNote(each, await each.list(query))?.map((saga) => ({ ...saga, journal: each.key })),
-      ),
+      journals.map(async (each) => {
+        const read = each.list(query)
+        reads.push(read)
+        return orNote(each, await read.get())?.map((saga) => ({ ...saga, journal: each.key }))
+      }),
     )
     if (lists.every((each) => each === undefined)) return undefined
     return lists
@@ -81,6 +85,7 @@ export async function sagasView(
   const last = found?.[PAGE_ROWS] && found[PAGE_ROWS - 1]
   return {
     kind: 'sagas',
+    ...oldestOf(reads),
     databases,
     hasJournal: journals.length > 0,
     unread: [...errors].map(([name, error]) => ({ name, error })),

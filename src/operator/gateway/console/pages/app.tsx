@@ -1,4 +1,4 @@
-import { formatClock } from '../model/format.ts'
+import { formatClock, formatDuration } from '../model/format.ts'
 import type { Page, View } from '../model/pages.ts'
 import { Untrusted } from './components.tsx'
 import { Context } from './context.ts'
@@ -32,7 +32,6 @@ const FLEET_TABS: typeof TABS = [
   ['fleet', 'Fleet', 'fleet'],
   ['by-hand', 'Overrides', 'overrides'],
 ]
-const UPDATES = { on: 'Live', held: 'Paused', paused: 'Paused' } as const
 
 interface AppProps {
   readonly page: Page
@@ -45,6 +44,15 @@ interface AppProps {
 export function App({ page: { frame, view }, home, nowMs, live }: AppProps) {
   const { subject, hasFleet, node, caller, mayOperate, maySignOut } = frame
   const { updates = 'on', trouble, result } = live ?? {}
+  const age = view.staleSinceMs === undefined ? undefined : formatDuration(nowMs - view.staleSinceMs)
+  const [light, label] =
+    trouble !== undefined
+      ? ['off', 'Offline']
+      : updates !== 'on'
+        ? [updates, 'Paused']
+        : age === undefined
+          ? ['on', 'Live']
+          : ['late', `${age} old`]
   return (
     <Context.Provider value={{ frame, home, nowMs }}>
       <a class="skip button" href="#main">
@@ -70,11 +78,11 @@ export function App({ page: { frame, view }, home, nowMs, live }: AppProps) {
           </search>
           <button
             type="button"
-            class={`updates scripted ${trouble === undefined ? updates : 'off'}`}
+            class={`updates scripted ${light}`}
             data-pause
             title={updates === 'paused' ? 'Resume updates' : 'Pause updates'}
           >
-            {trouble === undefined ? UPDATES[updates] : 'Offline'}
+            {label}
           </button>
         </div>
         <nav aria-label="Pages">
@@ -106,6 +114,7 @@ export function App({ page: { frame, view }, home, nowMs, live }: AppProps) {
       <footer>
         <span>
           Updated at <time>{formatClock(nowMs)}</time> UTC{node !== undefined && ` by node ${node}`}
+          {age !== undefined && `. Some figures are ${age} old, because slow queries are repeated less often.`}
         </span>
         <a href={`${home}manual/operating/console.md`}>Manual</a>
       </footer>

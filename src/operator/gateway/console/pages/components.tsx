@@ -184,7 +184,8 @@ export function Segments({
 export function Command({ text }: { readonly text: string }) {
   return (
     <span class="command">
-      <code>{text}</code>
+      {/* Lines break between arguments, not at their hyphens. */}
+      <code>{text.split(' ').map((word, at) => [at > 0 && ' ', <span key={at}>{word}</span>])}</code>
       <button type="button" class="scripted" data-copy={text}>
         Copy
       </button>
@@ -194,7 +195,7 @@ export function Command({ text }: { readonly text: string }) {
 
 export function PayloadText({ payload }: { readonly payload: Payload | undefined }) {
   if (payload === undefined) return null
-  if (payload === 'hidden') return <p class="quiet small">Only operators see this value.</p>
+  if (payload === 'hidden') return <p class="quiet small">Payloads are shown only to operators.</p>
   return (
     <>
       {/* A long value scrolls, also by keyboard. */}

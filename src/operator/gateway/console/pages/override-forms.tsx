@@ -79,6 +79,7 @@ export function ApprovalList({ approvals }: { readonly approvals: readonly Appro
                 button="Approve"
               />
             )}
+            <p class="quiet small">{mayOperate && caller !== by ? 'Or' : 'To'} approve it in a terminal:</p>
             <Command text={`concordat settle --approve ${code}`} />
           </li>
         ))}

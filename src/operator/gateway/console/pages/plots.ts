@@ -40,7 +40,7 @@ function create(element: HTMLElement, { series, format, topMin }: ChartPlan, dat
     {
       width: element.clientWidth,
       height: HEIGHT,
-      padding: [8, 22, 0, 0],
+      padding: [8, 26, 0, 0],
       tzDate: (seconds) => uPlot.tzDate(new Date(seconds * 1_000), 'Etc/UTC'),
       legend: { show: false },
       cursor: { y: false, drag: { x: false, y: false }, points: { size: 6 } },

@@ -25,7 +25,7 @@ export function Saga(view: SagaView) {
         </a>{' '}
         in <Untrusted>{journal}</Untrusted>
       </Heading>
-      <ErrorNotice error={error} />
+      <ErrorNotice error={error && `The journal can’t be read. Cause: ${error}`} />
       {saga === undefined && error === undefined && (
         <section class="card">
           <Empty title="There is no such saga">
@@ -116,7 +116,14 @@ function Timeline({ state, problem, begunMs, changedMs, input, result, timeline,
           />
         )}
       </ol>
-      <p class="quiet small">The journal records the order of the steps, but not their times.</p>
+      <p class="quiet small">
+        {!hasEnded && (
+          <>
+            Last change: <Ago atMs={changedMs} />.{' '}
+          </>
+        )}
+        The journal records the order of the steps, but not their times.
+      </p>
     </>
   )
 }

@@ -33,7 +33,7 @@ export function Sagas(view: SagasView) {
   return (
     <>
       <Heading title="Sagas" manual={{ text: 'Sagas', path: 'guides/sagas.md' }}>
-        Work in several steps that survives crashes, and is compensated after a permanent failure.
+        A saga runs in steps, continues after a crash, and compensates after a permanent failure.
       </Heading>
       <UnreadNotices unread={unread} effect="its sagas are not shown" />
       {!hasJournal && unread.length === 0 && <NoTables what="saga journal" databases={databases} />}

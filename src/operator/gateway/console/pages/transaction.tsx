@@ -60,7 +60,9 @@ export function Transaction({
           <SequenceDiagram sequence={sequence} decision={decision} />
         </Card>
       ) : (
-        sequence !== undefined && (
+        // A branch in doubt matters more than a missing diagram.
+        sequence !== undefined &&
+        held.length === 0 && (
           <section class="card">
             <Empty title="No sequence was recorded">{sequence}</Empty>
           </section>

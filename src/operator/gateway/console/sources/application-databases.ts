@@ -2,7 +2,7 @@ import type { Clock } from '../../../../base/index.ts'
 import { type OutboxStatus, StoredOutbox } from '../../../../workflows/messages/index.ts'
 import { StoredSagas } from '../../../../workflows/saga/index.ts'
 import { openDatabaseUrl, type UrlDatabase } from '../../../../workflows/sql-tables/index.ts'
-import { ObservedJournal } from './observed-journal.ts'
+import { type Lanes, ObservedJournal } from './observed-journal.ts'
 import { SharedRead } from './shared-read.ts'
 
 export interface NamedDatabase {
@@ -45,15 +45,13 @@ const COLUMNS = {
 
 type TableKind = keyof typeof COLUMNS
 
-/** A slow count must not delay a list, nor an operator's change. */
-const CONNECTIONS_MAX = 4
 /** An application may create its tables after the console has started. */
 const SEARCH_MS = 3_000
 const SEARCH_WAIT_MS = 2_000
 
 interface Opened {
   readonly name: string
-  readonly connection: UrlDatabase
+  readonly pools: Lanes<UrlDatabase>
   readonly tables: SharedRead<readonly (readonly [TableKind, string])[]>
 }
 
@@ -72,8 +70,14 @@ export class ApplicationDatabases {
   /** Connects at the first use. @throws DriverMissingError */
   static async open(databases: readonly NamedDatabase[], clock: Clock): Promise<ApplicationDatabases> {
     const opening = databases.map(async ({ name, url }): Promise<Opened> => {
-      const connection = await openDatabaseUrl(url, CONNECTIONS_MAX)
-      return { name, connection, tables: new SharedRead(clock, () => findTables(connection), SEARCH_MS) }
+      const pools = {
+        // Two slow counts must not delay a list.
+        scans: await openDatabaseUrl(url, 3),
+        details: await openDatabaseUrl(url, 1),
+        // A change must first find its table, so the search of the catalog shares its pool.
+        changes: await openDatabaseUrl(url, 2),
+      }
+      return { name, pools, tables: new SharedRead(clock, () => findTables(pools.changes), SEARCH_MS) }
     })
     return new ApplicationDatabases(await Promise.all(opening), clock)
   }
@@ -93,24 +97,30 @@ export class ApplicationDatabases {
     return {
       journals: each('saga', (opened, table) => this.#journalOf(opened, table)),
       outboxes: each('outbox', (opened, table) => this.#outboxOf(opened, table)),
-      decisionTables: each('decision', ({ name, connection }, table) => ({ database: name, table, connection })),
+      decisionTables: each('decision', ({ name, pools }, table) => ({
+        database: name,
+        table,
+        connection: pools.scans,
+      })),
       unread: all.flatMap(({ name, found }) => (found instanceof Error ? [{ name, error: found.message }] : [])),
     }
   }
 
   async close(): Promise<void> {
-    await Promise.allSettled(this.#opened.map(({ connection }) => connection.close()))
+    await Promise.allSettled(this.#opened.flatMap(({ pools }) => Object.values(pools).map((pool) => pool.close())))
   }
 
-  #journalOf({ name, connection }: Opened, table: string): ObservedJournal {
+  #journalOf({ name, pools }: Opened, table: string): ObservedJournal {
     return kept(this.#journals, `${name}/${table}`, () => {
-      return new ObservedJournal(name, table, new StoredSagas(connection, table), this.#clock)
+      const on = (pool: UrlDatabase): StoredSagas => new StoredSagas(pool, table)
+      const stored = { scans: on(pools.scans), details: on(pools.details), changes: on(pools.changes) }
+      return new ObservedJournal(name, table, stored, this.#clock)
     })
   }
 
-  #outboxOf({ name, connection }: Opened, table: string): ObservedOutbox {
+  #outboxOf({ name, pools }: Opened, table: string): ObservedOutbox {
     return kept(this.#outboxes, `${name}/${table}`, () => {
-      const stored = new StoredOutbox(connection, table)
+      const stored = new StoredOutbox(pools.scans, table)
       return { database: name, table, status: new SharedRead(this.#clock, () => stored.status()) }
     })
   }

@@ -39,6 +39,11 @@ export interface FleetObservation {
 
 /** All viewers share one observation, because each one queries every database. */
 const FRESH_MS = 900
+/**
+ * Before 0.4.0, a leader scans all its databases whenever a connection ends. It records no history, so while no page
+ * is open it is asked only to notice its successor.
+ */
+const OLD_LEADER = { version: /^0\.[0-3]\./, freshMs: 5_000, copyMs: 60_000 }
 const STATUS_MS_MAX = 1_000
 const SURVEY_MS_MAX = 1_500
 /** How long a page about one transaction waits for the leader. */
@@ -67,6 +72,7 @@ export class FleetObserver {
   readonly #timer: Timer
   #last: { readonly atMs: number; readonly seen: Promise<FleetObservation> } | undefined
   #askedMs = Number.NEGATIVE_INFINITY
+  #hasOldLeader = false
   #cluster: string | undefined
   #addresses: ReadonlyMap<number, string>
   /** Given addresses at which a node has answered. They may be tunnels, so they win over those of the member list. */
@@ -80,7 +86,8 @@ export class FleetObserver {
     this.#parts = parts
     this.#addresses = new Map(members.flatMap(({ id, address }) => (id === undefined ? [] : [[id, address]])))
     this.#timer = clock.every(copyMs, () => {
-      if (clock.monotonicMs() - this.#askedMs >= copyMs / 2) void this.#askAll()
+      const restMs = this.#hasOldLeader ? OLD_LEADER.copyMs : copyMs / 2
+      if (clock.monotonicMs() - this.#askedMs >= restMs) void this.#askAll()
     })
   }
 
@@ -89,10 +96,11 @@ export class FleetObserver {
     return this.#cluster
   }
 
-  /** Returns an observation that is at most a second old. */
+  /** Returns an observation that is at most a second old, or five with a leader of an older release. */
   observe(): Promise<FleetObservation> {
     const nowMs = this.#parts.clock.monotonicMs()
-    if (this.#last === undefined || nowMs - this.#last.atMs > FRESH_MS)
+    const freshMs = this.#hasOldLeader ? OLD_LEADER.freshMs : FRESH_MS
+    if (this.#last === undefined || nowMs - this.#last.atMs > freshMs)
       this.#last = { atMs: nowMs, seen: this.#observe() }
     return this.#last.seen
   }
@@ -148,6 +156,7 @@ export class FleetObserver {
     const coordinators = await Promise.all([...this.#addresses].map(([node, address]) => this.#ask(node, address)))
     const leader = leaderOf(coordinators)
     if (leader !== undefined) this.#learn(leader)
+    this.#hasOldLeader = OLD_LEADER.version.test(leader?.version ?? '')
     return { coordinators, error }
   }
 

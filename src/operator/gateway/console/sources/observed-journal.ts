@@ -7,6 +7,12 @@ const READS_MAX = 32
 /** Ended sagas are most of the table, and their number is never urgent. */
 const ENDED_FRESH_MS = 5_000
 
+/** The number of lists, and of sagas, that may be waiting for the database. Each search and page is another query. */
+const PENDING_MAX = 16
+
+/** Each kind of work has its own connections, so that slow or blocked reads never keep an operator from a change. */
+export type Lanes<T> = Readonly<Record<'scans' | 'details' | 'changes', T>>
+
 /** The sagas of one table, as the console reads them. */
 export class ObservedJournal {
   /** Identifies it in links: `<database>/<table>`. */
@@ -17,27 +23,30 @@ export class ObservedJournal {
   readonly open: SharedRead<readonly StateCount[]>
   readonly ended: SharedRead<readonly StateCount[]>
   readonly hasIndex: SharedRead<boolean>
+  readonly #lanes: Lanes<StoredSagas>
+  readonly #pending = { scans: 0, details: 0 }
   readonly #clock: Clock
   readonly #reads = new RecentMap<string, SharedRead<unknown>>(READS_MAX)
 
-  constructor(database: string, table: string, stored: StoredSagas, clock: Clock) {
-    const { browser } = stored
+  constructor(database: string, table: string, lanes: Lanes<StoredSagas>, clock: Clock) {
+    const { browser } = lanes.scans
     this.key = `${database}/${table}`
     this.database = database
     this.table = table
-    this.stored = stored
+    this.stored = lanes.changes
+    this.#lanes = lanes
     this.open = new SharedRead(clock, () => browser.counts(['stuck', 'running', 'waiting', 'turning']))
     this.ended = new SharedRead(clock, () => browser.counts(['done', 'compensated']), ENDED_FRESH_MS)
     this.hasIndex = new SharedRead(clock, () => browser.hasIndex())
     this.#clock = clock
   }
 
-  list(query: SagaQuery): Promise<readonly SagaHead[] | Error> {
-    return this.#shared(query, () => this.stored.browser.list(query))
+  list(query: SagaQuery): SharedRead<readonly SagaHead[]> {
+    return this.#shared('scans', query, ({ browser }) => browser.list(query))
   }
 
-  details(name: string, id: string): Promise<SagaDetails | undefined | Error> {
-    return this.#shared([name, id], () => this.stored.browser.details(name, id))
+  details(name: string, id: string): SharedRead<SagaDetails | undefined> {
+    return this.#shared('details', [name, id], ({ browser }) => browser.details(name, id))
   }
 
   /** Call it after an operator's change, so that the next page shows it. */
@@ -47,9 +56,14 @@ export class ObservedJournal {
     this.ended.forget()
   }
 
-  #shared<T>(question: object, work: () => Promise<T>): Promise<T | Error> {
+  #shared<T>(lane: 'scans' | 'details', question: object, read: (sagas: StoredSagas) => Promise<T>): SharedRead<T> {
+    const work = async (): Promise<T> => {
+      if (this.#pending[lane] >= PENDING_MAX) throw new Error('too many queries of the console are waiting for it')
+      this.#pending[lane]++
+      return read(this.#lanes[lane]).finally(() => this.#pending[lane]--)
+    }
     const key = JSON.stringify(question)
     if (!this.#reads.has(key)) this.#reads.set(key, new SharedRead(this.#clock, work))
-    return (this.#reads.get(key) as SharedRead<T>).get()
+    return this.#reads.get(key) as SharedRead<T>
   }
 }

@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest'
 import { VirtualClock } from '../../../../../lab/support/base/virtual-clock.ts'
 import { sleep } from '../../../../base/index.ts'
+import type { StoredSagas } from '../../../../workflows/saga/index.ts'
+import { sagasView } from '../model/sagas.ts'
+import { ObservedJournal } from './observed-journal.ts'
 import { SharedRead, StillReading } from './shared-read.ts'
 
 function slowQuery(durationMs: number, restMsMax?: number) {
@@ -32,6 +35,22 @@ test('a slow query lets the database rest, and a page does not wait for its refr
   expect([await getAfter(3_000), query.runs]).toEqual([1, 1])
   expect([await getAfter(1_000), query.runs]).toEqual([1, 2])
   expect(await getAfter(0)).toBe(2)
+})
+
+test('a page says since when its figures are stale', async () => {
+  const clock = new VirtualClock()
+  const counts = () => sleep(clock, 2_000).then(() => [])
+  const stored = { browser: { counts, list: async () => [] } } as unknown as StoredSagas
+  const journal = new ObservedJournal('shop', 'sagas', { scans: stored, details: stored, changes: stored }, clock)
+  const tables = { journals: [journal], outboxes: [], decisionTables: [], unread: [] }
+  const filter = { name: undefined, state: undefined, id: undefined, after: undefined }
+  const staleAfter = async (ms: number) =>
+    (await Promise.all([sagasView(tables, [], filter), clock.advance(ms)]))[0].staleSinceMs
+  const readMs = clock.wallMs()
+  expect(await staleAfter(30_000)).toBeUndefined()
+  expect(await staleAfter(15_000)).toBe(readMs)
+  expect(await staleAfter(3_000), 'while it is read again').toBe(readMs)
+  expect(await staleAfter(0)).toBeUndefined()
 })
 
 test('a result that matters in an incident is read again soon, however slow its query was', async () => {

@@ -9,6 +9,9 @@ const STALE_MS_MAX = 10_000
 /** How long a page waits for a read in all. The read continues, and a later poll gets its result. */
 const ANSWER_MS_MAX = 5_000
 
+/** A page states the age of a result that is older than this. */
+const CURRENT_MS_MAX = 10_000
+
 /** The read has not ended yet. */
 export class StillReading extends Error {}
 
@@ -21,7 +24,7 @@ export class SharedRead<T> {
   readonly #work: () => Promise<T>
   readonly #freshMs: number
   readonly #restMsMax: number
-  #last: { readonly result: T | Error; readonly untilMs: number } | undefined
+  #last: { readonly result: T | Error; readonly readMs: number; readonly untilMs: number } | undefined
   #running: { readonly result: Promise<T | Error>; readonly sinceMs: number } | undefined
 
   /**
@@ -35,6 +38,13 @@ export class SharedRead<T> {
     this.#restMsMax = restMsMax
   }
 
+  /** When the last result was read, by the wall clock; undefined if it is current. */
+  get staleSinceMs(): number | undefined {
+    const { result, readMs } = this.#last ?? {}
+    if (readMs === undefined || result instanceof Error) return undefined
+    return this.#clock.wallMs() - readMs > CURRENT_MS_MAX ? readMs : undefined
+  }
+
   /** Never rejects. @param waitMs how long to wait if there is no earlier result */
   async get(waitMs = ANSWER_MS_MAX): Promise<T | Error> {
     const nowMs = this.#clock.monotonicMs()
@@ -43,6 +53,7 @@ export class SharedRead<T> {
     this.#running ??= this.#start(nowMs)
     const { result, sinceMs } = this.#running
     const earlier = last !== undefined && nowMs < last.untilMs + STALE_MS_MAX ? last : undefined
+    if (earlier === undefined) this.#last = undefined
     const leftMs = Math.max(0, sinceMs + (earlier === undefined ? waitMs : REFRESH_MS_MAX) - nowMs)
     const wrapped = result.then((value) => ({ result: value }))
     const found = (await waitAtMost(this.#clock, leftMs, wrapped)) ?? earlier
@@ -56,12 +67,17 @@ export class SharedRead<T> {
   }
 
   #start(sinceMs: number): { readonly result: Promise<T | Error>; readonly sinceMs: number } {
+    const readMs = this.#clock.wallMs()
     const result = this.#work().catch(explain)
     void result.then((value) => {
       if (this.#running?.result !== result) return
       const nowMs = this.#clock.monotonicMs()
       const restMs = value instanceof Error ? 0 : Math.min(this.#restMsMax, REST_FACTOR * (nowMs - sinceMs))
-      this.#last = { result: value, untilMs: nowMs + Math.max(restMs, value instanceof Error ? 500 : this.#freshMs) }
+      this.#last = {
+        result: value,
+        readMs,
+        untilMs: nowMs + Math.max(restMs, value instanceof Error ? 500 : this.#freshMs),
+      }
       this.#running = undefined
     })
     return { result, sinceMs }

@@ -1,0 +1,40 @@
+import { expect, onTestFinished, test } from 'vitest'
+import { VirtualClock } from '../../../../../lab/support/base/virtual-clock.ts'
+import { type ClusterId, systemClock } from '../../../../base/index.ts'
+import { listen, tcpNetwork, welcomeOf } from '../../../../protocol/wire/index.ts'
+import { FleetObserver } from './fleet-observer.ts'
+
+/** Observes a server that answers every request with the status of a leader of this version. */
+async function observeLeader(version: string) {
+  const seen = { connections: 0 }
+  const listener = await listen({
+    ...{ network: tcpNetwork(undefined), host: '127.0.0.1', port: 0, clock: systemClock },
+    accept: () =>
+      welcomeOf({ clusterId: 'test' as ClusterId, node: { nodeId: 1, storeId: '', durableIndex: 0 } as never }),
+    onConnection: (connection) => {
+      seen.connections++
+      const json = JSON.stringify({ version, node: 1, term: 1, serving: true, members: [{ node: 1, address }] })
+      connection.onMessage = () => connection.send({ kind: 'adminResult', requestId: 1, json })
+    },
+  })
+  const address: string = `127.0.0.1:${listener.port}`
+  const clock = new VirtualClock()
+  const members = [{ id: 1, address }]
+  const observer = new FleetObserver({ members, hasApprovals: () => false, copyMs: 1_000, ask: {}, clock })
+  onTestFinished(async () => {
+    observer.close()
+    await listener.close()
+  })
+  for (let second = 0; second < 20; second++) {
+    await observer.observe()
+    await clock.advance(1_000)
+  }
+  await observer.observe()
+  return seen.connections
+}
+
+test('a leader of 0.3.0, which scans its databases whenever a connection ends, is asked only every five seconds', async () => {
+  // Each observation is a status and a survey.
+  expect(await observeLeader('0.3.0')).toBeLessThanOrEqual(2 * 5)
+  expect(await observeLeader('0.4.0')).toBeGreaterThanOrEqual(2 * 20)
+})
