@@ -303,7 +303,9 @@ test('the charts keep the history of a leader that has died, and mark its succes
   await fleet.kill(node)
   await expect.poll(async () => (await ask('fleet')).elections[0].term).toBeGreaterThan(term)
   expect(await peak()).toBeGreaterThan(0)
-  expect((await ask('fleet')).nodes).toContainEqual(expect.objectContaining({ node, role: 'down' }))
+  await expect
+    .poll(async () => (await ask('fleet')).nodes)
+    .toContainEqual(expect.objectContaining({ node, role: 'down' }))
 })
 
 test.skipIf(chromiumPath === undefined)(

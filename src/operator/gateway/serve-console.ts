@@ -47,8 +47,9 @@ export async function serveConsole(options: ConsoleOptions): Promise<RunningCons
   const tokens = [{ name, role, sha256: createHash('sha256').update(code).digest('hex') }]
   // A role that has no list would be granted to every caller.
   const access = new Authorizer({ access: { ...Object.fromEntries(ROLES.map((each) => [each, []])), tokens } })
-  // Browsers send a cookie to every port of its host, but only for its path, which other servers can't guess.
-  const home = `/~${randomBytes(9).toString('base64url')}/`
+  // Browsers send a cookie to every port of its host, but only for its path, which other servers can't guess: each
+  // guess takes a request from the browser. With a longer one, the demo's link would not fit in 80 columns.
+  const home = `/~${randomBytes(6).toString('base64url')}/`
   const signIns = new SignInStore(clock, 'concordat-console', home)
   signIns.admit(code, access.callerOf({ address: HOST }, code))
 
