@@ -16,6 +16,7 @@ interface GroupModule {
 const MODULES: Readonly<Record<Group, () => Promise<GroupModule>>> = {
   byHand: () => import('./costs/by-hand.ts'),
   adapter: () => import('./costs/adapter.ts'),
+  context: () => import('./costs/context.ts'),
   client: () => import('./costs/client.ts'),
 }
 

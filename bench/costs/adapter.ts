@@ -2,7 +2,7 @@ import type pg from 'pg'
 import type * as base from '../../src/base/index.ts'
 import type * as postgresModule from '../../src/databases/postgres/postgres.ts'
 import type * as sqlModule from '../../src/databases/sql/index.ts'
-import { credit, debit, type Transfer } from '../lib/accounts.ts'
+import { credit, debit } from '../lib/accounts.ts'
 import { built, builtFile } from '../lib/built.ts'
 import type { Shared, Transfers } from './rows.ts'
 
@@ -11,33 +11,40 @@ const { PostgresResource, postgresDriver } = await builtFile<typeof postgresModu
 const { sharedPool } = await built<typeof sqlModule>('databases/sql')
 
 const CLUSTER = parseClusterId('adapter')
-const ISSUER = 1 as base.IssuerId
+/** Two processes use this file on the same servers, and their gids must differ. */
+const ISSUER = process.pid as base.IssuerId
 const [FIRST, SECOND] = [parseBranchId(0), parseBranchId(1)]
 
+let sequence = 0
+
 /** The hand-written commit protocol over Concordat's PostgreSQL adapter, without `transaction()`. */
-export async function openRows({ pools: [left, right], log }: Shared): Promise<Transfers<'adapter'>> {
-  let sequence = 0
-  const transfer = (sharesSessions: boolean, options: sqlModule.BeginOptions): Transfer => {
-    const [debited, credited] = [resourceOf(left, 'left', sharesSessions), resourceOf(right, 'right', sharesSessions)]
-    return async (account) => {
-      const txid = issueTxid(Date.now(), ISSUER, ++sequence % SEQUENCE_COUNT)
-      const [from, to] = await Promise.all([
-        debited.begin({ cluster: CLUSTER, txid, branch: FIRST }, options),
-        credited.begin({ cluster: CLUSTER, txid, branch: SECOND }, options),
-      ])
-      await from.session.query(debit(account))
-      await to.session.query(credit(account))
-      for (const vote of await Promise.all([from.prepare(), to.prepare()])) {
-        if (vote.kind !== 'commit') throw new Error(`a branch voted ${vote.kind}`, { cause: vote })
-      }
-      await log.write()
-      await Promise.all([from.commit(), to.commit()])
-    }
-  }
+export async function openRows(shared: Shared): Promise<Transfers<'adapter'>> {
+  const [alone, sharing] = [overAdapter(shared, false), overAdapter(shared, true)]
   return {
-    adapter: transfer(false, {}),
-    sharing: transfer(true, {}),
-    deferred: transfer(true, { mayDeferBegin: true }),
+    adapter: (account) => alone(account, {}),
+    sharing: (account) => sharing(account, {}),
+    deferred: (account) => sharing(account, { mayDeferBegin: true }),
+  }
+}
+
+export function overAdapter(
+  { pools: [left, right], log }: Shared,
+  sharesSessions: boolean,
+): (account: number, options: sqlModule.BeginOptions) => Promise<void> {
+  const [debited, credited] = [resourceOf(left, 'left', sharesSessions), resourceOf(right, 'right', sharesSessions)]
+  return async (account, options) => {
+    const txid = issueTxid(Date.now(), ISSUER, ++sequence % SEQUENCE_COUNT)
+    const [from, to] = await Promise.all([
+      debited.begin({ cluster: CLUSTER, txid, branch: FIRST }, options),
+      credited.begin({ cluster: CLUSTER, txid, branch: SECOND }, options),
+    ])
+    await from.session.query(debit(account))
+    await to.session.query(credit(account))
+    for (const vote of await Promise.all([from.prepare(), to.prepare()])) {
+      if (vote.kind !== 'commit') throw new Error(`a branch voted ${vote.kind}`, { cause: vote })
+    }
+    await log.write()
+    await Promise.all([from.commit(), to.commit()])
   }
 }
 

@@ -9,8 +9,7 @@ import { credit, debit, nextGid, type Transfer } from '../lib/accounts.ts'
 import { builtFile } from '../lib/built.ts'
 import type { Shared, Transfers } from './rows.ts'
 
-const { asOneString } = await builtFile<typeof driverModule>('databases/postgres/driver')
-const { openingStatements } = await builtFile<typeof openingModule>('databases/postgres/opening')
+const { openingSql } = await builtFile<typeof openingModule>('databases/postgres/opening')
 const { PgPipeline } = await builtFile<typeof pipelineModule>('databases/postgres/pg/pipeline')
 const { CACHE_POSITION, WITH_CACHED_POSITION } = await builtFile<typeof positionModule>(
   'databases/postgres/wal-position',
@@ -19,7 +18,12 @@ const { CACHE_POSITION, WITH_CACHED_POSITION } = await builtFile<typeof position
 // The statements that src/databases/postgres/branch-statements.ts sends with PREPARE.
 const MARKER = { text: `SELECT current_setting('concordat.branch', true) AS branch` }
 const EVIDENCE = { text: `${MARKER.text}, pg_current_xact_id_if_assigned()::text AS xid${WITH_CACHED_POSITION}` }
-const ROLE_RESET = [{ text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = 'none'` }]
+const ROLE_RESET = [
+  { text: 'SET CONSTRAINTS ALL IMMEDIATE' },
+  {
+    text: `${EVIDENCE.text}, CASE WHEN current_setting('role') <> 'none' THEN set_config('role', 'none', true) END AS reset`,
+  },
+]
 
 type Prepare = (session: pg.PoolClient, gid: Gid) => Promise<unknown>
 
@@ -40,7 +44,7 @@ export async function openRows({ pools: [left, right], log }: Shared): Promise<T
       from.release()
       to.release()
     }
-  const beginMarked = (gid: Gid): string => asOneString(openingStatements(gid, undefined))
+  const beginMarked = (gid: Gid): string => openingSql(gid, undefined)
   return {
     byHand: transfer(
       () => 'BEGIN',
@@ -48,7 +52,7 @@ export async function openRows({ pools: [left, right], log }: Shared): Promise<T
     ),
     marker: transfer(beginMarked, prepareAfter([MARKER])),
     evidence: transfer(beginMarked, prepareAfter([EVIDENCE])),
-    role: transfer(beginMarked, prepareAfter([EVIDENCE, ...ROLE_RESET])),
+    role: transfer(beginMarked, prepareAfter(ROLE_RESET)),
   }
 }
 

@@ -5,23 +5,27 @@ import type { DurableFile } from '../lib/disk.ts'
 /**
  * The rows of the cost table, by the process that runs them. Each adds one feature to the row before it.
  *
- * `transaction()` switches promise hooks on for its whole process, and `postgres()` instruments its pool, so the earlier rows can't share
+ * An async context switches promise hooks on for its whole process, and `postgres()` instruments its pool, so the earlier rows can't share
  * a process with them.
  */
 export const ROWS = {
   byHand: {
     byHand: 'two-phase commit by hand, with a log file',
-    marker: '+ `SET LOCAL concordat.branch`, checked before `PREPARE`',
-    evidence: '+ evidence: xid and WAL position',
-    role: '+ role reset',
+    marker: '+ marker that detects a hidden `COMMIT` (P1)',
+    evidence: '+ evidence of the outcome: xid and WAL position (P8)',
+    role: '+ role reset, so that recovery may end the branch (P7)',
   },
   adapter: {
-    adapter: 'the adapter instead: statement queue, guards, admission',
-    sharing: '+ session sharing',
-    deferred: '+ `BEGIN` sent with the first statement',
+    adapter: 'the adapter instead: statement queue and guards (P1), admission',
+    sharing: '+ session sharing, which prevents pool deadlocks',
+    deferred: '+ `BEGIN` with the first statement, command tags instead of the marker',
+  },
+  context: {
+    context: '+ async context, so that plain calls join the transaction (P1)',
+    deadline: '+ deadline, which can cancel each wait (P7)',
   },
   client: {
-    enlist: '+ `transaction()` with `tx.enlist`: context, deadline, commit protocol',
+    enlist: '+ `transaction()` with `tx.enlist`: the commit protocol (P1, P5, P8)',
     plainCalls: 'plain calls instead of `tx.enlist`',
     reports: '+ reports of waiting and running transactions',
     tracing: '+ a subscriber of the tracing channel',

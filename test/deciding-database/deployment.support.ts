@@ -23,7 +23,11 @@ export interface Database {
   readonly resource: Resource<unknown>
   /** Runs a statement as the application does: in the transaction around the call. */
   query(sql: string): Promise<Record<string, unknown>[]>
+  /** Inserts a booking. The id is a parameter, so `pg` sends BEGIN together with it. */
+  book(id: number): Promise<unknown>
 }
+
+const BOOK = 'INSERT INTO bookings (id) VALUES'
 
 /** A pool that is closed at the end of the test. */
 export function connect(driver: Driver, url: string, name: string, max = 4): Database {
@@ -31,18 +35,30 @@ export function connect(driver: Driver, url: string, name: string, max = 4): Dat
     const pool = new pg.Pool({ connectionString: url, max }).on('error', () => {})
     onTestFinished(() => pool.end())
     const resource = postgres(pool, { name })
-    return { resource, query: async (sql) => (await resource.query(sql)).rows }
+    return {
+      resource,
+      query: async (sql) => (await resource.query(sql)).rows,
+      book: (id) => resource.query(`${BOOK} ($1)`, [id]),
+    }
   }
   if (driver === 'postgres.js') {
     const pool = postgresJs(url, { max, onnotice: () => {} })
     onTestFinished(() => pool.end({ timeout: 1 }))
     const resource = postgres(pool, { name })
-    return { resource, query: async (sql) => resource.sql.unsafe(sql) }
+    return {
+      resource,
+      query: async (sql) => resource.sql.unsafe(sql),
+      book: async (id) => resource.sql.unsafe(`${BOOK} ($1)`, [id]),
+    }
   }
   const pool = mysql2.createPool({ uri: url, connectionLimit: max })
   onTestFinished(() => pool.end().catch(() => {}))
   const resource = mysql(pool, { name })
-  return { resource, query: async (sql) => (await resource.query(sql))[0] as Record<string, unknown>[] }
+  return {
+    resource,
+    query: async (sql) => (await resource.query(sql))[0] as Record<string, unknown>[],
+    book: (id) => resource.query(`${BOOK} (?)`, [id]),
+  }
 }
 
 /** The servers of one test file. A deciding PostgreSQL has its default settings, so it can't prepare. */
@@ -136,7 +152,7 @@ export class Deployment {
     onTestFinished(() => concordat.close())
     const book = (id: number): Promise<string> =>
       concordat.transaction(async ({ txid }) => {
-        for (const database of [hotels, flights]) await database.query(`INSERT INTO bookings (id) VALUES (${id})`)
+        for (const database of [hotels, flights]) await database.book(id)
         return txid
       })
     return { concordat, flights, hotels, warnings, book }

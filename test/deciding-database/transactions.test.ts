@@ -58,6 +58,23 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect(await flights.query('SELECT others FROM concordat_decision')).toEqual([{ others: 'hotels,cars' }])
   })
 
+  test.runIf(driver === 'pg')(
+    'P1: a deciding branch whose transaction was replaced inserts no commit row',
+    async () => {
+      const app = await servers.deployment(driver)
+      const { concordat, flights, hotels } = app.replica()
+      for (const [id, ending] of ['ROLLBACK', 'ROLLBACK AND CHAIN'].entries()) {
+        const booking = concordat.transaction(async () => {
+          for (const each of [flights, hotels]) await each.book(id)
+          await flights.query(`SELECT 1; ${ending}`)
+        })
+        await expect(booking).rejects.toMatchObject({ cause: { code: 'BRANCH_ESCAPED' } })
+      }
+      expect([await app.bookings(), await app.prepared()]).toEqual([[[], []], 0])
+      expect(await app.decisions()).not.toContain('commit')
+    },
+  )
+
   again('P8: outcome() says committed also if the other databases only read', async () => {
     const app = await servers.deployment(driver)
     const { concordat, flights, hotels } = app.replica()

@@ -47,6 +47,7 @@ export const POSTGRES_STATEMENTS: StatementRules = {
   binding: /\block\b|advisory|notify|\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b/i,
 }
 
+const COMMIT: OwnStatement = { text: 'COMMIT' }
 const READ_ONLY: PrepareResult = { kind: 'readOnly' }
 
 interface Parts<Client> {
@@ -118,7 +119,9 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   async isReadOnly(held: DriverSession<unknown>): Promise<boolean> {
     const { mayHaveWritten, affectsOthers } = this.#queue.work
-    return !mayHaveWritten && !affectsOthers && this.#identify(await this.#send(held, [IDENTIFY])).xid === undefined
+    return (
+      !mayHaveWritten && !affectsOthers && this.#identify(await this.#send(held, () => [IDENTIFY])).xid === undefined
+    )
   }
 
   explainPrepare(refusal: unknown): Error {
@@ -126,19 +129,19 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   insertCommitRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
-    const statements = this.#statements.insertCommitRow(this.#gid, table, row)
-    const inserted = ({ rows: [{ ours, here } = {}] }: PostgresResult): InsertResult => {
+    const statements = () => this.#statements.insertCommitRow(this.#isUnmarked ? '' : this.#gid, table, row)
+    const inserted = ({ rows: [{ ours } = {}] }: PostgresResult): InsertResult => {
       if (ours !== true) throw new BranchEscapedError(this.#gid)
-      this.#hasCommitRow = here === true
-      return here === true ? 'inserted' : 'otherServer'
+      this.#hasCommitRow = true
+      return 'inserted'
     }
     return this.#send(held, statements).then(inserted, (error) => refusedCommitRow(table, error))
   }
 
   commitOnePhase(held: DriverSession<unknown>): Promise<Error | undefined> {
     if (this.#opening?.isSent === false) return Promise.resolve(undefined)
-    const commit = () =>
-      this.#hasCommitRow ? held.run('COMMIT') : this.#send(held, [IDENTIFY, { text: 'COMMIT', isUnnamed: true }])
+    const statements = () => (this.#isUnmarked ? [COMMIT] : [IDENTIFY, COMMIT])
+    const commit = () => (this.#hasCommitRow ? held.run('COMMIT') : this.#send(held, statements))
     return withCrashPoints('one-phase', this.#gid, this.#resource, commit).then((reply) => {
       if (!this.#hasCommitRow && !this.#identify(reply).isOurs) {
         return new BranchOutcomeUnknownError(this.#gid, { cause: new BranchEscapedError(this.#gid) })
@@ -162,16 +165,22 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     if (held.lost === undefined && this.#opening?.isSent !== false) await held.run('ROLLBACK')
   }
 
-  #send(held: DriverSession<unknown>, statements: readonly OwnStatement[]): Promise<PostgresResult> {
+  /** If it is true when `#send` builds its statements, they run in our transaction. */
+  get #isUnmarked(): boolean {
+    return this.#opening?.isUnmarked === true
+  }
+
+  #send(held: DriverSession<unknown>, statements: () => readonly OwnStatement[]): Promise<PostgresResult> {
+    const opening = this.#opening
+    if (opening !== undefined && (!opening.isSent || (opening.isUnmarked && !opening.isIntact)))
+      return Promise.resolve(opening.send(() => this.#send(held, statements)))
     const pipeline = this.#statements.profile.hasServerSessionId ? held.pipeline : undefined
-    if (this.#opening?.isSent === false)
-      return Promise.resolve(this.#opening.send(() => this.#send(held, statements), false))
-    return pipeline?.isIdle === true ? pipeline.run(statements) : held.run(asOneString(statements))
+    return pipeline?.isIdle === true ? pipeline.run(statements()) : held.run(asOneString(statements()))
   }
 
   #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
     const countsSlots = this.#gate?.isDue === true
-    const statements = this.#statements.prepare(this.#gid, this.#queue.work.affectsOthers, countsSlots)
+    const statements = () => this.#statements.prepare(this.#gid, this.#queue.work.affectsOthers, countsSlots)
     return withCrashPoints('prepare', this.#gid, this.#resource, () => this.#send(held, statements)).then((reply) => {
       if (countsSlots && reply.rows[0] !== undefined) this.#gate?.update(this.#slotsOf(reply.rows[0]))
       return this.#voteOf(held, reply)
@@ -199,7 +208,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   /** Only SELECTs so far: most of these branches end here with a plain COMMIT. */
   async #prepareUnlessRead(held: DriverSession<unknown>): Promise<PrepareResult> {
-    const { xid, isOurs } = this.#identify(await this.#send(held, [IDENTIFY]))
+    const { xid, isOurs } = this.#identify(await this.#send(held, () => [IDENTIFY]))
     if (!isOurs) return aborted(new BranchEscapedError(this.#gid))
     if (xid !== undefined) return this.#prepareNow(held)
     const { command } = await held.run('COMMIT')
@@ -217,7 +226,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     readonly place: unknown
   } {
     const { xid, branch, place } = reply.rows[0] ?? {}
-    return { xid: typeof xid === 'string' ? xid : undefined, isOurs: branch === this.#gid, place }
+    return { xid: typeof xid === 'string' ? xid : undefined, isOurs: this.#isUnmarked || branch === this.#gid, place }
   }
 
   async #dropPrepared(held: DriverSession<unknown>): Promise<boolean> {

@@ -96,24 +96,25 @@ const PROBLEMS: Readonly<Record<string, 'missing' | 'denied' | 'lockTimeout'>> =
   '55P03': 'lockTimeout',
 }
 
-const IS_OURS = `current_setting('concordat.branch', true) = $1`
-const IS_HERE = `${SERVER} = $2`
+/** The parameter is empty if the client knows that the transaction is still the branch's. */
+const IS_OURS = `$1::text IN ('', current_setting('concordat.branch', true))`
 
 /**
- * Precedes the insertion of a commit row. Selects whether the transaction is still the branch's (`ours`), and whether its txid was claimed
- * on this server (`here`). Parameters: the gid, the server of the claim, and how long the session may stay idle.
+ * Precedes the insertion of a commit row. Selects whether the transaction is still the branch's (`ours`). Parameters: its marker, and how
+ * long the session may stay idle.
  */
-export const BEFORE_COMMIT_ROW = `SELECT ${IS_OURS} AS ours, ${IS_HERE} AS here, ${DURABLE},
-  set_config('idle_in_transaction_session_timeout', $3, true)`
+export const BEFORE_COMMIT_ROW = `SELECT ${IS_OURS} AS ours, ${DURABLE},
+  set_config('idle_in_transaction_session_timeout', $2, true)`
 
 /**
- * If the application has ended the branch's transaction, the INSERT would commit by itself; so it writes only while `concordat.branch` is
- * set. Parameters: the gid, the server and the table's file at the claim, the txid, and the other databases.
+ * If the application has ended the branch's transaction, the INSERT would commit by itself; so it writes only in that transaction.
+ * Parameters: the marker, the server and the table's file at the claim, the txid, and the other databases.
  */
 export function commitRowInsertion(table: string): string {
-  // A table that was emptied since the claim has lost its abort rows. Only the INSERT locks it, so there a null key reports that.
-  const key = `CASE WHEN ${fileOf(table)}::text = $3 THEN $4::uuid END`
-  return `INSERT INTO ${table} (txid, committed, others, asked) SELECT ${key}, true, $5, 0 WHERE ${IS_OURS} AND ${IS_HERE}`
+  // Another server, or a table that was emptied since the claim, may lack abort rows. Only the INSERT locks the table, so there a null key
+  // reports both.
+  const key = `CASE WHEN ${SERVER} = $2 AND ${fileOf(table)}::text = $3 THEN $4::uuid END`
+  return `INSERT INTO ${table} (txid, committed, others, asked) SELECT ${key}, true, $5, 0 WHERE ${IS_OURS}`
 }
 
 /** What an error of these statements says about the row. @throws the error if it says nothing */

@@ -6,7 +6,7 @@ export type Row = Readonly<Record<string, unknown>>
 export interface PostgresResult {
   /** The command tag of the last statement, for example `COMMIT` or `PREPARE`. */
   readonly command: string
-  /** The rows of the first statement. */
+  /** The rows of the first statement that is not a SET. */
   readonly rows: readonly Row[]
 }
 
@@ -26,6 +26,8 @@ export interface OwnStatement {
 export interface Pipeline {
   /** Whether its methods may be called now. */
   readonly isIdle: boolean
+  /** Counts the server's answers that mean, or may mean, that a transaction has ended. It includes those to the client's own queries. */
+  readonly ends: number
   run(statements: readonly OwnStatement[]): Promise<PostgresResult>
   /**
    * Sends statements without rows in the same write as `query`, and before that query's Sync.

@@ -42,13 +42,13 @@ import { POSTGRES_STATEMENTS, postgresBranch } from './branch.ts'
 import { BranchStatements, SLOTS } from './branch-statements.ts'
 import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
-import { asOneString, type DriverSession, type PostgresDriver } from './driver.ts'
+import type { DriverSession, PostgresDriver } from './driver.ts'
 import { POSTGRES_ERRORS } from './errors.ts'
 import { PostgresInDoubt } from './in-doubt.ts'
 import { inspectPostgres } from './in-doubt-report.ts'
 import { cancelPostgresWait, postgresLockWaits } from './lock-waits.ts'
 import { observePgPool, observeSql } from './observe-pool.ts'
-import { Opening, openingStatements } from './opening.ts'
+import { Opening, openingSql } from './opening.ts'
 import { ambientPgPool } from './pg/ambient-pool.ts'
 import { pgDriver } from './pg/driver.ts'
 import type { PgClientShape, PgPoolShape } from './pg/shapes.ts'
@@ -291,9 +291,8 @@ export class PostgresResource<Client> implements Resource<Client> {
     const { resource, clock } = this.#access
     const statements = this.#statements!
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
-    const begin = openingStatements(gid, isolation)
     const defers = mayDeferBegin === true && statements.profile.hasServerSessionId && held.pipeline !== undefined
-    const opening = defers ? new Opening(resource, held, begin) : undefined
+    const opening = defers ? new Opening(resource, held, gid, isolation) : undefined
     const queue = new StatementQueue({ gid, resource, rules: POSTGRES_STATEMENTS, clock, opening })
     const branch = postgresBranch({
       gid,
@@ -308,7 +307,7 @@ export class PostgresResource<Client> implements Resource<Client> {
       prepareObstacle: this.#prepareObstacle,
       phaseTwo: this.#phaseTwo,
     })
-    return defers ? branch : held.run(asOneString(begin)).then(() => branch)
+    return defers ? branch : held.run(openingSql(gid, isolation)).then(() => branch)
   }
 
   /** Asks again each time, because the operator may have changed the setting. */

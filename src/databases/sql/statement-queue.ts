@@ -28,13 +28,14 @@ export interface Statement<T> {
   readonly isExtended?: boolean | undefined
 }
 
-/** The statements that begin a branch, if they wait for its first statement. */
+/** The statements that begin a branch, if they wait for the first statement that needs them. */
 export interface DeferredOpening {
-  readonly isSent: boolean
   /** Why they failed. Then the session may be outside of a transaction, and must get no statement. */
   readonly failure: Error | undefined
-  /** Sends them, and `first` so that it runs only if they succeed. */
-  send<T>(first: () => T | PromiseLike<T>, isExtended: boolean): T | PromiseLike<T>
+  /** Whether a statement with this SQL must go through `send`. */
+  precedes(text: string | undefined): boolean
+  /** Sends them, and `next` so that it runs only if they succeed. */
+  send<T>(next: () => T | PromiseLike<T>, text?: string, isExtended?: boolean): T | PromiseLike<T>
 }
 
 /** What a statement does to its sender's nested transaction. The sender owns the branch in between. */
@@ -136,7 +137,7 @@ export class StatementQueue {
     try {
       const lost = this.#lost ?? opening?.failure
       if (lost !== undefined) throw lost
-      const result = await (opening?.isSent === false ? opening.send(send, isExtended === true) : send())
+      const result = await (opening?.precedes(text) ? opening.send(send, text, isExtended) : send())
       this.work.succeeded(commandsOf(result), text)
       return result
     } catch (thrown) {

@@ -78,7 +78,8 @@ class PgSession<Client> implements DriverSession<Client> {
           return reject(error)
         }
         const results = Array.isArray(result) ? result : [result]
-        resolve({ command: results.at(-1)?.command ?? '', rows: results[0]?.rows ?? [] })
+        const first = results.find(({ command }) => command !== 'SET')
+        resolve({ command: results.at(-1)?.command ?? '', rows: first?.rows ?? [] })
       })
     })
   }

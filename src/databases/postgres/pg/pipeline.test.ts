@@ -58,7 +58,7 @@ test.each(Object.entries(FIRST_STATEMENTS))('a first statement that %s runs in t
   expect(await count(key)).toBe(0)
 })
 
-test('the first statement gets its own result, without those of BEGIN and SET', async () => {
+test('the first statement gets its own result, without that of BEGIN', async () => {
   const branch = await open().begin()
   expect(await branch.session.query('SELECT $1::int AS n', [7])).toMatchObject({ command: 'SELECT', rows: [{ n: 7 }] })
   await branch.abort()

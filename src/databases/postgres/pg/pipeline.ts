@@ -23,7 +23,8 @@ interface Column {
 interface Batch {
   readonly resolve: (result: PostgresResult) => void
   readonly reject: (error: unknown) => void
-  readonly first: OwnStatement
+  /** The only statement that returns rows. */
+  readonly query: OwnStatement | undefined
   /** Enforces the client's `query_timeout`. */
   readonly timer: Timer | undefined
   readonly rows: Row[]
@@ -39,6 +40,9 @@ interface Prelude {
 
 /** The command tags after which the session may lack our prepared statements. */
 const DEALLOCATES = /^(?:DEALLOCATE|DISCARD ALL)/
+
+/** The command tags of statements that end a transaction. ROLLBACK TO SAVEPOINT has one of them too. */
+const ENDS = /^(?:COMMIT|ROLLBACK|PREPARE TRANSACTION)/
 
 /** The session has lost a prepared statement unnoticed, or has one that it should not have. */
 const NAME_ERRORS: ReadonlySet<string | undefined> = new Set(['26000', '42P05'])
@@ -59,6 +63,7 @@ const pipelines = new WeakMap<object, PgPipeline>()
  * 2. If a prelude fails, the socket is closed before the client learns of it. So no later statement runs outside of the transaction.
  */
 export class PgPipeline implements Pipeline {
+  ends = 0
   readonly #client: PgClientShape
   readonly #stream: Connection['stream']
   readonly #pool: object
@@ -100,17 +105,18 @@ export class PgPipeline implements Pipeline {
 
   run(statements: readonly OwnStatement[]): Promise<PostgresResult> {
     return new Promise((resolve, reject) => {
-      const first = statements[0]!
-      const columns = columnsByText.get(first.text)
-      const bytes = encodeStatements(statements, this.#reusable, { describes: columns === undefined, syncs: true })
+      const query = statements.find(({ text }) => text.startsWith('SELECT'))
+      const columns = query && columnsByText.get(query.text)
+      const described = columns === undefined ? query : undefined
+      const bytes = encodeStatements(statements, this.#reusable, { described, syncs: true })
       const timer = this.#startQueryTimeout(reject)
-      this.#batch = { resolve, reject, first, timer, rows: [], columns: columns ?? [], command: undefined }
+      this.#batch = { resolve, reject, query, timer, rows: [], columns: columns ?? [], command: undefined }
       this.#stream.write(bytes)
     })
   }
 
   precede<T>(statements: readonly OwnStatement[], query: () => T, ended: Prelude['ended']): T {
-    const bytes = encodeStatements(statements, this.#reusable, { describes: false, syncs: false })
+    const bytes = encodeStatements(statements, this.#reusable, { described: undefined, syncs: false })
     this.#prelude = { ended, left: statements.length }
     this.#stream.cork()
     try {
@@ -148,6 +154,7 @@ export class PgPipeline implements Pipeline {
 
   /** @returns whether the event is not for the client */
   #takes(event: string, message: unknown): boolean {
+    if (mayEndTransaction(event, message)) this.ends += 1
     if (this.#prelude !== undefined) return this.#takesForPrelude(this.#prelude, event, message)
     if (this.#batch !== undefined) return this.#takesForBatch(this.#batch, event, message)
     if (event === 'commandComplete' && DEALLOCATES.test((message as { text: string }).text)) this.#prepared.clear()
@@ -188,10 +195,11 @@ export class PgPipeline implements Pipeline {
         return true
       case 'rowDescription':
         batch.columns = (message as { fields: readonly Column[] }).fields
-        if (batch.first.isUnnamed !== true) columnsByText.set(batch.first.text, batch.columns)
+        if (batch.query !== undefined && batch.query.isUnnamed !== true)
+          columnsByText.set(batch.query.text, batch.columns)
         return true
       case 'dataRow':
-        if (batch.command === undefined) batch.rows.push(rowOf(batch.columns, message))
+        batch.rows.push(rowOf(batch.columns, message))
         return true
       case 'commandComplete':
         batch.command = (message as { text: string }).text
@@ -214,6 +222,12 @@ export class PgPipeline implements Pipeline {
         return false
     }
   }
+}
+
+/** A COMMIT that fails has no command tag, so only the status of the session shows it. */
+function mayEndTransaction(event: string, message: unknown): boolean {
+  if (event === 'commandComplete') return ENDS.test((message as { text: string }).text)
+  return event === 'readyForQuery' && (message as { status: string }).status === 'I'
 }
 
 function rowOf(columns: readonly Column[], message: unknown): Row {
