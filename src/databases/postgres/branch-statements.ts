@@ -17,9 +17,6 @@ const IDENTIFY_ASSIGNED = `SELECT pg_current_xact_id()::text AS xid, ${BRANCH}`
 export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
   (SELECT count(*) FROM pg_prepared_xacts)::int AS used`
 
-/** Deferred triggers fire before the role is reset, because until PostgreSQL 18 they run as the role that is current when they fire. */
-const FIRE_TRIGGERS: OwnStatement = { text: 'SET CONSTRAINTS ALL IMMEDIATE' }
-
 /** The statements that end the branches of one database. Those that every branch sends are built once. */
 export class BranchStatements {
   readonly profile: ServerProfile
@@ -28,9 +25,11 @@ export class BranchStatements {
   readonly cachesPosition: boolean
   readonly #withPosition: string
   readonly #identify: OwnStatement
-  readonly #beforeCommitRow: string
-  /** Continues a SELECT list. Resets a role that the application has set (SET LOCAL ROLE). */
-  readonly #resetRole: string
+  /**
+   * Resets a role that the application set (SET LOCAL ROLE). Deferred triggers fire before that, because until PostgreSQL 18 they run as
+   * the role that is current when they fire.
+   */
+  readonly #resetRole: readonly OwnStatement[]
   #insertion: { readonly table: string; readonly text: string } | undefined
 
   constructor(profile: ServerProfile, witness: PostgresWitness | undefined) {
@@ -38,10 +37,8 @@ export class BranchStatements {
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
     this.#withPosition = this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition
-    const role = literal(profile.role)
-    this.#resetRole = `, CASE WHEN current_setting('role') <> ${role} THEN set_config('role', ${role}, true) END AS reset`
-    this.#identify = { text: `${IDENTIFY.text}${this.#resetRole}${this.#withPosition}` }
-    this.#beforeCommitRow = `${BEFORE_COMMIT_ROW}${this.#resetRole}`
+    this.#identify = { text: `${IDENTIFY.text}${this.#withPosition}` }
+    this.#resetRole = [{ text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = ${literal(profile.role)}` }]
   }
 
   /**
@@ -54,10 +51,10 @@ export class BranchStatements {
     const identify =
       assignsXid || countsSlots
         ? {
-            text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${countsSlots ? `, ${SLOTS}` : ''}${this.#resetRole}${this.#withPosition}`,
+            text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${countsSlots ? `, ${SLOTS}` : ''}${this.#withPosition}`,
           }
         : this.#identify
-    const statements = [FIRE_TRIGGERS, identify]
+    const statements = [identify, ...this.#resetRole]
     if (this.witness !== undefined) statements.push({ text: this.witness.insertion(gid), isUnnamed: true })
     statements.push({ text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true })
     return statements
@@ -72,8 +69,8 @@ export class BranchStatements {
     if (this.#insertion?.table !== table) this.#insertion = { table, text: commitRowInsertion(table) }
     const [claimedOn = '', file = ''] = server.split('/')
     return [
-      FIRE_TRIGGERS,
-      { text: this.#beforeCommitRow, values: [marker, String(idleMsMax)] },
+      { text: BEFORE_COMMIT_ROW, values: [marker, String(idleMsMax)] },
+      ...this.#resetRole,
       { text: this.#insertion.text, values: [marker, claimedOn, file, txid, formatNames(others)] },
     ]
   }

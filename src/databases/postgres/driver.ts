@@ -6,7 +6,7 @@ export type Row = Readonly<Record<string, unknown>>
 export interface PostgresResult {
   /** The command tag of the last statement, for example `COMMIT` or `PREPARE`. */
   readonly command: string
-  /** The rows of the first statement that is not a SET. */
+  /** The rows of the first statement. */
   readonly rows: readonly Row[]
 }
 

@@ -13,6 +13,7 @@ beforeAll(async () => {
   server = await servers.startPostgres()
   admin = new pg.Pool({ connectionString: server.url() })
   await admin.query('CREATE TABLE t (k text); CREATE TABLE once (k text UNIQUE DEFERRABLE INITIALLY DEFERRED)')
+  await admin.query('CREATE ROLE sandbox; REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC')
 })
 afterAll(async () => {
   await admin?.end()
@@ -43,6 +44,7 @@ const AGAIN = `INSERT INTO t VALUES ('again')`
 const ESCAPES: Record<string, (begun: Begun) => Promise<unknown>> = {
   'COMMIT AND CHAIN': ({ session }) => session.query(`SELECT 1; COMMIT AND CHAIN; ${AGAIN}`),
   'ROLLBACK AND CHAIN': ({ session }) => session.query(`SELECT 1; ROLLBACK AND CHAIN; ${AGAIN}`),
+  'a plain ROLLBACK': ({ session }) => session.query('SELECT 1; ROLLBACK'),
   'ABORT and BEGIN': ({ session }) => session.query(`SELECT 1; ABORT; BEGIN; ${AGAIN}`),
   'a PREPARE of its own': async ({ session }) => {
     await session.query(`SELECT 1; PREPARE TRANSACTION 'own'; BEGIN; ${AGAIN}`)
@@ -86,6 +88,12 @@ const HARMLESS: Record<string, (begun: Begun) => Promise<unknown>> = {
   },
   'sets a savepoint and rolls back to it in one string': ({ session }) =>
     session.query('SELECT 1; SavePoint s; ROLLBACK TO s'),
+  'has a plug-in that rolls back to a savepoint': ({ raw }) => raw.query('SAVEPOINT s; SELECT 1; ROLLBACK TO s'),
+  'has a savepoint with the name of a keyword': async ({ session }) => {
+    await session.query('SAVEPOINT start')
+    await session.query('ROLLBACK TO start')
+  },
+  'may not call set_config': ({ session }) => session.query('SET LOCAL ROLE sandbox'),
   'reads a cursor': ({ session }) => session.query(new Cursor('SELECT 1')).read(2),
   'has an unanswered query of a plug-in': async ({ raw }) => void raw.query('SELECT pg_sleep(0.02)'),
 }

@@ -32,7 +32,7 @@ function maySetSavepoint(text: string | undefined): boolean {
  *    abort could undo it. So it is sent at once only if both share one Sync: then the server skips it. Any other statement waits for the
  *    answer.
  * 2. P1: a transaction without a marker is ours as long as the pipeline has seen none end. It gets the marker before its first savepoint,
- *    because ROLLBACK TO has the same answer as ROLLBACK AND CHAIN, and before any statement of ours that follows an unanswered query.
+ *    because the pipeline may take ROLLBACK TO for an end, and before a statement of ours that can't use the pipeline.
  */
 export class Opening implements DeferredOpening {
   isSent = false

@@ -78,8 +78,7 @@ class PgSession<Client> implements DriverSession<Client> {
           return reject(error)
         }
         const results = Array.isArray(result) ? result : [result]
-        const first = results.find(({ command }) => command !== 'SET')
-        resolve({ command: results.at(-1)?.command ?? '', rows: first?.rows ?? [] })
+        resolve({ command: results.at(-1)?.command ?? '', rows: results[0]?.rows ?? [] })
       })
     })
   }

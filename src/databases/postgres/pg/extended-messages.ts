@@ -30,12 +30,12 @@ function reusedOf(text: string): Reused {
  * Encodes statements that the server runs in order. After an error it skips all messages up to the next Sync.
  *
  * @param prepared the texts that the session has prepared; new ones are added. Undefined: prepare none
- * @param described the statement whose columns to ask for
+ * @param describes whether to ask for the columns of the first statement
  */
 export function encodeStatements(
   statements: readonly OwnStatement[],
   prepared: Set<string> | undefined,
-  { described, syncs }: { readonly described: OwnStatement | undefined; readonly syncs: boolean },
+  { describes, syncs }: { readonly describes: boolean; readonly syncs: boolean },
 ): Buffer {
   const writer = new MessageWriter(statements.reduce((sum, statement) => sum + bytesMaxOf(statement, prepared), 0))
   for (const statement of statements) {
@@ -48,7 +48,7 @@ export function encodeStatements(
       writer.begin('C').string(`S${name}`).end().parse(name, text)
       prepared.add(text)
     }
-    if (statement === described) writer.bind(name, values).begin('D').string('P').end().execute()
+    if (describes && statement === statements[0]) writer.bind(name, values).begin('D').string('P').end().execute()
     else if (known !== undefined && values === undefined) writer.copy(known.execution)
     else writer.bind(name, values).execute()
   }

@@ -23,8 +23,7 @@ interface Column {
 interface Batch {
   readonly resolve: (result: PostgresResult) => void
   readonly reject: (error: unknown) => void
-  /** The only statement that returns rows. */
-  readonly query: OwnStatement | undefined
+  readonly first: OwnStatement
   /** Enforces the client's `query_timeout`. */
   readonly timer: Timer | undefined
   readonly rows: Row[]
@@ -41,8 +40,8 @@ interface Prelude {
 /** The command tags after which the session may lack our prepared statements. */
 const DEALLOCATES = /^(?:DEALLOCATE|DISCARD ALL)/
 
-/** The command tags of statements that end a transaction. ROLLBACK TO SAVEPOINT has one of them too. */
-const ENDS = /^(?:COMMIT|ROLLBACK|PREPARE TRANSACTION)/
+/** SQL without these words can't begin a transaction. */
+const MAY_BEGIN = /\b(?:begin|start|chain)\b/i
 
 /** The session has lost a prepared statement unnoticed, or has one that it should not have. */
 const NAME_ERRORS: ReadonlySet<string | undefined> = new Set(['26000', '42P05'])
@@ -105,18 +104,17 @@ export class PgPipeline implements Pipeline {
 
   run(statements: readonly OwnStatement[]): Promise<PostgresResult> {
     return new Promise((resolve, reject) => {
-      const query = statements.find(({ text }) => text.startsWith('SELECT'))
-      const columns = query && columnsByText.get(query.text)
-      const described = columns === undefined ? query : undefined
-      const bytes = encodeStatements(statements, this.#reusable, { described, syncs: true })
+      const first = statements[0]!
+      const columns = columnsByText.get(first.text)
+      const bytes = encodeStatements(statements, this.#reusable, { describes: columns === undefined, syncs: true })
       const timer = this.#startQueryTimeout(reject)
-      this.#batch = { resolve, reject, query, timer, rows: [], columns: columns ?? [], command: undefined }
+      this.#batch = { resolve, reject, first, timer, rows: [], columns: columns ?? [], command: undefined }
       this.#stream.write(bytes)
     })
   }
 
   precede<T>(statements: readonly OwnStatement[], query: () => T, ended: Prelude['ended']): T {
-    const bytes = encodeStatements(statements, this.#reusable, { described: undefined, syncs: false })
+    const bytes = encodeStatements(statements, this.#reusable, { describes: false, syncs: false })
     this.#prelude = { ended, left: statements.length }
     this.#stream.cork()
     try {
@@ -154,11 +152,23 @@ export class PgPipeline implements Pipeline {
 
   /** @returns whether the event is not for the client */
   #takes(event: string, message: unknown): boolean {
-    if (mayEndTransaction(event, message)) this.ends += 1
+    if (this.#mayEndTransaction(event, message)) this.ends += 1
     if (this.#prelude !== undefined) return this.#takesForPrelude(this.#prelude, event, message)
     if (this.#batch !== undefined) return this.#takesForBatch(this.#batch, event, message)
     if (event === 'commandComplete' && DEALLOCATES.test((message as { text: string }).text)) this.#prepared.clear()
     return false
+  }
+
+  /** The status alone misses a transaction that is replaced within one query, and the tag alone a COMMIT that fails. */
+  #mayEndTransaction(event: string, message: unknown): boolean {
+    if (event === 'readyForQuery') return (message as { status: string }).status === 'I'
+    if (event !== 'commandComplete') return false
+    const tag = (message as { text: string }).text
+    if (tag !== 'ROLLBACK') return tag === 'COMMIT' || tag === 'PREPARE TRANSACTION'
+    // ROLLBACK TO SAVEPOINT has this tag too. If the query can't begin another transaction, its status will tell them apart.
+    const client = this.#client
+    const text = ('_activeQuery' in client ? client._activeQuery : client.activeQuery)?.text
+    return typeof text !== 'string' || MAY_BEGIN.test(text)
   }
 
   #takesForPrelude(prelude: Prelude, event: string, message: unknown): boolean {
@@ -195,11 +205,10 @@ export class PgPipeline implements Pipeline {
         return true
       case 'rowDescription':
         batch.columns = (message as { fields: readonly Column[] }).fields
-        if (batch.query !== undefined && batch.query.isUnnamed !== true)
-          columnsByText.set(batch.query.text, batch.columns)
+        if (batch.first.isUnnamed !== true) columnsByText.set(batch.first.text, batch.columns)
         return true
       case 'dataRow':
-        batch.rows.push(rowOf(batch.columns, message))
+        if (batch.command === undefined) batch.rows.push(rowOf(batch.columns, message))
         return true
       case 'commandComplete':
         batch.command = (message as { text: string }).text
@@ -222,12 +231,6 @@ export class PgPipeline implements Pipeline {
         return false
     }
   }
-}
-
-/** A COMMIT that fails has no command tag, so only the status of the session shows it. */
-function mayEndTransaction(event: string, message: unknown): boolean {
-  if (event === 'commandComplete') return ENDS.test((message as { text: string }).text)
-  return event === 'readyForQuery' && (message as { status: string }).status === 'I'
 }
 
 function rowOf(columns: readonly Column[], message: unknown): Row {

@@ -17,6 +17,9 @@ export interface PgClientShape {
   readonly connectionParameters?: { readonly query_timeout?: unknown }
   /** Whether no query is in flight. */
   readonly readyForQuery?: unknown
+  /** The query in flight. Newer versions use the second name, and warn about the first. */
+  readonly activeQuery?: { readonly text?: unknown } | null
+  readonly _activeQuery?: { readonly text?: unknown } | null
   /** Whether it sends a query before the last one is answered. */
   readonly pipeline?: unknown
   /** The backend's pid. */

@@ -115,8 +115,7 @@ class JsSession<Client> implements DriverSession<Client> {
       // If the application transforms whole rows, values pass unchanged, but bytes do not.
       const result = await (this.#transform?.row?.from ? query.values() : query.raw())
       const results = isList(result) ? result : [result as JsResult]
-      // The driver gives a result the tag of the last statement before the next result.
-      const first = results.find((each) => each.length > 0 || !each.command?.startsWith('SET'))
+      const [first] = results
       this.#id = results.at(-1)?.state?.pid?.toString()
       return {
         command: results.at(-1)?.command ?? '',
