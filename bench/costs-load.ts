@@ -4,13 +4,13 @@ import { DurableFile } from './lib/disk.ts'
 
 interface Options extends Pick<Shared, 'directory' | 'coordinators'> {
   readonly group: Group
+  /** The first row of this process. */
+  readonly row: Row
   readonly urls: readonly [string, string]
 }
 
 interface GroupModule {
-  openRows(shared: Shared): Promise<Partial<Record<Row, Transfer>>>
-  /** Called before each run of a row. The returned function is called after it. */
-  enter?(row: Row): (() => void) | undefined
+  openRows(shared: Shared, row: Row): Promise<Partial<Record<Row, Transfer>>>
 }
 
 const MODULES: Readonly<Record<Group, () => Promise<GroupModule>>> = {
@@ -20,17 +20,15 @@ const MODULES: Readonly<Record<Group, () => Promise<GroupModule>>> = {
   client: () => import('./costs/client.ts'),
 }
 
-/** A load process of `costs`: the rows of one group, over the same pools. */
-export async function open({ group, urls, directory, coordinators }: Options) {
-  const { openRows, enter } = await MODULES[group]()
+/** A load process of `costs`: rows of one group, over the same pools. */
+export async function open({ group, row, urls, directory, coordinators }: Options) {
+  const { openRows } = await MODULES[group]()
   // With a deciding database, recovery keeps one more session free.
   const pools = [openPool(urls[0], CALLERS + 1), openPool(urls[1], CALLERS + 1)] as const
-  const transfers = await openRows({ pools, log: await DurableFile.create(directory), directory, coordinators })
+  const transfers = await openRows({ pools, log: await DurableFile.create(directory), directory, coordinators }, row)
   return {
     async run(row: Row, seconds: number): Promise<{ readonly count: number; readonly elapsedMs: number }> {
-      const leave = enter?.(row)
       const { latencies, elapsedMs } = await driveAccounts(CALLERS, seconds, transfers[row]!)
-      leave?.()
       return { count: latencies.length, elapsedMs }
     },
   }

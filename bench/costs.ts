@@ -11,10 +11,8 @@ import { type Median, median } from './lib/statistics.ts'
 
 /** The rows take turns in this many slices, and each round gives one difference between two rows. */
 const SLICES = 21
-/** Rows that share a process share most of their code, so each needs only this part of the warm-up. */
-const WARM_UP_SHARE = 0.5
-/** The rows also warm up in turns, because V8 discards optimized code when another row first passes through it. */
-const WARM_UP_ROUNDS = 2
+/** The rows also warm up in turns, because V8 discards optimized code in a process that has become idle. */
+const WARM_UP_ROUNDS = 10
 
 type Part = 'application' | 'databases' | 'coordinators'
 type Slice = Readonly<Record<Part | 'perSecond', number>>
@@ -38,19 +36,24 @@ interface Line extends Readonly<Record<Part, Cost>>, Pick<Way, 'row' | 'title'> 
 /** What each feature of Concordat adds to the CPU time of a hand-written two-phase commit. */
 export async function benchCosts(run: Run): Promise<Report> {
   progress('costs: starting two PostgreSQL servers and three coordinators')
-  const servers = await startTwoPostgres(run, CALLERS, { max_connections: '200' })
+  const servers = await startTwoPostgres(run, CALLERS, { max_connections: '500' })
   const urls = [servers[0].url(), servers[1].url()] as const
   await Promise.all(urls.map((url) => openAccounts(url, CALLERS)))
   const fleet = await startFleet(run, resolving(urls))
   const ways: Way[] = []
   for (const group of Object.keys(ROWS) as Group[]) {
-    const options = { group, urls, directory: run.directory, coordinators: fleet.addresses }
-    const load = await startLoad<typeof costsLoad>(run, 'costs-load.ts', options)
-    ways.push(...Object.entries(ROWS[group]).map(([row, title]) => ({ row: row as Row, title, load })))
+    let load: Load<typeof costsLoad> | undefined
+    for (const [row, title] of Object.entries(ROWS[group]) as [Row, string][]) {
+      const options = { group, row, urls, directory: run.directory, coordinators: fleet.addresses }
+      // Clients in one process would pay for each other's background work.
+      if (load === undefined || group === 'client')
+        load = await startLoad<typeof costsLoad>(run, 'costs-load.ts', options)
+      ways.push({ row, title, load })
+    }
   }
   progress('costs: warming up')
   await inTurns(ways, WARM_UP_ROUNDS, ({ row, load }) =>
-    warmUp((run.warmUp * WARM_UP_SHARE) / WARM_UP_ROUNDS, async (seconds) => (await load.run(row, seconds)).count),
+    warmUp(run.warmUp / WARM_UP_ROUNDS, async (seconds) => (await load.run(row, seconds)).count),
   )
   progress(`costs: ${ways.length} rows, ${SLICES} slices each`)
   const measured = await inTurns(ways, SLICES, async ({ row, load }): Promise<Slice> => {

@@ -20,9 +20,9 @@ const CALLERS = [CALLERS_MAX, 8, 1]
 /** Java's optimizing compiler starts later than V8's, so the Java applications warm up with this multiple of the transfers. */
 const JAVA_WARM_UP_FACTOR = 2
 /** V8 collects garbage in a process that has become idle, and discards optimized code with it. Later rounds compile that code again. */
-const WARM_UP_ROUNDS = 3
+const WARM_UP_ROUNDS = 10
 /** Each figure is the median of this many slices. The contenders take turns, so background load affects all of them. */
-const SLICES = 7
+const SLICES = 15
 
 /** The speed of Concordat, of other transaction managers and of hand-written transfers, from PostgreSQL to a second database. */
 export async function benchPeers(run: Run, second: SecondDatabase): Promise<Report> {

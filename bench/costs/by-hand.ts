@@ -18,12 +18,7 @@ const { CACHE_POSITION, WITH_CACHED_POSITION } = await builtFile<typeof position
 // The statements that src/databases/postgres/branch-statements.ts sends with PREPARE.
 const MARKER = { text: `SELECT current_setting('concordat.branch', true) AS branch` }
 const EVIDENCE = { text: `${MARKER.text}, pg_current_xact_id_if_assigned()::text AS xid${WITH_CACHED_POSITION}` }
-const ROLE_RESET = [
-  { text: 'SET CONSTRAINTS ALL IMMEDIATE' },
-  {
-    text: `${EVIDENCE.text}, CASE WHEN current_setting('role') <> 'none' THEN set_config('role', 'none', true) END AS reset`,
-  },
-]
+const ROLE_RESET = [{ text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = 'none'` }]
 
 type Prepare = (session: pg.PoolClient, gid: Gid) => Promise<unknown>
 
@@ -52,7 +47,7 @@ export async function openRows({ pools: [left, right], log }: Shared): Promise<T
     ),
     marker: transfer(beginMarked, prepareAfter([MARKER])),
     evidence: transfer(beginMarked, prepareAfter([EVIDENCE])),
-    role: transfer(beginMarked, prepareAfter(ROLE_RESET)),
+    role: transfer(beginMarked, prepareAfter([EVIDENCE, ...ROLE_RESET])),
   }
 }
 

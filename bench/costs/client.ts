@@ -14,7 +14,10 @@ const { postgres } = await built<typeof postgresModule>('databases/postgres')
 const COMMITTED: Reply = { kind: 'outcome', outcome: { kind: 'committed' } }
 
 /** Transfers through `transaction()`: first over the log file of the hand-written rows, then in Concordat's three modes. */
-export async function openRows({ pools, log, directory, coordinators }: Shared): Promise<Transfers<'client'>> {
+export async function openRows(
+  { pools, log, directory, coordinators }: Shared,
+  row: Row,
+): Promise<Partial<Transfers<'client'>>> {
   const [from, to] = [postgres(pools[0], { name: 'left' }), postgres(pools[1], { name: 'right' })]
   const resources = [from, to]
   const plainCalls =
@@ -24,27 +27,29 @@ export async function openRows({ pools, log, directory, coordinators }: Shared):
         await from.query(debit(account))
         await to.query(credit(account))
       })
-  const silent = Concordat.over(decidingIn(log), { deadlockDetection: false })
-  const reporting = Concordat.over({ ...decidingIn(log), listen: () => {}, waiting: () => {}, running: () => {} })
-  return {
-    enlist: (account) =>
-      silent.transaction(async (tx) => {
+  const silent = () => Concordat.over(decidingIn(log), { deadlockDetection: false })
+  const reporting = () => Concordat.over({ ...decidingIn(log), listen: () => {}, waiting: () => {}, running: () => {} })
+  const enlisting =
+    (concordat: client.Concordat): Transfer =>
+    (account) =>
+      concordat.transaction(async (tx) => {
         const [debited, credited] = await Promise.all([tx.enlist(from), tx.enlist(to)])
         await debited.query(debit(account))
         await credited.query(credit(account))
-      }),
-    plainCalls: plainCalls(silent),
-    reports: plainCalls(reporting),
-    tracing: plainCalls(reporting),
-    embedded: plainCalls(await Concordat.embedded({ dataDir: join(directory, 'embedded'), resources })),
-    fleet: plainCalls(new Concordat({ coordinators })),
-    deciding: plainCalls(new Concordat({ decideIn: from, resources, create: true })),
+      })
+  const openers: Record<keyof Transfers<'client'>, () => Transfer | Promise<Transfer>> = {
+    enlist: () => enlisting(silent()),
+    plainCalls: () => plainCalls(silent()),
+    reports: () => plainCalls(reporting()),
+    tracing: () => {
+      observeSteps(() => {})
+      return plainCalls(reporting())
+    },
+    embedded: () => Concordat.embedded({ dataDir: join(directory, 'embedded'), resources }).then(plainCalls),
+    fleet: () => plainCalls(new Concordat({ coordinators })),
+    deciding: () => plainCalls(new Concordat({ decideIn: from, resources, create: true })),
   }
-}
-
-/** Subscribes to the tracing channel if the row needs it. @returns a function that ends the subscription */
-export function enter(row: Row): (() => void) | undefined {
-  return row === 'tracing' ? observeSteps(() => {}) : undefined
+  return { [row]: await openers[row as keyof typeof openers]() }
 }
 
 /** Commits every transaction with one durable write, as the hand-written rows do. */

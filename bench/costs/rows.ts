@@ -3,7 +3,7 @@ import type { Transfer } from '../lib/accounts.ts'
 import type { DurableFile } from '../lib/disk.ts'
 
 /**
- * The rows of the cost table, by the process that runs them. Each adds one feature to the row before it.
+ * The rows of the cost table, by the code that runs them. Each adds one feature to the row before it.
  *
  * An async context switches promise hooks on for its whole process, and `postgres()` instruments its pool, so the earlier rows can't share
  * a process with them.
