@@ -11,8 +11,8 @@ import { type Median, median } from './lib/statistics.ts'
 
 /** The rows take turns in this many slices, and each round gives one difference between two rows. */
 const SLICES = 21
-/** The rows also warm up in turns, because V8 discards optimized code in a process that has become idle. */
-const WARM_UP_ROUNDS = 10
+/** The rows also warm up in turns, because V8 discards optimized code when another row first passes through it. */
+const WARM_UP_ROUNDS = 3
 
 type Part = 'application' | 'databases' | 'coordinators'
 type Slice = Readonly<Record<Part | 'perSecond', number>>

@@ -19,8 +19,8 @@ import { reportPeers, type Speed } from './peers/report.ts'
 const CALLERS = [CALLERS_MAX, 8, 1]
 /** Java's optimizing compiler starts later than V8's, so the Java applications warm up with this multiple of the transfers. */
 const JAVA_WARM_UP_FACTOR = 2
-/** V8 collects garbage in a process that has become idle, and discards optimized code with it. Later rounds compile that code again. */
-const WARM_UP_ROUNDS = 10
+/** The contenders also warm up in turns, so that none has been idle for long when the measurement begins. */
+const WARM_UP_ROUNDS = 5
 /** Each figure is the median of this many slices. The contenders take turns, so background load affects all of them. */
 const SLICES = 15
 

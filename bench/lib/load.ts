@@ -1,7 +1,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { profileFlags, type Run, TYPESCRIPT_FLAGS } from './run.ts'
+import { APPLICATION_FLAGS, profileFlags, type Run } from './run.ts'
 
 /**
  * So long the processes of a benchmark work under full load before anything is measured with few callers, seconds. Servers run for
@@ -37,7 +37,7 @@ export async function startLoad<Module extends LoadModule>(
   options: Parameters<Module['open']>[0],
 ): Promise<Load<Module>> {
   const child = fork(fileURLToPath(new URL('load-process.ts', import.meta.url)), [file], {
-    execArgv: [...TYPESCRIPT_FLAGS, ...profileFlags(run)],
+    execArgv: [...APPLICATION_FLAGS, ...profileFlags(run)],
     // Stdout carries our tables.
     stdio: ['ignore', 2, 2, 'ipc'],
     serialization: 'advanced',

@@ -37,8 +37,15 @@ export async function inRun<T>(options: Omit<Run, 'defer'>, work: (run: Run) => 
   }
 }
 
-/** Node's flags for a TypeScript program. The loader caches its results, so a process does not spend seconds loading the compiler. */
-export const TYPESCRIPT_FLAGS = ['--import', new URL('../../scripts/lib/typescript.mjs', import.meta.url).href]
+/**
+ * Node's flags for an application that generates load. The TypeScript loader caches its results, so a process does not spend seconds loading
+ * the compiler. While an application waits for its turn, V8's memory reducer would collect garbage, and discard optimized code with it.
+ */
+export const APPLICATION_FLAGS = [
+  '--no-memory-reducer',
+  '--import',
+  new URL('../../scripts/lib/typescript.mjs', import.meta.url).href,
+]
 
 /** Node's flags for the measured processes. */
 export function profileFlags({ profile }: Run): readonly string[] {

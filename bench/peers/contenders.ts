@@ -6,7 +6,7 @@ import type { LocalServer } from '../../src/demo/local-databases/index.ts'
 import type { Coordinators } from '../../src/demo/local-fleet/index.ts'
 import { openAccountsIn } from '../lib/accounts.ts'
 import { progress } from '../lib/report.ts'
-import { CannotRunError, profileFlags, type Run, TYPESCRIPT_FLAGS } from '../lib/run.ts'
+import { APPLICATION_FLAGS, CannotRunError, profileFlags, type Run } from '../lib/run.ts'
 import { resolving, startFleet, startMariadb, startPostgres } from '../lib/servers.ts'
 import { Application, type Command } from './application.ts'
 import { buildJava } from './java.ts'
@@ -126,6 +126,6 @@ function jdbcUrl({ kind, host, port, user }: LocalServer, database: string): str
 
 function node(run: Run, entry: Entry, args: readonly string[]): Omit<Command, 'logFile'> {
   const file = fileURLToPath(new URL('node-application.ts', import.meta.url))
-  const flags = [...TYPESCRIPT_FLAGS, ...profileFlags(run)]
+  const flags = [...APPLICATION_FLAGS, ...profileFlags(run)]
   return { program: entry.node ?? process.execPath, args: [...flags, file, entry.name, ...args] }
 }
