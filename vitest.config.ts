@@ -31,6 +31,7 @@ const NODE_20_FLAGS = [
 /** Whole files that `npm test` has no time for. Unit tests or the simulator cover their subjects too. */
 const LONG_RUN_ONLY = [
   'lab/sim/saga/application-code.test.ts',
+  'lab/sim/seeds/participants.test.ts',
   'src/consensus/replicated-log/divergence.test.ts',
   'test/bad-input/directories.test.ts',
   'test/cli/saga-check.test.ts',
@@ -40,6 +41,7 @@ const LONG_RUN_ONLY = [
   'test/gateway/console-databases.test.ts',
   'test/joining/key-value.test.ts',
   'test/operating/metrics.test.ts',
+  'test/package/package.test.ts',
   'test/participants/key-value.test.ts',
   'test/sagas/killed-processes.test.ts',
 ]
