@@ -1,5 +1,3 @@
-import { mysqlFromUrl } from './mysql/index.ts'
-import { postgresFromUrl } from './postgres/index.ts'
 import type { Resource } from './sql/index.ts'
 import { ResourceMisconfiguredError } from './sql/index.ts'
 
@@ -11,7 +9,7 @@ export interface ResourceFromUrlOptions {
 
 /**
  * A database by URL with its own small pool, for resolvers and `check`. Connects lazily; `inDoubt.close()` closes the
- * pool.
+ * pool. Loads only the adapter that the URL needs.
  * @throws ResourceMisconfiguredError when the URL's scheme is none of postgres, postgresql, mysql, mariadb
  * @throws DriverMissingError when the driver is not installed
  */
@@ -20,10 +18,10 @@ export async function resourceFromUrl(url: string, options: ResourceFromUrlOptio
   switch (scheme) {
     case 'postgres':
     case 'postgresql':
-      return postgresFromUrl(url, options)
+      return (await import('./postgres/index.ts')).postgresFromUrl(url, options)
     case 'mysql':
     case 'mariadb':
-      return mysqlFromUrl(url, options)
+      return (await import('./mysql/index.ts')).mysqlFromUrl(url, options)
     default:
       // The URL may contain a password, so the message does not repeat it.
       throw new ResourceMisconfiguredError(

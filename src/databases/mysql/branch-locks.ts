@@ -1,7 +1,7 @@
 import type { IsolationLevel, UnpreparedLocks } from '../sql/index.ts'
 import { LEADING } from '../sql/index.ts'
 import type { MysqlPooledSession, Run } from './driver.ts'
-import { SHOW_SETTINGS } from './session-overrides.ts'
+import { NO_GUARD, SHOW_SETTINGS } from './own-statements.ts'
 import { isMariadb } from './setup-check.ts'
 
 // XA PREPARE releases locks, as measured with MariaDB 10.11 and MySQL 9.7:
@@ -12,9 +12,6 @@ import { isMariadb } from './setup-check.ts'
 //
 // A lock that guards rows of another database would be free before those rows are visible. So a branch that only locked
 // stays unprepared.
-
-/** Marks a statement of Concordat's own that locks only to read the latest version of a row. */
-export const NO_GUARD = '/* no guard */'
 
 const WRITE = new RegExp(`${LEADING}(?:insert|update|delete|replace)\\b`, 'i')
 const SHARE_LOCK = /\bin\s+share\s+mode\b|\bfor\s+share\b/i

@@ -2,7 +2,7 @@ import type { CommitRow, DecisionDialect, InsertResult, Query, TableNames } from
 import { formatNames } from '../sql/index.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { errnoOf, isDenied, isInaccessible } from './errors.ts'
-import { WITHOUT_SAFE_UPDATES } from './session-overrides.ts'
+import { WITHOUT_SAFE_UPDATES } from './own-statements.ts'
 import { isReplica } from './setup-check.ts'
 
 /** The server's address and files. Its start time would be too slow to read for every commit row. */

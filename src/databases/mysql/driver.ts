@@ -3,11 +3,10 @@ import type { PooledSession, StatementQueue } from '../sql/index.ts'
 import { assertPool, CALL_MS_MAX } from '../sql/index.ts'
 import { errnoOf, isDenied, isReadOnly } from './errors.ts'
 import { guardConnection } from './guarded-connection.ts'
-import { overridesFor, type SessionOverrides, SHOW_SETTINGS } from './session-overrides.ts'
+import { overridesFor, ownValue, type SessionOverrides, SHOW_SETTINGS } from './own-statements.ts'
 import type {
   CoreConnectionShape,
   CorePoolShape,
-  FieldShape,
   PromiseConnectionShape,
   PromisePoolShape,
 } from './shapes.ts'
@@ -158,18 +157,4 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   #lose(error: Error): void {
     this.#lost ??= error
   }
-}
-
-const NUMBERS: ReadonlySet<string> = new Set('TINY SHORT INT24 LONG LONGLONG YEAR FLOAT DOUBLE'.split(' '))
-
-/**
- * Parses a value that one of Concordat's own statements returned, into a number or a string. Works on the raw bytes,
- * because the application may have configured its pool to convert values (`typeCast`, `bigNumberStrings`,
- * `dateStrings`).
- */
-export function ownValue(field: FieldShape): unknown {
-  const bytes = field.buffer()
-  if (bytes === null) return null
-  const text = Buffer.from(bytes).toString()
-  return NUMBERS.has(field.type) ? Number(text) : text
 }

@@ -3,7 +3,7 @@ import type { BranchIdentity } from '../sql/index.ts'
 import { newestWitnessRows, ResourceMisconfiguredError } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { Errno, errnoOf, isDenied, isInaccessible } from './errors.ts'
-import { NO_LIMIT, WITHOUT_SAFE_UPDATES } from './session-overrides.ts'
+import { NO_LIMIT, WITHOUT_SAFE_UPDATES } from './own-statements.ts'
 
 export const DEFAULT_WITNESS_TABLE = 'concordat_witness'
 /** Rows deleted by one statement. Larger batches hold locks for long and swell the binary log. */

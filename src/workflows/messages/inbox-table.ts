@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Concordat } from '../../client/index.ts'
-import { NO_GUARD } from '../../databases/mysql/index.ts'
+import { NO_GUARD } from '../../databases/mysql/own-statements.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import {
   columnsOf,

@@ -1,4 +1,4 @@
-import { WITHOUT_SAFE_UPDATES } from '../../databases/mysql/index.ts'
+import { WITHOUT_SAFE_UPDATES } from '../../databases/mysql/own-statements.ts'
 import type { Send, SqlKind, Value } from '../../databases/sql/index.ts'
 
 /** The maximum number of keys in one statement. */

@@ -4,7 +4,7 @@ import {
   overridesFor,
   type SessionOverrides,
   SHOW_SETTINGS,
-} from '../../databases/mysql/index.ts'
+} from '../../databases/mysql/own-statements.ts'
 import {
   ambientTransaction,
   filled,

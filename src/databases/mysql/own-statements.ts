@@ -1,3 +1,7 @@
+// Makes Concordat's own statements independent of the settings of the application's sessions and pools. Sagas and messages import this
+// file by name, so that they do not load the adapter.
+import type { FieldShape } from './shapes.ts'
+
 /** Returns the rows that `overridesFor` takes. */
 export const SHOW_SETTINGS =
   "SHOW SESSION VARIABLES WHERE Variable_name IN ('autocommit', 'transaction_isolation', 'tx_isolation')"
@@ -39,3 +43,20 @@ export const NO_LIMIT = 'LIMIT 18446744073709551615'
  * index.
  */
 export const WITHOUT_SAFE_UPDATES = '/*M! SET STATEMENT sql_safe_updates = 0 FOR */'
+
+/** Marks a statement of Concordat's own that locks only to read the latest version of a row. */
+export const NO_GUARD = '/* no guard */'
+
+const NUMBERS: ReadonlySet<string> = new Set('TINY SHORT INT24 LONG LONGLONG YEAR FLOAT DOUBLE'.split(' '))
+
+/**
+ * Parses a value that one of Concordat's own statements returned, into a number or a string. Works on the raw bytes,
+ * because the application may have configured its pool to convert values (`typeCast`, `bigNumberStrings`,
+ * `dateStrings`).
+ */
+export function ownValue(field: FieldShape): unknown {
+  const bytes = field.buffer()
+  if (bytes === null) return null
+  const text = Buffer.from(bytes).toString()
+  return NUMBERS.has(field.type) ? Number(text) : text
+}
